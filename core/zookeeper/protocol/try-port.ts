@@ -2,6 +2,7 @@
 import { HostUnreachable } from "../../engine/errors";
 import type { DialFailure, Endpoint, Host } from "../../host/contract";
 import { DialFailed } from "../../host/contract";
+import { defineScript } from "../../host/script";
 
 /** The result of one dial. It is `untried` if the host has no means for it. */
 export interface Dialled {
@@ -19,7 +20,7 @@ export async function tryPort(server: Endpoint<Host>): Promise<Dialled> {
       const told = { kind: error.kind, reason: error.reason.replace(/^.*?: /, "") };
       if (told.kind === "refused" || told.kind === "unanswered") return told;
       // sshd forwards no connections, or does not say why one failed. So a program on the host dials.
-      const dialled = await dialByProgram(server);
+      const dialled = await host.query(dialPort, { address: address ?? host.address, port });
       return dialled.kind === "untried" && told.kind === "failed" ? told : dialled;
     }
     if (error instanceof HostUnreachable) return { kind: "untried", reason: error.text };
@@ -27,41 +28,17 @@ export async function tryPort(server: Endpoint<Host>): Promise<Dialled> {
   }
 }
 
-async function dialByProgram({ host, port, address = host.address }: Endpoint<Host>): Promise<Dialled> {
-  const { stdout } = await host.script(DIAL, [address, String(port)]);
-  const [kind, reason] = stdout.trim().split(/ (.*)/s);
-  switch (kind) {
-    case "open":
-      return { kind, reason: "" };
-    case "shut": {
-      const said = reason ?? "";
-      if (/refused/i.test(said)) return { kind: "refused", reason: said };
-      return { kind: /timed out|no answer/i.test(said) ? "unanswered" : "failed", reason: said };
-    }
-    default:
+const dialPort = defineScript<{ address: string; port: number }>(__dirname, "dial-port.sh").returning(
+  (output): Dialled => {
+    if (output.has("open")) return { kind: "open", reason: "" };
+    const reason = output.first("error")?.trimEnd();
+    if (reason === undefined)
       return {
         kind: "untried",
         reason:
           "the connection to the target was not tested: sshd forwards no connections, and there is no bash, nc or perl",
       };
-  }
-}
-
-/** Prints `open`, `shut REASON`, or nothing if no program can dial. */
-const DIAL = `
-export LC_ALL=C
-try() {
-  code=0
-  said=$(timeout 10 "$@" 2>&1 >/dev/null) || code=$?
-  case $code in
-    0) echo open ;;
-    124) echo "shut no answer within 10 s" ;;
-    *) said=$(printf '%s\\n' "$said" | head -n 1); echo "shut \${said##*: }" ;;
-  esac
-}
-if command -v bash >/dev/null; then try bash --norc -c 'exec 3<>"/dev/tcp/$1/$2"' bash "$1" "$2"
-elif command -v nc >/dev/null; then try nc -z -v -w 10 "$1" "$2" </dev/null
-elif command -v perl >/dev/null; then
-  try perl -MIO::Socket -e 'IO::Socket::INET->new(PeerAddr => $ARGV[0], PeerPort => $ARGV[1]) or die "$@\\n"' "$1" "$2"
-fi
-`;
+    if (/refused/i.test(reason)) return { kind: "refused", reason };
+    return { kind: /timed out|no answer/i.test(reason) ? "unanswered" : "failed", reason };
+  },
+);

@@ -14,16 +14,14 @@ import { setTimeout as pause } from "node:timers/promises";
 import { defineProblem, Refusal } from "../../engine/errors";
 import type { Server } from "../server/ensemble";
 import { drain } from "../protocol/files/drain";
-import { parseFileName, showZxid } from "../protocol/files/file-name";
+import { showZxid, zxidOf } from "../protocol/files/file-name";
 import { unread, walkLog } from "../protocol/files/log";
 import { FRAME_BYTES, type LogEnd } from "../protocol/files/log-end";
 import { zxidIn } from "../protocol/files/txn";
 import { counterOf, findGap, zxidOrder } from "../protocol/files/zxid-order";
-import { listFiles, logsFrom } from "../server/data/data-directory";
+import { dataFilePath, listFiles, logsFrom, versionDir, type DataFiles } from "../server/data/data-directory";
 import type { LogPosition } from "../server/data/walk-logs";
 import { MAX_FIELD_BYTES } from "../protocol/files/jute-stream";
-
-type Files = Awaited<ReturnType<typeof listFiles>>;
 
 /** A leader may commit a transaction that other servers have synced a moment before its own log has it. */
 const LATE_MS = 10_000;
@@ -41,7 +39,7 @@ export class LogReader {
   /** The size of a record, as of late. */
   private recordBytes = 256;
   /** The files of a server that is stopped. */
-  private finalFiles: Promise<Files> | undefined;
+  private finalFiles: Promise<DataFiles> | undefined;
 
   /** @param known a record of this server's log that is not later than `last`. Saves reading what comes before. */
   constructor(
@@ -83,7 +81,7 @@ export class LogReader {
   /** @returns nothing if the log has no more yet */
   private async read(upTo?: bigint): Promise<Buffer[]> {
     // A server finishes a log before it begins the next. So we list the files, and then read to the end of ours.
-    let files: Files | undefined;
+    let files: DataFiles | undefined;
     for (;;) {
       this.position ??= this.firstIn((files ??= await this.list()));
       const from = this.position;
@@ -144,7 +142,10 @@ export class LogReader {
   }
 
   private async recordsAt({ log, bytes: start }: LogPosition, length: number): Promise<Records | undefined> {
-    const window = await this.server.host.readRange(`${this.folder}/${log}`, { start, length });
+    const window = await this.server.host.readRange(dataFilePath(this.server.folders.log, log), {
+      start,
+      length,
+    });
     if (!window) return undefined;
     const records: Records["records"] = [];
     const { end, usedBytes } = await drain(
@@ -162,7 +163,7 @@ export class LogReader {
     return { records, end };
   }
 
-  private firstIn({ logs }: Files): LogPosition | undefined {
+  private firstIn({ logs }: DataFiles): LogPosition | undefined {
     const [log] = logsFrom(logs, this.last);
     if (log === undefined) return undefined;
     this.hasLast = zxidOf(log) === this.last + 1n;
@@ -177,7 +178,7 @@ export class LogReader {
     this.checkNothingBefore(next, await this.list());
   }
 
-  private reachEnd(files: Files, upTo: bigint | undefined): Buffer[] {
+  private reachEnd(files: DataFiles, upTo: bigint | undefined): Buffer[] {
     if (upTo !== undefined && counterOf(upTo) !== 0n) return [];
     this.checkNothingBefore(upTo === undefined ? undefined : upTo + 1n, files);
     this.emptyEpoch = upTo;
@@ -185,19 +186,19 @@ export class LogReader {
   }
 
   /** That the epoch of {@link last} ends there, and that all epochs up to `next` are empty. */
-  private checkNothingBefore(next: bigint | undefined, { snapshots }: Files): void {
+  private checkNothingBefore(next: bigint | undefined, { snapshots }: DataFiles): void {
     const snapshotZxids = snapshots.map(({ name }) => zxidOf(name));
     const found = findGap(this.last, next, { snapshotZxids, strict: { hasLast: this.hasLast } });
     if (found !== undefined) throw this.gap(found);
   }
 
-  private list(): Promise<Files> {
+  private list(): Promise<DataFiles> {
     const { host, folders } = this.server;
     return this.finalFiles ?? listFiles(host, { dataDir: folders.data, dataLogDir: folders.log });
   }
 
   private get folder(): string {
-    return `${this.server.folders.log}/version-2`;
+    return versionDir(this.server.folders.log);
   }
 
   private gap(found: string): Refusal {
@@ -233,10 +234,6 @@ interface Taken {
 }
 
 const NOTHING: Taken = { transactions: [], end: { kind: "clean" } };
-
-function zxidOf(name: string): bigint {
-  return parseFileName(name)?.zxid ?? 0n;
-}
 
 const logGap = defineProblem("live-log-gap", (where: string, last: bigint, found: string) => ({
   where,

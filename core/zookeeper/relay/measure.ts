@@ -2,8 +2,9 @@
 import { setTimeout as pause } from "node:timers/promises";
 import type { Problem } from "../../engine/errors";
 import type { Host } from "../../host/contract";
+import { dataFilePath } from "../server/data/data-directory";
 import type { Server } from "../server/ensemble";
-import { parseFileName } from "../protocol/files/file-name";
+import { zxidOf } from "../protocol/files/file-name";
 import { judgeLog } from "../protocol/files/log";
 import { epochOf } from "../protocol/files/zxid-order";
 import type { SeenServer } from "../observation/observe";
@@ -30,10 +31,9 @@ const SAMPLE_BYTES = 256 * 1024;
 export async function measureWrites(leader: Server, { logs }: SeenServer): Promise<Writes | undefined> {
   if ((await rateOf(leader, 200)) < BUSY) return undefined;
   const transactions = await rateOf(leader, 1_000);
-  const zxidOf = ({ name }: { readonly name: string }) => parseFileName(name)?.zxid ?? 0n;
-  const [newest] = [...logs].sort((a, b) => (zxidOf(a) > zxidOf(b) ? -1 : 1));
+  const [newest] = [...logs].sort((a, b) => (zxidOf(a.name) > zxidOf(b.name) ? -1 : 1));
   if (!newest || transactions < BUSY) return undefined;
-  const head = await leader.host.readRange(`${leader.folders.log}/version-2/${newest.name}`, {
+  const head = await leader.host.readRange(dataFilePath(leader.folders.log, newest.name), {
     start: 0,
     length: SAMPLE_BYTES,
   });
@@ -56,17 +56,15 @@ const PATIENT = { timeoutMs: 120_000 };
 
 /** From the old host to us, and from us to the new one. */
 export async function measureLink(from: Server, to: Host): Promise<Link> {
-  const empty = await secondsOf(() => from.host.script("true"));
+  const empty = await secondsOf(() => from.host.run(["true"]));
   const down = await secondsOf(() =>
-    from.host.script('head -c "$1" /dev/zero', [String(PROBE_BYTES)], PATIENT),
+    from.host.run(["head", "-c", String(PROBE_BYTES), "/dev/zero"], PATIENT),
   );
-  const up = await secondsOf(() =>
-    to.script("cat >/dev/null", [], { ...PATIENT, stdin: Buffer.alloc(PROBE_BYTES) }),
-  );
+  const up = await secondsOf(() => to.run(["wc", "-c"], { ...PATIENT, stdin: Buffer.alloc(PROBE_BYTES) }));
   const slower = Math.max(down, up);
   return {
     bytesPerSecond: PROBE_BYTES / Math.max(slower - empty, slower / 2),
-    // A script takes two.
+    // Running a program takes two round trips.
     roundTripSeconds: empty / 2,
   };
 }

@@ -30,6 +30,7 @@ import "./scripts/firewall";
 import "./scripts/host";
 import "./scripts/processes";
 import "./scripts/server";
+import "./scripts/tail";
 
 const DIAL_TIMEOUT_MS = 10_000;
 

@@ -96,11 +96,6 @@ const CHANGES: Readonly<Record<string, Script>> = {
     const { tree } = loadData(disk, { dataDir: `${staging}/data`, dataLogDir: `${staging}/log` });
     writeSnapshot(disk, `${staging}/data`, tree);
   },
-  "for log in log.*"({ disk }, dataLogDir) {
-    for (const name of disk.list(`${dataLogDir}/version-2`))
-      if (name.startsWith("log.") && !FENCE_NAMES.includes(name))
-        disk.remove(`${dataLogDir}/version-2/${name}`);
-  },
 
   // server/port-rule.ts
   "say_failure close": ({ server }, _port, silent) => void (server.portRule = silent ? "drop" : "reject"),

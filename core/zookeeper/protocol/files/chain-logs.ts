@@ -8,7 +8,7 @@
  */
 import type { Problem } from "../../../engine/errors";
 import { breaksIn } from "./breaks";
-import { parseFileName, showZxid } from "./file-name";
+import { showZxid, zxidOf } from "./file-name";
 import type { LogVerdict } from "./log";
 import { counterOf, zxidOrder } from "./zxid-order";
 
@@ -49,7 +49,7 @@ export function chainLogs(
   start: { readonly name: string; readonly zxid: bigint },
   logs: readonly LogFacts[],
 ): Chain {
-  const from = logs.findLastIndex((log) => zxidOf(log) <= start.zxid + 1n);
+  const from = logs.findLastIndex((log) => zxidOf(log.name) <= start.zxid + 1n);
   const chain = new Chaining(where, start);
   const wanted = logs.slice(Math.max(0, from));
   for (const log of wanted) chain.add(log);
@@ -90,7 +90,7 @@ class Chaining {
       this.doubtful ??= name;
       return;
     }
-    if (firstZxid !== zxidOf({ name })) {
+    if (firstZxid !== zxidOf(name)) {
       this.check(name, `${showZxid(firstZxid)} as its first transaction`, "the one in its name");
       return;
     }
@@ -155,8 +155,4 @@ class Chaining {
       fix: FIX,
     });
   }
-}
-
-function zxidOf(file: { readonly name: string }): bigint {
-  return parseFileName(file.name)?.zxid ?? -1n;
 }

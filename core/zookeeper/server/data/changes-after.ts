@@ -1,11 +1,11 @@
 /** Reads from transaction logs what clients have written after a given zxid. The servers need not run. */
 import type { Host } from "../../../host/contract";
-import { parseFileName } from "../../protocol/files/file-name";
+import { zxidOf } from "../../protocol/files/file-name";
 import { changesOf, type Txn } from "../../protocol/files/txn";
 import { OpCode } from "../../protocol/files/txn-types";
 import { findGap } from "../../protocol/files/zxid-order";
 import { headerOf, isRelayed } from "../../protocol/mark";
-import { listFiles, type Folders, type NamedFile } from "./data-directory";
+import { listFiles, type Folders } from "./data-directory";
 import { walkLogs, type LogPosition } from "./walk-logs";
 
 /** The last transaction that is safe, because the other ensemble has it too. */
@@ -31,18 +31,18 @@ export async function changesAfter(
   const safe = BigInt(since.zxid);
   const { snapshots, logs } = await listFiles(host, folders);
   const changes = new Set<string>();
-  const evidence = { snapshotZxids: snapshots.map(toZxid) };
+  const snapshotZxids = snapshots.map(({ name }) => zxidOf(name));
   // Autopurge deletes the oldest files. If the rest begins with a new epoch, the zxids alone do not show that.
   let isStartMissing =
     snapshots.length > 0 &&
-    snapshots.every((file) => toZxid(file) > safe) &&
+    snapshotZxids.every((zxid) => zxid > safe) &&
     logs.length > 0 &&
-    logs.every((file) => toZxid(file) > safe + 1n);
+    logs.every(({ name }) => zxidOf(name) > safe + 1n);
   let hasGap = false;
   let last = safe;
   const unread = { dataLogDir: folders.dataLogDir, logs, after: safe, end: since.end };
   const isIntact = await walkLogs(host, unread, (txn, file, payload) => {
-    if (findGap(last, txn.zxid, evidence)) {
+    if (findGap(last, txn.zxid, { snapshotZxids })) {
       if (last === safe) isStartMissing = true;
       else hasGap = true;
     }
@@ -54,12 +54,8 @@ export async function changesAfter(
     }
     for (const write of writesOf(file, txn)) changes.add(write);
   });
-  const isComplete = isIntact && !isStartMissing && !hasGap && !findGap(last, undefined, evidence);
+  const isComplete = isIntact && !isStartMissing && !hasGap && !findGap(last, undefined, { snapshotZxids });
   return isComplete || changes.size > 0 ? [...changes] : undefined;
-}
-
-function toZxid({ name }: NamedFile): bigint {
-  return parseFileName(name)?.zxid ?? 0n;
 }
 
 function writesOf(file: string, txn: Txn): string[] {

@@ -2,10 +2,10 @@
 import type { Host } from "../../../host/contract";
 import type { LogFacts } from "../../protocol/files/chain-logs";
 import { drain } from "../../protocol/files/drain";
-import { parseFileName } from "../../protocol/files/file-name";
+import { zxidOf } from "../../protocol/files/file-name";
 import { unread, walkLog } from "../../protocol/files/log";
 import { txnOf, type Txn } from "../../protocol/files/txn";
-import { logsFrom, type NamedFile } from "./data-directory";
+import { dataFilePath, logsFrom, type NamedFile } from "./data-directory";
 
 /** The position up to which a server's logs were read. */
 export interface LogPosition {
@@ -61,10 +61,8 @@ export async function* streamLogs(
   for (const name of names) {
     // The first record is skipped when reading begins in the middle, so the file name stands in for its zxid.
     const skipped =
-      name === start?.log
-        ? { ...unread(name, start.bytes), firstZxid: parseFileName(name)?.zxid }
-        : unread(name);
-    const bytes = await host.readStream(`${dataLogDir}/version-2/${name}`, {
+      name === start?.log ? { ...unread(name, start.bytes), firstZxid: zxidOf(name) } : unread(name);
+    const bytes = await host.readStream(dataFilePath(dataLogDir, name), {
       start: skipped.usedBytes,
       withoutPadding: true,
     });

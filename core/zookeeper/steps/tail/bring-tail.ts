@@ -9,15 +9,15 @@ import { Refusal } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
 import { chainLogs, type Chain } from "../../protocol/files/chain-logs";
 import { reachesServer } from "../../protocol/files/choose-set";
-import { NO_LOG_PATTERN, parseFileName, showZxid } from "../../protocol/files/file-name";
+import { NO_LOG_PATTERN, showZxid, zxidOf } from "../../protocol/files/file-name";
 import { TailWriter, type WrittenTail, type TailOptions } from "../../protocol/files/tail-writer";
 import { zxidIn } from "../../protocol/files/txn";
 import type { CopiedSet } from "../seed/copy-set";
-import { type Folders, listFiles, logsFrom } from "../../server/data/data-directory";
+import { type Folders, listFiles, logsFrom, versionDir } from "../../server/data/data-directory";
 import { checkTail, type ServerLimits } from "../seed/unfit";
 import { streamLogs } from "../../server/data/walk-logs";
 import { writeToEach } from "../../server/data/write-to-each";
-import { SAFE_PATHS } from "../../../host/safe-paths";
+import { defineScript } from "../../../host/script";
 
 export interface TailSource {
   readonly from: Host;
@@ -53,7 +53,8 @@ export async function bringTail(
     const unfit = checkTail(target.hosts.map(({ name }) => name).join(","), target.limits, writer.result());
     if (unfit.length > 0) throw new Refusal(unfit);
   })();
-  await Promise.all(target.hosts.map((host) => host.script(REMOVE_EARLIER_TAIL, [target.dataLogDir])));
+  const removal = { versionDir: versionDir(target.dataLogDir), keepPattern: NO_LOG_PATTERN };
+  await Promise.all(target.hosts.map((host) => host.exec(removeEarlierTail, removal)));
   // A log is named after its first transaction. We know it once the first bytes arrive.
   const first = await bytes.next();
   const log = first.done ? undefined : `log.${writer.firstZxid?.toString(16)}`;
@@ -65,16 +66,10 @@ export async function bringTail(
   return { ...writer.result(), log, chain };
 }
 
-/**
- * $1 dataLogDir. The entries that disable the server must stay until the move starts it. The folder was emptied
- * for this run, so any other log is the tail of an interrupted attempt. That tail may begin at another zxid.
- */
-const REMOVE_EARLIER_TAIL = `
-${SAFE_PATHS}
-enter_dir "$1/version-2"
-for log in log.*; do
-  case $log in ${NO_LOG_PATTERN}) ;; *) rm -f "$log" || exit 1 ;; esac
-done`;
+export const removeEarlierTail = defineScript<{ versionDir: string; keepPattern: string }>(
+  __dirname,
+  "remove-earlier-tail.sh",
+);
 
 async function* copyTail(
   { from, folders, last, atLeast }: TailSource,
@@ -84,7 +79,7 @@ async function* copyTail(
   const where = `${from.name}:${folders.dataLogDir}`;
   const { logs: present } = await listFiles(from, folders);
   const names = last
-    ? present.map((log) => log.name).filter((name) => !isBefore(name, last.log))
+    ? present.map((log) => log.name).filter((name) => zxidOf(name) >= zxidOf(last.log))
     : logsFrom(present, after);
   const start = last && { log: last.log, bytes: last.offset };
   /** The staged log, until its first record has turned out to be the last staged transaction. */
@@ -121,10 +116,6 @@ function cutBack(where: string, after: bigint, found: bigint | undefined): Refus
         "Run the same command again. It then copies the files again.",
     },
   ]);
-}
-
-function isBefore(name: string, log: string): boolean {
-  return (parseFileName(name)?.zxid ?? 0n) < (parseFileName(log)?.zxid ?? 0n);
 }
 
 async function* startingWith(first: Buffer, rest: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, void> {

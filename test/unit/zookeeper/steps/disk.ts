@@ -3,6 +3,7 @@ import type { Host, ReadOptions } from "../../../../core/host/contract";
 import { FakeHost } from "../../runtime";
 import { collect, inChunks } from "../protocol/recorded";
 import { listFilesScript, type DataFiles } from "../../../../core/zookeeper/server/data/data-directory";
+import { removeEarlierTail } from "../../../../core/zookeeper/steps/tail/bring-tail";
 import { toDataFiles } from "../../data-files";
 
 /** The log folder of a server whose dataLogDir is `/logs`. */
@@ -26,6 +27,7 @@ export class Disk extends FakeHost {
       },
     };
     Object.assign(this, access);
+    this.on(removeEarlierTail, () => undefined);
     this.on(listFilesScript, ({ dataDir, dataLogDir }) => ({
       snapshots: this.list(dataDir).snapshots,
       logs: this.list(dataLogDir).logs,

@@ -1,0 +1,10 @@
+/** Models of the scripts that copy the tail of the log. */
+import { removeEarlierTail } from "../../../../core/zookeeper/steps/tail/bring-tail";
+import { modelScript } from "../script-models";
+
+modelScript(removeEarlierTail, ({ disk }, { versionDir, keepPattern }) => {
+  // The shell pattern has only literal text and a character class, so it also works as a regular expression.
+  const kept = new RegExp(`^${keepPattern}$`);
+  for (const name of disk.list(versionDir))
+    if (name.startsWith("log.") && !kept.test(name)) disk.remove(`${versionDir}/${name}`);
+});

@@ -1,0 +1,32 @@
+/** Trying a port from a host whose sshd forwards no connections. The real script runs on this machine. */
+import { once } from "node:events";
+import { createServer, type AddressInfo } from "node:net";
+import { DialFailed } from "../../../../core/host/contract";
+import { tryPort } from "../../../../core/zookeeper/protocol/try-port";
+import { shellHost } from "../../shell";
+
+function tryWithoutForwarding(port: number, before?: string) {
+  const host = shellHost("zk1", before);
+  host.dial = () => Promise.reject(new DialFailed("zk1", "forbidden", { reason: "prohibited", fix: "" }));
+  return tryPort({ host, port, address: "127.0.0.1" });
+}
+
+test.each([
+  ["bash", ""],
+  ["perl", 'command() { [ "$2" = perl ]; }'],
+])("%s tells an open port from a closed one", async (_, before) => {
+  const server = createServer((socket) => socket.destroy()).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port } = server.address() as AddressInfo;
+  const whileOpen = await tryWithoutForwarding(port, before).finally(() => server.close());
+  expect(whileOpen).toEqual({ kind: "open", reason: "" });
+  expect(await tryWithoutForwarding(port, before)).toEqual({ kind: "refused", reason: "Connection refused" });
+});
+
+test.each([
+  ["unanswered", "timeout() { return 124; }"],
+  ["failed", "timeout() { echo 'bash: connect: No route to host' >&2; return 1; }"],
+  ["untried", "command() { false; }"],
+])("reports a port as %s", async (kind, before) => {
+  expect(await tryWithoutForwarding(2181, before)).toMatchObject({ kind });
+});
