@@ -9,7 +9,7 @@
  */
 import { Refusal } from "../../engine/errors";
 import type { Server } from "../server/ensemble";
-import { parseFileName } from "../protocol/files/file-name";
+import { zxidOf } from "../protocol/files/file-name";
 import { walkTree } from "../protocol/files/snapshot";
 import { txnOf } from "../protocol/files/txn";
 import { listFiles } from "../server/data/data-directory";
@@ -81,7 +81,7 @@ async function positionIn(leader: Server, upTo: bigint, seed: bigint): Promise<b
   let trail = new Trail();
   for (const { name } of logs.toReversed()) {
     trail = new Trail();
-    const after = (parseFileName(name)?.zxid ?? 0n) - 1n;
+    const after = zxidOf(name) - 1n;
     for await (const transactions of new LogReader(leader, after).upTo(upTo))
       transactions.forEach(trail.add, trail);
     if (trail.position !== undefined) break;

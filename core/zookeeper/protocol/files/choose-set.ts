@@ -13,7 +13,7 @@
 import type { Problem } from "../../../engine/errors";
 import type { BrokenFile } from "./broken-file";
 import { chainLogs, type ChainedLog, type LogFacts, type TornTail } from "./chain-logs";
-import { parseFileName, showZxid } from "./file-name";
+import { parseFileName, showZxid, zxidOf } from "./file-name";
 import { counterOf } from "./zxid-order";
 
 /** The verdict on a snapshot: whole or broken. */
@@ -74,7 +74,7 @@ export function chooseSet(listing: Listing, atLeast: bigint | undefined): FileSe
   const snapshot = snapshots[best];
   if (!snapshot?.whole) return fromNothing({ ...listing, logs }, notes, atLeast);
 
-  const zxid = zxidOf(snapshot);
+  const zxid = zxidOf(snapshot.name);
   const chain = chainLogs(listing.where, { name: snapshot.name, zxid }, logs);
   const problems = [
     ...chain.problems,
@@ -231,9 +231,5 @@ function problemFor(where: string, snapshots: readonly SnapshotFacts[]): readonl
 }
 
 function byZxid<T extends { readonly name: string }>(files: readonly T[]): T[] {
-  return [...files].sort((a, b) => (zxidOf(a) < zxidOf(b) ? -1 : 1));
-}
-
-function zxidOf(file: { readonly name: string }): bigint {
-  return parseFileName(file.name)?.zxid ?? -1n;
+  return [...files].sort((a, b) => (zxidOf(a.name) < zxidOf(b.name) ? -1 : 1));
 }

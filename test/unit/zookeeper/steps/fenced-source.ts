@@ -4,6 +4,7 @@ import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
 import { TailWriter } from "../../../../core/zookeeper/protocol/files/tail-writer";
 import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
 import { unframed } from "../../../../core/zookeeper/protocol/quorum-packet";
+import { stopScript } from "../../../../core/zookeeper/server/stop-server";
 import { fenceStep, stop } from "../../../../core/zookeeper/steps/service/stop";
 import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/definition/move";
 import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
@@ -79,6 +80,7 @@ export async function fenceSource(...servers: readonly [OldServer, OldServer, Ol
     );
     host.dial = async () =>
       reported === undefined ? answering("no quorum") : answering(mode, undefined, { srvr, "srvr\n": srvr });
+    host.on(stopScript, () => undefined);
     runtime.hosts.set(host.name, host);
     const step = fenceStep(ENSEMBLES.source, host, { kill: true });
     results.set(step.id, (await stop.handler.apply(toContext(step))) ?? {});

@@ -61,7 +61,7 @@ describe.each<[string, (source: Source, name: string) => void]>([
 
 test("does not wait for a follower that hangs once the other one has answered", async () => {
   const source = await fenceWithLogs(8, 8, 8);
-  source.runtime.host("old2").script = () => new Promise(() => {});
+  source.runtime.host("old2").query = () => new Promise(() => {});
   expect(await runTail(source)).toMatchObject({ lastZxid: "8" });
 });
 
