@@ -22,7 +22,7 @@ import { checkReplace } from "../../core/journal/replaceable";
 import { cleanSourceStep, cleanSource } from "../../core/zookeeper/steps/finalize/clean-source";
 import { deliverMonitoring } from "../../core/monitoring/deliver";
 import type { Host } from "../../core/host/contract";
-import { makeDirectories, removePath, SAFE_PATHS } from "../../core/host/safe-paths";
+import { makeDirectories, removePath } from "../../core/host/safe-paths";
 import {
   disableServer,
   enableServer,
@@ -108,7 +108,7 @@ describe("writing a file", () => {
 test("a directory that is swapped for a link just before it is entered is noticed", async () => {
   makeServiceDir(join(home, "conf"));
   const swap = `cd() { [ "$2" != ./conf ] || { rmdir conf; ln -s ${etc} conf; }; command cd "$@"; }`;
-  const racing = shellHost("zk1", swap).script(`${SAFE_PATHS}\nenter_dir "$1"; : > new`, [`${home}/conf`]);
+  const racing = makeDirectories(shellHost("zk1", swap), [`${home}/conf/new`]);
   await expect(racing).rejects.toThrow("was replaced");
   expectRootsFilesUntouched();
 });

@@ -1,6 +1,7 @@
 /** A file that is appended to again and again, on a real sshd. */
 import { readFileSync, statSync } from "node:fs";
 import { CommandFailed, HostUnreachable } from "../../core/engine/errors";
+import { execText } from "./inline-script";
 import { rejection } from "./rejection";
 import { sshScene } from "./ssh-scene";
 
@@ -12,7 +13,7 @@ test("in the order of the calls, whatever their size, by one program", async () 
   await Promise.all(texts.map((text) => scene.zk1.append(file, text)));
   expect(readFileSync(file, "utf8")).toBe(texts.join(""));
   expect(statSync(scene.path("migration-1")).mode & 0o777).toBe(0o700);
-  const { stdout } = await scene.zk1.script('pgrep -fc "^sh -c .* sh $1"', [file], { accept: "any" });
+  const { stdout } = await execText(scene.zk1, 'pgrep -fc "^sh -c .* sh $1"', [file], { accept: "any" });
   // The program itself, and the shell that counts.
   expect(Number(stdout)).toBe(2);
 });
@@ -39,7 +40,7 @@ test("a connection that is lost: told, and the next call writes over a new one",
 test("left to the next, the connection has nothing running on it", async () => {
   const first = await scene.open();
   await first.append(scene.path("left.jsonl"), "line\n");
-  const port = (await first.script('echo "$SSH_CONNECTION"')).stdout;
+  const port = (await execText(first, 'echo "$SSH_CONNECTION"')).stdout;
   await first.close({ leaves: true });
-  expect((await (await scene.open()).script('echo "$SSH_CONNECTION"')).stdout).toBe(port);
+  expect((await execText(await scene.open(), 'echo "$SSH_CONNECTION"')).stdout).toBe(port);
 });

@@ -5,6 +5,7 @@ import type { RunResult } from "../../core/host/contract";
 import { runLocally } from "../../core/host/local";
 import { READS_COMMAND, userCommand } from "../../core/host/user-command";
 import { commandLineOf, everyPid } from "../lab/processes";
+import { inlineScript } from "./inline-script";
 import { sshScene } from "./ssh-scene";
 
 const scene = sshScene();
@@ -18,7 +19,7 @@ const ways: [string, (text: string, seconds: number) => Promise<RunResult>][] = 
 
 async function there(text: string, seconds: number, sudo: boolean): Promise<RunResult> {
   const host = (await scene.open({}, {}, sudo)).inTurn({ file: scene.path("turn"), owner: `sudo ${sudo}` });
-  return host.command(text, [], { timeoutMs: seconds * 1000, accept: "any" });
+  return host.userCommand(text, { timeoutMs: seconds * 1000, accept: "any" });
 }
 
 describe.each(ways)("%s", (_, run) => {
@@ -58,7 +59,7 @@ describe.each(ways)("%s", (_, run) => {
   test("pkill -f ends what the user means, and nothing of ours", async () => {
     const word = `word${randomBytes(6).toString("hex")}`;
     const host = await scene.open();
-    const held = await host.hold(["sh", "-c", "read -r _; echo on; cat"], `${word}\n`);
+    const held = await host.spawn(inlineScript("read -r _; echo on; cat"), [], `${word}\n`);
     await host.append(scene.path(word), "before ");
     const { code, stdout } = await run(
       `sh -c 'sleep 60; : ${word}' & pkill -f ${word}; wait $!; echo "ended by $?"`,
@@ -85,10 +86,8 @@ test("a process that cannot be killed is not called stopped", async () => {
 
 test("its arguments are what they are, and its text is no argument", async () => {
   const pwned = scene.path("pwned");
-  const { stdout } = await scene.zk1.command('printf "%s|" "$@"; cat /proc/$$/cmdline', [
-    `$(touch ${pwned})`,
-    "it's",
-  ]);
+  const script = inlineScript('printf "%s|" "$@"; cat /proc/$$/cmdline', { runsUserCommand: true });
+  const { stdout } = await scene.zk1.exec(script, [`$(touch ${pwned})`, "it's"]);
   expect(stdout).toMatch(/^\$\(touch [^|]*\)\|it's\|/);
   expect(stdout.split("|").at(-1)).not.toContain("cmdline");
   expect(existsSync(pwned)).toBe(false);

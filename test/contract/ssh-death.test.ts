@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { HostUnreachable } from "../../core/engine/errors";
 import { openHost } from "../../core/host/ssh";
+import { execText, inlineScript } from "./inline-script";
 import { rejection } from "./rejection";
 import { startSshd } from "./sshd";
 
@@ -11,7 +12,7 @@ describe("a host that dies", () => {
   test("in the middle of a write: the error names it, nothing lies under the final name, the next call reconnects", async () => {
     const mortal = await startSshd();
     const access = await openHost("zk2", { connection: mortal.connection });
-    const held = await access.hold(["sh", "-c", "echo on; cat"]);
+    const held = await access.spawn(inlineScript("echo on; cat"), []);
     async function* cut() {
       yield Buffer.alloc(4_000_000);
       await mortal.kill();
@@ -28,7 +29,7 @@ describe("a host that dies", () => {
 
     await mortal.restart();
     await expect(access.run(["true"])).resolves.toMatchObject({ code: 0 });
-    await access.script('while ls -A "$1" | grep -q pulumi; do sleep 0.01; done', [mortal.directory]);
+    await execText(access, 'while ls -A "$1" | grep -q pulumi; do sleep 0.01; done', [mortal.directory]);
     await access.close();
     await mortal.stop();
   });

@@ -4,6 +4,7 @@ import { createServer, type AddressInfo } from "node:net";
 import { once } from "node:events";
 import { DialFailed } from "../../core/host/contract";
 import { openHost } from "../../core/host/ssh";
+import { execText, inlineScript } from "./inline-script";
 import { digest } from "./digest";
 import { rejection } from "./rejection";
 import { sshScene } from "./ssh-scene";
@@ -41,25 +42,25 @@ describe("dial", () => {
   });
 });
 
-describe("hold", () => {
-  const locker = () => ["flock", "-n", path("lock"), "sh", "-c", "echo locked; cat"];
+describe("spawn", () => {
+  const locker = inlineScript('exec flock -n "$1" sh -c "echo locked; cat"');
 
   test("holds until released", async () => {
-    const held = await scene.zk1.hold(locker());
+    const held = await scene.zk1.spawn(locker, [path("lock")]);
     expect(held.firstLine).toBe("locked");
-    const taken = await rejection(scene.zk1.hold(locker()));
+    const taken = await rejection(scene.zk1.spawn(locker, [path("lock")]));
     expect(taken).toMatchObject({ exitCode: 1, host: "zk1" });
     await held.release();
     expect(held.lost?.aborted).toBe(false);
-    const again = await scene.zk1.hold(locker());
+    const again = await scene.zk1.spawn(locker, [path("lock")]);
     await again.release();
   });
 
   test("is let go when the operator's side is gone", async () => {
     const other = await open();
-    await other.hold(locker());
+    await other.spawn(locker, [path("lock")]);
     await other.close();
-    const held = await scene.zk1.script('flock -w 5 "$1" echo free', [path("lock")]);
+    const held = await execText(scene.zk1, 'flock -w 5 "$1" echo free', [path("lock")]);
     expect(held.stdout).toBe("free\n");
   });
 });

@@ -13,6 +13,7 @@ import {
   writeSync,
 } from "node:fs";
 import { CommandFailed, Refusal } from "../../core/engine/errors";
+import { execText } from "./inline-script";
 import { digest } from "./digest";
 import { rejection } from "./rejection";
 import { buffer } from "node:stream/consumers";
@@ -153,7 +154,7 @@ describe("files", () => {
     await expect(rejection(scene.zk1.writeStream(path("never"), broken()))).resolves.toMatchObject({
       message: "the source broke",
     });
-    await scene.zk1.script("while ls -A $1 | grep -q pulumi; do sleep 0.01; done", [scene.sshd.directory]);
+    await execText(scene.zk1, "while ls -A $1 | grep -q pulumi; do sleep 0.01; done", [scene.sshd.directory]);
     expect(existsSync(path("never"))).toBe(false);
   });
 

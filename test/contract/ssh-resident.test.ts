@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Deadline } from "../../core/host/deadline";
+import { execText, inlineScript } from "./inline-script";
 import { sshScene } from "./ssh-scene";
 
 const scene = sshScene();
@@ -27,35 +28,39 @@ test("a range is whole, is cut at the end of its file, and tells that there is n
 
 test("after a warm-up, scripts are run by one shell, and behave as before", async () => {
   const host = scene.zk1;
-  const sessionOf = async () => (await host.script("ps -o sid= -p $$")).stdout;
+  const sessionOf = async () => (await execText(host, "ps -o sid= -p $$")).stdout;
   expect(await sessionOf()).not.toBe(await sessionOf());
   await host.warmUp();
   expect(await sessionOf()).toBe(await sessionOf());
 
   const odd = `it's "$(odd)" \\ ) %s 中\n`;
-  expect(await host.script('printf %s "$1"; cat; echo said >&2', [odd])).toEqual({
+  expect(await execText(host, 'printf %s "$1"; cat; echo said >&2', [odd])).toEqual({
     code: 0,
     stdout: odd,
     stderr: "said",
   });
-  await expect(host.script("echo why >&2; exit 3")).rejects.toMatchObject({ exitCode: 3, output: "why" });
-  const atOnce = [sessionOf(), host.script("exit 4").catch(() => "failed"), sessionOf()];
+  await expect(execText(host, "echo why >&2; exit 3")).rejects.toMatchObject({ exitCode: 3, output: "why" });
+  const atOnce = [sessionOf(), execText(host, "exit 4").catch(() => "failed"), sessionOf()];
   expect(await Promise.all(atOnce)).toEqual([await sessionOf(), "failed", await sessionOf()]);
   const brief =
     'ps -o sid= -p $$; case $(ps -e -o args=) in *"$1"*) echo "is in a list of processes" ;; esac';
-  expect((await host.command(brief, [randomBytes(8).toString("hex")], { isBrief: true })).stdout).toBe(
-    await sessionOf(),
-  );
+  expect(
+    (
+      await host.exec(inlineScript(brief, { runsUserCommand: true }), [randomBytes(8).toString("hex")], {
+        isBrief: true,
+      })
+    ).stdout,
+  ).toBe(await sessionOf());
 });
 
 test("a brief command is stopped when its own time is up, and the shell goes on", async () => {
   const host = await scene.open();
   await host.warmUp();
-  const { stdout: session } = await host.script("ps -o sid= -p $$");
-  await expect(host.command("sleep 20", [], { isBrief: true, timeoutMs: 1000 })).rejects.toMatchObject({
+  const { stdout: session } = await execText(host, "ps -o sid= -p $$");
+  await expect(host.userCommand("sleep 20", { isBrief: true, timeoutMs: 1000 })).rejects.toMatchObject({
     exitCode: 124,
   });
-  expect((await host.script("ps -o sid= -p $$")).stdout).toBe(session);
+  expect((await execText(host, "ps -o sid= -p $$")).stdout).toBe(session);
 });
 
 test("a brief command may take longer than a script if its time limit says so", async () => {
@@ -65,7 +70,7 @@ test("a brief command may take longer than a script if its time limit says so", 
   // The outermost `timeout` among the command's ancestors ends the waiting shell.
   const ancestors =
     'pid=$$; while [ "$pid" -gt 1 ]; do ps -o args= -p $pid; pid=$(($(ps -o ppid= -p $pid))); done';
-  const { stdout } = await host.command(ancestors, [], { isBrief: true, timeoutMs: 90_000 });
+  const { stdout } = await host.userCommand(ancestors, { isBrief: true, timeoutMs: 90_000 });
   const waitedMs = (race.mock.contexts as Deadline[]).map(({ ms }) => ms);
   race.mockRestore();
   expect(Math.max(...waitedMs)).toBeGreaterThan(90_000);
@@ -77,5 +82,5 @@ test("its scripts do not run once a later run has taken its turn", async () => {
   const first = turnOf("first");
   await first.warmUp();
   await turnOf("second").run(["true"]);
-  await expect(first.script("echo done")).rejects.toThrow("another run has started on this host: second");
+  await expect(execText(first, "echo done")).rejects.toThrow("another run has started on this host: second");
 });

@@ -4,6 +4,7 @@
  */
 import { existsSync, readFileSync } from "node:fs";
 import { CommandFailed, HostUnreachable } from "../../core/engine/errors";
+import { execText, inlineScript } from "./inline-script";
 import { rejection } from "./rejection";
 import { sshScene } from "./ssh-scene";
 
@@ -39,7 +40,7 @@ describe("run", () => {
     const access = await open({}, {}, sudo);
     const { stdout } = await access.run(["printf", "%s\\0", ...awkward()]);
     expect(stdout.split("\0").slice(0, -1)).toEqual(awkward());
-    const script = await access.script('printf "%s\\0" "$@"', awkward());
+    const script = await execText(access, 'printf "%s\\0" "$@"', awkward());
     expect(script.stdout.split("\0").slice(0, -1)).toEqual(awkward());
     expect(existsSync(marker())).toBe(false);
   });
@@ -51,24 +52,26 @@ describe("run", () => {
 
   test("with sudo the program runs below sudo", async () => {
     const access = await open({}, {}, true);
-    expect((await access.script('printf %s "$SUDO_COMMAND"')).stdout).toContain("sh -c");
+    expect((await execText(access, 'printf %s "$SUDO_COMMAND"')).stdout).toContain("sh -c");
   });
 
   test("an exit code that was not accepted names host, command, code and what was said", async () => {
-    const error = await rejection(scene.zk1.script("echo out; echo oops >&2; exit 3"));
+    const error = await rejection(execText(scene.zk1, "echo out; echo oops >&2; exit 3"));
     expect(error).toBeInstanceOf(CommandFailed);
     expect(error).toMatchObject({ host: "zk1", exitCode: 3 });
-    expect(error.message).toMatch(/^zk1: sh -c .* ended with exit code 3: oops \[command-failed\]$/);
+    expect(error.message).toMatch(/^zk1: inline\.sh ended with exit code 3: oops \[command-failed\]$/);
   });
 
   test("a user's command that fails is reported with both of its streams", async () => {
-    const error = await rejection(scene.zk1.command("echo the cause; echo a warning >&2; exit 3"));
+    const error = await rejection(scene.zk1.userCommand("echo the cause; echo a warning >&2; exit 3"));
     expect(error.message).toMatch(/exit code 3: the cause\na warning/);
   });
 
   test("accepted codes are results; a signal is 128 + its number", async () => {
-    await expect(scene.zk1.script("exit 4", [], { accept: [0, 4] })).resolves.toMatchObject({ code: 4 });
-    await expect(scene.zk1.script("kill -9 $$", [], { accept: "any" })).resolves.toMatchObject({ code: 137 });
+    await expect(execText(scene.zk1, "exit 4", [], { accept: [0, 4] })).resolves.toMatchObject({ code: 4 });
+    await expect(execText(scene.zk1, "kill -9 $$", [], { accept: "any" })).resolves.toMatchObject({
+      code: 137,
+    });
     await expect(rejection(scene.zk1.run(["no-such-program"]))).resolves.toMatchObject({ exitCode: 127 });
   });
 
@@ -79,7 +82,7 @@ describe("run", () => {
   });
 
   test("what is piped in shows in no error", async () => {
-    const error = await rejection(scene.zk1.script("cat > /dev/null; exit 1", [], { stdin: "hunter2" }));
+    const error = await rejection(execText(scene.zk1, "cat > /dev/null; exit 1", [], { stdin: "hunter2" }));
     expect(error.message).not.toContain("hunter2");
   });
 
@@ -87,12 +90,12 @@ describe("run", () => {
     const pidFile = path("sleeper");
     const began = performance.now();
     const error = await rejection(
-      scene.zk1.script(`echo $$ > ${pidFile}; exec sleep 60`, [], { timeoutMs: 300 }),
+      execText(scene.zk1, `echo $$ > ${pidFile}; exec sleep 60`, [], { timeoutMs: 300 }),
     );
     expect(error).toBeInstanceOf(HostUnreachable);
     expect(error.message).toMatch(/^zk1: .* did not end within 300 ms. It may still run there/);
     expect(performance.now() - began).toBeLessThan(2000);
-    await scene.zk1.script('kill "$1"', [readFileSync(pidFile, "utf8").trim()], { accept: [0, 1] });
+    await execText(scene.zk1, 'kill "$1"', [readFileSync(pidFile, "utf8").trim()], { accept: [0, 1] });
   });
 
   test("thirty at once share one connection, eight at a time", async () => {
@@ -105,7 +108,7 @@ describe("run", () => {
   test("a place that nobody gives back does not block for ever", async () => {
     const access = await open();
     const held = await Promise.all(
-      Array.from({ length: 8 }, () => access.hold(["sh", "-c", "echo on; cat"])),
+      Array.from({ length: 8 }, () => access.spawn(inlineScript("echo on; cat"), [])),
     );
     const error = await rejection(access.run(["true"], { timeoutMs: 100 }));
     expect(error.message).toMatch(/no free channel for `true` within 100 ms/);

@@ -1,12 +1,13 @@
 /** One operation leaves its connection open, and the next one takes it over, with a real sshd. */
 import type { Host } from "../../core/host/contract";
+import { execText, inlineScript } from "./inline-script";
 import { sshScene } from "./ssh-scene";
 
 const scene = sshScene();
 
 /** Identifies the connection: each one has its own port on our side. */
 async function connectionOf(host: Host): Promise<string> {
-  const { stdout } = await host.script('echo "$SSH_CONNECTION"');
+  const { stdout } = await execText(host, 'echo "$SSH_CONNECTION"');
   return stdout;
 }
 
@@ -32,7 +33,7 @@ test("another login is another connection", async () => {
 test("one with a program at work on it is closed", async () => {
   const busy = await scene.open();
   const left = await connectionOf(busy);
-  const held = await busy.hold(["sh", "-c", "echo on; cat"]);
+  const held = await busy.spawn(inlineScript("echo on; cat"), []);
   await busy.close({ leaves: true });
   expect(held.lost?.aborted).toBe(true);
   await expect(connectionOf(await scene.open())).resolves.not.toBe(left);
@@ -42,7 +43,7 @@ test("one that was lost meanwhile is taken by nobody", async () => {
   const first = await scene.open();
   const lost = await connectionOf(first);
   await first.close({ leaves: true });
-  const witness = await (await scene.open({ perDialTimeout: 8 })).hold(["sh", "-c", "echo on; cat"]);
+  const witness = await (await scene.open({ perDialTimeout: 8 })).spawn(inlineScript("echo on; cat"), []);
   const cut = new Promise((resolve) => witness.lost?.addEventListener("abort", resolve));
   scene.sshd.signalSessions("SIGKILL");
   await cut;

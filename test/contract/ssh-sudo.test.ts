@@ -1,6 +1,7 @@
 /** The reasons why a real sudo runs nothing. Each error contains the line that fixes it. */
 import { readFileSync } from "node:fs";
 import { openHost } from "../../core/host/ssh";
+import { execText } from "./inline-script";
 import { rejection } from "./rejection";
 import { PLAIN_USER, startSshd } from "./sshd";
 
@@ -9,7 +10,7 @@ async function withSudo<T>(sudoers: string, act: (whoAmI: Promise<string>) => Pr
   const connection = { ...sshd.connection, user: PLAIN_USER };
   const access = await openHost("zk1", { connection, sudo: true });
   try {
-    return await act(access.script("id -un", [], { accept: "any" }).then(({ stdout }) => stdout));
+    return await act(execText(access, "id -un", [], { accept: "any" }).then(({ stdout }) => stdout));
   } finally {
     await access.close();
     await sshd.stop();

@@ -6,6 +6,7 @@ import { existsSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { CommandFailed } from "../../core/engine/errors";
 import type { Host, TurnOptions } from "../../core/host/contract";
 import { until } from "../lab/wait";
+import { execText } from "./inline-script";
 import { rejection } from "./rejection";
 import { sshScene } from "./ssh-scene";
 
@@ -24,7 +25,9 @@ async function runOf(owner: string, file: string, more: Partial<TurnOptions> = {
  */
 async function beginAndBeKilled({ opened, host }: { opened: Host; host: Host }, gate: string) {
   await scene.zk1.run(["mkfifo", gate]);
-  const begun = rejection(host.script('echo > "$1.begun"; read -r _ < "$1"; echo first >> "$1.log"', [gate]));
+  const begun = rejection(
+    execText(host, 'echo > "$1.begun"; read -r _ < "$1"; echo first >> "$1.log"', [gate]),
+  );
   await until("the command has begun", async () => (existsSync(`${gate}.begun`) ? undefined : "not yet"));
   await opened.close();
   await begun;
@@ -35,7 +38,7 @@ test("what a killed run has begun comes to its end before the next run does anyt
   await beginAndBeKilled(await runOf("first", "turn-1"), gate);
   const said: string[] = [];
   const { host } = await runOf("second", "turn-1", { say: (line) => said.push(line) });
-  const second = host.script('echo second >> "$1"', [`${gate}.log`]);
+  const second = execText(host, 'echo second >> "$1"', [`${gate}.log`]);
   await until("it says what it waits for", async () => (said.length > 0 ? undefined : "nothing said"));
   expect(said).toEqual([
     expect.stringMatching(
@@ -80,7 +83,7 @@ test("once another run has begun, no command and no file of the one before comes
   await second.host.run(["true"]);
   const refused = [
     first.host.run(["rm", file]),
-    first.host.script('rm "$1"', [file]),
+    execText(first.host, 'rm "$1"', [file]),
     first.host.writeFile(file, "late"),
     first.host.writeStream(file, chunksOf("late")),
   ];
@@ -98,7 +101,7 @@ test("once another run has begun, no command and no file of the one before comes
 
 test("what a command has started goes on without keeping the turn", async () => {
   const first = await runOf("first", "turn-4");
-  const { stdout } = await first.host.script("setsid sleep 60 > /dev/null 2>&1 < /dev/null & echo $!");
+  const { stdout } = await execText(first.host, "setsid sleep 60 > /dev/null 2>&1 < /dev/null & echo $!");
   const second = await runOf("second", "turn-4", { patienceSeconds: 0.2 });
   await second.host.run(["kill", stdout.trim()]);
 });
@@ -106,8 +109,8 @@ test("what a command has started goes on without keeping the turn", async () => 
 test.each([false, true])("in a turn all is as it is without one; sudo: %s", async (sudo) => {
   const { host } = await runOf("first", `turn-5-${sudo}`, {}, sudo);
   await expect(host.run(["cat"], { stdin: "ü\0" })).resolves.toMatchObject({ code: 0, stdout: "ü\0" });
-  await expect(host.script("exit 3", [], { accept: [3] })).resolves.toMatchObject({ code: 3 });
-  await expect(host.script("kill -TERM $$", [], { accept: "any" })).resolves.toMatchObject({ code: 143 });
+  await expect(execText(host, "exit 3", [], { accept: [3] })).resolves.toMatchObject({ code: 3 });
+  await expect(execText(host, "kill -TERM $$", [], { accept: "any" })).resolves.toMatchObject({ code: 143 });
   await expect(host.run(["printf", "%s|", "a b", "'", "$(x)"])).resolves.toMatchObject({
     stdout: "a b|'|$(x)|",
   });

@@ -5,7 +5,7 @@
  */
 import { Duplex } from "node:stream";
 import { CommandFailed } from "../../core/engine/errors";
-import { DialFailed, type Host } from "../../core/host/contract";
+import { DialFailed, type Host, type Script } from "../../core/host/contract";
 import type { Arguments } from "../lab/arguments";
 import { openZooKeeper, type ZooKeeperSession } from "../lab/zookeeper-session";
 import { preview } from "./direct/discovered";
@@ -36,20 +36,27 @@ const silence = () =>
   });
 const NO_OUTPUT = { code: 0, stdout: "", stderr: "" };
 
+type AnyScript = Script<unknown, unknown>;
+
 /** What each way to look at a host gives if it answers nothing. */
-const NOTHING: Readonly<Record<string, () => unknown>> = {
+const NOTHING: Readonly<Record<string, (script: AnyScript) => unknown>> = {
   run: () => NO_OUTPUT,
-  script: () => NO_OUTPUT,
-  command: () => NO_OUTPUT,
+  exec: (script) => script.parse(NO_OUTPUT),
+  query(script) {
+    throw new CommandFailed("a host", script.name, { code: 0, output: "its output is incomplete" });
+  },
+  userCommand: () => NO_OUTPUT,
   readFile: () => undefined,
   readRange: () => undefined,
   readStream: silence,
   dial: silence,
-  hold: () => ({ firstLine: "", release: async () => undefined }),
+  spawn: () => ({ firstLine: "", release: async () => undefined }),
 };
 
 /** The same script, file or port counts once for all hosts of a kind. */
 function nameOf(host: Host, method: string, what: unknown): string {
+  if (typeof what === "object" && what !== null && "render" in what)
+    return nameOf(host, method, (what as AnyScript).name);
   const text = typeof what === "number" ? `${what}` : String(what).replace(/tmp\.\w+|\d\w*/g, "N");
   return `${host.name.replace(/\d+$/, "")} ${method} ${text}`;
 }
@@ -65,7 +72,7 @@ function watched(host: Host): Host {
         const name = nameOf(host, method, args[0]);
         if (!blind) observations.add(name);
         if (blind?.to !== name) return own.apply(host, args) as unknown;
-        if (blind.how === "answers nothing") return nothing();
+        if (blind.how === "answers nothing") return nothing(args[0] as AnyScript);
         if (method === "dial") throw new DialFailed(host.name, "failed", { reason: "made to fail", fix: "" });
         throw new CommandFailed(host.name, method, { code: 1, output: "made to fail" });
       };

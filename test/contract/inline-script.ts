@@ -1,0 +1,24 @@
+/** Scripts whose text is written in a test, for tests of the transport itself. */
+import type { Host, RunOptions, RunResult, Script } from "../../core/host/contract";
+
+/** Its parameters are "$1", "$2", …, and its result is the raw output. */
+export function inlineScript(
+  text: string,
+  { runsUserCommand = false } = {},
+): Script<readonly string[], RunResult> {
+  return {
+    name: "inline.sh",
+    runsUserCommand,
+    render: (args) => ({ text, args }),
+    parse: (result) => result,
+  };
+}
+
+export function execText(
+  host: Host,
+  text: string,
+  args: readonly string[] = [],
+  options?: RunOptions,
+): Promise<RunResult> {
+  return host.exec(inlineScript(text), args, options);
+}
