@@ -1,6 +1,17 @@
 /** Resolves the names of servers to addresses, on the host that uses the names. */
 import { isIP } from "node:net";
 import type { Host } from "./contract";
+import { defineScript } from "./script";
+
+export const resolveNamesScript = defineScript<{ args: readonly string[] }>(
+  __dirname,
+  "resolve-names.sh",
+).returning((output) =>
+  output.all("address").map((line) => {
+    const [address = "", name = ""] = line.split(" ");
+    return { name, address };
+  }),
+);
 
 /**
  * For each server (`host:port`): the server as given, and with each address that its name resolves to on that host. If
@@ -30,11 +41,8 @@ export async function resolveNames(
   const known = new Map(names.map((name) => [name, [name]]));
   const toResolve = [...known.keys()].filter((name) => isIP(name) === 0);
   if (toResolve.length === 0) return known;
-  const { stdout } = await host.script(RESOLVE, toResolve);
-  for (const line of stdout.split("\n").filter(Boolean)) {
-    const [address = "", name = ""] = line.trim().split(" ");
+  for (const { name, address } of await host.query(resolveNamesScript, { args: toResolve }))
     known.get(name)?.push(address);
-  }
   return known;
 }
 
@@ -55,13 +63,6 @@ export async function readOwnAddresses(host: Host, pid?: number): Promise<Readon
 export function isLoopback(address: string): boolean {
   return /^(127\.|(localhost|::1?|0\.0\.0\.0|(0:){7}[01])$)/.test(address);
 }
-
-/** Prints `address name` for each address of each name in the arguments. getent exits with 2 if a name is unknown. */
-const RESOLVE = `
-for name in "$@"; do
-  found=$(getent ahosts "$name") || [ $? = 2 ] || exit 1
-  echo "$found" | awk -v name="$name" 'NF {print $1, name}' | sort -u
-done`;
 
 /** The two parts of `host:port`. */
 export function splitServer(server: string): [host: string, port: string] {

@@ -1,25 +1,32 @@
 # shellcheck shell=sh
-# For scripts. `sockets STATE OWN_PORT PEER_PORT [PID]` prints `OWN_END PEER_END INODE UID` of each socket, in the
-# kernel's format, and `listening PORT [PID]` those that listen. With a pid, they look into the network of that process.
-# `listeners PORT` prints the ids of the processes that listen there. They fail if they cannot tell.
-#
-# `is_ending PID` tells whether a killed process can do nothing any more: each of its threads is exiting (PF_EXITING, the
-# flag 4 in /proc/PID/task/TID/stat). The kernel may need another second to free its memory. Its port is taken until
-# then, but `listeners` does not name it.
+# The only reader of the kernel's TCP tables. They have the same format on every Linux, whereas `ss` may be missing and its
+# options differ between versions. A function that cannot read them fails, rather than print nothing.
 
+# sockets STATES OWN_PORTS PEER_PORTS [PID]
+# Prints `OWN_END PEER_END INODE UID STATE` for each matching socket, in the kernel's format. Lists are separated by
+# spaces, and an empty list of ports matches every port. PID selects the network namespace of that process.
 sockets() {
-  set -- "$1" "${2:+$(printf :%04X "$2")}" "${3:+$(printf :%04X "$3")}" "/proc/${4:+$4/}net/tcp"
+  # shellcheck disable=SC2086 # lists of numbers
+  set -- "$1" "${2:+$(printf :%04X $2)}" "${3:+$(printf :%04X $3)}" "/proc/${4:+$4/}net/tcp"
   [ ! -e /proc/net/tcp6 ] || set -- "$@" "${4}6"
-  state=$1 own=$2 peer=$3
-  shift 3
-  awk -v state="$state" -v own="$own" -v peer="$peer" \
-    '$4 == state && (own == "" || index($2, own)) && (peer == "" || index($3, peer)) { print $2, $3, $10, $8 }' "$@"
+  awk -v states="$1" -v own="$2" -v peer="$3" '
+    function matches(ports, end) { return ports == "" || index(ports, substr(end, index(end, ":"))) }
+    index(states, $4) && matches(own, $2) && matches(peer, $3) { print $2, $3, $10, $8, $4 }' "$4" ${5:+"$5"}
 }
+
+# listening PORT [PID]
 listening() { sockets 0A "$1" "" "${2:-}"; }
+
+# is_ending PID
+# Succeeds if a killed process can no longer act, because each of its threads has PF_EXITING (4) among its flags. The
+# kernel may need another second to free its memory. Its port stays taken until then, but `listeners` omits the process.
 is_ending() {
   cat "/proc/$1/task"/*/stat 2>/dev/null |
     awk '{ sub(/.*\) /, ""); if (int($7 / 4) % 2 == 0) runs = 1 } END { exit runs }'
 }
+
+# listeners PORT
+# Prints the pids of the processes that listen on the port. Assigns $found, $inodes, $pids and $pid.
 listeners() {
   for _ in 1 2 3 4 5 6 7 8; do
     found=$(listening "$1") || return 1

@@ -3,7 +3,6 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Host } from "../../core/host/contract";
-import { LAST_LINE } from "../../core/host/look";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
 import { completeEnsemble } from "../../core/zookeeper/discovery/complete";
 import { checkSecurity } from "../../core/zookeeper/security/check-own";
@@ -33,7 +32,7 @@ async function findings(
       ["own", "ca"].map((name) => [name, { path: `/etc/${name}.pem`, localPath: `${folder}/${name}.pem` }]),
     ),
   });
-  const host = { ...SERVER, script: async () => ({ stdout: LAST_LINE }) } as unknown as Host;
+  const host = { ...SERVER, query: async () => [] } as unknown as Host;
   const problems = await checkSecurity(
     { host: () => host, hostNames: [] },
     completeEnsemble(ensembleSchema.parse(given)),

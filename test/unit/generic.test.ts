@@ -8,7 +8,7 @@ import { CommandFailed } from "../../core/engine/errors";
 import type { Route } from "../../core/engine/route";
 import { stepsOf, type Stage } from "../../core/engine/step";
 import { moving, NEVER_MOVED, runtimeOf } from "./consumer-scene";
-import { formatSockets } from "./sockets";
+import { fakeNames, fakeSockets } from "./sockets";
 import { contextOf } from "./runtime";
 
 const PATH = "/etc/hbase/hbase-site.xml";
@@ -41,8 +41,10 @@ function scene(quorum: string, { peers = [OLD], args = {}, route = {} } = {}) {
   host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
   host.answer = (text, [path = "", copy = ""]) => {
     if (text.includes("cp -p")) host.files.set(copy, host.files.get(path)!);
-    return formatSockets(text, { peers }) ?? (text.includes("getent") ? "10.0.0.11 old.example\n" : "");
+    return "";
   };
+  fakeSockets(host, { peers });
+  fakeNames(host, { "old.example": "10.0.0.11" });
   host.onUserCommand = (command) => {
     effects[command]?.();
     return "";

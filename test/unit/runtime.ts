@@ -17,6 +17,7 @@ import { NO_ARGUMENTS } from "../../core/zookeeper/steps/definition/arguments";
 import type { Ensemble } from "../../core/zookeeper/server/ensemble";
 import { ensembleOf } from "../../core/zookeeper/server/ensemble-of";
 import { LAST_LINE } from "../../core/host/look";
+import { fakeIdleHost } from "./sockets";
 
 export class FakeHost implements Host {
   readonly files = new Map<string, Buffer>();
@@ -204,7 +205,7 @@ export class FakeRuntime implements RuntimeContext {
   readonly hosts: Map<string, FakeHost>;
 
   constructor(names: readonly string[]) {
-    this.hosts = new Map(names.map((name) => [name, new FakeHost(name)]));
+    this.hosts = new Map(names.map((name) => [name, fakeIdleHost(new FakeHost(name))]));
     for (const host of this.hosts.values()) host.network = this.hosts;
   }
 

@@ -1,62 +1,141 @@
-/** What a host's kernel says about its sockets, for tests that imitate a host. */
+/** Fakes of a host's sockets, processes and name resolution. `host/sockets.test.ts` runs the real scripts. */
+import { resolveNamesScript } from "../../core/host/addresses";
+import {
+  findListenersScript,
+  readSocketsScript,
+  SOCKET_STATES,
+  type End,
+  type Socket,
+  type SocketTable,
+} from "../../core/host/sockets";
+import { findAllServersScript, findServerProcessesScript } from "../../core/zookeeper/discovery/process";
+import { findProcessOwnerScript } from "../../core/zookeeper/discovery/process-owner";
+import { inspectProcessScript, type ProcessView } from "../../core/zookeeper/discovery/running-config";
+import { findSupervisorScript } from "../../core/zookeeper/discovery/supervisor";
+import { listStoredFilesScript } from "../../core/zookeeper/observation/observe";
+import type { FakeHost } from "./runtime";
+
+/** The host's own end and the peer's, such as `["10.0.0.31:40000", "[fe80::1]:2181"]`. */
+type Connection = readonly [own: string, peer: string];
+
+export interface FakeProcess {
+  readonly pid: number;
+  readonly command: string;
+  /** @default "app" */
+  readonly user?: string;
+  readonly sockets: readonly Connection[];
+}
 
 export interface Sockets {
-  /** The process that listens, on any port that a script asks for. Absent if nobody listens. */
+  /** The pid of the process that listens. Absent if none does. */
   readonly listener?: number;
-  /** Whom the host is connected to: `10.0.0.1:2181`, `[fe80::1]:2181`. */
+  /** The listener's ports. @default every port that is asked for */
+  readonly ports?: readonly number[];
+  /** The listener's command line. */
+  readonly args?: readonly string[];
+  /** Connections whose process is unknown. */
+  readonly connections?: readonly Connection[];
+  /** Like `connections`, where the host's own end does not matter. */
   readonly peers?: readonly string[];
+  readonly processes?: readonly FakeProcess[];
 }
 
-/** @returns undefined if the script asks for something else */
-export function formatSockets(script: string, { listener, peers = [] }: Sockets): string | undefined {
-  if (!script.includes("/proc/net/tcp")) return undefined;
-  if (/[\n(]sockets 01 /.test(script)) return peers.map((peer) => `${OWN} ${endOf(peer)} 1\n`).join("");
-  return listener === undefined ? "" : `listener=0 ${listener}\n`;
+/** A host without sockets, processes or ZooKeeper files, which resolves no names. The hosts of a `FakeRuntime` start like this. */
+export function fakeIdleHost(host: FakeHost): FakeHost {
+  fakeSockets(host, {});
+  fakeNames(host, {});
+  return host
+    .on(findAllServersScript, () => [])
+    .on(findSupervisorScript, () => ({}))
+    .on(findProcessOwnerScript, () => undefined)
+    .on(listStoredFilesScript, () => ({ snapshots: [], logs: [] }));
 }
 
-/**
- * What a host says of its ZooKeeper, which runs as pid 7 on that file.
- * @returns undefined if the script asks for something else
- */
-export function formatServer(script: string, args: readonly string[], file: string): string | undefined {
-  if (script.includes("on_host()")) return `folder=data ${args[1]}\nfolder=logs ${args[2]}\n`;
-  if (!script.includes('echo "listener=$port $pid"')) return undefined;
-  return ["listener=2181 7", ...["java", "QuorumPeerMain", file].map((arg) => `arg=2181/7 ${arg}`)].join(
-    "\n",
+/** Replaces all sockets of the host. A function is called for each query. */
+export function fakeSockets(host: FakeHost, sockets: Sockets | (() => Sockets)): void {
+  const read = () => (typeof sockets === "function" ? sockets() : sockets);
+  host
+    .on(readSocketsScript, (params) => selectSockets(read(), params))
+    .on(findListenersScript, ({ args }) => selectListeners(read(), args))
+    .on(findServerProcessesScript, ({ port }) => selectListeners(read(), [port]));
+}
+
+/** @param addresses the addresses of each name that resolves */
+export function fakeNames(
+  host: FakeHost,
+  addresses: Readonly<Record<string, string | readonly string[]>>,
+): void {
+  host.on(resolveNamesScript, ({ args }) =>
+    args.flatMap((name) => [addresses[name] ?? []].flat().map((address) => ({ name, address }))),
   );
+}
+
+/** The listener of a ZooKeeper server that runs as pid 7 on that configuration file. */
+export function createServerSockets(file = "/etc/zoo.cfg"): Sockets {
+  return { listener: 7, ports: [2181], args: ["java", "QuorumPeerMain", file] };
+}
+
+/** A server process without a supervisor, which sees the same directories as its host unless `view` says otherwise. */
+export function fakeServerProcess(host: FakeHost, view: ProcessView = {}): void {
+  host
+    .on(inspectProcessScript, ({ dataDir, dataLogDir }) => ({ dataDir, dataLogDir, ...view }))
+    .on(findSupervisorScript, () => ({}));
 }
 
 /** /proc/net/fib_trie of a host with that address. */
 export const formatOwnAddress = (address: string) => Buffer.from(`  |-- ${address}\n     /32 host LOCAL\n`);
 
-const OWN = endOf("10.0.0.9:40000");
-
-/** An address in the form of /proc/net/tcp: hexadecimal, with the bytes of each group of four in reverse order. */
-export function endOf(end: string): string {
-  const { hostname, port } = new URL(`http://${end}`);
-  const bytes = hostname.startsWith("[")
-    ? bytesOfIpv6(hostname.slice(1, -1))
-    : hostname.split(".").map(Number);
-  const words = hex(bytes, 1).match(/.{8}/g) ?? [];
-  return `${words.map((word) => word.match(/../g)?.reverse().join("")).join("")}:${hex([Number(port)], 2)}`;
+/** The result of find-listeners.sh. */
+export function selectListeners({ listener, ports, args = [] }: Sockets, asked: readonly number[]) {
+  if (listener === undefined) return [];
+  return asked.filter((port) => ports?.includes(port) ?? true).map((port) => ({ port, pid: listener, args }));
 }
 
-function bytesOfIpv6(address: string): number[] {
-  const [before = [], after = []] = address.split("::").map((half) => half.split(":").filter(Boolean));
-  const zeros = Array<string>(8 - before.length - after.length).fill("0");
-  return [...before, ...zeros, ...after].flatMap((group) => {
-    const value = parseInt(group, 16);
-    return [value >> 8, value & 0xff];
-  });
+/** The result of read-sockets.sh, on a host with one network namespace. */
+export function selectSockets(
+  fake: Sockets,
+  { states, ownPorts, peerPorts, owners }: Parameters<typeof readSocketsScript.render>[0],
+): SocketTable {
+  const { connections = [], peers = [], processes = [] } = fake;
+  const listeners = selectListeners(fake, fake.ports ?? parseNumbers(ownPorts));
+  const matches = (list: string | undefined, value: number) => !list || parseNumbers(list).includes(value);
+  const sockets = [
+    ...listeners.map(({ port, pid }) => createSocket([`0.0.0.0:${port}`, "0.0.0.0:0"], [pid])),
+    ...connections.map((connection) => createSocket(connection, [])),
+    ...peers.map((peer) => createSocket(["10.0.0.9:40000", peer], [])),
+    ...processes.flatMap(({ pid, sockets: held }) =>
+      held.map((connection) => createSocket(connection, [pid])),
+    ),
+  ].filter(
+    ({ isListening, own, peer }) =>
+      states.includes(isListening ? SOCKET_STATES.listening : SOCKET_STATES.established) &&
+      matches(ownPorts, own.port) &&
+      matches(peerPorts, peer.port),
+  );
+  if (!owners) return { sockets: sockets.map((socket) => ({ ...socket, pids: [] })), processes: [] };
+  const owned = sockets.filter(({ pids }) => pids.some((pid) => owners === "all" || matches(owners, pid)));
+  return {
+    sockets: owned,
+    processes: processes
+      .filter(({ pid }) => owned.some(({ pids }) => pids.includes(pid)))
+      .map(({ pid, command, user = "app" }) => ({ pid, user, args: [command] })),
+  };
 }
 
-function hex(values: readonly number[], bytes: number): string {
-  return values
-    .map((value) =>
-      value
-        .toString(16)
-        .toUpperCase()
-        .padStart(2 * bytes, "0"),
-    )
-    .join("");
+function createSocket(connection: Connection, pids: readonly number[]): Socket {
+  const [own, peer] = [parseEnd(connection[0]), parseEnd(connection[1])];
+  return { own, peer, uid: 1000, isListening: peer.port === 0, pids };
+}
+
+/** Like the real parser, this unwraps IPv4-mapped addresses. */
+function parseEnd(end: string): End {
+  const colon = end.lastIndexOf(":");
+  return {
+    address: end.slice(0, colon).replace(/^\[(::ffff:)?|\]$/g, ""),
+    port: Number(end.slice(colon + 1)),
+  };
+}
+
+function parseNumbers(list: string | undefined): number[] {
+  return list ? list.split(" ").map(Number) : [];
 }

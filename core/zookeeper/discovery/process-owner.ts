@@ -5,9 +5,14 @@
  * was read from there must therefore run as that user, and never with the rights of our login.
  */
 import type { Host } from "../../host/contract";
-import { look } from "../../host/look";
 import { quoteCommand } from "../../host/quote";
+import { defineScript } from "../../host/script";
 import { USER_NAME } from "../config/supervisor-schema";
+
+export const findProcessOwnerScript = defineScript<{ pid: number }>(
+  __dirname,
+  "scripts/find-process-owner.sh",
+).returning((output) => output.first("owner"));
 
 /**
  * Returns the user who is responsible for what the process shows.
@@ -16,7 +21,7 @@ import { USER_NAME } from "../config/supervisor-schema";
  * its paths mean other files), or it is a setuid program, whose arguments were chosen by a less privileged caller
  */
 export async function findProcessOwner(host: Host, pid: number): Promise<string | undefined> {
-  const [owner] = (await look(host, PROCESS_OWNER, { args: [String(pid)] }))("owner");
+  const owner = await host.query(findProcessOwnerScript, { pid });
   return owner !== undefined && USER_NAME.test(owner) ? owner : undefined;
 }
 
@@ -24,8 +29,3 @@ export async function findProcessOwner(host: Host, pid: number): Promise<string 
 export function quoteCommandAs(user: string, argv: readonly string[]): string {
   return quoteCommand(user === "root" ? argv : ["runuser", "-u", user, "--", ...argv]);
 }
-
-/** $1 pid */
-const PROCESS_OWNER = `
-[ "/proc/$1/root" -ef / ] && [ ! -u "/proc/$1/exe" ] || exit 0
-stat -c owner=%U "/proc/$1" 2>/dev/null || :`;

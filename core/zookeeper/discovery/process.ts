@@ -1,6 +1,7 @@
 /** Finds the process of a server on its host, also in a container that has a network of its own. */
 import type { Endpoint, Host } from "../../host/contract";
-import { listenersBy, listenersOn, SOCKETS, type Listener } from "../../host/sockets";
+import { defineScript } from "../../host/script";
+import { listenersOn, parseListeners, type Listener } from "../../host/sockets";
 import { isLoopback, readOwnAddresses } from "../../host/addresses";
 
 /** A server's client port on its host. */
@@ -12,6 +13,15 @@ export interface ServerPort extends Endpoint<Host> {
   readonly containedWith?: string;
 }
 
+export const findServerProcessesScript = defineScript<{ port: number; dataDir: string }>(
+  __dirname,
+  "scripts/find-server-processes.sh",
+).returning(parseListeners);
+
+export const findAllServersScript = defineScript(__dirname, "scripts/find-all-servers.sh").returning(
+  parseListeners,
+);
+
 export const MAIN_CLASS = /(^|\.)(QuorumPeerMain|ZooKeeperServerMain)$/;
 
 /** Whether the process can be a ZooKeeper server. A proxy that holds the server's port is none. */
@@ -22,12 +32,12 @@ export function mayBeZooKeeper({ args }: Listener): boolean {
 /** The processes that hold the server's port: on the host, and in its container. */
 export function processesOf({ host, port, containedWith }: ServerPort): Promise<Listener[]> {
   if (containedWith === undefined) return listenersOn({ host, port });
-  return listenersBy(host, `${SERVERS}\npids=$(servers "$1" "$2") || exit 1`, [String(port), containedWith]);
+  return host.query(findServerProcessesScript, { port, dataDir: containedWith });
 }
 
 /** Every ZooKeeper server of the host, whatever its ports. */
 export function allServersOn(host: Host): Promise<Listener[]> {
-  return listenersBy(host, `${SERVERS}\npids=$(zookeepers)`, []);
+  return host.query(findAllServersScript, {});
 }
 
 /** The address at which the host reaches its container directly. Undefined if the server does not run in one. */
@@ -41,35 +51,3 @@ export async function containerAddressOf(server: ServerPort): Promise<string | u
   ]);
   return [...own].find((address) => !ofHost.has(address) && !isLoopback(address));
 }
-
-/**
- * For scripts. `zookeepers` prints the JVMs that run a server's main class. `servers PORT DATA_DIR` prints the processes
- * that listen on the port: those of the host, and, if there is a folder, those in containers that have it mounted.
- */
-export const SERVERS = `
-${SOCKETS}
-zookeepers() {
-  grep -lszxE 'org\\.apache\\.zookeeper\\.server\\.(quorum\\.QuorumPeerMain|ZooKeeperServerMain)' /proc/[0-9]*/cmdline |
-    cut -d / -f 3 | while read -r pid; do
-      case $(readlink "/proc/$pid/exe") in */java | */java\\ *) echo "$pid" ;; esac
-    done
-}
-has_mounted() {
-  [ ! "/proc/$1/root$2" -ef "$2" ] || return 0
-  folder=$2
-  while [ -n "$folder" ]; do
-    while read -r _ _ _ _ point _; do
-      [ ! "/proc/$1/root$(printf %b "$point")" -ef "$folder" ] || return 0
-    done < "/proc/$1/mountinfo"
-    folder=\${folder%/*}
-  done 2>/dev/null
-  return 1
-}
-servers() {
-  listeners "$1" || return 1
-  [ -n "$2" ] || return 0
-  for server in $(zookeepers); do
-    [ "$(readlink "/proc/$server/ns/net")" != "$(readlink /proc/self/ns/net)" ] || continue
-    [ -z "$(listening "$1" "$server" 2>/dev/null)" ] || ! has_mounted "$server" "$2" || echo "$server"
-  done
-}`;

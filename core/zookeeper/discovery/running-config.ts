@@ -8,7 +8,7 @@ import { readProperties } from "../../editors/properties/parse-properties";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
 import { ABSENT, attempt, known, unknown, type Fact } from "../../engine/fact";
 import type { Host } from "../../host/contract";
-import { firstAndRest, look } from "../../host/look";
+import { defineScript } from "../../host/script";
 import type { Listener } from "../../host/sockets";
 import { MAIN_CLASS } from "./process";
 import { propertiesIn } from "../config/settings";
@@ -35,6 +35,32 @@ export interface Container {
   readonly sharesRun: boolean;
 }
 
+export interface ProcessView extends Pick<RunningConfig, "hiddenFolders" | "container"> {
+  /** As the host sees it. Absent if it is neither a directory of the host nor a volume. */
+  readonly dataDir?: string;
+  readonly dataLogDir?: string;
+  /** An open transaction log outside `dataLogDir`. */
+  readonly strayLog?: string;
+  /** Options from the environment that the JVM reads before its arguments, and after them. */
+  readonly optionsBefore?: readonly string[];
+  readonly optionsAfter?: readonly string[];
+}
+
+export const inspectProcessScript = defineScript<{ pid: number; dataDir: string; dataLogDir: string }>(
+  __dirname,
+  "scripts/inspect-process.sh",
+).returning((output): ProcessView => ({
+  dataDir: output.first("data"),
+  dataLogDir: output.first("logs"),
+  hiddenFolders: (["dataDir", "dataLogDir"] as const).filter((key) => output.all("hidden").includes(key)),
+  strayLog: output.first("stray"),
+  optionsBefore: output.all("before"),
+  optionsAfter: output.all("after"),
+  container: output.has("network")
+    ? { subnets: output.all("subnet").map(readSubnet), sharesRun: output.has("run") }
+    : undefined,
+}));
+
 /**
  * The file is the argument after the main class, whatever its name. From 3.5 on, the members may be in a second file,
  * which `dynamicConfigFile` names.
@@ -54,28 +80,24 @@ async function readConfig(host: Host, server: Listener): Promise<Fact<RunningCon
   const { path, entries } = files.value;
   const dataDir = entries.get("dataDir") ?? "";
   const dataLogDir = entries.get("dataLogDir") ?? dataDir;
-  const found = await look(host, AS_SEEN, { args: [String(server.pid), dataDir, dataLogDir] });
-  const seen = new Map(found("folder").map(firstAndRest));
-  const hiddenFolders = (["dataDir", "dataLogDir"] as const).filter((key) => found("hidden").includes(key));
-  const onHost = hiddenFolders.includes("dataDir") ? dataDir : seen.get("data");
-  const logsOnHost = hiddenFolders.includes("dataLogDir") ? dataLogDir : seen.get("logs");
+  const view = await host.query(inspectProcessScript, { pid: server.pid, dataDir, dataLogDir });
+  const { hiddenFolders = [], strayLog, optionsBefore = [], optionsAfter = [], container } = view;
+  const onHost = hiddenFolders.includes("dataDir") ? dataDir : view.dataDir;
+  const logsOnHost = hiddenFolders.includes("dataLogDir") ? dataLogDir : view.dataLogDir;
   if (onHost === undefined || logsOnHost === undefined) {
     const folder = onHost === undefined ? dataDir : dataLogDir;
     return unknown(`a server (pid ${server.pid}) whose ${folder} is no folder of the host, nor a volume`);
   }
-  const [log] = found("stray");
-  if (log && !hiddenFolders.includes("dataLogDir"))
-    return unknown(`a server that writes ${log}, while ${path} has its logs in ${dataLogDir}`);
-  // The JVM reads these variables before its arguments, and the last of them after.
-  const ofJvm = propertiesIn([...found("before"), ...server.args, ...found("after")]);
-  const subnets = found("subnet").map(readSubnet);
+  if (strayLog && !hiddenFolders.includes("dataLogDir"))
+    return unknown(`a server that writes ${strayLog}, while ${path} has its logs in ${dataLogDir}`);
+  const ofJvm = propertiesIn([...optionsBefore, ...server.args, ...optionsAfter]);
   return known({
     path,
     entries: new Map([...ofJvm.entries, ...entries]),
     properties: ofJvm.properties,
     folders: { dataDir: trimSlash(onHost), dataLogDir: trimSlash(logsOnHost) },
     ...(hiddenFolders.length > 0 && { hiddenFolders }),
-    ...(found("network").length > 0 && { container: { subnets, sharesRun: found("run").length > 0 } }),
+    ...(container && { container }),
   });
 }
 
@@ -136,45 +158,7 @@ export function trimSlash(path: string): string {
 
 /** `000011AC 0000FFFF` of /proc/net/route → `172.17.0.0/16` */
 function readSubnet(line: string): string {
-  const [address, mask] = firstAndRest(line);
+  const [address = "", mask = ""] = line.split(" ");
   const bits = parseInt(mask, 16).toString(2).replaceAll("0", "").length;
   return `${[...Buffer.from(address, "hex")].reverse().join(".")}/${bits}`;
 }
-
-/**
- * $1 pid $2 dataDir $3 dataLogDir, as the process has them. Prints each folder as the host sees it, or that only the
- * process sees it, and each open log in another folder.
- *
- * A volume is a mount of the process that shows a part of a file system of the host (proc(5), mountinfo). The root of a
- * container does not count: the host sees it only while the container runs.
- */
-const AS_SEEN = `
-pid=$1
-[ -d "/proc/$pid/fd" ] || { echo "pid $pid has ended" >&2; exit 1; }
-on_host() {
-  case $1 in /*) inside=$1 ;; *) inside=$(readlink "/proc/$pid/cwd")/$1 ;; esac
-  if [ "/proc/$pid/root$inside" -ef "$inside" ]; then printf '%s\\n' "$inside"; return; fi
-  inside=$inside awk '
-    function below(path, top) { sub(/\\/$/, "", top); return index(path "/", top "/") == 1 ? substr(path, length(top) + 1) : "-" }
-    FNR == NR { if ($5 != "/" && (rest = below(ENVIRON["inside"], $5)) != "-") { device[++n] = $3; place[n] = $4 rest }; next }
-    { for (i = 1; i <= n; i++) if (device[i] == $3 && (rest = below(place[i], $4)) != "-") print ($5 == "/" ? "" : $5) rest }
-  ' "/proc/$pid/mountinfo" /proc/self/mountinfo | while read -r escaped; do
-    outside=$(printf %b "$escaped")
-    [ ! "/proc/$pid/root$inside" -ef "$outside" ] || { printf '%s\\n' "$outside"; break; }
-  done
-}
-data=$(on_host "$2") logs=$(on_host "$3")
-[ -z "$data" ] || printf 'folder=data %s\\n' "$data"
-[ -z "$logs" ] || printf 'folder=logs %s\\n' "$logs"
-exists_for_process() { case $1 in /*) [ -d "/proc/$pid/root$1" ] ;; *) [ -d "/proc/$pid/cwd/$1" ] ;; esac; }
-[ -n "$data" ] || ! exists_for_process "$2" || echo hidden=dataDir
-[ -n "$logs" ] || ! exists_for_process "$3" || echo hidden=dataLogDir
-find "/proc/$pid/fd" -lname '*/version-2/log.*' -printf '%l\\n' 2>/dev/null | while read -r log; do
-  [ "/proc/$pid/root\${log%/*}" -ef "$logs/version-2" ] || printf 'stray=%s\\n' "$log"
-done
-tr '\\0' '\\n' < "/proc/$pid/environ" |
-  sed -n 's/^JAVA_TOOL_OPTIONS=/before=/p; s/^JDK_JAVA_OPTIONS=/before=/p; s/^_JAVA_OPTIONS=/after=/p'
-[ "$(readlink "/proc/$pid/ns/net")" != "$(readlink /proc/self/ns/net)" ] || exit 0
-echo network=own
-awk 'NR > 1 && $3 == "00000000" { print "subnet=" $2, $8 }' "/proc/$pid/net/route"
-for run in /run /run/pulumi-zookeeper; do [ ! "/proc/$pid/root$run" -ef "$run" ] || echo run=shared; done`;

@@ -127,10 +127,8 @@ async function countClients(
 
 async function listConnections(server: Server, seen: SeenServer): Promise<Map<string, TcpConnection>> {
   const pid = ifKnown(seen.process)?.pid;
-  const lists = await Promise.all(
-    clientPortsOf(server, seen).map((own) => connectionsOf(server.host, { own }, pid)),
-  );
-  return new Map(lists.flat().map((connection) => [toConnectionKey(connection), connection]));
+  const connections = await connectionsOf(server.host, { own: clientPortsOf(server, seen) }, pid);
+  return new Map(connections.map((connection) => [toConnectionKey(connection), connection]));
 }
 
 function toConnectionKey({ own, peer }: Pick<TcpConnection, "own" | "peer">): string {

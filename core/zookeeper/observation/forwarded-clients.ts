@@ -46,13 +46,13 @@ async function observeThrough(old: Server, partner: Server): Promise<ForwardedCl
   const [seen, addresses, connections, cons] = await Promise.all([
     ifReachable(readSeen(old.endpoint)),
     addressesOf(old, partner),
-    ifReachable(Promise.all(allPortsOf(partner.ensemble).map((own) => connectionsOf(partner.host, { own })))),
+    ifReachable(connectionsOf(partner.host, { own: allPortsOf(partner.ensemble) })),
     ifReachable(partner.ask("cons")),
   ]);
   const through = old.name;
-  const ports = (connections ?? [])
-    .flat()
-    .flatMap(({ peer }) => (addresses.includes(peer.address) ? peer.port : []));
+  const ports = (connections ?? []).flatMap(({ peer }) =>
+    addresses.includes(peer.address) ? peer.port : [],
+  );
   const sessions = (cons?.kind === "answered" ? parseCons(cons.text) : []).filter((one) =>
     addresses.includes(one.address),
   );

@@ -6,7 +6,7 @@
 import { CommandFailed, HostUnreachable, Refusal } from "../../engine/errors";
 import { ABSENT, ifKnown, known, unknown, type Fact } from "../../engine/fact";
 import type { Host } from "../../host/contract";
-import { firstAndRest, look } from "../../host/look";
+import { defineScript } from "../../host/script";
 import { connectionsOf, type Listener } from "../../host/sockets";
 import type { SrvrAnswer } from "../protocol/srvr";
 import { isLead } from "../protocol/srvr";
@@ -106,17 +106,28 @@ async function observeServer(server: Server): Promise<ServerFacts> {
   }
 }
 
-/** $1 dataDir $2 dataLogDir. A file may be purged while it is listed. */
-const LIST_FILES = `
-list() { [ ! -d "$2/version-2" ] || find "$2/version-2/" -ignore_readdir_race -maxdepth 1 -type f -printf "$1=%s %f\\n"; }
-list data "$1" && list logs "$2"`;
+/** Unlike `listFiles`, this tolerates a concurrent purge, and includes names that a server would not write. */
+export const listStoredFilesScript = defineScript<{ dataDir: string; dataLogDir: string }>(
+  __dirname,
+  "list-stored-files.sh",
+).returning((output) => ({
+  snapshots: parseStoredFiles(output.all("data"), "snapshot."),
+  logs: parseStoredFiles(output.all("logs"), "log."),
+}));
+
+function parseStoredFiles(lines: readonly string[], prefix: string): StoredFile[] {
+  return lines.flatMap((line) => {
+    const name = line.slice(line.indexOf(" ") + 1);
+    return name.startsWith(prefix) ? { bytes: parseInt(line, 10), name } : [];
+  });
+}
 
 async function inspect(server: Server): Promise<SeenServer> {
   const { host, endpoint, folders } = server;
   const process = processIn(await processesOf(endpoint), endpoint.port);
   const running = ifKnown(process);
   const [files, config, supervisor] = await Promise.all([
-    look(host, LIST_FILES, { args: [folders.data, folders.log] }),
+    host.query(listStoredFilesScript, { dataDir: folders.data, dataLogDir: folders.log }),
     process.state === "unknown" ? process : readRunningConfig(host, running),
     running ? supervisorOf(host, running.pid) : ABSENT,
   ]);
@@ -124,19 +135,7 @@ async function inspect(server: Server): Promise<SeenServer> {
     readMyid(host, ifKnown(config)?.folders.dataDir ?? folders.data),
     server.status(),
   ]);
-  const stored = (key: string, prefix: string) =>
-    files(key)
-      .map(firstAndRest)
-      .flatMap(([bytes, name]) => (name.startsWith(prefix) ? [{ bytes: Number(bytes), name }] : []));
-  return {
-    process,
-    config,
-    supervisor,
-    myid: myid && normalId(myid),
-    answer,
-    snapshots: stored("data", "snapshot."),
-    logs: stored("logs", "log."),
-  };
+  return { process, config, supervisor, myid: myid && normalId(myid), answer, ...files };
 }
 
 /** A proxy beside the server's own process is that of its container's engine. */

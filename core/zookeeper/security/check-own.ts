@@ -5,7 +5,7 @@ import { gte, lt, satisfies } from "semver";
 import { namesOf } from "../../arguments/hosts";
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
 import type { Host, HostsByName } from "../../host/contract";
-import { look } from "../../host/look";
+import { defineScript } from "../../host/script";
 import { addressOf, type EnsembleArgs } from "../config/args";
 import { clientPortsIn, usesTls } from "../config/client-ports";
 import { settingsOf } from "../config/config-files";
@@ -85,18 +85,15 @@ const unusable = defineProblem("security-settings-unusable", (found: string, fix
   fix,
 }));
 
-/** $1 the servers' user, then paths. */
-const FOREIGN = `
-user=$1; shift
-for path; do
-  [ -e "$path" ] || [ -L "$path" ] || continue
-  [ -f "$path" ] && [ ! -L "$path" ] && [ "$(stat -c %U "$path")" = "$user" ] || echo "foreign=$path"
-done`;
+export const findForeignFilesScript = defineScript<{ user: string; args: readonly string[] }>(
+  __dirname,
+  "scripts/find-foreign-files.sh",
+).returning((output) => output.all("foreign"));
 
 /** The paths of `files` at which the host has something that we have not put there. */
 export async function foreignAmong(host: Host, { files, runAs }: EnsembleArgs): Promise<string[]> {
   const paths = filesOn(files, host.name).map(({ path }) => path);
-  return paths.length === 0 ? [] : (await look(host, FOREIGN, { args: [runAs, ...paths] }))("foreign");
+  return paths.length === 0 ? [] : host.query(findForeignFilesScript, { user: runAs, args: paths });
 }
 
 async function checkPlaces(host: Host, args: EnsembleArgs): Promise<Problem[]> {

@@ -10,6 +10,7 @@ import type { Duplex } from "node:stream";
 import { text } from "node:stream/consumers";
 import { Refusal } from "../../engine/errors";
 import { DialFailed } from "../../host/contract";
+import { defineScript } from "../../host/script";
 import type { ServerPort } from "../discovery/process";
 import { isFlag, type Settings } from "../config/settings";
 import { configuredAt, sectionOf } from "./credentials";
@@ -17,6 +18,11 @@ import { QUORUM_LOGIN } from "./quorum-login-class";
 import type { Configured } from "./stores";
 import { startTls } from "./tls";
 import { isEnabled } from "../config/setting-values";
+
+const runQuorumLoginScript = defineScript<{ pid?: number; class: string; args: readonly string[] }>(
+  __dirname,
+  "scripts/run-quorum-login.sh",
+);
 
 /**
  * @param name the leader's, as its own line of zoo.cfg has it
@@ -43,11 +49,11 @@ async function logIn(
 ): Promise<Duplex> {
   const principal = settings.get("quorum.auth.kerberos.servicePrincipal") ?? "zkquorum/localhost";
   const java = [...flagsOf(settings), "QuorumLogin", principal, sectionOf(settings, "learner"), name];
-  const held = await host.hold(["sh", "-c", RUN, "sh", String(pid), QUORUM_LOGIN.base64, ...java]);
+  const held = await host.spawn(runQuorumLoginScript, { pid, class: QUORUM_LOGIN.base64, args: java });
   let leader: Duplex | undefined;
   try {
     const [, port, token = ""] = /^login=(\d+) (\S+)$/.exec(held.firstLine) ?? [];
-    if (held.firstLine === GONE) throw ended(host.name);
+    if (held.firstLine === "ended") throw ended(host.name);
     if (port === undefined) throw refused(host.name, held.firstLine);
     const dialHelper = async () => {
       const socket = await host.dial(Number(port), "127.0.0.1");
@@ -85,27 +91,11 @@ function flagsOf(settings: Settings): string[] {
     .map(([key, value]) => `${isFlag(key) ? "" : "-Dzookeeper."}${key}=${value}`);
 }
 
-const GONE = "the server has ended";
-
-/** $1 the server's pid $2 our class, then the arguments of the JVM. The first line is the helper's, or why there is none. */
-const RUN = `
-pid=$1 class=$2; shift 2
-PATH=$PATH:/usr/sbin:/sbin; unset JAVA_TOOL_OPTIONS
-trap '' HUP PIPE
-{ cd "/proc/$pid/cwd" && java=$(readlink "/proc/$pid/exe") && user=$(stat -c %U "/proc/$pid/"); } || { echo "${GONE}"; exit; }
-[ "/proc/$pid/root" -ef / ] || { echo "it runs in a container"; exit; }
-jars=$(tr '\\0' '\\n' <"/proc/$pid/cmdline" | sed -n '/^-\\(cp\\|classpath\\)$/{n;p;q}')
-[ -n "$jars" ] || jars=$(tr '\\0' '\\n' <"/proc/$pid/environ" | sed -n 's/^CLASSPATH=//p')
-folder=$(mktemp -d) || exit 1
-trap 'rm -rf "$folder"' EXIT
-echo "$class" | base64 -d >"$folder/QuorumLogin.class"
-echo '<configuration/>' >"$folder/logback.xml"; : >"$folder/log4j.properties"
-chmod -R a+rX "$folder"
-runuser -u "$user" -- "\${java% (deleted)}" -Xmx64m -XX:TieredStopAtLevel=1 -cp "$folder:$jars" "$@" </dev/null 2>"$folder/errors" |
-  grep --line-buffered '^login=' || { grep -v '^[[:space:]]' "$folder/errors" | tail -n 1; echo "no reason given"; }`;
-
 function ended(host: string): DialFailed {
-  return new DialFailed(host, "failed", { reason: `${GONE}, or no longer leads`, fix: "Check its log." });
+  return new DialFailed(host, "failed", {
+    reason: "the server has ended, or no longer leads",
+    fix: "Check its log.",
+  });
 }
 
 function refused(where: string, why: string): Refusal {

@@ -6,6 +6,7 @@ import { createHash, createPrivateKey, X509Certificate } from "node:crypto";
 import type { SecureContextOptions } from "node:tls";
 import { Refusal, textOf } from "../../engine/errors";
 import type { Host } from "../../host/contract";
+import { defineScript } from "../../host/script";
 import type { Settings } from "../config/settings";
 
 /** A server's settings and files: those that it runs on, or those that it will get. */
@@ -42,7 +43,7 @@ async function readStore(server: Configured, setting: string): Promise<Store> {
 export async function readChain(server: Configured, prefix: TlsPrefix): Promise<X509Certificate[]> {
   const store = await readStore(server, `${prefix}.keyStore`);
   if (store.type !== "PEM") {
-    const entries = (await keytool(server, store, LIST)).split("Entry type: ");
+    const entries = (await keytool(server, store)).split("Entry type: ");
     return certificatesIn(server, store, entries.find((one) => one.startsWith("PrivateKeyEntry")) ?? "");
   }
   const chain = certificatesIn(server, store, String(store.content));
@@ -64,7 +65,7 @@ export async function readTrusted(
   return certificatesIn(
     server,
     store,
-    store.type === "PEM" ? String(store.content) : await keytool(server, store, LIST),
+    store.type === "PEM" ? String(store.content) : await keytool(server, store),
   );
 }
 
@@ -72,7 +73,7 @@ export async function readTrusted(
 export async function readIdentity(server: Configured, prefix: TlsPrefix): Promise<SecureContextOptions> {
   const store = await readStore(server, `${prefix}.keyStore`);
   if (store.type === "PEM") return { key: store.content, cert: store.content, passphrase: store.password };
-  return { pfx: Buffer.from(await keytool(server, store, EXPORT), "base64"), passphrase: IN_TRANSIT };
+  return { pfx: Buffer.from(await keytool(server, store, IN_TRANSIT), "base64"), passphrase: IN_TRANSIT };
 }
 
 function certificatesIn(server: Configured, store: Store, text: string): X509Certificate[] {
@@ -107,39 +108,22 @@ function unopened({ host, pid }: Configured, { setting, path, type }: Store, why
 /** keytool wants a password for what it exports. SSH protects it. */
 const IN_TRANSIT = "in-transit";
 
-/** $1 the store's type $2 the pid of a server, or nothing. Reads a line with the password, and then the store. */
-const OPEN = `
-IFS= read -r STORE_PASSWORD; export STORE_PASSWORD; unset JAVA_TOOL_OPTIONS
-folder=$(mktemp -d -p /dev/shm 2>/dev/null || mktemp -d) || exit 1
-trap 'rm -rf "$folder"' EXIT; trap 'exit 1' HUP PIPE TERM
-cat >"$folder/store"
-java=$(readlink -f "\${JAVA_HOME:+$JAVA_HOME/bin/java}" || readlink -f "$(command -v java)") user=$(id -un)
-# The server may have a Java of its own. Whoever can replace that must gain nothing by it.
-# An update of Java may have removed the one that it runs on.
-if [ -n "$2" ] && [ "/proc/$2/root" -ef / ] && own=$(readlink "/proc/$2/exe") && [ -x "\${own%/*}/keytool" ]; then
-  java=$own user=$(stat -c %U "/proc/$2/") && chown "$user" "$folder/store" "$folder" || exit 1
-fi
-keytool=\${java%/*}/keytool PATH=$PATH:/usr/sbin:/sbin
-tool() { runuser -u "$user" -- "$keytool" -J-Duser.language=en -J-XX:TieredStopAtLevel=1 "$@" 2>&1 </dev/null; }`;
-
-const LIST = `${OPEN}
-tool -list -rfc -keystore "$folder/store" -storetype "$1" -storepass:env STORE_PASSWORD`;
-
-const EXPORT = `${OPEN}
-said=$(tool -importkeystore -noprompt -srckeystore "$folder/store" -srcstoretype "$1" -srcstorepass:env STORE_PASSWORD \\
-  -destkeystore "$folder/out" -deststoretype PKCS12 -deststorepass ${IN_TRANSIT} -destkeypass ${IN_TRANSIT}) || { echo "$said"; exit 1; }
-runuser -u "$user" -- base64 "$folder/out"`;
+const runKeytoolScript = defineScript<{ storeType: string; pid?: number; exportPassword?: string }>(
+  __dirname,
+  "scripts/run-keytool.sh",
+).returning((output) => output);
 
 /** By a hash of all that keytool gets. It takes a second to start, and clients may be waiting. */
 const printed = new Map<string, string>();
 
-async function keytool(server: Configured, store: Store, script: string): Promise<string> {
+/** @returns the certificates of the store, or, with `exportPassword`, the whole store as PKCS12 in base64 */
+async function keytool(server: Configured, store: Store, exportPassword = ""): Promise<string> {
   const stdin = Buffer.concat([Buffer.from(`${store.password}\n`), store.content]);
-  const hash = createHash("sha256").update(`${script}${store.type}`).update(stdin).digest("hex");
+  const hash = createHash("sha256").update(`${exportPassword} ${store.type}`).update(stdin).digest("hex");
   const known = printed.get(hash);
   if (known !== undefined) return known;
-  const args = [store.type, String(server.pid ?? "")];
-  const { code, stdout, stderr } = await server.host.script(script, args, { stdin, accept: "any" });
+  const params = { storeType: store.type, pid: server.pid, exportPassword };
+  const { code, stdout, stderr } = await server.host.exec(runKeytoolScript, params, { stdin, accept: "any" });
   if (code !== 0) throw unopened(server, store, (stdout || stderr).trim().split("\n")[0] ?? "");
   printed.set(hash, stdout);
   return stdout;

@@ -18,7 +18,7 @@ const [OLD, NEW] = [configOf("10.0.0.11"), configOf("10.0.0.21")];
 function scene(files: Record<string, string>) {
   const runtime = runtimeOf(FORWARD, ["ck1"]);
   const host = runtime.host("ck1");
-  const server = play(host, { loaded: "", resolves: ["10.0.0.11 zk-old1"] }, files);
+  const server = play(host, { loaded: "", resolves: { "zk-old1": ["10.0.0.11"] } }, files);
   return {
     host,
     server,

@@ -59,7 +59,7 @@ test("18.16 is judged by its host's sockets, with names as that host resolves th
     from: ensembleAt("source", "old.example"),
     to: ensembleAt("target", "new.example"),
   };
-  const resolves = ["10.0.0.11 old.example", "fe80::21 new.example", "10.0.0.21 new.example"];
+  const resolves = { "old.example": ["10.0.0.11"], "new.example": ["fe80::21", "10.0.0.21"] };
   const sees = (peers: string[]) =>
     scene({ ...ON_TARGET, version: "18.16.1", resolves, peers }, direction).observe();
   expect(await sees(["[::ffff:10.0.0.21]:2181"])).toEqual({

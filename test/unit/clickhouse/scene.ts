@@ -6,8 +6,9 @@ import { findSameFiles, listFiles } from "../../../core/consumers/clickhouse/obs
 import { findService } from "../../../core/consumers/clickhouse/recognize";
 import { readInstalledVersion } from "../../../core/consumers/clickhouse/version";
 import { DialFailed } from "../../../core/host/contract";
+import { findSupervisorScript } from "../../../core/zookeeper/discovery/supervisor";
 import { moving } from "../consumer-scene";
-import { formatSockets } from "../sockets";
+import { fakeNames, fakeSockets } from "../sockets";
 import type { FakeHost } from "../runtime";
 
 export const RESTART = "restart it";
@@ -45,8 +46,8 @@ export interface FakeServer {
   sessions: Record<string, string>;
   /** Whom its host is connected to. */
   peers: string[];
-  /** An address and its name each. */
-  resolves: string[];
+  /** The addresses of each name. */
+  resolves: Record<string, string[]>;
   /** Its answer to a statement, instead of the usual one. An Error is a refusal. */
   answer?: (sql: string) => string | Error | undefined;
   readonly asked: string[];
@@ -66,7 +67,7 @@ export function play(
     version: "25.8.2.1",
     sessions: {},
     peers: [],
-    resolves: [],
+    resolves: {},
     asked: [],
     ...given,
   };
@@ -86,15 +87,17 @@ export function play(
   host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
   host.answer = (text, [path = "", copy = ""]) => {
     if (text.includes("cp -p")) host.files.set(copy, host.files.get(path)!);
-    const resolved = text.includes("getent") ? server.resolves : [];
-    return formatSockets(text, { peers: server.peers }) ?? resolved.map((line) => `${line}\n`).join("");
+    return "";
   };
+  fakeSockets(host, () => ({ peers: server.peers }));
+  fakeNames(host, server.resolves);
   host.onUserCommand = (command) => {
     if (command === RESTART) server.running = true;
     return "";
   };
   host
     .on(readInstalledVersion, () => server.version)
+    .on(findSupervisorScript, () => ({}))
     .on(findService, () => undefined)
     .on(findMergedConfig, () => undefined)
     .on(listFiles, () => [])

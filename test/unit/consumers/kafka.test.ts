@@ -5,6 +5,7 @@ import { FakeHost, FakeRuntime } from "../runtime";
 import { kafka } from "../../../core/consumers/kafka/driver";
 import { moving, NEVER_MOVED } from "../consumer-scene";
 import { hosts } from "../zookeeper/samples";
+import { findSupervisorScript } from "../../../core/zookeeper/discovery/supervisor";
 
 test("a broker's id is in its file, or else in its data folder", async () => {
   const host = new FakeHost("kafka1");
@@ -28,9 +29,12 @@ test.each([
 });
 
 test("init finds the file of a broker, unless its command line overrides the connect string", async () => {
-  const host = Object.assign(new FakeHost("kafka1"), {
-    run: async () => ({ code: 0, stdout: "/opt/kafka\n", stderr: "" }),
-  });
+  const host = Object.assign(
+    new FakeHost("kafka1").on(findSupervisorScript, () => ({})),
+    {
+      run: async () => ({ code: 0, stdout: "/opt/kafka\n", stderr: "" }),
+    },
+  );
   const args = ["java", "-cp", "libs/*", "kafka.Kafka", "config/server.properties"];
   const program = { pid: 7, name: "kafka.Kafka", user: "kafka", args, listens: [9092], connections: [] };
   expect(await recognizeConsumer(program, host)).toMatchObject({

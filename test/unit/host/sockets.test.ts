@@ -1,16 +1,19 @@
 /** This machine's shell runs the real scripts on this machine's own sockets. */
 import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Server, type Socket } from "node:net";
+import { userInfo } from "node:os";
+import { resolveNames } from "../../../core/host/addresses";
+import { programsConnectedTo } from "../../../core/host/programs";
 import {
   connectionsOf,
+  connectionsOfProcesses,
   isListening,
   listenersOn,
   listenersOnPorts,
+  readSocketsScript,
   type TcpConnection,
 } from "../../../core/host/sockets";
-import { endOf } from "../sockets";
 import { shellHost } from "../shell";
-import { FakeHost } from "../runtime";
 
 const host = shellHost("zk1");
 
@@ -76,13 +79,52 @@ test("an IPv4 client of a server that listens on IPv6 goes by its IPv4 address",
   expect(await connectionsOf(host)).toContainEqual({ own, peer, uid });
 });
 
-test("addresses as the kernel writes them", async () => {
-  const played = new FakeHost("zk1");
-  const ip6 = "B80D0120000000000000000001000000:0885";
-  played.answer = () => `${endOf("10.0.0.1:2181")} ${ip6} 7 101\n`;
-  expect(await connectionsOf(played)).toEqual([
-    { own: { address: "10.0.0.1", port: 2181 }, peer: { address: "2001:db8::1", port: 2181 }, uid: 101 },
+test("addresses as the kernel writes them", () => {
+  const stdout = "socket=0100000A:0885 B80D0120000000000000000001000000:0885 7 101 01\n";
+  expect(readSocketsScript.parse({ code: 0, stdout, stderr: "" }).sockets).toEqual([
+    {
+      own: { address: "10.0.0.1", port: 2181 },
+      peer: { address: "2001:db8::1", port: 2181 },
+      uid: 101,
+      isListening: false,
+      pids: [],
+    },
   ]);
+});
+
+test("one query returns the connections to several ports", async () => {
+  const ports = [await listen("127.0.0.1"), await listen("127.0.0.1"), await listen("127.0.0.1")];
+  for (const port of ports) await dial(port, "127.0.0.1");
+  const connections = await connectionsOf(host, { own: ports.slice(0, 2) });
+  expect(new Set(connections.map(({ own }) => own.port))).toEqual(new Set(ports.slice(0, 2)));
+});
+
+test("connections are matched with the processes that hold them", async () => {
+  const port = await listen("127.0.0.1");
+  const { localPort } = await dial(port, "127.0.0.1");
+  const connection = { own: { address: "127.0.0.1", port: localPort }, peer: { address: "127.0.0.1", port } };
+  expect(await programsConnectedTo(host, [port])).toEqual([
+    {
+      pid: process.pid,
+      name: expect.any(String),
+      user: userInfo().username,
+      args: expect.arrayContaining([process.argv0]),
+      listens: expect.arrayContaining([port]),
+      connections: [connection],
+    },
+  ]);
+  expect(await connectionsOfProcesses(host, [process.pid])).toContainEqual(
+    expect.objectContaining(connection),
+  );
+  expect(await connectionsOfProcesses(host, [process.ppid])).not.toContainEqual(
+    expect.objectContaining(connection),
+  );
+});
+
+test("a name resolves to its addresses, and an address only to itself", async () => {
+  const addresses = await resolveNames(host, ["localhost", "10.0.0.1"]);
+  expect(addresses.get("localhost")).toContain("127.0.0.1");
+  expect(addresses.get("10.0.0.1")).toEqual(["10.0.0.1"]);
 });
 
 test.each([
@@ -92,4 +134,5 @@ test.each([
   const port = await listen("127.0.0.1");
   const limited = shellHost("zk1", broken);
   await expect(listenersOn({ host: limited, port })).rejects.toThrow("exit code 1");
+  if (broken.startsWith("awk")) await expect(connectionsOf(limited)).rejects.toThrow("exit code 1");
 });

@@ -10,7 +10,7 @@ import {
 } from "../../../core/journal/unexpected-starts";
 import { args } from "../clickhouse/scene";
 import { moving, runtimeOf } from "../consumer-scene";
-import { formatSockets } from "../sockets";
+import { fakeSockets } from "../sockets";
 import { contextOf, FakeRuntime } from "../runtime";
 
 const SERVER = { host: "ck1", consumer: "ck", since: "move-1" };
@@ -50,8 +50,9 @@ test("stopped, and cut off before anybody heard of it: the next look still tells
       runs = false;
       throw new Error("the connection is gone");
     }
-    return formatSockets(text, { listener: runs ? 7 : undefined, peers: ["10.0.0.11:2181"] }) ?? "";
+    return "";
   };
+  fakeSockets(host, () => ({ listener: runs ? 7 : undefined, peers: ["10.0.0.11:2181"] }));
   const down = ensureServerIsDown.handler;
   await expect(down.apply(contextOf(STEP, runtime))).rejects.toThrow("the connection is gone");
   expect(await down.observe(contextOf(STEP, runtime))).toMatchObject({

@@ -16,6 +16,7 @@ import { FakeHost } from "../runtime";
 import { answering } from "../zookeeper/answering";
 import { ensembleInput, existing } from "../zookeeper/samples";
 import { play, playing, toy } from "./toy-consumer";
+import { fakeIdleHost } from "../sockets";
 
 // The toy takes the place of Pegasus in the list of kinds.
 jest.mock("../../../core/consumers/pegasus/driver", () => ({
@@ -32,7 +33,7 @@ let failing: Record<string, Error>;
 beforeEach(() => {
   [state, failing] = [{ on: "source", isPaused: false }, {}];
   setProgressSink(() => undefined);
-  fake.runtime.hosts.set("toy1", new FakeHost("toy1"));
+  fake.runtime.hosts.set("toy1", fakeIdleHost(new FakeHost("toy1")));
   runs(NEW, "serving");
   // Its host reaches every server.
   fake.runtime.host("toy1").dial = async () => answering("follower");

@@ -4,7 +4,11 @@ import { fake, migration, moved, NEW, OLD, preview, runs } from "./fake-migratio
 import { Readable } from "node:stream";
 import { planRollback } from "../../../core/migration/plan/rollback";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
-import { endOf } from "../sockets";
+import type { Script } from "../../../core/host/contract";
+import { inspectProcessScript, type ProcessView } from "../../../core/zookeeper/discovery/running-config";
+import { findSupervisorScript } from "../../../core/zookeeper/discovery/supervisor";
+import { listStoredFilesScript } from "../../../core/zookeeper/observation/observe";
+import { createServerSockets, fakeServerProcess, fakeSockets, type Sockets } from "../sockets";
 import { answering, type State } from "../zookeeper/answering";
 import { recorded } from "../zookeeper/protocol/recorded";
 import { existing, hosts } from "../zookeeper/samples";
@@ -74,10 +78,10 @@ describe("members", () => {
     beforeEach(() => edit(OLD, (text) => text.replace(/server\.3.*/, "")));
 
     test("are found in the leader's connections", async () => {
-      const lines = ["12", "13"].map(
-        (host) => `${endOf("10.0.0.11:2888")} ${endOf(`10.0.0.${host}:4000`)} 1\n`,
-      );
-      prints("zk-old1", (_, [port]) => (port === "2888" ? lines.join("") : undefined));
+      fakeSockets(fake.runtime.host("zk-old1"), {
+        ...createServerSockets(),
+        connections: ["12", "13"].map((host) => ["10.0.0.11:2888", `10.0.0.${host}:4000`]),
+      });
       expect(await preview(two())).toContain("followed from 10.0.0.13,");
     });
 
@@ -137,17 +141,18 @@ describe("the configuration", () => {
   });
 });
 
-test.each([
-  ["no process listens", "listener=$port", "", "no process of zk-old2 listens"],
+test.each<[string, Sockets, ProcessView, string]>([
+  ["no process listens", {}, {}, "no process of zk-old2 listens"],
+  ["a proxy holds its port", { listener: 9, args: ["docker-proxy"] }, {}, "(docker-proxy), which is not"],
   [
-    "a proxy holds its port",
-    "listener=$port",
-    "listener=2181 9\narg=2181/9 docker-proxy\n",
-    "(docker-proxy), which is not",
+    "its data is only in its container",
+    createServerSockets(),
+    { dataDir: undefined, dataLogDir: undefined },
+    "is no folder of the host, nor a volume",
   ],
-  ["its data is only in its container", "on_host()", "", "is no folder of the host, nor a volume"],
-])("a server that answers is refused if %s", async (_, script, output, found) => {
-  prints("zk-old2", (text) => (text.includes(script) ? output : undefined));
+])("a server that answers is refused if %s", async (_, sockets, view, found) => {
+  fakeSockets(fake.runtime.host("zk-old2"), sockets);
+  fakeServerProcess(fake.runtime.host("zk-old2"), view);
   expect(await preview(migration())).toContain(found);
 });
 
@@ -163,7 +168,9 @@ describe("the target", () => {
   });
 
   test("that is stopped is refused if its files have znodes", async () => {
-    prints("zk-new2", (text) => (text.includes("$1=%s") ? "logs=100 log.1\n" : undefined));
+    fake.runtime
+      .host("zk-new2")
+      .on(listStoredFilesScript, () => ({ snapshots: [], logs: [{ name: "log.1", bytes: 100 }] }));
     fake.runtime.host("zk-new2").on(listFilesScript, () => toDataFiles({ "log.1": 100 }));
     Object.assign(fake.runtime.host("zk-new2"), {
       readStream: async () => Readable.from([recorded("3.7.1", "log.1")]),
@@ -198,11 +205,17 @@ describe("a data directory", () => {
     edit(OLD, (text) => text.replace(existing.dataDir, dataDir));
     for (const name of OLD) {
       fake.runtime.host(name).files.set(`${dataDir}/myid`, Buffer.from(name.slice(-1)));
-      prints(name, (text) => {
-        if (text.includes("on_host()"))
-          return [`folder=data ${dataDir}`, `folder=logs ${dataDir}`, ...lines].join("\n");
-        return /RuntimeDirectory|say runit/.test(text) ? lines.join("\n") : undefined;
-      });
+      const parse = <Result>(script: Script<never, Result>) =>
+        script.parse({
+          code: 0,
+          stdout: [`data=${dataDir}`, `logs=${dataDir}`, ...lines].join("\n"),
+          stderr: "",
+        });
+      fake.runtime
+        .host(name)
+        .on(inspectProcessScript, () => parse(inspectProcessScript))
+        .on(findSupervisorScript, () => parse(findSupervisorScript));
+      prints(name, (text) => (text.includes("RuntimeDirectory") ? lines.join("\n") : undefined));
     }
     return preview(migration({ source: { ...existing, dataDir } }));
   }

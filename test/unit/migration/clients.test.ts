@@ -1,13 +1,13 @@
 /** How the preflight tells the consumers' connections from those of other clients. */
 import { CLICKHOUSE, fake, migration, NEW, OLD, runs } from "./fake-migration";
 import type { ActiveSide } from "../../../core/engine/operation";
+import { readSocketsScript } from "../../../core/host/sockets";
 import { argumentsOf } from "../../../core/migration/state/args";
 import { checkForeign, sortClients } from "../../../core/migration/preflight/clients";
 import { formatClient } from "../../../core/zookeeper/observation/clients";
 import { observeEnsemble } from "../../../core/zookeeper/observation/observe";
 import { FakeHost } from "../runtime";
-import { endOf, formatOwnAddress } from "../sockets";
-import { formatProcesses, type FakeProcess } from "../zookeeper/client-sockets";
+import { createServerSockets, fakeSockets, formatOwnAddress, type FakeProcess } from "../sockets";
 
 const CLICKHOUSE_PROCESS: FakeProcess = {
   pid: 70,
@@ -17,21 +17,14 @@ const CLICKHOUSE_PROCESS: FakeProcess = {
 
 /** @param listPeers called whenever the server's sockets are read */
 function setConnections(server: string, own: string, listPeers: () => readonly string[]): void {
-  const host = fake.runtime.host(server);
-  const { answer } = host;
-  host.answer = (script, args, stdin) =>
-    args[0] === "2181" && script.includes('sockets 01 "$1"')
-      ? listPeers()
-          .map((peer) => `${endOf(own)} ${endOf(peer)} 1 0\n`)
-          .join("")
-      : (answer?.(script, args, stdin) ?? "");
+  fakeSockets(fake.runtime.host(server), () => ({
+    ...createServerSockets(),
+    connections: listPeers().map((peer) => [own, peer]),
+  }));
 }
 
 function setProcesses(name: string, ...processes: FakeProcess[]): void {
-  const host = fake.runtime.host(name);
-  const { answer } = host;
-  host.answer = (script, args, stdin) =>
-    formatProcesses(script, args, processes) ?? answer?.(script, args, stdin) ?? "";
+  fakeSockets(fake.runtime.host(name), { processes });
 }
 
 async function sort(options: object, side: ActiveSide = "source") {
@@ -59,8 +52,11 @@ test("a connection from a consumer's host without a known process is foreign, an
 });
 
 test("a connection that closes before its host's processes are listed is not reported", async () => {
-  const { scripts } = fake.runtime.host("ck1");
-  const isListed = () => scripts.some(({ text }) => formatProcesses(text, [], []) !== undefined);
+  const isListed = () =>
+    fake.runtime
+      .host("ck1")
+      .callsTo(readSocketsScript)
+      .some(({ owners }) => owners === "all");
   setConnections("zk-old1", "10.0.0.11:2181", () => [
     "10.0.0.31:40001",
     ...(isListed() ? [] : ["10.0.0.31:40002"]),

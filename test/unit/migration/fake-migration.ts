@@ -18,7 +18,7 @@ import { contextOf, FakeRuntime } from "../runtime";
 import { answering, type State } from "../zookeeper/answering";
 import { ensemble, ensembleInput, existing, hosts } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
-import { formatOwnAddress, formatServer } from "../sockets";
+import { createServerSockets, fakeServerProcess, fakeSockets, formatOwnAddress } from "../sockets";
 import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
 import { toDataFiles } from "../data-files";
 
@@ -88,11 +88,9 @@ export function runs(
     host.files.set(file, Buffer.from([`dataDir=${dataDir}`, ...members, cfg].join("\n")));
     host.files.set(`${dataDir}/myid`, Buffer.from(name.slice(-1)));
     host.files.set("/proc/net/fib_trie", formatOwnAddress(`10.0.0.${tens}${name.slice(-1)}`));
-    host.answer = (text, args) => {
-      if (how === "stopped") return "";
-      const isAsked = client && args[0] === "2181" && text.includes('sockets 01 "$1"');
-      return formatServer(text, args, file) ?? (isAsked ? "0B00000A:0885 6300000A:C000 1\n" : "");
-    };
+    const connections = client ? [["10.0.0.11:2181", "10.0.0.99:49152"] as const] : [];
+    fakeSockets(host, how === "stopped" ? {} : { ...createServerSockets(file), connections });
+    fakeServerProcess(host);
   });
 }
 

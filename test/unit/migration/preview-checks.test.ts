@@ -8,7 +8,7 @@ import { planFinalize } from "../../../core/migration/plan/finalize";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/migration/operations/preview";
 import { previewChecks } from "../../../core/migration/session/preview-checks";
-import { formatSockets } from "../sockets";
+import { fakeSockets } from "../sockets";
 import { answering } from "../zookeeper/answering";
 import { hosts } from "../zookeeper/samples";
 
@@ -29,7 +29,7 @@ function declareApp({ isHealthy }: { isHealthy: boolean }) {
   const commands: string[] = [];
   host.files.set("/etc/app.properties", Buffer.from("zk=10.0.0.11:2181\n"));
   host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
-  host.answer = (text) => formatSockets(text, { peers: ["10.0.0.11:2181"] }) ?? "";
+  fakeSockets(host, { peers: ["10.0.0.11:2181"] });
   host.writeFile = () => Promise.reject(new Error("a preview must not write"));
   host.onUserCommand = (command) => {
     commands.push(command);

@@ -18,6 +18,7 @@ import { appendToLog, createTxn, EMPTY_LOG, EMPTY_TREE, encodeSnapshot } from ".
 import { ensembleInput, hosts } from "../zookeeper/samples";
 import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
 import { toDataFiles } from "../data-files";
+import { listStoredFilesScript } from "../../../core/zookeeper/observation/observe";
 
 jest.mock("../../../core/zookeeper/tree/survey", () => ({
   surveyTree: async () => ({ znodes: 1, bytes: 1, masked: [] }),
@@ -75,9 +76,12 @@ function leaveOnTarget(
   for (const name of NEW) {
     const host = fake.runtime.host(name);
     host.on(listFilesScript, () => toDataFiles({ "snapshot.1": 100, "log.2": 100 }));
+    host.on(listStoredFilesScript, () => ({
+      snapshots: [{ name: "snapshot.1", bytes: 100 }],
+      logs: [{ name: "log.2", bytes: 100 }],
+    }));
     host.answer = (text) => {
       if (text.includes("migration-*")) return `\u0001${folderOf("migration-rehearsal")}\n${journal}`;
-      if (text.includes("$1=%s")) return "data=100 snapshot.1\nlogs=100 log.2\n";
       return text.includes("! is_disabled") && disabled.includes(name) ? "yes\n" : "";
     };
     const readStream = async (path: string) =>

@@ -15,7 +15,7 @@ import {
 } from "./cluster";
 import { EMPTY_TREE } from "./data-files";
 import { countWrites, settle } from "./invariants";
-import { SERVER_CONFIG } from "./script-texts";
+import { SERVER_CONFIG } from "./scripts/processes";
 import { startServer, writeSnapshot } from "./zookeeper";
 
 export interface Scenario extends Setup {

@@ -7,18 +7,14 @@
 import { posix } from "node:path";
 import { CommandFailed } from "../../../core/engine/errors";
 import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
-import { endOf } from "../sockets";
 import { startConsumer, stopConsumer } from "./clients";
 import type { Cluster, Machine, ServerMachine } from "./cluster";
-import { isServer, LAYOUTS, QUORUM_PORT } from "./cluster";
 import { EMPTY_LOG } from "./data-files";
 import type { Disk } from "./disk";
 import { NotModelled } from "./not-modelled";
 import { loadData, writeSnapshot } from "./zookeeper";
 import { RENAMED_MYID } from "../../../core/zookeeper/server/disable";
 
-export const SERVER_PID = 7;
-export const SERVER_CONFIG = "/etc/zoo.cfg";
 const FENCE_NAMES = [NO_LOG, NO_LOG_DIR];
 
 interface Context {
@@ -138,10 +134,6 @@ const QUERIES: Readonly<Record<string, Script>> = {
     }
     return "empty";
   },
-  'list data "$1"': ({ disk }, dataDir, dataLogDir) => [
-    listFiles(disk, dataDir).map((line) => `data=${line}`),
-    listFiles(disk, dataLogDir).map((line) => `logs=${line}`),
-  ],
   'find "$1/data/version-2" -type f': ({ disk }, staging) => disk.list(`${staging}/data/version-2`),
   'if [ -s "$1/fold.pid" ]': () => undefined,
   'chown -hR "$2:" .': () => undefined,
@@ -167,41 +159,6 @@ const QUERIES: Readonly<Record<string, Script>> = {
   },
   "for set in connections addresses": () => undefined,
   "|| echo systemd=yes": () => "systemd=yes",
-
-  // discovery/running-config.ts and supervisor.ts. Servers are started by zkServer.sh.
-  "on_host()": (_context, _pid, dataDir, dataLogDir) => [
-    `folder=data ${dataDir}`,
-    `folder=logs ${dataLogDir}`,
-  ],
-  "say runit": () => undefined,
-
-  // host/sockets.ts and programs.ts
-  'pids=$(listeners "$port")': ({ machine }, ...ports) =>
-    ports
-      .filter((port) => isListening(machine, Number(port)))
-      .map((port) => [
-        `listener=${port} ${SERVER_PID}`,
-        ["java", "QuorumPeerMain", SERVER_CONFIG].map((word) => `arg=${port}/${SERVER_PID} ${word}`),
-      ]),
-  '}\nlistening "$1"': ({ machine }, port) =>
-    isListening(machine, Number(port)) && `${endOf(`0.0.0.0:${port}`)} ${endOf("0.0.0.0:1")} 1 1000`,
-  'sockets 01 "$1" "$2" "$3"': (context, ownPort, peerPort) =>
-    listSockets(context)
-      .filter(
-        ({ own, peer }) =>
-          (!ownPort || own.endsWith(`:${ownPort}`)) && (!peerPort || peer.endsWith(`:${peerPort}`)),
-      )
-      .map(({ own, peer }) => `${endOf(own)} ${endOf(peer)} 1 1000`),
-  'echo "process=$pid $user"': (context, ...ports) => {
-    const pid = context.cluster.consumer.process?.pid;
-    return listSockets(context)
-      .filter(({ peer }) => ports.some((port) => peer.endsWith(`:${port}`)))
-      .map(({ own, peer }) => [
-        `connection=${pid} ${endOf(own)} ${endOf(peer)}`,
-        `process=${pid} app`,
-        `arg=${pid} app`,
-      ]);
-  },
 
   // journal/. The hosts have no other migration, and every file can be replaced by a rename.
   "/migration-*/journal.jsonl": () => undefined,
@@ -307,19 +264,4 @@ function listFiles(disk: Disk, folder: string): string[] {
     const content = disk.stat(posix.join(folder, "version-2", name))?.content;
     return content ? `${content.length} ${name}` : [];
   });
-}
-
-function isListening(machine: Machine, port: number): boolean {
-  if (!isServer(machine) || !machine.process) return false;
-  return port === LAYOUTS[machine.side].clientPort || port === QUORUM_PORT;
-}
-
-/** The established connections of a host. Only the consumer stays connected; other clients come and go. */
-function listSockets({ cluster, machine }: Context): { own: string; peer: string }[] {
-  const connection = cluster.consumer.process?.connection;
-  if (!connection) return [];
-  const { localPort, dialled, server, seenAs } = connection;
-  if (!isServer(machine)) return [{ own: `${machine.address}:${localPort}`, peer: dialled }];
-  if (machine.name !== server) return [];
-  return [{ own: `${machine.address}:${LAYOUTS[machine.side].clientPort}`, peer: `${seenAs}:${localPort}` }];
 }

@@ -17,6 +17,7 @@ import { recordedRun } from "./recorded";
 import { fakeMeta } from "./running-meta";
 import { askedRoute } from "../../../core/migration/state/route";
 import { handlers, RECORD } from "./scene";
+import { fakeIdleHost } from "../sockets";
 
 const PEGASUS = {
   kind: "pegasus",
@@ -31,7 +32,7 @@ const PEGASUS = {
 const TARGET = "10.0.0.21:2181,10.0.0.22:2181,10.0.0.23:2181";
 
 beforeEach(() => {
-  const meta = new FakeHost("m1");
+  const meta = fakeIdleHost(new FakeHost("m1"));
   meta.files.set(
     "/config.ini",
     Buffer.from(`[meta_server]\ncluster_root = /p\n[zookeeper]\nhosts_list = ${TARGET}\n`),

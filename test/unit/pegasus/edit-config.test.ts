@@ -2,12 +2,18 @@
 import { folderOf } from "../../../core/journal/folder";
 import { FakeRuntime } from "../runtime";
 import { handlers, stepIn, type Stepping } from "./scene";
+import { fakeNames } from "../sockets";
 
 const PATH = "/pegasus/bin/config.ini";
 const SOURCE = "zk-old1:2181,zk-old2:2181";
 const TARGET = "zk-new1:2181,zk-new2:2181";
 /** What the meta's host resolves names to. */
-const RESOLVED = "10.0.0.1 zk-old1\n10.0.0.2 zk-old2\n10.0.1.1 zk-new1\n10.0.1.2 zk-new2\n";
+const RESOLVED = {
+  "zk-old1": "10.0.0.1",
+  "zk-old2": "10.0.0.2",
+  "zk-new1": "10.0.1.1",
+  "zk-new2": "10.0.1.2",
+};
 
 function configOf(servers: string, recover = ""): string {
   return `[meta_server]\ncluster_root = /pegasus/c\n${recover}[zookeeper]\nhosts_list = ${servers}\n`;
@@ -21,8 +27,8 @@ function hostWith(config: string, original?: string) {
   host.files.set(PATH, Buffer.from(config));
   if (original !== undefined) host.files.set(kept, Buffer.from(original));
   host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
-  host.script = async (text, args) => {
-    if (text.includes("getent")) return { code: 0, stdout: RESOLVED, stderr: "" };
+  fakeNames(host, RESOLVED);
+  host.script = async (_, args) => {
     const [from, to] = args as [string, string];
     host.files.set(to, host.files.get(from) as Buffer);
     return { code: 0, stdout: "", stderr: "" };

@@ -7,6 +7,7 @@ import { FakeRuntime } from "../runtime";
 import { recordedCluster, recordedRun } from "./recorded";
 import { runMeta } from "./running-meta";
 import { handlers, LEASE, RECORD, stepIn, type Stepping } from "./scene";
+import { fakeNames } from "../sockets";
 
 const SOURCE = "10.0.0.1:2181";
 const TARGET = "10.0.1.1:2181";
@@ -123,8 +124,6 @@ test.each(["pg.stop", "pg.blind"])(
 test("a meta that was never edited runs on the side that is copied over, which its file names in its own way: refused", async () => {
   const names = "zk-old1:2181,zk-old2:2181";
   const runtime = blindCluster(names);
-  const { answer } = runtime.host("pg-meta1");
-  runtime.host("pg-meta1").answer = (text, args, stdin) =>
-    text.includes("getent") ? "10.0.0.1 zk-old1\n" : (answer?.(text, args, stdin) ?? "");
+  fakeNames(runtime.host("pg-meta1"), { "zk-old1": "10.0.0.1" });
   await expect(recordOn(runtime, { to: "source" })).rejects.toThrow(Refusal);
 });

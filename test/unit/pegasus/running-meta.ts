@@ -4,7 +4,7 @@ import { findMissingTools } from "../../../core/consumers/pegasus/meta-service";
 import { readHostNames } from "../../../core/consumers/pegasus/observe";
 import { signalRestart } from "../../../core/consumers/pegasus/restart-command";
 import { checkLogin, runShell } from "../../../core/consumers/pegasus/shell";
-import { formatSockets } from "../sockets";
+import { fakeSockets } from "../sockets";
 import type { FakeHost } from "../runtime";
 
 export const CONFIG_PATH = "/pegasus/config.ini";
@@ -17,7 +17,7 @@ export function fakeMeta(
   host: FakeHost,
   { isRunning = true, shell = refuseShell }: { isRunning?: boolean; shell?: FakeShell } = {},
 ): void {
-  host.answer = (text) => formatSockets(text, { listener: isRunning ? 7 : undefined }) ?? "";
+  fakeSockets(host, { listener: isRunning ? 7 : undefined });
   host
     .on(checkLogin, () => undefined)
     .on(findMissingTools, () => [])

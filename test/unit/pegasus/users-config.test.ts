@@ -3,6 +3,7 @@ import { folderOf } from "../../../core/journal/folder";
 import { namesEnsemble } from "../../../core/consumers/pegasus/joined-ensemble";
 import { readUsersConfig } from "../../../core/consumers/pegasus/users-config";
 import { FakeRuntime } from "../runtime";
+import { fakeNames } from "../sockets";
 
 const PATH = "/pegasus/bin/config.ini";
 const ARGS = {
@@ -22,10 +23,7 @@ function hostWith(config: string) {
   const runtime = new FakeRuntime(["pg-meta1"]);
   const host = runtime.host("pg-meta1");
   host.files.set(PATH, Buffer.from(config));
-  host.answer = (text, names) =>
-    text.includes("getent")
-      ? names.map((name) => (RESOLVES[name] ? `${RESOLVES[name]} ${name}\n` : "")).join("")
-      : "";
+  fakeNames(host, RESOLVES);
   return { runtime, host };
 }
 

@@ -1,13 +1,12 @@
 /** Which releases let their servers log in to each other with DIGEST-MD5. The host is a fake that has no files. */
 import type { Host } from "../../../core/host/contract";
-import { LAST_LINE } from "../../../core/host/look";
 import { checkSecurity } from "../../../core/zookeeper/security/check-own";
 import { JAAS } from "../../../core/zookeeper/config/settings";
 import { ensemble, hosts } from "./samples";
 
 const MODULE = 'org.apache.zookeeper.server.auth.DigestLoginModule required username="peer" password="x";';
 const jaas = { path: "/etc/jaas.conf", text: `QuorumServer { ${MODULE} }; QuorumLearner { ${MODULE} };` };
-const host = { name: "zk-new1", script: async () => ({ stdout: LAST_LINE }) } as unknown as Host;
+const host = { name: "zk-new1", query: async () => [] } as unknown as Host;
 
 test.each([
   ["3.7.1", {}, false],

@@ -1,12 +1,16 @@
 /** A server runs with what ZooKeeper reads from its files, not with their text. */
-import { readRunningConfig } from "../../../core/zookeeper/discovery/running-config";
+import {
+  inspectProcessScript,
+  readRunningConfig,
+  type ProcessView,
+} from "../../../core/zookeeper/discovery/running-config";
 import { FakeHost } from "../runtime";
 import { ifKnown, whyUnknown } from "../../../core/engine/fact";
-import { formatServer } from "../sockets";
+import { fakeServerProcess } from "../sockets";
 
-function read(args: readonly string[], files: Readonly<Record<string, string>> = {}, said = "") {
+function read(args: readonly string[], files: Readonly<Record<string, string>> = {}, view: ProcessView = {}) {
   const host = new FakeHost("zk1");
-  host.answer = (text, given) => `${formatServer(text, given, "")}${said}`;
+  fakeServerProcess(host, view);
   for (const [path, text] of Object.entries(files)) host.files.set(path, Buffer.from(text));
   return readRunningConfig(host, { pid: 7, args: ["java", ...args] });
 }
@@ -57,7 +61,7 @@ test("a server that was started with a port and a folder instead of a file", asy
 test("flags count as settings, also those from the environment, and the file wins", async () => {
   const flags = ["-Dzookeeper.skipACL=yes", "-Dzookeeper.snapCount=1", "QuorumPeerMain", "/zoo.cfg"];
   const config = ifKnown(
-    await read(flags, { "/zoo.cfg": "dataDir=/d\nsnapCount=2" }, "before=-Djute.maxbuffer=9\n"),
+    await read(flags, { "/zoo.cfg": "dataDir=/d\nsnapCount=2" }, { optionsBefore: ["-Djute.maxbuffer=9"] }),
   )!;
   expect(Object.fromEntries(config.entries)).toEqual({ skipACL: "yes", snapCount: "2", dataDir: "/d" });
   expect(config.properties.get("jute.maxbuffer")).toBe("9");
@@ -67,7 +71,7 @@ test("a server that writes its log somewhere else does not run on its file", asy
   const config = await read(
     ["QuorumPeerMain", "/zoo.cfg"],
     { "/zoo.cfg": "dataDir=/d" },
-    "stray=/e/version-2/log.1\n",
+    { strayLog: "/e/version-2/log.1" },
   );
   expect(whyUnknown(config)).toContain("writes /e/version-2/log.1");
 });
@@ -79,4 +83,19 @@ test.each<[string, Record<string, string>]>([
   ["names a dynamic file that is gone", { "/zoo.cfg": "dataDir=/data\ndynamicConfigFile=/zoo.cfg.dynamic" }],
 ])("a file that %s is unreadable, not empty", async (_, files) => {
   expect(whyUnknown(await read(["QuorumPeerMain", "/zoo.cfg"], files))).toContain("/zoo.cfg");
+});
+
+test("the script's output is parsed, including the kernel's format for routes", () => {
+  const stdout = [
+    ...["data=/my data", "hidden=dataLogDir", "stray=/e/version-2/log.1", "before=-Da=1", "after=-Db=2"],
+    ...["network=own", "subnet=000011AC 0000FFFF", "run=shared"],
+  ].join("\n");
+  expect(inspectProcessScript.parse({ code: 0, stdout, stderr: "" })).toEqual({
+    dataDir: "/my data",
+    hiddenFolders: ["dataLogDir"],
+    strayLog: "/e/version-2/log.1",
+    optionsBefore: ["-Da=1"],
+    optionsAfter: ["-Db=2"],
+    container: { subnets: ["172.17.0.0/16"], sharesRun: true },
+  });
 });

@@ -7,7 +7,7 @@ import { joined, joinedStep } from "../../../core/zookeeper/steps/service/joined
 import { sessionIds, sessionIdsSteps } from "../../../core/zookeeper/steps/service/session-ids";
 import { start, startStep } from "../../../core/zookeeper/steps/service/start";
 import { stop, stopStep } from "../../../core/zookeeper/steps/service/stop";
-import { formatSockets } from "../sockets";
+import { fakeSockets } from "../sockets";
 import { contextOf, fakeEnsemble, FakeRuntime } from "../runtime";
 import { answering, type State } from "./answering";
 
@@ -74,7 +74,7 @@ test.each([
   let begun = false;
   const comesUp = listener !== undefined || isStarting;
   host.dial = async () => answering(begun && comesUp ? "standalone" : "stopped");
-  host.answer = (text) => formatSockets(text, { listener }) ?? "";
+  fakeSockets(host, { listener });
   host.on(checkPidFileScript, () => ({ isRunning: isStarting }));
   host.on(startScript, () => {
     begun = true;
@@ -133,8 +133,7 @@ describe("a server that is left", () => {
   /** @param isKept whether it cannot start by itself */
   function lookAtLeft(isKept: boolean, applied: boolean) {
     const { runtime } = ensembleOf(["stopped", "stopped", "stopped"]);
-    runtime.host("zk1").answer = (text) =>
-      formatSockets(text, {}) ?? (text.includes("is_disabled") && isKept ? "yes\n" : "");
+    runtime.host("zk1").answer = (text) => (text.includes("is_disabled") && isKept ? "yes\n" : "");
     return stop.handler.observe({ ...left(runtime), applied });
   }
 

@@ -2,7 +2,7 @@
 import { PassThrough } from "node:stream";
 import { HostUnreachable } from "../../../core/engine/errors";
 import { observeStopped, PATIENCE_MS } from "../../../core/zookeeper/server/stopped";
-import { formatSockets } from "../sockets";
+import { fakeSockets } from "../sockets";
 import { FakeRuntime } from "../runtime";
 import { answering } from "./answering";
 
@@ -22,7 +22,7 @@ test("nobody listens, and every address refuses", async () => {
 });
 
 test("a process that listens is not stopped, however silent it is", async () => {
-  runtime.host("zk1").answer = (text) => formatSockets(text, { listener: 7 }) ?? "";
+  fakeSockets(runtime.host("zk1"), { listener: 7 });
   expect(await observe()).toEqual({ done: false, found: "pid 7 listens on 2181" });
 });
 

@@ -73,9 +73,13 @@ describe("a systemd unit, with a fake /proc and a fake systemctl", () => {
     }
     const fakes = `systemctl() { printf 'MainPID=${processes[0]?.[0]}\\nRestart=no\\n'; }; docker() { echo false /db no; }`;
     const host = shellHost("zk1", fakes);
-    const runInShell = host.answer!;
-    host.answer = (text, ...rest) =>
-      runInShell(text.replaceAll("/proc/", `${folder}/proc/`).replace("/run/systemd/system", "/"), ...rest);
+    const runInShell = host.fallback;
+    const redirect = (text: string) =>
+      text.replaceAll("/proc/", `${folder}/proc/`).replace("/run/systemd/system", "/");
+    host.fallback = (script, params, options) => {
+      const { text, args } = script.render(params);
+      return runInShell({ ...script, render: () => ({ text: redirect(text), args }) }, params, options);
+    };
     const supervisor = await supervisorOf(host, SERVER_PID);
     return supervisor.state === "known" ? commandsOf(supervisor.value).stop : supervisor.state;
   }

@@ -66,6 +66,6 @@ async function areGone({ ensemble, consumer }: Writers): Promise<Observation<nev
 
 async function peersOf({ host, endpoint, ensemble }: Server): Promise<string[]> {
   const inContainer = endpoint.containedWith && (await processesOf(endpoint)).find(mayBeZooKeeper)?.pid;
-  const each = allPortsOf(ensemble).map((own) => connectionsOf(host, { own }, inContainer || undefined));
-  return (await Promise.all(each)).flat().map(({ peer }) => peer.address);
+  const connections = await connectionsOf(host, { own: allPortsOf(ensemble) }, inContainer || undefined);
+  return connections.map(({ peer }) => peer.address);
 }

@@ -1,2 +1,52 @@
 /** Models of the scripts for sockets, processes and discovery. */
-export {};
+import { findListenersScript, readSocketsScript } from "../../../../core/host/sockets";
+import { inspectProcessScript } from "../../../../core/zookeeper/discovery/running-config";
+import { findSupervisorScript } from "../../../../core/zookeeper/discovery/supervisor";
+import { listStoredFilesScript, type StoredFile } from "../../../../core/zookeeper/observation/observe";
+import { selectListeners, selectSockets, type Sockets } from "../../sockets";
+import { isServer, LAYOUTS, QUORUM_PORT } from "../cluster";
+import type { Disk } from "../disk";
+import { modelScript, type ScriptContext } from "../script-models";
+
+const SERVER_PID = 7;
+export const SERVER_CONFIG = "/etc/zoo.cfg";
+
+modelScript(readSocketsScript, (context, params) => selectSockets(listSockets(context), params));
+modelScript(findListenersScript, (context, { args }) => selectListeners(listSockets(context), args));
+
+// Servers run directly on their hosts, and are started by zkServer.sh.
+modelScript(inspectProcessScript, (_, { dataDir, dataLogDir }) => ({ dataDir, dataLogDir }));
+modelScript(findSupervisorScript, () => ({}));
+
+modelScript(listStoredFilesScript, ({ disk }, { dataDir, dataLogDir }) => ({
+  snapshots: listStoredFiles(disk, dataDir, "snapshot."),
+  logs: listStoredFiles(disk, dataLogDir, "log."),
+}));
+
+/** Only the consumer stays connected; other clients come and go. */
+function listSockets({ cluster, machine }: ScriptContext): Sockets {
+  const consumer = cluster.consumer.process;
+  const connection = consumer?.connection;
+  if (!isServer(machine)) {
+    if (!connection) return {};
+    const ends = [`${machine.address}:${connection.localPort}`, connection.dialled] as const;
+    return { processes: [{ pid: consumer.pid, command: "app", sockets: [ends] }] };
+  }
+  const { clientPort } = LAYOUTS[machine.side];
+  return {
+    listener: machine.process && SERVER_PID,
+    ports: [clientPort, QUORUM_PORT],
+    args: ["java", "QuorumPeerMain", SERVER_CONFIG],
+    connections:
+      connection?.server === machine.name
+        ? [[`${machine.address}:${clientPort}`, `${connection.seenAs}:${connection.localPort}`]]
+        : [],
+  };
+}
+
+function listStoredFiles(disk: Disk, folder: string, prefix: string): StoredFile[] {
+  return disk.list(`${folder}/version-2`).flatMap((name) => {
+    const content = disk.stat(`${folder}/version-2/${name}`)?.content;
+    return content && name.startsWith(prefix) ? { name, bytes: content.length } : [];
+  });
+}

@@ -1,7 +1,7 @@
 /** When a move is undone, we let the clients in again, but never to a server that still has a copy and runs. */
 import type { Step } from "../../../../core/engine/step";
 import { closePort, closePortStep, holdClientsStep } from "../../../../core/zookeeper/steps/fence/close-port";
-import { formatSockets } from "../../sockets";
+import { fakeSockets } from "../../sockets";
 import { contextOf, FakeRuntime } from "../../runtime";
 import { ensemble } from "../samples";
 import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
@@ -13,7 +13,7 @@ const server = side.servers[0]!;
 async function letsIn(step: Step, listener?: number): Promise<boolean> {
   const runtime = new FakeRuntime([server.name]).having({ ensemble: () => side });
   const host = runtime.host(server.name);
-  host.answer = (text) => (listener === undefined ? "" : (formatSockets(text, { listener }) ?? ""));
+  fakeSockets(host, { listener });
   await closePort.handler.undo?.(contextOf(step, runtime));
   return host.scripts.some(({ text }) => text.includes("nft delete table"));
 }

@@ -11,8 +11,9 @@ import {
 import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/definition/move";
 import { parseMigration } from "../../inputs";
 import { contextOf, FakeHost, FakeRuntime } from "../../runtime";
+import { fakeIdleHost, fakeSockets, type FakeProcess } from "../../sockets";
 import { answering } from "../answering";
-import { CONS_DENIED, formatCons, formatProcesses, type FakeProcess } from "../client-sockets";
+import { CONS_DENIED, formatCons } from "../client-sockets";
 import { ensembleInput, existing, hosts, NEW_HOSTS, OLD_HOSTS } from "../samples";
 
 const CLICKHOUSE = { kind: "clickhouse", name: "ck", hosts: hosts(["ck1"], "10.0.0.31") };
@@ -36,7 +37,7 @@ function setUpMove(options: object, side: ActiveSide = "target", sourceVersion =
   const runtime = new FakeRuntime([]).having(argumentsOf(args));
   const all = { ...OLD_HOSTS, ...NEW_HOSTS, ...CLICKHOUSE.hosts, ...APP.hosts };
   for (const [name, { connection }] of Object.entries(all))
-    runtime.hosts.set(name, new FakeHost(name, connection.host));
+    runtime.hosts.set(name, fakeIdleHost(new FakeHost(name, connection.host)));
   const source = runtime.ensemble("source").with({ version: sourceVersion });
   const [from, to] =
     side === "target" ? [source, runtime.ensemble("target")] : [runtime.ensemble("target"), source];
@@ -53,7 +54,7 @@ function setUpMove(options: object, side: ActiveSide = "target", sourceVersion =
     lines,
     setCons,
     setProcesses(name: string, ...processes: FakeProcess[]) {
-      runtime.host(name).answer = (script, ports) => formatProcesses(script, ports, processes) ?? "";
+      fakeSockets(runtime.host(name), { processes });
     },
     async ask(asked: Parameters<typeof keepSessionsStep>[2] = "before it follows") {
       const facts = { donor: from.servers[0]?.name } as MoveFacts;
@@ -107,19 +108,19 @@ describe("without forwarding", () => {
 
   test("lists processes in the pause only if a consumer's host has opened a session since", async () => {
     const move = setUpMove(OPTIONS);
-    const { scripts } = move.runtime.host("ck1");
+    const { calls } = move.runtime.host("ck1");
     move.setCons("zk-old1", formatCons({ 1: "10.0.0.31:40001" }));
     move.setProcesses("ck1", clickHouseAt("10.0.0.31:40001", "10.0.0.11:2181"));
     await move.ask();
 
     move.setCons("zk-old1", formatCons({ 1: "10.0.0.31:40001", 2: "10.0.0.99:40002" }));
     await move.ask("before it stops");
-    expect([scripts.length, move.selectKept(1, 2)]).toEqual([1, [2]]);
+    expect([calls.length, move.selectKept(1, 2)]).toEqual([1, [2]]);
 
     move.setCons("zk-old1", formatCons({ 3: "10.0.0.31:40003" }));
     move.setProcesses("ck1", clickHouseAt("10.0.0.31:40003", "10.0.0.11:2181"));
     await move.ask("before it stops");
-    expect([scripts.length, move.selectKept(1, 3)]).toEqual([2, []]);
+    expect([calls.length, move.selectKept(1, 3)]).toEqual([2, []]);
   });
 
   test("does not take the only remaining client of a host for the consumer that was stopped there", async () => {

@@ -4,6 +4,7 @@ import { findCrossReferences } from "../../../../core/migration/preflight/cross-
 import { fakeEnsemble, FakeRuntime } from "../../runtime";
 import { configOf, ensemble, existing, serving } from "../samples";
 import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
+import { fakeNames } from "../../sockets";
 
 const source = ensembleOf("source", { ...existing, clientPort: 2181 });
 const target = ensembleOf("target", ensemble());
@@ -13,8 +14,7 @@ const KNOWN: Readonly<Record<string, string>> = { "zk-new1": "10.0.0.21", "new1.
 
 async function find(members: Readonly<Record<string, string>>, other = target) {
   const runtime = new FakeRuntime(["zk-old1"]);
-  runtime.host("zk-old1").answer = (_, names) =>
-    names.map((name) => (KNOWN[name] === undefined ? "" : `${KNOWN[name]} ${name}\n`)).join("");
+  fakeNames(runtime.host("zk-old1"), KNOWN);
   const config = configOf(
     { "server.1": "zk-old1:2888:3888", "other.1": "10.0.0.21", ...members },
     "/etc/zookeeper/zoo.cfg",

@@ -2,7 +2,8 @@
 import type { Step } from "../../../../core/engine/step";
 import { DialFailed } from "../../../../core/host/contract";
 import { stayedFenced, stayedFencedStep } from "../../../../core/zookeeper/steps/fence/stayed-fenced";
-import { formatServer, formatSockets } from "../../sockets";
+import { findSupervisorScript } from "../../../../core/zookeeper/discovery/supervisor";
+import { createServerSockets, fakeSockets } from "../../sockets";
 import { contextOf, FakeRuntime } from "../../runtime";
 import { ensemble } from "../samples";
 import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
@@ -45,10 +46,9 @@ test("on the way to the target, it is stopped again; rolling back keeps all only
 
 test("a server that a supervisor runs is told with the command that stops it for good", async () => {
   const hosts = runtime();
-  hosts.host("zk-new2").answer = (text, args) =>
-    formatServer(text, args, "/zoo.cfg") ??
-    formatSockets(text, { listener: 7 }) ??
-    "kind=systemd\nunit=zk.service\n";
+  const host = hosts.host("zk-new2");
+  fakeSockets(host, createServerSockets());
+  host.on(findSupervisorScript, () => ({ kind: "systemd", unit: "zk.service", restarts: true }));
   const applied = handler.apply(contextOf(stayedFencedStep(sideOf("source"), undefined), hosts));
   await expect(applied).rejects.toThrow(
     "zk-new2 is run by systemd (zk.service): stop it by systemctl stop zk.service. Stop it again",

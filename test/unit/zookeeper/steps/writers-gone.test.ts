@@ -1,6 +1,6 @@
 /** Whether the paused writers have left the ensemble, even if some of its hosts are gone. */
 import { writersGone, writersGoneStep } from "../../../../core/zookeeper/steps/fence/writers-gone";
-import { formatSockets } from "../../sockets";
+import { fakeSockets } from "../../sockets";
 import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
 
 const source = fakeEnsemble("source", ["zk1", "zk2"]);
@@ -15,7 +15,7 @@ test("a writer that is still connected is named; a host that is gone serves nobo
   const observe = () => writersGone.handler.observe(contextOf(step, runtime));
   runtime.host("zk1").down = "no route";
   const connected = (peers: string[]) =>
-    (runtime.host("zk2").answer = (script) => formatSockets(script, { peers }) ?? "");
+    fakeSockets(runtime.host("zk2"), { connections: peers.map((peer) => ["10.0.0.12:2181", peer]) });
   connected(["10.0.0.60:4711"]);
   expect(await observe()).toEqual({ done: false, found: "still connected after the pause: 10.0.0.60" });
   connected([]);

@@ -1,0 +1,6 @@
+#!/bin/sh
+# Prints every ZooKeeper server process on the host, with 0 in place of its port.
+. ../servers.sh
+. ../../../host/print-processes.sh
+
+print_listeners 0 "$(zookeepers)"

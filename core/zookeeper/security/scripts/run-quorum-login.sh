@@ -1,0 +1,19 @@
+#!/bin/sh
+# Runs QuorumLogin.java with the Java, class path and user of the server $pid. $class is its class file in base64, and
+# "$@" are the arguments of the JVM. The first line is the helper's `login=PORT TOKEN`, `ended` if the server has
+# ended, or else the reason why the helper did not start.
+: "${pid?}" "${class?}"
+
+PATH=$PATH:/usr/sbin:/sbin; unset JAVA_TOOL_OPTIONS
+trap '' HUP PIPE
+{ cd "/proc/$pid/cwd" && java=$(readlink "/proc/$pid/exe") && user=$(stat -c %U "/proc/$pid/"); } || { echo ended; exit; }
+[ "/proc/$pid/root" -ef / ] || { echo "it runs in a container"; exit; }
+jars=$(tr '\0' '\n' <"/proc/$pid/cmdline" | sed -n '/^-\(cp\|classpath\)$/{n;p;q}')
+[ -n "$jars" ] || jars=$(tr '\0' '\n' <"/proc/$pid/environ" | sed -n 's/^CLASSPATH=//p')
+folder=$(mktemp -d) || exit 1
+trap 'rm -rf "$folder"' EXIT
+echo "$class" | base64 -d >"$folder/QuorumLogin.class"
+echo '<configuration/>' >"$folder/logback.xml"; : >"$folder/log4j.properties"
+chmod -R a+rX "$folder"
+runuser -u "$user" -- "${java% (deleted)}" -Xmx64m -XX:TieredStopAtLevel=1 -cp "$folder:$jars" "$@" </dev/null 2>"$folder/errors" |
+  grep --line-buffered '^login=' || { grep -v '^[[:space:]]' "$folder/errors" | tail -n 1; echo "no reason given"; }
