@@ -22,7 +22,7 @@ const SERVER = `require("node:net").createServer((one) => one.destroy()).listen(
 describe.each<[string, Record<string, string>]>([
   ["nft", { nft: "nft" }],
   ["iptables", { iptables: "iptables-nft", ip6tables: "ip6tables-nft" }],
-])("by %s", (_, tools) => {
+])("by %s", (tool, tools) => {
   const host = new FakeHost("zk1");
   let server: ChildProcess;
   let folder: string;
@@ -46,10 +46,11 @@ describe.each<[string, Record<string, string>]>([
     const boot = `ip link set lo up && ip address add ${OWN} dev lo && exec "$@"`;
     server = spawn("unshare", ["-n", "sh", "-c", boot, "sh", process.execPath, "-e", SERVER]);
     await once(server.stdout!, "data");
-    host.answer = (text, args) => {
+    host.fallback = (script, params) => {
+      const { text, args } = script.render(params);
       const { status, stdout, stderr } = inside("sh", "-c", text, "sh", ...args);
       if (status !== 0) throw new Error(`exit code ${status}: ${stderr}`);
-      return stdout;
+      return script.parse({ code: 0, stdout, stderr });
     };
   });
   afterAll(() => {
@@ -74,5 +75,21 @@ describe.each<[string, Record<string, string>]>([
     await close(host, { port, silent: true });
     expect([await isPortClosed({ host, port }), reached()]).toEqual([true, ADDRESSES]);
     await letIn(host, { port, silent: true });
+  });
+
+  test("a server's other ports are closed and opened together with the first", async () => {
+    const rule = { port: 2281, others: [port] };
+    await close(host, rule);
+    expect(reached()).toEqual([RESERVED_ADDRESS]);
+    await letIn(host, rule);
+    expect(reached()).toEqual(ADDRESSES);
+  });
+
+  test("a published port requires nftables", async () => {
+    const closing = close(host, { port, published: true });
+    if (tool === "nft") await closing;
+    else await expect(closing).rejects.toThrow("no nft, which a server in a container needs");
+    expect(await isPortClosed({ host, port })).toBe(tool === "nft");
+    await letIn(host, { port, published: true });
   });
 });

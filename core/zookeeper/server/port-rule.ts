@@ -16,10 +16,17 @@
 import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import type { Endpoint, Host } from "../../host/contract";
-import { look } from "../../host/look";
+import {
+  applyRules,
+  hasRules,
+  probeRules,
+  removeRules,
+  resetConnections,
+  type Variants,
+} from "../../host/firewall";
+import type { Rule, Ruleset } from "../../host/firewall/ruleset";
 import { RESERVED_ADDRESS } from "../protocol/srvr";
 import type { Server } from "./ensemble";
-import { FIREWALL } from "../../host/firewall";
 import { allPortsOf } from "../config/client-ports";
 
 export interface PortRule {
@@ -51,8 +58,8 @@ export async function closeAgain(server: Server): Promise<void> {
 
 /** @throws Refusal if the host has no firewall that works */
 export async function close(host: Host, rule: PortRule): Promise<void> {
-  const { stdout } = await host.script(CLOSE, argsOf(rule));
-  if (stdout.trim() !== "") throw new Refusal([withoutFirewall(host.name, stdout.trim())]);
+  const failure = await applyRules(host, toRuleset(rule));
+  if (failure !== undefined) throw new Refusal([withoutFirewall(host.name, failure)]);
 }
 
 export function observationOf(isClosed: boolean, wanted: boolean): Observation<never> {
@@ -63,9 +70,8 @@ export function observationOf(isClosed: boolean, wanted: boolean): Observation<n
 export async function checkFirewalls(servers: readonly Server[]): Promise<Problem[]> {
   const looked = await Promise.all(
     servers.map(async (server) => {
-      const args = argsOf({ ...ruleOf(server), port: 0 });
-      const [why] = (await ifReachable(look(server.host, TRY, { args })))?.("failed") ?? [];
-      return why === undefined ? [] : [withoutFirewall(server.name, why)];
+      const failure = await ifReachable(probeRules(server.host, toVariants({ ...ruleOf(server), port: 0 })));
+      return failure === undefined ? [] : [withoutFirewall(server.name, failure.replaceAll("\n", " "))];
     }),
   );
   return looked.flat();
@@ -79,7 +85,7 @@ const withoutFirewall = defineProblem("live-without-firewall", (where: string, w
 }));
 
 export async function letIn(host: Host, rule: PortRule): Promise<void> {
-  await host.script(OPEN, argsOf(rule));
+  await removeRules(host, toVariants(rule));
 }
 
 /**
@@ -88,110 +94,42 @@ export async function letIn(host: Host, rule: PortRule): Promise<void> {
  * @param state of the connections to end, as `ss` names it
  */
 export async function endConnections(server: Server, state: "fin-wait-1" | "connected"): Promise<void> {
-  await server.host.script(END, [...argsOf(ruleOf(server)), state]);
+  await resetConnections(server.host, listPorts(ruleOf(server)), state);
 }
 
-function argsOf({ port, others = [], silent, published }: PortRule): string[] {
-  return [String(port), silent ? "silent" : "", published ? "published" : "", others.join(" ")];
+export function isPortClosed({ host, port }: Endpoint<Host>): Promise<boolean> {
+  return hasRules(host, toVariants({ port }));
 }
 
-export async function isPortClosed({ host, port }: Endpoint<Host>): Promise<boolean> {
-  const { stdout } = await host.script(
-    `${TOOLS}\nif closed_by_nft || closed_by_iptables; then echo closed; fi`,
-    argsOf({ port }),
-  );
-  return stdout.trim() === "closed";
+function toRuleset(rule: PortRule): Ruleset {
+  return {
+    name: `pulumi_zookeeper_${rule.port}`,
+    rules: listRules(rule),
+    // With iptables, a container engine puts its own rules ahead of ours.
+    failureWithoutNft: rule.published ? "no nft, which a server in a container needs" : undefined,
+  };
 }
 
-/**
- * $1 port $2 `silent` $3 `published`, or nothing, $4 more ports. With nftables, we use a table of our own, which no other tool touches.
- * Older systems only have iptables. That will not do for a container, whose engine puts its own rules before ours.
- *
- * -w waits while others change rules.
- */
-const TOOLS = `
-${FIREWALL}
-port=$1 silent=$2 published=$3 ports="$1 $4" table=pulumi_zookeeper_$1
-rule() {
-  tool=$1 do=$2 chain=$3; shift 3
-  "$tool" -w "$do" "$chain" -p tcp "$@" -m comment --comment pulumi-zookeeper
+function toVariants(rule: PortRule): Variants {
+  return [toRuleset({ ...rule, silent: false }), toRuleset({ ...rule, silent: true })];
 }
-refuse() {
-  if [ "$1" = iptables ]; then rule "$1" "$2" INPUT ! -d ${RESERVED_ADDRESS} --dport "$port" -j REJECT --reject-with tcp-reset
-  else rule "$1" "$2" INPUT --dport "$port" -j REJECT --reject-with tcp-reset
-  fi
-}
-ignore() { rule "$1" "$2" INPUT ! -i lo --dport "$port" -j DROP; }
-mute() { rule "$1" "$2" OUTPUT ! -o lo --sport "$port" -j DROP; }
-closed_by_nft() { has nft && nft list table inet "$table" >/dev/null 2>&1; }
-closed_by_iptables() { has iptables && { refuse iptables -C || mute iptables -C; } 2>/dev/null; }
-has_ipv6() { grep -qs . /proc/net/if_inet6; }
-# If our table already exists, it is replaced in one transaction. The arguments are options of nft.
-close_by_nft() {
-  all=$(for one in $ports; do printf '%s, ' "$one"; done) all="{ \${all%, } }"
-  input="ip daddr ${RESERVED_ADDRESS} accept; tcp dport $all reject with tcp reset" output='' forward=''
-  if [ -n "$published" ] && [ -z "$silent" ]; then
-    output="ct status dnat tcp dport $all reject with tcp reset"
-    forward="chain forward { type filter hook forward priority -10; $output; }"
-  fi
-  [ -z "$silent" ] || input="iifname != lo tcp dport $all drop" output="oifname != lo tcp sport $all drop"
-  nft "$@" "
-    table inet $table
-    delete table inet $table
-    table inet $table {
-      chain input {
-        type filter hook input priority -10;
-        $input
-      }
-      chain output {
-        type filter hook output priority -10;
-        $output
-      }
-      $forward
-    }"
-}
-iptables_will_do() { [ -z "$published" ] || { echo "no nft, which a server in a container needs"; return 1; }; }`;
 
-/**
- * Prints why no rule could be made: the kernel may not support it, or a container may lack the permission. nftables
- * checks both rules without making them, from 0.8 on.
- */
-const TRY = `
-${TOOLS}
-try_by_nft() {
-  nft list tables >/dev/null || return 1
-  nft --help | grep -q -e --check || return 0
-  for silent in "" silent; do close_by_nft --check || return 1; done
+function listRules(rule: PortRule): Rule[] {
+  const ports = listPorts(rule);
+  if (rule.silent)
+    return [
+      { hook: "input", ports, exceptLoopback: true, verdict: "drop" },
+      { hook: "output", ports, portsOf: "source", exceptLoopback: true, verdict: "drop" },
+    ];
+  const reject: Rule = { hook: "input", ports, exceptAddress: RESERVED_ADDRESS, verdict: "reject" };
+  if (!rule.published) return [reject];
+  return [
+    reject,
+    { hook: "output", ports, onlyDnat: true, verdict: "reject" },
+    { hook: "forward", ports, onlyDnat: true, verdict: "reject" },
+  ];
 }
-try_by_iptables() { iptables_will_do && iptables -w -S INPUT >/dev/null && { ! has_ipv6 || ip6tables -w -S INPUT; }; }
-say_failure try | tr '\\n' ' ' | awk '{ print "failed=" $0 }'`;
 
-/** Prints why the port could not be closed. */
-const CLOSE = `
-${TOOLS}
-close_by_iptables() { iptables_will_do && add_rules iptables && { ! has_ipv6 || add_rules ip6tables; }; }
-add_rules() {
-  # The first port tells whether they are closed, so it comes last.
-  for port in \${ports#* } \${ports%% *}; do
-    for one in $([ -z "$silent" ] && echo refuse || echo ignore mute); do
-      "$one" "$1" -C 2>/dev/null || "$one" "$1" -I || return 1
-    done
-  done
+function listPorts({ port, others = [] }: PortRule): number[] {
+  return [port, ...others];
 }
-say_failure close`;
-
-const OPEN = `
-${TOOLS}
-! { has nft && nft delete table inet "$table" 2>/dev/null; } || exit 0
-for port in \${ports#* } \${ports%% *}; do
-  for tool in iptables ip6tables; do
-    for one in refuse ignore mute; do
-      while has $tool && $one $tool -C 2>/dev/null; do $one $tool -D; done
-    done
-  done
-done`;
-
-/** $5 the state. */
-const END = `
-${TOOLS}
-for port in $ports; do ! has ss || ss -K state "$5" sport = ":$port" >/dev/null 2>&1 || true; done`;

@@ -7,6 +7,7 @@ import { findService } from "../../../core/consumers/clickhouse/recognize";
 import { readInstalledVersion } from "../../../core/consumers/clickhouse/version";
 import { DialFailed } from "../../../core/host/contract";
 import { findSupervisorScript } from "../../../core/zookeeper/discovery/supervisor";
+import { fakeEmptyFirewall } from "../firewall";
 import { moving } from "../consumer-scene";
 import { fakeNames, fakeSockets } from "../sockets";
 import type { FakeHost } from "../runtime";
@@ -84,6 +85,7 @@ export function play(
           speaking((sql) => (server.asked.push(sql), server.answer?.(sql) ?? usualAnswer(server, sql))),
         )
       : Promise.reject(new DialFailed(host.name, "refused", { reason: "nobody listens", fix: "Start it." }));
+  fakeEmptyFirewall(host);
   host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
   host.answer = (text, [path = "", copy = ""]) => {
     if (text.includes("cp -p")) host.files.set(copy, host.files.get(path)!);

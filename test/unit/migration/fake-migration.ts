@@ -13,6 +13,7 @@ import { previewMigration } from "../../../core/migration/operations/preview";
 import { handlers } from "../../../core/migration/session/handlers";
 import { argumentsOf } from "../../../core/migration/state/args";
 import { runWith } from "../engine/scene";
+import { fakeEmptyFirewall } from "../firewall";
 import { shellHost } from "../shell";
 import { contextOf, FakeRuntime } from "../runtime";
 import { answering, type State } from "../zookeeper/answering";
@@ -55,7 +56,8 @@ beforeEach(() => {
   fake.folder = mkdtempSync(join(tmpdir(), "fake-migration-"));
   fake.runtime = new FakeRuntime([...OLD, ...NEW, "ck1"]).having(argumentsOf(migration()));
   fake.writtenSince = [];
-  for (const host of fake.runtime.hosts.values()) host.on(listFilesScript, () => toDataFiles());
+  for (const host of fake.runtime.hosts.values())
+    fakeEmptyFirewall(host).on(listFilesScript, () => toDataFiles());
   runs(OLD, "serving");
   runs(NEW, "stopped");
 });

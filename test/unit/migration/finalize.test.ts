@@ -4,6 +4,7 @@ import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { moveTo } from "../../../core/engine/operation";
 import { stepsOf } from "../../../core/engine/step";
+import { listForwardedClientsScript } from "../../../core/host/firewall/forwarding";
 import { isAllowed } from "../../../core/migration/session/handlers";
 import { readHistory } from "../../../core/migration/state/history";
 import { next } from "../../../core/migration/state/next";
@@ -61,8 +62,13 @@ describe("with forwardClientPort", () => {
   /** @param expires what is left of the week for which zk-old2 remembers the address of a client */
   function checkWithClient(expires: string) {
     const args = migration({ finalized: true, forwardClientPort: true });
-    fake.runtime.host("zk-old2").answer = (script) =>
-      script.includes("list set") ? `addresses=192.0.2.7 timeout 7d expires ${expires}` : "";
+    fake.runtime.host("zk-old2").on(listForwardedClientsScript, () =>
+      listForwardedClientsScript.parse({
+        code: 0,
+        stdout: `client=192.0.2.7 timeout 7d expires ${expires}\n`,
+        stderr: "",
+      }),
+    );
     return checkFinalize({ runtime: fake.runtime, args, history: moved(args) });
   }
 

@@ -148,15 +148,11 @@ export class ModelHost implements Host {
     return socket;
   }
 
-  async hold([, , script = "", , ...args]: readonly string[]): Promise<Held> {
-    await this.roundTrip();
-    const holdPorts = (firstLine: string, ports: readonly string[], leadsTo?: string): Held => {
-      for (const port of ports) this.trialPorts.set(`${this.address}:${port}`, leadsTo);
-      const release = async () => ports.forEach((port) => this.trialPorts.delete(`${this.address}:${port}`));
-      return { firstLine, lost: this.connection.signal, release };
-    };
-    if (script.includes("then echo ready")) return holdPorts("ready", [args[0]!], args[1]);
-    throw new NotModelled(`this held program:\n${script}`, "hold in model-host.ts");
+  async hold(argv: readonly string[]): Promise<Held> {
+    throw new NotModelled(
+      `this held program:\n${argv.join(" ")}`,
+      "a file in scripts/, with modelHeldScript",
+    );
   }
 
   warmUp = () => this.roundTrip();

@@ -92,25 +92,6 @@ const CHANGES: Readonly<Record<string, Script>> = {
     const { tree } = loadData(disk, { dataDir: `${staging}/data`, dataLogDir: `${staging}/log` });
     writeSnapshot(disk, `${staging}/data`, tree);
   },
-
-  // server/port-rule.ts
-  "say_failure close": ({ server }, _port, silent) => void (server.portRule = silent ? "drop" : "reject"),
-  "has nft && nft delete": ({ server }) => void (server.portRule = undefined),
-
-  // server/forwarding-rules.ts
-  'locked begin "$2" "$3"'({ server }, _port, address, pairs) {
-    const to = { address, port: Number(pairs.split(":")[1]) };
-    server.forwarding = { hasKeeper: false, ...server.forwarding, to, hasRule: true };
-  },
-  'cat; } >"$state/.keeper"'({ server }) {
-    const { forwarding } = server;
-    if (!forwarding) throw createFailure(server, "cannot create .keeper: Directory nonexistent");
-    if (forwarding.to) server.forwarding = { ...forwarding, hasRule: true, hasKeeper: true };
-  },
-  '[ ! -e "$state" ] || locked stop_sending'({ server }) {
-    server.forwarding &&= { hasRule: false, hasKeeper: false };
-  },
-  "systemctl disable --quiet --now": ({ server }) => void (server.forwarding = undefined),
 };
 
 /** Scripts that only read, with keys as in {@link CHANGES}. */
@@ -146,19 +127,6 @@ const QUERIES: Readonly<Record<string, Script>> = {
     String(disk.read(path) ?? "")
       .split("\n")
       .findLast((line) => new RegExp(pattern).test(line)),
-
-  // server/port-rule.ts
-  "then echo closed": ({ server }) => server.portRule && "closed",
-  "say_failure try": () => undefined,
-  "ss -K state": () => undefined,
-
-  // zookeeper/forwarding/
-  "echo state=kept"({ server: { forwarding } }) {
-    if (!forwarding?.to) return forwarding ? "state=left" : "state=none";
-    return forwarding.hasKeeper && forwarding.hasRule ? "state=kept" : "state=unkept";
-  },
-  "for set in connections addresses": () => undefined,
-  "|| echo systemd=yes": () => "systemd=yes",
 
   // journal/. The hosts have no other migration, and every file can be replaced by a rename.
   "/migration-*/journal.jsonl": () => undefined,

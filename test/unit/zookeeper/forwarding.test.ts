@@ -1,6 +1,6 @@
 /** What is read from nftables, and what a forwarded port cannot carry. */
 import { checkIpv4 } from "../../../core/migration/preflight/check-forwarding";
-import { parseSeen } from "../../../core/zookeeper/server/forwarding-rules";
+import { parseSeen } from "../../../core/host/firewall/forwarding";
 
 test.each([
   ["192.0.2.7 . 43210 expires 9m58s500ms", { address: "192.0.2.7", port: 43210, secondsAgo: 1.5 }],

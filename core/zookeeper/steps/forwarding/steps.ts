@@ -11,8 +11,8 @@ import {
   keepForwarding,
   removeForwarding,
   stopForwarding,
-  type ForwardingState,
 } from "../../server/forwarding-rules";
+import type { ForwardingState } from "../../../host/firewall/forwarding";
 import { hasBackup } from "../../server/data/backup";
 import { tryForwarding } from "./try-forwarding";
 

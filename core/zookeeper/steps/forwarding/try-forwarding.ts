@@ -7,7 +7,7 @@ import { listen } from "../../../host/listen";
 import { freePort } from "../../../host/sockets";
 import { tryPort } from "../../protocol/try-port";
 import { formatServers, type Ensemble, type Server, type FromTo } from "../../server/ensemble";
-import { look } from "../../../host/look";
+import { hasSystemdScript } from "../../../host/firewall/forwarding";
 import { forwardingFrom, portPairsOf } from "../../server/forwarding-pairs";
 import { forwardForAMoment } from "../../server/forwarding-rules";
 import { allPortsOf } from "../../config/client-ports";
@@ -67,10 +67,8 @@ const withoutRules = defineProblem("forwarding-not-possible", (where: string, wh
 
 /** Only systemd starts the keeper at boot. */
 export async function warnOfReboot({ servers }: Ensemble): Promise<string[]> {
-  const found = await Promise.all(
-    servers.map(({ host }) => look(host, "[ ! -d /run/systemd/system ] || echo systemd=yes")),
-  );
-  const without = servers.filter((_, at) => !found[at]?.("systemd").length);
+  const hasSystemd = await Promise.all(servers.map(({ host }) => host.query(hasSystemdScript, {})));
+  const without = servers.filter((_, index) => !hasSystemd[index]);
   if (without.length === 0) return [];
   return [
     `without systemd, a reboot of ${formatServers({ servers: without })} ends its forwarding until the next pulumi up`,

@@ -1,2 +1,55 @@
-/** Models of the scripts for firewall rules and forwarding. */
-export {};
+/** Models of the scripts for firewall rules and forwarding. The only rules in the model are those of a client port. */
+import { CommandFailed } from "../../../../core/engine/errors";
+import {
+  applyRulesScript,
+  checkRulesScript,
+  probeRulesScript,
+  removeRulesScript,
+  resetConnectionsScript,
+} from "../../../../core/host/firewall";
+import {
+  beginForwardingScript,
+  hasSystemdScript,
+  listForwardedClientsScript,
+  readForwardingStateScript,
+  removeForwardingScript,
+  startKeeperScript,
+  stopForwardingScript,
+  tryForwardingScript,
+} from "../../../../core/host/firewall/forwarding";
+import { modelHeldScript, modelScript } from "../script-models";
+
+modelScript(applyRulesScript, ({ server }, { nftInput }) => {
+  server.portRule = / drop$/m.test(nftInput) ? "drop" : "reject";
+  return undefined;
+});
+modelScript(removeRulesScript, ({ server }) => void (server.portRule = undefined));
+modelScript(checkRulesScript, ({ server }) => server.portRule !== undefined);
+modelScript(probeRulesScript, () => undefined);
+modelScript(resetConnectionsScript, () => undefined);
+
+modelScript(beginForwardingScript, ({ server }, { toAddress, portPairs }) => {
+  const to = { address: toAddress, port: Number(portPairs.split(":")[1]) };
+  server.forwarding = { hasKeeper: false, ...server.forwarding, to, hasRule: true };
+});
+modelScript(startKeeperScript, ({ server }) => {
+  const { forwarding } = server;
+  const output = "cannot create .keeper: Directory nonexistent";
+  if (!forwarding) throw new CommandFailed(server.name, startKeeperScript.name, { code: 1, output });
+  if (forwarding.to) server.forwarding = { ...forwarding, hasRule: true, hasKeeper: true };
+});
+modelScript(stopForwardingScript, ({ server }) => {
+  server.forwarding &&= { hasRule: false, hasKeeper: false };
+});
+modelScript(removeForwardingScript, ({ server }) => void (server.forwarding = undefined));
+modelScript(readForwardingStateScript, ({ server: { forwarding } }) => {
+  if (!forwarding?.to) return forwarding ? "left" : "none";
+  return forwarding.hasKeeper && forwarding.hasRule ? "kept" : "unkept";
+});
+modelScript(listForwardedClientsScript, () => []);
+modelScript(hasSystemdScript, () => true);
+modelHeldScript(tryForwardingScript, (_, { port, toAddress }) => ({
+  firstLine: "ready",
+  ports: [port],
+  leadsTo: toAddress,
+}));

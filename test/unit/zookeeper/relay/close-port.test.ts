@@ -1,7 +1,9 @@
 /** When a move is undone, we let the clients in again, but never to a server that still has a copy and runs. */
 import type { Step } from "../../../../core/engine/step";
+import { removeRulesScript } from "../../../../core/host/firewall";
 import { closePort, closePortStep, holdClientsStep } from "../../../../core/zookeeper/steps/fence/close-port";
 import { fakeSockets } from "../../sockets";
+import { fakeEmptyFirewall } from "../../firewall";
 import { contextOf, FakeRuntime } from "../../runtime";
 import { ensemble } from "../samples";
 import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
@@ -12,10 +14,10 @@ const server = side.servers[0]!;
 /** Whether clients are let in. */
 async function letsIn(step: Step, listener?: number): Promise<boolean> {
   const runtime = new FakeRuntime([server.name]).having({ ensemble: () => side });
-  const host = runtime.host(server.name);
+  const host = fakeEmptyFirewall(runtime.host(server.name));
   fakeSockets(host, { listener });
   await closePort.handler.undo?.(contextOf(step, runtime));
-  return host.scripts.some(({ text }) => text.includes("nft delete table"));
+  return host.callsTo(removeRulesScript).length > 0;
 }
 
 test("the server was stopped", async () => {

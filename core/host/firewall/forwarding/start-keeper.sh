@@ -1,0 +1,31 @@
+#!/bin/sh
+# Installs the keeper, whose text is on standard input, starts it, and waits up to 10 s for it. Prints nothing.
+. ./routing.sh
+
+set -e
+cat >"$state/.keeper" && mv "$state/.keeper" "$state/keeper"
+if [ -d /run/systemd/system ]; then
+  cat >"$unit_file" <<EOF
+[Unit]
+Description=Forwards port $port to the other ZooKeeper ensemble (pulumi-zookeeper)
+After=network-online.target
+Wants=network-online.target
+
+[Service]
+ExecStart=/bin/sh $state/keeper
+Restart=always
+RestartSec=1
+RestartPreventExitStatus=3
+SuccessExitStatus=3
+
+[Install]
+WantedBy=multi-user.target
+EOF
+  systemctl enable --quiet --now "$unit"
+  sync -f /etc/systemd/system
+else
+  # Read from standard input, so that the keeper has no arguments for `pkill -f zookeeper` to match.
+  setsid sh <"$state/keeper" >/dev/null 2>&1 &
+fi
+sync -f "$state"
+for _ in $(seq 200); do ! has_keeper || exit 0; sleep 0.05; done

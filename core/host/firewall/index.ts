@@ -1,0 +1,106 @@
+/**
+ * Applies, checks and removes firewall rules on a host, with nftables if it is installed and with iptables otherwise.
+ *
+ * Each function takes one round trip and passes no run options, so it can use the warmed-up shell during the write pause.
+ */
+import { join } from "node:path";
+import type { Host } from "../contract";
+import { defineScript, type ScriptOutput } from "../script";
+import {
+  renderIptables,
+  renderIptablesMarkers,
+  renderIptablesProbe,
+  renderIptablesRemoval,
+} from "./iptables";
+import { renderNft } from "./nft";
+import type { Ruleset } from "./ruleset";
+
+/** Alternative rulesets that share one name. */
+export type Variants = readonly [Ruleset, ...Ruleset[]];
+
+const SCRIPTS = join(__dirname, "scripts");
+
+const parseFailure = ({ stdout }: ScriptOutput) => stdout.trim() || undefined;
+
+export const applyRulesScript = defineScript<{
+  nftInput: string;
+  iptablesCommands: string;
+  failureWithoutNft?: string;
+}>(SCRIPTS, "apply-rules.sh").returning(parseFailure);
+
+export const probeRulesScript = defineScript<{
+  requiresDryRun: boolean;
+  iptablesCommands: string;
+  failureWithoutNft?: string;
+  args: readonly string[];
+}>(SCRIPTS, "probe-rules.sh").returning(parseFailure);
+
+export const checkRulesScript = defineScript<{ table: string; iptablesCommands: string }>(
+  SCRIPTS,
+  "check-rules.sh",
+).returning((output) => output.has("applied"));
+
+export const removeRulesScript = defineScript<{
+  table: string;
+  iptablesCommands: string;
+  hasDedicatedChain: boolean;
+}>(SCRIPTS, "remove-rules.sh");
+
+export const resetConnectionsScript = defineScript<{ state: string; args: readonly number[] }>(
+  SCRIPTS,
+  "reset-connections.sh",
+);
+
+/** @returns why the firewall refused the rules, or undefined on success */
+export function applyRules(host: Host, ruleset: Ruleset): Promise<string | undefined> {
+  return host.exec(applyRulesScript, {
+    nftInput: renderNft(ruleset),
+    iptablesCommands: renderIptables(ruleset),
+    failureWithoutNft: ruleset.failureWithoutNft,
+  });
+}
+
+/**
+ * Tests whether the rules could be applied, without changing anything. The kernel may lack support for them, or a
+ * container may lack the permission.
+ *
+ * @param options.requiresDryRun also fails with nftables before 0.8, which has no `--check`
+ * @returns why they could not, or undefined
+ */
+export function probeRules(
+  host: Host,
+  variants: Variants,
+  { requiresDryRun = false } = {},
+): Promise<string | undefined> {
+  return host.query(probeRulesScript, {
+    requiresDryRun,
+    iptablesCommands: renderIptablesProbe(variants[0]),
+    failureWithoutNft: variants[0].failureWithoutNft,
+    args: variants.map(renderNft),
+  });
+}
+
+/** Whether any of the variants is in place. */
+export function hasRules(host: Host, variants: Variants): Promise<boolean> {
+  return host.query(checkRulesScript, {
+    table: variants[0].name,
+    iptablesCommands: renderIptablesMarkers(variants),
+  });
+}
+
+/** Removes whichever of the variants is in place. Does nothing if none is. */
+export function removeRules(host: Host, variants: Variants): Promise<void> {
+  return host.exec(removeRulesScript, {
+    table: variants[0].name,
+    iptablesCommands: renderIptablesRemoval(variants),
+    hasDedicatedChain: variants[0].dedicatedChain !== undefined,
+  });
+}
+
+/**
+ * Resets the connections of these local ports. Does nothing where `ss` or the kernel does not support it.
+ * @param state of the connections to reset, as `ss` names it
+ */
+export function resetConnections(host: Host, ports: readonly number[], state: string): Promise<void> {
+  return host.exec(resetConnectionsScript, { state, args: ports });
+}

@@ -1,0 +1,40 @@
+/** Renders a ruleset for nftables, as a table of its own that no other tool touches. */
+import { isIpv6, type Rule, type Ruleset } from "./ruleset";
+
+/** Ahead of the host's own filter chains, which usually have priority 0. */
+const PRIORITY = -10;
+
+/** @returns input for `nft` that creates the table, or replaces it, in one transaction */
+export function renderNft({ name, rules }: Ruleset): string {
+  const hooks = [...new Set(rules.map((rule) => rule.hook))];
+  return [
+    // Declaring the table first keeps the deletion from failing if the table does not exist.
+    `table inet ${name}`,
+    `delete table inet ${name}`,
+    `table inet ${name} {`,
+    ...hooks.flatMap((hook) => [
+      `chain ${hook} {`,
+      `type filter hook ${hook} priority ${PRIORITY};`,
+      ...rules.filter((rule) => rule.hook === hook).flatMap(renderRule),
+      "}",
+    ]),
+    "}",
+  ].join("\n");
+}
+
+function renderRule(rule: Rule): string[] {
+  const { hook, ports, address, exceptAddress, uid } = rule;
+  const portSet = ports.length === 1 ? ports[0] : `{ ${ports.join(", ")} }`;
+  const conditions = [
+    rule.exceptLoopback && `${hook === "output" ? "oifname" : "iifname"} != lo`,
+    rule.onlyDnat && "ct status dnat",
+    uid !== undefined && `meta skuid ${uid}`,
+    address && `${isIpv6(address) ? "ip6" : "ip"} daddr ${address}`,
+    `tcp ${rule.portsOf === "source" ? "sport" : "dport"} ${portSet}`,
+  ]
+    .filter(Boolean)
+    .join(" ");
+  const statement = `${conditions} ${rule.verdict === "reject" ? "reject with tcp reset" : "drop"}`;
+  // `ip daddr != …` would also exempt every IPv6 packet.
+  return exceptAddress ? [`ip daddr ${exceptAddress} ${conditions} accept`, statement] : [statement];
+}

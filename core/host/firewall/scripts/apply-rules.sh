@@ -1,0 +1,6 @@
+#!/bin/sh
+# Adds a ruleset to the firewall. Prints nothing on success, and otherwise the reason.
+. ./tools.sh
+: "${nft_input?}" "${iptables_commands?}" "${failure_without_nft?}"
+
+print_failure nft "$iptables_commands" "$failure_without_nft" "$nft_input"

@@ -1,0 +1,13 @@
+#!/bin/sh
+# Removes a ruleset from the firewall, if it is there. Prints nothing.
+. ./tools.sh
+: "${table?}" "${iptables_commands?}" "${has_dedicated_chain?}"
+
+if has nft && nft delete table inet "$table" 2>/dev/null; then
+  # Searching the built-in chains takes one call of iptables per rule, which would lengthen the write pause.
+  [ -n "$has_dedicated_chain" ] || exit 0
+elif has_table "$table"; then
+  # The table exists, so the failure was real. Repeat the call to report it.
+  nft delete table inet "$table" || exit
+fi
+run_all_iptables "$iptables_commands"

@@ -1,0 +1,43 @@
+# shellcheck shell=sh
+# Chooses between nftables and iptables, and runs the commands that iptables.ts renders.
+
+PATH=$PATH:/usr/sbin:/sbin
+has() { command -v "$1" >/dev/null 2>&1; }
+has_table() { has nft && nft list table inet "$1" >/dev/null 2>&1; }
+
+always() { :; }
+has_ipv6() { grep -qs . /proc/net/if_inet6; }
+can_filter_ipv6() { has ip6tables && has_ipv6; }
+
+# run_iptables CONDITION TOOL ACTION ARGUMENTS. -N, -I, -D and -X are idempotent. -w waits while others change rules.
+run_iptables() {
+  "$1" || return 0
+  tool=$2 action=$3
+  shift 3
+  case $action in
+    -N) "$tool" -w -N "$@" 2>/dev/null || true ;;
+    -I) "$tool" -w -C "$@" 2>/dev/null || "$tool" -w -I "$@" ;;
+    -D) while has "$tool" && "$tool" -w -C "$@" 2>/dev/null; do "$tool" -w -D "$@" || return; done ;;
+    -X) ! "$tool" -w -n -L "$@" >/dev/null 2>&1 || { "$tool" -w -F "$@" && "$tool" -w -X "$@"; } ;;
+    *) "$tool" -w "$action" "$@" >/dev/null ;;
+  esac
+}
+
+# Runs each line of $1, and stops at the first failure.
+run_all_iptables() {
+  printf '%s\n' "$1" | while read -r line; do
+    # shellcheck disable=SC2086 # a line is a list of words
+    run_iptables $line || exit
+  done
+}
+
+# print_failure NFT_COMMAND IPTABLES_COMMANDS FAILURE_WITHOUT_NFT [NFT_ARGUMENTS] uses the tool that the host has.
+# It prints nothing on success.
+print_failure() { failure=$(run_either "$@" 2>&1) || echo "${failure:-no reason given}"; }
+run_either() {
+  if has nft; then nft_command=$1; shift 3; "$nft_command" "$@"
+  elif ! has iptables; then echo "neither nft nor iptables"; return 1
+  elif [ -n "$3" ]; then echo "$3"; return 1
+  else run_all_iptables "$2"
+  fi
+}

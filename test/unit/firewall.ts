@@ -1,0 +1,25 @@
+/** Fakes for the scripts of `core/host/firewall`. */
+import {
+  checkRulesScript,
+  probeRulesScript,
+  removeRulesScript,
+  resetConnectionsScript,
+} from "../../core/host/firewall";
+import {
+  hasSystemdScript,
+  listForwardedClientsScript,
+  readForwardingStateScript,
+} from "../../core/host/firewall/forwarding";
+import type { FakeHost } from "./runtime";
+
+/** Gives the host a working firewall that has no rules and forwards nothing. */
+export function fakeEmptyFirewall(host: FakeHost): FakeHost {
+  return host
+    .on(probeRulesScript, () => undefined)
+    .on(checkRulesScript, () => false)
+    .on(removeRulesScript, () => undefined)
+    .on(resetConnectionsScript, () => undefined)
+    .on(readForwardingStateScript, () => "none" as const)
+    .on(listForwardedClientsScript, () => [])
+    .on(hasSystemdScript, () => false);
+}

@@ -1,0 +1,132 @@
+/** The two renderers of firewall rules. The contract tests run their output against the real tools. */
+import {
+  renderIptables,
+  renderIptablesMarkers,
+  renderIptablesProbe,
+  renderIptablesRemoval,
+} from "../../../core/host/firewall/iptables";
+import { renderNft } from "../../../core/host/firewall/nft";
+import type { Ruleset } from "../../../core/host/firewall/ruleset";
+
+const reject: Ruleset = {
+  name: "zk",
+  rules: [{ hook: "input", ports: [2181, 2281], exceptAddress: "127.0.0.7", verdict: "reject" }],
+};
+const drop: Ruleset = {
+  name: "zk",
+  rules: [
+    { hook: "input", ports: [2181], exceptLoopback: true, verdict: "drop" },
+    { hook: "output", ports: [2181], portsOf: "source", exceptLoopback: true, verdict: "drop" },
+  ],
+};
+const block: Ruleset = {
+  name: "zk",
+  dedicatedChain: "output",
+  rules: ["192.0.2.1", "::1", "2001:db8::1"].map((address) => ({
+    hook: "output",
+    uid: 101,
+    address,
+    ports: [2181],
+    verdict: "reject",
+  })),
+};
+
+describe("nftables", () => {
+  const listStatements = (ruleset: Ruleset) => renderNft(ruleset).match(/^.*\btcp\b.*$/gm);
+
+  test("replaces the table in one transaction, with one chain per hook", () => {
+    expect(renderNft(drop).split("\n")).toEqual([
+      "table inet zk",
+      "delete table inet zk",
+      "table inet zk {",
+      "chain input {",
+      "type filter hook input priority -10;",
+      "iifname != lo tcp dport 2181 drop",
+      "}",
+      "chain output {",
+      "type filter hook output priority -10;",
+      "oifname != lo tcp sport 2181 drop",
+      "}",
+      "}",
+    ]);
+  });
+
+  test("an exempt IPv4 address does not exempt IPv6", () => {
+    expect(listStatements(reject)).toEqual([
+      "ip daddr 127.0.0.7 tcp dport { 2181, 2281 } accept",
+      "tcp dport { 2181, 2281 } reject with tcp reset",
+    ]);
+  });
+
+  test("matches the user, and the address in its family", () => {
+    expect(listStatements(block)?.slice(0, 2)).toEqual([
+      "meta skuid 101 ip daddr 192.0.2.1 tcp dport 2181 reject with tcp reset",
+      "meta skuid 101 ip6 daddr ::1 tcp dport 2181 reject with tcp reset",
+    ]);
+  });
+
+  test("matches connections to a published port", () => {
+    expect(
+      listStatements({
+        name: "zk",
+        rules: [{ hook: "forward", ports: [2181], onlyDnat: true, verdict: "reject" }],
+      }),
+    ).toEqual(["ct status dnat tcp dport 2181 reject with tcp reset"]);
+  });
+});
+
+describe("iptables", () => {
+  const RESET = "-j REJECT --reject-with tcp-reset";
+  const COMMENT = "-m comment --comment pulumi-zookeeper";
+
+  test("inserts one rule per port and family, with the first port last", () => {
+    expect(renderIptables(reject).split("\n")).toEqual([
+      `always iptables -I INPUT -p tcp ! -d 127.0.0.7 --dport 2281 ${RESET} ${COMMENT}`,
+      `always iptables -I INPUT -p tcp ! -d 127.0.0.7 --dport 2181 ${RESET} ${COMMENT}`,
+      `has_ipv6 ip6tables -I INPUT -p tcp --dport 2281 ${RESET} ${COMMENT}`,
+      `has_ipv6 ip6tables -I INPUT -p tcp --dport 2181 ${RESET} ${COMMENT}`,
+    ]);
+  });
+
+  test("fills a dedicated chain before jumping to it, and never skips a remote IPv6 address", () => {
+    const rest = `--dport 2181 -m owner --uid-owner 101 ${RESET}`;
+    expect(renderIptables(block).split("\n")).toEqual([
+      "can_filter_ipv6 ip6tables -N zk",
+      "always iptables -N zk",
+      `always iptables -A zk -p tcp -d 192.0.2.1 ${rest}`,
+      `can_filter_ipv6 ip6tables -A zk -p tcp -d ::1 ${rest}`,
+      `always ip6tables -A zk -p tcp -d 2001:db8::1 ${rest}`,
+      "can_filter_ipv6 ip6tables -I OUTPUT -j zk",
+      "always iptables -I OUTPUT -j zk",
+    ]);
+  });
+
+  test("the marker of a ruleset is its last IPv4 rule", () => {
+    expect(renderIptablesMarkers([reject, drop, block]).split("\n")).toEqual([
+      `always iptables -C INPUT -p tcp ! -d 127.0.0.7 --dport 2181 ${RESET} ${COMMENT}`,
+      `always iptables -C OUTPUT -p tcp ! -o lo --sport 2181 -j DROP ${COMMENT}`,
+      "always iptables -C OUTPUT -j zk",
+    ]);
+  });
+
+  test("removes the marker last", () => {
+    expect(renderIptablesRemoval([drop]).split("\n").slice(2)).toEqual([
+      `always iptables -D INPUT -p tcp ! -i lo --dport 2181 -j DROP ${COMMENT}`,
+      `always iptables -D OUTPUT -p tcp ! -o lo --sport 2181 -j DROP ${COMMENT}`,
+    ]);
+  });
+
+  test("removes a dedicated chain without knowing its rules", () => {
+    expect(renderIptablesRemoval([{ ...block, rules: [] }]).split("\n")).toEqual([
+      "always ip6tables -D OUTPUT -j zk",
+      "always ip6tables -X zk",
+      "always iptables -D OUTPUT -j zk",
+      "always iptables -X zk",
+    ]);
+  });
+
+  test("probes the tools and the match extension that the rules need", () => {
+    expect(renderIptablesProbe(reject)).toBe("always iptables -S INPUT\nhas_ipv6 ip6tables -S INPUT");
+    expect(renderIptablesProbe(block)).toBe("always iptables -S OUTPUT\nalways iptables -m owner -h");
+  });
+});
