@@ -1,12 +1,14 @@
 /** When servers count as one ensemble: there is a leader, and all others have joined it. */
 import { CommandFailed } from "../../../core/engine/errors";
 import type { Step } from "../../../core/engine/step";
+import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
 import { checkPidFileScript, startScript } from "../../../core/zookeeper/server/start-server";
 import { awaitStopScript, stopScript } from "../../../core/zookeeper/server/stop-server";
 import { joined, joinedStep } from "../../../core/zookeeper/steps/service/joined";
 import { sessionIds, sessionIdsSteps } from "../../../core/zookeeper/steps/service/session-ids";
 import { start, startStep } from "../../../core/zookeeper/steps/service/start";
 import { stop, stopStep } from "../../../core/zookeeper/steps/service/stop";
+import { toDataFiles } from "../data-files";
 import { fakeSockets } from "../sockets";
 import { contextOf, fakeEnsemble, FakeRuntime } from "../runtime";
 import { answering, type State } from "./answering";
@@ -27,6 +29,7 @@ function ensembleOf(modes: readonly State[], synced?: number) {
     host
       .on(stopScript, () => undefined)
       .on(awaitStopScript, () => ({ isStillRunning: false }))
+      .on(listFilesScript, () => toDataFiles())
       .on(startScript, () => "");
   return { runtime };
 }
