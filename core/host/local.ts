@@ -6,13 +6,13 @@ import { MarkedStream, newMark } from "./output";
 import { READS_COMMAND, userCommand } from "./user-command";
 
 /** Resolves with any exit code. 124 means that the command took too long. */
-export function runLocally(text: string, seconds: number): Promise<RunResult> {
+export function runLocally(text: string, seconds: number, args: readonly string[] = []): Promise<RunResult> {
   const mark = newMark();
-  const [program, ...args] = READS_COMMAND;
+  const [program, ...shellArgs] = READS_COMMAND;
   // In its own session, so that everything that it starts can be stopped.
-  const child = spawn(program, args, { stdio: "pipe", detached: true });
+  const child = spawn(program, shellArgs, { stdio: "pipe", detached: true });
   child.stdin.on("error", () => {});
-  child.stdin.end(userCommand(text, { mark, seconds, args: [] }));
+  child.stdin.end(userCommand(text, { mark, seconds, args }));
   return new Promise((resolve, reject) => {
     let code: number | undefined;
     const stdout = new Output(child.stdout, mark, observe);

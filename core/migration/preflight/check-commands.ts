@@ -7,12 +7,28 @@ import { CommandFailed, MigrationError, UnknownHost, type Problem } from "../../
 import type { UserCommand } from "../../host/contract";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { quote } from "../../host/quote";
+import { runLocally } from "../../host/local";
+import { defineScript } from "../../host/script";
 import type { ExistingArgs } from "../../zookeeper/config/args";
 import { declaredBy } from "../../consumers/drivers";
 import type { MigrationArgs } from "../state/args";
 import { isManaged } from "../state/args";
 import { areKnown, programsIn, type Words } from "./programs-in";
-import { LAST_LINE } from "../../host/look";
+
+const CHECK_TIMEOUT_SECONDS = 60;
+
+/** Returns the commands that cannot run, or undefined if the check was cut short. */
+export const checkCommandsScript = defineScript<{ args: readonly string[] }>(
+  __dirname,
+  "scripts/check-commands.sh",
+  { runsUserCommand: true },
+).returning((output) => {
+  if (!output.has("complete")) return undefined;
+  return output.all("failed").map((failure) => {
+    const [, index, why = ""] = /^(\d+) (.*)$/.exec(failure) ?? [];
+    return { index: Number(index), why };
+  });
+});
 
 interface Planned extends Pick<UserCommand, "run" | "on"> {
   /** The argument that contains the command: `consumers.clickhouse.restart`. */
@@ -96,71 +112,58 @@ interface Missing extends Planned {
   readonly why: string;
 }
 
+const UNCHECKED = "that it cannot be checked";
+
 async function lookOn(
   runtime: RuntimeContext,
   on: string | undefined,
   commands: readonly Planned[],
 ): Promise<Missing[]> {
-  const looks = commands.map(({ run }, index) => {
-    const tries = programsIn(run).flatMap(triesOf);
-    return [`number=${index}`, ...tries].join(" && ");
-  });
+  const args = commands.flatMap(({ run }, index) => [
+    "command",
+    String(index),
+    ...programsIn(run).flatMap(listChecks),
+  ]);
+  const failAll = (why: string) => commands.map((command) => ({ ...command, why }));
   try {
-    const run = `${LOOK}\n${looks.join("\n")}\necho ${LAST_LINE}`;
-    const { stdout } = await runtime.command({ run, on, expect: LAST_LINE });
-    return stdout.split("\n").flatMap((line) => {
-      const [, index, why = ""] = /^(\d+) (.*)$/.exec(line) ?? [];
-      const command = commands[Number(index)];
+    const failures = await runChecks(runtime, on, args);
+    if (!failures) return failAll(UNCHECKED);
+    return failures.flatMap(({ index, why }) => {
+      const command = commands[index];
       return command ? [{ ...command, why }] : [];
     });
   } catch (error) {
-    if (error instanceof UnknownHost)
-      return commands.map((one) => ({ ...one, why: "no host of the migration" }));
-    if (error instanceof CommandFailed)
-      return commands.map((one) => ({ ...one, why: "that it cannot be checked" }));
+    if (error instanceof UnknownHost) return failAll("no host of the migration");
+    if (error instanceof CommandFailed) return failAll(UNCHECKED);
     // Problems of the host itself are reported where the host is checked.
     if (error instanceof MigrationError) return [];
     throw error;
   }
 }
 
-/** Shell code that fails, and says why, if the command could not run. */
-function triesOf(words: Words): string[] {
-  const [program, ...args] = words;
-  const found = `program ${quote(program)}`;
-  if (program !== "sudo") return [found, ...unitsOf(words)];
-  const [bySudo, ...itsArgs] = args.slice(args.findIndex((arg) => arg !== "-n"));
-  // Other options of sudo may not work together with `-l`.
-  if (bySudo === undefined || bySudo.startsWith("-") || !areKnown(args)) return [found];
-  const allowed = ["allowed", ...[bySudo, ...itsArgs].map(quote)].join(" ");
-  return [found, allowed, ...unitsOf([bySudo, ...itsArgs])];
+/** @param on the host, or undefined for the machine that runs Pulumi */
+async function runChecks(runtime: RuntimeContext, on: string | undefined, args: readonly string[]) {
+  if (on !== undefined)
+    return runtime.host(on).exec(checkCommandsScript, { args }, { timeoutMs: CHECK_TIMEOUT_SECONDS * 1000 });
+  const script = checkCommandsScript.render({ args });
+  return checkCommandsScript.parse(await runLocally(script.text, CHECK_TIMEOUT_SECONDS, script.args));
 }
 
-function unitsOf([program, ...args]: Words): string[] {
+/** The arguments with which scripts/check-commands.sh checks one program of a command. */
+function listChecks(words: Words): string[] {
+  const [program, ...args] = words;
+  const isInstalled = ["program", program];
+  if (program !== "sudo") return [...isInstalled, ...listUnitChecks(words)];
+  const [bySudo, ...itsArgs] = args.slice(args.findIndex((arg) => arg !== "-n"));
+  // Other options of sudo may not work together with `-l`.
+  if (bySudo === undefined || bySudo.startsWith("-") || !areKnown(args)) return isInstalled;
+  const isAllowed = ["sudo", [bySudo, ...itsArgs].map(quote).join(" ")];
+  return [...isInstalled, ...isAllowed, ...listUnitChecks([bySudo, ...itsArgs])];
+}
+
+function listUnitChecks([program, ...args]: Words): string[] {
   const [verb = "", ...units] = args.filter((arg) => !arg.startsWith("-"));
   if (program !== "systemctl" || !["start", "stop", "restart", "reload"].includes(verb) || !areKnown(units))
     return [];
-  return units.map((unit) => `unit ${quote(unit)}`);
+  return units.flatMap((unit) => ["unit", unit]);
 }
-
-/**
- * `program NAME` also fails, without a message, for a built-in of the shell (`cd`, `if`, `test`), because the commands
- * after it depend on what it does.
- */
-const LOOK = /* sh */ `
-number=
-program() {
-  case $1 in
-    */*) [ -x "$1" ] && [ ! -d "$1" ] && return ;;
-    *) at=$(command -v "$1") && case $at in */*) return ;; *) return 1 ;; esac ;;
-  esac
-  echo "$number no program $1"
-  return 1
-}
-last_line() {
-  case $said in *"Failed to connect to bus"* | *"not been booted with systemd"*) said="systemd is not running" ;; esac
-  echo "$number $(echo "$said" | tail -n 1)"
-  return 1
-}
-allowed() { said=$(sudo -n -l "$@" 2>&1) || last_line; }
-unit() { said=$(systemctl cat "$1" 2>&1) || last_line; }`;

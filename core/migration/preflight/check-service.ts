@@ -5,13 +5,26 @@
 import { posix } from "node:path";
 import { defineProblem, ifReachable, type Problem } from "../../engine/errors";
 import { ifKnown } from "../../engine/fact";
-import { look } from "../../host/look";
+import { defineScript } from "../../host/script";
 import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
 import type { EnsembleFacts, SeenServer } from "../../zookeeper/observation/observe";
 import { pathSeenBy } from "../../zookeeper/discovery/running-config";
 import { commandsOf, formatSupervisor } from "../../zookeeper/discovery/supervisor";
 import { areKnown, programsIn, type Words } from "./programs-in";
 import type { Supervisor, Commands } from "../../zookeeper/config/supervisor-schema";
+
+export const checkUnitsScript = defineScript<{ pid: number; args: readonly string[] }>(
+  __dirname,
+  "scripts/check-units.sh",
+).returning((output) => ({ isOutside: output.has("outside") }));
+
+export const compareConfigScript = defineScript<{
+  config: string;
+  configSeenByServer: string;
+  runningConfig: string;
+}>(__dirname, "scripts/compare-config.sh").returning(
+  (output) => output.first("mismatch") as "missing" | "different" | undefined,
+);
 
 type Verb = keyof Commands;
 
@@ -45,40 +58,24 @@ async function whyOtherServer({ host }: Server, seen: SeenServer, words: Words):
   if (at === -1 || pid === undefined || !config) return undefined;
   if (program.endsWith("systemctl")) {
     const [, ...units] = args.filter((arg) => !arg.startsWith("-"));
-    const [found] = (await look(host, IN_UNIT, { args: [String(pid), ...units] }))("other");
-    return found === undefined ? undefined : `while pid ${pid} does not run in ${units.join(", ")}`;
+    const { isOutside } = await host.query(checkUnitsScript, { pid, args: units });
+    return isOutside ? `while pid ${pid} does not run in ${units.join(", ")}` : undefined;
   }
   const [folder, , file = "zoo.cfg"] =
     args[0] === "--config" ? args.slice(1) : [`${posix.dirname(program)}/../conf`, ...args];
   const path = file.startsWith("/") ? file : `${folder}/${file}`;
   if (config.path === undefined || !path.startsWith("/")) return undefined;
-  const paths = [path, pathSeenBy(pid, config.path), pathSeenBy(pid, path)];
-  const [found] = (await look(host, SAME_SERVER, { args: paths }))("other");
+  const mismatch = await host.query(compareConfigScript, {
+    config: path,
+    configSeenByServer: pathSeenBy(pid, path),
+    runningConfig: pathSeenBy(pid, config.path),
+  });
   // If no file is named, zkEnv.sh may choose another folder than conf/.
-  if (found === "missing") return path === file ? `but ${path} does not exist` : undefined;
-  return found === undefined
+  if (mismatch === "missing") return path === file ? `but ${path} does not exist` : undefined;
+  return mismatch === undefined
     ? undefined
     : `which uses ${posix.normalize(path)}, while the server runs on ${config.path}`;
 }
-
-/**
- * $1 pid, then units. A target or a unit that starts a container does not have the process in its cgroup. Without systemd,
- * `check-commands.ts` refuses.
- */
-const IN_UNIT = `
-pid=$1; shift
-[ -d /run/systemd/system ] && [ "$(readlink "/proc/$pid/ns/pid")" = "$(readlink /proc/self/ns/pid)" ] || exit 0
-for unit in "$@"; do
-  id=$(systemctl show -p Id "$unit") || exit 1
-  case $id in *.service) ! grep -qF "/\${id#Id=}" "/proc/$pid/cgroup" || exit 0 ;; *) exit 0 ;; esac
-done
-echo other=unit`;
-
-/** $1 the file that zkServer.sh would read $2 the server's $3 the first, as the server sees it. The script finds the process by a file in dataDir. */
-const SAME_SERVER = `
-data() { sed -n 's/^[[:space:]]*dataDir[[:space:]]*=[[:space:]]*//p' "$1" | tail -n 1; }
-[ -e "$1" ] || [ -e "$3" ] || echo other=missing
-[ ! -e "$1" ] || [ "$(data "$1")" = "$(data "$2")" ] || echo other=file`;
 
 /** The supervisor would start the server again during the move, and in a rollback beside our own start command. */
 const restartsServer = defineProblem(

@@ -6,12 +6,35 @@ import { posix } from "node:path";
 import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/errors";
 import { ifKnown } from "../../engine/fact";
 import type { Host } from "../../host/contract";
-import { look, type Found } from "../../host/look";
 import { checkLinks } from "../../host/safe-paths";
+import { defineScript } from "../../host/script";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { isIn } from "../../zookeeper/config/own-folders";
 import type { EnsembleFacts, SeenServer } from "../../zookeeper/observation/observe";
 import { pathSeenBy } from "../../zookeeper/discovery/running-config";
+
+const UNIT_HOOKS = ["ExecStartPre", "ExecStop", "ExecStopPost"];
+
+/** What systemd does to a server's files when the server stops. @see systemd.exec(5) */
+interface Unit {
+  readonly runtimeDirs: readonly string[];
+  readonly preservesRuntimeDirs: boolean;
+  readonly removesIpc: boolean;
+  readonly hooks: readonly { readonly name: string; readonly command: string }[];
+}
+
+export const readUnitScript = defineScript<{ pid: number; dataDir: string; dataLogDir: string }>(
+  __dirname,
+  "scripts/read-unit.sh",
+).returning((output) => ({
+  realPaths: { dataDir: output.all("dataDir"), dataLogDir: output.all("dataLogDir") },
+  unit: {
+    runtimeDirs: output.all("RuntimeDirectory").flatMap((names) => names.match(/\S+/g) ?? []),
+    preservesRuntimeDirs: output.all("RuntimeDirectoryPreserve").includes("yes"),
+    removesIpc: output.all("RemoveIPC").includes("yes"),
+    hooks: UNIT_HOOKS.flatMap((name) => output.all(name).map((command) => ({ name, command }))),
+  } satisfies Unit,
+}));
 
 /**
  * Reports links in the data directories that root would not follow. Unreachable hosts and unknown configurations are
@@ -37,15 +60,16 @@ async function checkOutlivesServer(host: Host, seen: SeenServer): Promise<Proble
   const [pid, config] = [ifKnown(seen.process)?.pid, ifKnown(seen.config)];
   if (pid === undefined || !config) return [];
   const { folders, entries, hiddenFolders = [] } = config;
-  const unit = await look(host, READ_UNIT, { args: [String(pid), folders.dataDir, folders.dataLogDir] });
+  const { dataDir, dataLogDir } = folders;
+  const { realPaths, unit } = await host.query(readUnitScript, { pid, dataDir, dataLogDir });
   const supervisor = ifKnown(seen.supervisor)?.kind;
   const keepsContainer = supervisor === "docker" || supervisor === "podman";
-  const isShared = folders.dataDir === folders.dataLogDir;
+  const isShared = dataDir === dataLogDir;
   return (["dataDir", "dataLogDir"] as const).flatMap((key) => {
     const configured = entries.get(key);
     if (configured === undefined || (isShared && key === "dataLogDir")) return [];
     const setting = isShared && entries.has("dataLogDir") ? "dataDir and dataLogDir" : key;
-    const paths = [folders[key], ...unit(key)];
+    const paths = [folders[key], ...realPaths[key]];
     const reason = hiddenFolders.includes(key)
       ? "exists only in the server's own mount namespace (a container's layer, or a private tmpfs or mount)"
       : paths.map((path) => explainRemoval(path, unit, keepsContainer)).find(Boolean);
@@ -57,30 +81,23 @@ async function checkOutlivesServer(host: Host, seen: SeenServer): Promise<Proble
  * @param path on the host
  * @param keepsContainer whether the server's container is stopped and started again, rather than replaced
  * @returns why the directory is deleted when the server stops, or undefined if nothing shows that it is
- * @see systemd.exec(5)
  */
-function explainRemoval(path: string, unit: Found, keepsContainer: boolean): string | undefined {
+function explainRemoval(path: string, unit: Unit, keepsContainer: boolean): string | undefined {
   if (path.includes("/systemd-private-"))
     return "is in the unit's private /tmp (PrivateTmp or DynamicUser), which systemd deletes when the server stops";
-  const runtimeDirs = unit("RuntimeDirectory").flatMap((names) => names.match(/\S+/g) ?? []);
-  if (
-    !unit("RuntimeDirectoryPreserve").includes("yes") &&
-    runtimeDirs.some((name) => isIn(`/run/${name}`, path))
-  )
+  if (!unit.preservesRuntimeDirs && unit.runtimeDirs.some((name) => isIn(`/run/${name}`, path)))
     return "is in the unit's RuntimeDirectory, which systemd deletes when the server stops";
   if (isIn("/run/user", path))
     return "is in a user's runtime directory, which systemd deletes when that user's last session ends";
-  if (isIn("/dev/shm", path) && unit("RemoveIPC").includes("yes"))
+  if (isIn("/dev/shm", path) && unit.removesIpc)
     return "is in /dev/shm, where systemd deletes the server's files when it stops (RemoveIPC or DynamicUser)";
   if (!keepsContainer && /\/volumes\/[0-9a-f]{64}\/_data(\/|$)/.test(path))
     return "is an anonymous volume of a container that is removed when it stops";
   if (path.includes("/kubernetes.io~empty-dir/"))
     return "is an emptyDir volume, which is deleted with its pod";
-  const hook = UNIT_HOOKS.find((name) => unit(name).some((command) => removesDirectory(command, path)));
-  return hook && `is deleted by the unit's ${hook} command`;
+  const hook = unit.hooks.find(({ command }) => removesDirectory(command, path));
+  return hook && `is deleted by the unit's ${hook.name} command`;
 }
-
-const UNIT_HOOKS = ["ExecStartPre", "ExecStop", "ExecStopPost"];
 
 /** Whether a command runs `rm` on the data directory, on a directory above it, or on its `version-2`. */
 function removesDirectory(command: string, path: string): boolean {
@@ -92,13 +109,6 @@ function removesDirectory(command: string, path: string): boolean {
       operand.startsWith("/") && isIn(operand.replace(/\/\*$/, "/"), posix.join(path, "version-2")),
   );
 }
-
-/** $1 pid $2 dataDir $3 dataLogDir. Prints the real paths of both, and properties of the systemd service that holds the process. */
-const READ_UNIT = `
-printf 'dataDir=%s\\ndataLogDir=%s\\n' "$(readlink -m "$2")" "$(readlink -m "$3")"
-unit=$(sed -n 's|.*/\\([^/]*\\.service\\)\\(/.*\\)\\{0,1\\}$|\\1|p' "/proc/$1/cgroup" | head -n 1)
-[ -n "$unit" ] && [ -d /run/systemd/system ] || exit 0
-systemctl show -p RuntimeDirectory -p RuntimeDirectoryPreserve -p RemoveIPC -p ExecStartPre -p ExecStop -p ExecStopPost -- "$unit"`;
 
 interface ServerDirectory {
   readonly host: string;

@@ -4,10 +4,24 @@
  */
 import { gather, ifReachable } from "../../engine/errors";
 import { runsOf } from "../../engine/journal";
+import { defineScript } from "../../host/script";
 import { STATE_FOLDER } from "../../journal/folder";
 import { parseJournals } from "../../journal/remote-journal";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { readHistory, type History } from "../state/history";
+
+export const readJournalsScript = defineScript<{ stateDir: string }>(
+  __dirname,
+  "scripts/read-journals.sh",
+).returning(({ stdout }) =>
+  stdout
+    .split("\u0001")
+    .slice(1)
+    .map((part) => {
+      const folder = part.slice(0, part.indexOf("\n"));
+      return { folder, text: part.slice(folder.length) };
+    }),
+);
 
 export interface FoundMigration {
   readonly folder: string;
@@ -37,17 +51,8 @@ export async function migrationsOn(
 }
 
 async function journalsOn(runtime: RuntimeContext, name: string) {
-  const said = await ifReachable(runtime.host(name).script(JOURNALS, [STATE_FOLDER]));
-  const parts = said?.stdout.split("\u0001").slice(1) ?? [];
-  return parts.map((part) => {
-    const folder = part.slice(0, part.indexOf("\n"));
-    return { name, folder, text: part.slice(folder.length) };
-  });
+  const journals = await ifReachable(
+    runtime.host(name).query(readJournalsScript, { stateDir: STATE_FOLDER }),
+  );
+  return (journals ?? []).map((journal) => ({ name, ...journal }));
 }
-
-const JOURNALS = `
-for journal in "$1"/migration-*/journal.jsonl; do
-  [ -e "$journal" ] || continue
-  printf '\\001%s\\n' "$(dirname "$journal")"
-  cat "$journal"
-done`;

@@ -4,9 +4,14 @@
  */
 import { ifReachable } from "../../engine/errors";
 import { attempt, ifKnown, known } from "../../engine/fact";
-import { look, type Found } from "../../host/look";
+import { defineScript, type ScriptOutput } from "../../host/script";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ForwardFacts } from "./facts";
+
+export const findManagementSignsScript = defineScript<{ path: string }>(
+  __dirname,
+  "scripts/find-management-signs.sh",
+).returning(signsIn);
 
 /** @param stopsSource whether the move stops the old servers */
 export async function warnOfManaged(
@@ -44,11 +49,11 @@ async function managed(
 ): Promise<string[]> {
   const found = await Promise.all(
     files.map(async ({ host, path }) => {
-      const asked = look(runtime.host(host), SIGNS, { args: [path] });
+      const asked = runtime.host(host).query(findManagementSignsScript, { path });
       const seen = await ifReachable(attempt("its signs", asked.then(known)));
       if (seen?.state !== "known")
         return { host, what: `${path || "ZooKeeper"} may be managed (we could not look)` };
-      const signs = signsIn(seen.value);
+      const signs = seen.value;
       return {
         host,
         what: signs.length > 0 ? `${path || "ZooKeeper"} looks managed (${signs.join(", ")})` : "",
@@ -75,10 +80,10 @@ const HEADER =
   /managed|generated|maintained|controlled|do not (edit|modify|change)|will be (lost|overwritten|reverted)/i;
 
 /** Only our own words are returned, since a file or a command line may hold secrets. */
-function signsIn(linesOf: Found): string[] {
+function signsIn(output: ScriptOutput): string[] {
   const toolsIn = (lines: readonly string[]) =>
     Object.keys(TOOLS).filter((tool) => lines.some((line) => TOOLS[tool]?.test(line)));
-  const comments = linesOf("comment").filter((line) => HEADER.test(line));
+  const comments = output.all("comment").filter((line) => HEADER.test(line));
   const named = toolsIn(comments);
   const isMarked = comments.some((line) =>
     /do not|will be|(managed|generated) (by|with|via)|auto.?generated/i.test(line),
@@ -89,18 +94,6 @@ function signsIn(linesOf: Found): string[] {
       : isMarked
         ? ["a comment says so"]
         : []),
-    ...toolsIn(linesOf("agent")).map((tool) => `${tool} runs on the host`),
+    ...toolsIn(output.all("agent")).map((tool) => `${tool} runs on the host`),
   ];
 }
-
-/** $1 a file, or nothing. Prints the first lines of the file that are no settings, and the agents in processes and cron. */
-const SIGNS = `
-[ ! -f "$1" ] || head -n 25 "$1" | grep -avE '^[[:space:]]*(<[A-Za-z/]|[A-Za-z0-9_.]+[[:space:]]*=)' | sed 's/^/comment=/'
-{
-  for line in /proc/[0-9]*/cmdline; do [ "$line" = "/proc/$$/cmdline" ] || echo "$line"; done | xargs cat | tr '\\0' ' '
-  cat /etc/crontab /etc/cron.d/* /var/spool/cron/root /var/spool/cron/crontabs/root | grep -v '^[[:space:]]*#'
-  ls /etc/systemd/system/timers.target.wants
-} 2>/dev/null |
-  grep -aoE '(puppe[t] agent|puppe[t][a-z-]*\\.timer|(che[f]|cin[c])-client|ansibl[e]-pull|sal[t]-(minion|call)|c[f]-(execd|agent)|clouder[a]-scm-agent|cm[f]-agent|ambar[i][-_]agent)' |
-  sort -u | sed 's/^/agent=/'
-true`;

@@ -4,8 +4,23 @@
  */
 import { ifReachable } from "../../engine/errors";
 import { attempt, ifKnown, known } from "../../engine/fact";
-import { look } from "../../host/look";
+import { defineScript } from "../../host/script";
 import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
+
+/** A line of a crontab, unit, script or tmpfiles.d file, and the file that schedules it. */
+interface JobLine {
+  readonly file: string;
+  readonly line: string;
+}
+
+export const listScheduledJobsScript = defineScript<{ dataDir: string; dataLogDir: string }>(
+  __dirname,
+  "scripts/list-scheduled-jobs.sh",
+).returning((output) => ({
+  realPaths: output.all("real"),
+  commands: output.all("command").map(parseJobLine),
+  tmpfilesRules: output.all("tmpfiles").map(parseJobLine),
+}));
 
 /** One warning for each distinct finding. Only file names are quoted, because a job's command may contain secrets. */
 export async function warnOfScheduledJobs({ servers }: Ensemble): Promise<string[]> {
@@ -25,18 +40,23 @@ async function describeJobs(server: Server): Promise<string | undefined> {
 
 /** The crontabs, timers and tmpfiles.d files that mention the server's directories, directly or in a script that they run. */
 async function findJobs({ host, folders }: Server): Promise<string[]> {
-  const found = await look(host, LIST_JOBS, { args: [folders.data, folders.log] });
-  const versionDirs = [folders.data, folders.log, ...found("real")].map(
-    (directory) => `${directory}/version-2`,
-  );
-  const select = (key: string, touches: (line: string, versionDir: string) => boolean) =>
-    found(key).flatMap((entry) => {
-      const [file = "", ...words] = entry.split("\t");
-      return versionDirs.some((versionDir) => touches(words.join(" "), versionDir)) ? file : [];
-    });
+  const { realPaths, commands, tmpfilesRules } = await host.query(listScheduledJobsScript, {
+    dataDir: folders.data,
+    dataLogDir: folders.log,
+  });
+  const versionDirs = [folders.data, folders.log, ...realPaths].map((directory) => `${directory}/version-2`);
+  const select = (lines: readonly JobLine[], touches: (line: string, versionDir: string) => boolean) =>
+    lines.flatMap(({ file, line }) =>
+      versionDirs.some((versionDir) => touches(line, versionDir)) ? file : [],
+    );
   return [
-    ...new Set([...select("command", commandTouches), ...select("tmpfiles", tmpfilesRuleTouches)]),
+    ...new Set([...select(commands, commandTouches), ...select(tmpfilesRules, tmpfilesRuleTouches)]),
   ].sort();
+}
+
+function parseJobLine(entry: string): JobLine {
+  const [file = "", ...words] = entry.split("\t");
+  return { file, line: words.join(" ") };
 }
 
 function commandTouches(command: string, versionDir: string): boolean {
@@ -72,40 +92,3 @@ function countLevelsAbove(glob: string, versionDir: string): number | undefined 
   });
   return isRelated && /\w/.test(patterns[0] ?? "") ? names.length - patterns.length : undefined;
 }
-
-/**
- * $1 dataDir $2 dataLogDir. Prints their real paths, and `KIND=FILE<tab>LINE` for the lines of each job and of the scripts that
- * it names by an absolute path. A file in /etc hides a unit or a tmpfiles.d file of the same name, as it does for systemd.
- */
-const LIST_JOBS = `
-readlink -m "$1" "$2" | sed 's/^/real=/'
-cd / || exit 1
-print_lines() { grep -Iv '^[[:space:]]*#' "$3" | job="$1=/$2" awk 'NR <= 2000 && NF { print ENVIRON["job"] "\\t" $0 }'; }
-print_job() {
-  [ -f "$2" ] || return 0
-  print_lines command "$1" "$2"
-  grep -Iv '^[[:space:]]*#' "$2" | grep -oE '/[[:alnum:]_./+-]+' | sort -u | while read -r script; do
-    case $script in /proc/* | /sys/* | /dev/*) continue ;; esac
-    [ -f ".$script" ] || continue
-    case $script in *.sh) ;; *) [ -x ".$script" ] || continue ;; esac
-    print_lines command "$1" ".$script"
-  done
-}
-find_unit() {
-  for units in etc/systemd/system run/systemd/transient run/systemd/system usr/local/lib/systemd/system usr/lib/systemd/system lib/systemd/system; do
-    [ ! -e "$units/$1" ] || { echo "$units/$1"; return; }
-  done
-}
-for file in etc/crontab etc/anacrontab etc/cron.*/* var/spool/cron/* var/spool/cron/*/*; do print_job "$file" "$file"; done
-for timer in etc/systemd/system/*.timer run/systemd/*/*.timer usr/local/lib/systemd/system/*.timer usr/lib/systemd/system/*.timer lib/systemd/system/*.timer; do
-  [ "$timer" = "$(find_unit "\${timer##*/}")" ] || continue
-  service=$(sed -n 's/^Unit=//p' "$timer" | tail -n 1)
-  [ -n "$service" ] || service=$(basename "$timer" .timer).service
-  for file in "$(find_unit "$service")" "$(find_unit "\${service%%@*}@.service")" "etc/systemd/system/$service.d/"*.conf; do
-    print_job "$timer" "$file"
-  done
-done
-for file in etc/tmpfiles.d/*.conf run/tmpfiles.d/*.conf usr/lib/tmpfiles.d/*.conf; do
-  case $file in etc/*) ;; *) [ ! -e "etc/tmpfiles.d/\${file##*/}" ] || continue ;; esac
-  [ ! -f "$file" ] || print_lines tmpfiles "$file" "$file"
-done`;

@@ -5,7 +5,19 @@
 import { defineProblem, CommandFailed, HostUnreachable, Refusal, type Problem } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { look } from "../../host/look";
+import { defineScript } from "../../host/script";
+
+const beginTrialScript = defineScript(__dirname, "scripts/begin-trial.sh").returning(({ stdout }) => {
+  const [uid, user, folder = ""] = stdout.split("\n");
+  return { isRoot: uid === "0", user: String(user), folder };
+});
+
+const checkToolsScript = defineScript(__dirname, "scripts/check-tools.sh");
+
+const awaitBarrierScript = defineScript<{ directory: string; index: number; count: number }>(
+  __dirname,
+  "scripts/await-barrier.sh",
+).returning((output) => output.has("met"));
 
 /**
  * @throws Refusal with what was found on any host. Hosts that cannot be reached are reported where they are observed.
@@ -17,12 +29,11 @@ export async function tryHosts(runtime: Pick<RuntimeContext, "host" | "hostNames
 
 async function problemFor(host: Host): Promise<readonly Problem[]> {
   try {
-    const { stdout } = await host.script("id -u; id -un; mktemp -d");
-    const [id, user, folder = ""] = stdout.split("\n");
+    const { isRoot, user, folder } = await host.exec(beginTrialScript, {});
     if (!folder.startsWith("/"))
       throw new CommandFailed(host.name, "mktemp", { code: 0, output: "no temporary folder" });
     const problems = await useFiles(host, folder);
-    return id === "0" ? problems : [notRoot(host.name, String(user))];
+    return isRoot ? problems : [notRoot(host.name, user)];
   } catch (error) {
     if (error instanceof HostUnreachable) return [];
     if (error instanceof Refusal) return error.problems;
@@ -38,42 +49,20 @@ async function useFiles(host: Host, folder: string): Promise<Problem[]> {
     await mine.writeFile(`${folder}/file`, `tried${"\0".repeat(100)}`);
     const stream = await mine.readStream(`${folder}/file`, { start: 1, withoutPadding: true });
     for await (const _ of stream);
-    await look(host, TOOLS);
+    await host.query(checkToolsScript, {});
     const met = await Promise.all(
-      Array.from({ length: CHANNELS }, (_, at) =>
-        look(host, MEET, { args: [folder, `${at}`, `${CHANNELS}`] }),
+      Array.from({ length: CHANNELS }, (_, index) =>
+        host.query(awaitBarrierScript, { directory: folder, index, count: CHANNELS }),
       ),
     );
-    return met.every((found) => found("met").length > 0) ? [] : [fewChannels(host.name)];
+    return met.every(Boolean) ? [] : [fewChannels(host.name)];
   } finally {
     await host.run(["rm", "-rf", "--", folder]);
   }
 }
 
-/** A tool that is missing prints nothing, and in a pipe that would pass for "nothing found". */
-const TOOLS = `
-fails() { echo "$1 is missing, or does not work as GNU's" >&2; exit 1; }
-for tool in cmp flock getent pgrep readlink sha256sum stat timeout xargs; do command -v "$tool" >/dev/null || fails "$tool"; done
-[ "$(echo a b | awk '{ print $2 }')" = b ] || fails awk
-[ "$(find / -maxdepth 0 -printf %f)" = / ] || fails find
-[ "$(echo a | sed -E 's/(a)/b/')" = b ] || fails sed
-printf 'a\\0b\\0' | grep -qzx b || fails grep
-[ "$(printf 'b:\\na:\\n' | sort | cut -d : -f 1 | tr -d '\\n')" = ab ] || fails "sort, cut or tr"`;
-
 /** The lock, the journal, the log's reader, a shell, and a file that is read while one is written. More wait: `ssh/link.ts`. */
 const CHANNELS = 6;
-
-/** $1 folder $2 a name of its own $3 how many. Waits up to 10 s until all run at the same time, unless one has given up. */
-const MEET = `
-folder=$1 wanted=$3
-: >"$folder/met.$2"
-for _ in $(seq 200); do
-  [ ! -e "$folder/late" ] || exit 0
-  set -- "$folder"/met.*
-  [ $# -lt "$wanted" ] || { echo met=all; exit 0; }
-  sleep 0.05
-done
-: >"$folder/late"`;
 
 const fewChannels = defineProblem("ssh-sessions-too-few", (where: string) => ({
   where,

@@ -11,7 +11,7 @@ import { gather, ifLoggedIn, MigrationError, Refusal } from "../../engine/errors
 import { runsOf } from "../../engine/journal";
 import { readDiscovered, removeDiscovered, writeDiscovered } from "../../journal/discovered";
 import type { Connections, Host, Hosts } from "../../host/contract";
-import { look } from "../../host/look";
+import { defineScript } from "../../host/script";
 import { homeOf, type EnsembleArgs, type WrittenEnsemble } from "../../zookeeper/config/args";
 import type { FoundEnsemble } from "../../zookeeper/discovery/complete";
 import {
@@ -30,6 +30,15 @@ import { readHistory } from "../state/history";
 import { readEntries } from "./open";
 import { withQuickDial, withRuntime } from "./runtime";
 import { tryHosts } from "../preflight/try-hosts";
+
+export const inspectInstallationScript = defineScript<{ home: string; unitPath: string }>(
+  __dirname,
+  "inspect-installation.sh",
+).returning((output) => ({
+  isConfigured: output.has("configured"),
+  hasUnit: output.has("unit"),
+  runsSystemd: output.has("systemd"),
+}));
 
 const foundSchema = z.object({
   source: foundExistingSchema.extend(foundEnsembleSchema.shape),
@@ -135,20 +144,15 @@ async function findEnsemble(runtime: Connections, written: WrittenEnsemble): Pro
   const hosts = hostsOf(runtime, written);
   const earlier = await readDiscovered([hosts], ensembleId(written), foundEnsembleSchema);
   if (earlier) return earlier;
-  const ask = (host: Host) => look(host, INSTALLED, { args: [homeOf(written), UNIT_PATH] });
-  const answers = await Promise.all(hosts.map((host) => ifLoggedIn(ask(host))));
-  const has = (what: string) => answers.map((answer) => answer?.("has").includes(what));
-  if (has("configuration").includes(true))
-    return { service: has("unit").includes(true) ? "systemd" : "zkServer" };
-  const service = has("systemd").includes(false) ? "zkServer" : "systemd";
+  const params = { home: homeOf(written), unitPath: UNIT_PATH };
+  const answers = await Promise.all(
+    hosts.map((host) => ifLoggedIn(host.query(inspectInstallationScript, params))),
+  );
+  if (answers.some((answer) => answer?.isConfigured))
+    return { service: answers.some((answer) => answer?.hasUnit) ? "systemd" : "zkServer" };
+  const service = answers.some((answer) => answer?.runsSystemd === false) ? "zkServer" : "systemd";
   return { service, inherited: written.inheritFrom ? await findInherited(written.inheritFrom) : {} };
 }
-
-/** $1 the release's folder $2 the unit's file */
-const INSTALLED = `
-[ ! -e "$1/conf/zoo.cfg" ] || echo has=configuration
-! grep -qsF "$1/" "$2" || echo has=unit
-[ ! -d /run/systemd/system ] || echo has=systemd`;
 
 /** Of servers that do not run, nothing is inherited. The migration compares both sides, and refuses what is missing. */
 function findInherited(from: { hosts: Hosts; clientPort?: number }): Promise<Record<string, string>> {

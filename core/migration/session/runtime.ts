@@ -109,7 +109,7 @@ export function ownerName(): string {
 async function runCommand(runtime: Pick<RuntimeContext, "host">, command: UserCommand): Promise<RunResult> {
   const { run, on, timeoutSeconds = 60 } = command;
   if (on === undefined) return judge("ops", command, await runLocally(run, timeoutSeconds));
-  const there = await runtime.host(on).command(run, [], { timeoutMs: timeoutSeconds * 1000, accept: "any" });
+  const there = await runtime.host(on).userCommand(run, { timeoutMs: timeoutSeconds * 1000, accept: "any" });
   return judge(on, command, there);
 }
 

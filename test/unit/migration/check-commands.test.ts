@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { formatProblem } from "../../../core/engine/errors";
 import { checkCommands } from "../../../core/migration/preflight/check-commands";
 import type { UserCommand } from "../../../core/host/contract";
-import { runLocally } from "../../../core/host/local";
 import { FakeRuntime } from "../runtime";
+import { shellHost } from "../shell";
 import { ensembleInput, existing } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 
@@ -37,10 +37,10 @@ async function problems(commands: { start?: string; stop?: string; verify?: User
     consumers: verify ? [{ ...consumer, stop: "true", restart: "true" }] : [],
     verify: verify ? { clickhouse: [verify] } : {},
   });
-  const here = Object.assign(new FakeRuntime([]), {
-    command: ({ run }: UserCommand) => runLocally(`PATH=${bin}:$PATH\n${run}`, 20),
-  });
-  return (await checkCommands(here, args)).map(formatProblem);
+  const runtime = new FakeRuntime([]);
+  for (const name of [...Object.keys(existing.hosts), "ck1"])
+    runtime.hosts.set(name, shellHost(name, `PATH=${bin}:$PATH`));
+  return (await checkCommands(runtime, args)).map(formatProblem);
 }
 
 test.each([

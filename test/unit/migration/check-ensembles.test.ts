@@ -13,18 +13,12 @@ import { answering, type State } from "../zookeeper/answering";
 import { recorded } from "../zookeeper/protocol/recorded";
 import { existing, hosts } from "../zookeeper/samples";
 import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
+import { readUnitScript } from "../../../core/migration/preflight/data-directories";
 import { toDataFiles } from "../data-files";
 
 const FIVE = [1, 2, 3, 4, 5].map((id) => `server.${id}=10.0.0.1${id}:2888:3888`).join("\n");
 const withSource = (names: string[]) =>
   migration({ source: { ...existing, hosts: hosts(names, "10.0.0.11") } });
-
-/** Changes what some scripts print on that host. */
-function prints(name: string, answer: (text: string, args: readonly string[]) => string | undefined): void {
-  const host = fake.runtime.host(name);
-  const before = host.answer;
-  host.answer = (text, args, stdin) => answer(text, args) ?? before?.(text, args, stdin) ?? "";
-}
 
 function edit(names: string[], change: (text: string) => string): void {
   for (const { files } of names.map((name) => fake.runtime.host(name)))
@@ -214,8 +208,8 @@ describe("a data directory", () => {
       fake.runtime
         .host(name)
         .on(inspectProcessScript, () => parse(inspectProcessScript))
-        .on(findSupervisorScript, () => parse(findSupervisorScript));
-      prints(name, (text) => (text.includes("RuntimeDirectory") ? lines.join("\n") : undefined));
+        .on(findSupervisorScript, () => parse(findSupervisorScript))
+        .on(readUnitScript, () => parse(readUnitScript));
     }
     return preview(migration({ source: { ...existing, dataDir } }));
   }

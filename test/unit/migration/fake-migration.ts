@@ -10,12 +10,20 @@ import { readHistory } from "../../../core/migration/state/history";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/migration/operations/preview";
+import { checkUnitsScript, compareConfigScript } from "../../../core/migration/preflight/check-service";
+import { readUnitScript } from "../../../core/migration/preflight/data-directories";
+import { readJournalsScript } from "../../../core/migration/preflight/found-migrations";
+import { findManagementSignsScript } from "../../../core/migration/preflight/managed";
+import { listScheduledJobsScript } from "../../../core/migration/preflight/scheduled-jobs";
+import { inspectInstallationScript } from "../../../core/migration/session/discover";
 import { handlers } from "../../../core/migration/session/handlers";
 import { argumentsOf } from "../../../core/migration/state/args";
+import { inspectJavaScript } from "../../../core/zookeeper/steps/install/java";
+import { inspectHostScript } from "../../../core/zookeeper/steps/install/preflight";
 import { runWith } from "../engine/scene";
 import { fakeEmptyFirewall } from "../firewall";
 import { shellHost } from "../shell";
-import { contextOf, FakeRuntime } from "../runtime";
+import { contextOf, FakeRuntime, type FakeHost } from "../runtime";
 import { answering, type State } from "../zookeeper/answering";
 import { ensemble, ensembleInput, existing, hosts } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
@@ -56,12 +64,29 @@ beforeEach(() => {
   fake.folder = mkdtempSync(join(tmpdir(), "fake-migration-"));
   fake.runtime = new FakeRuntime([...OLD, ...NEW, "ck1"]).having(argumentsOf(migration()));
   fake.writtenSince = [];
-  for (const host of fake.runtime.hosts.values())
+  for (const host of fake.runtime.hosts.values()) {
     fakeEmptyFirewall(host).on(listFilesScript, () => toDataFiles());
+    fakePreflight(host);
+  }
   runs(OLD, "serving");
   runs(NEW, "stopped");
 });
 afterEach(() => rmSync(fake.folder, { recursive: true }));
+
+/** The host has no Java, no systemd, no other migration, no management agent and no scheduled job. */
+function fakePreflight(host: FakeHost): void {
+  const noOutput = { code: 0, stdout: "", stderr: "" };
+  host
+    .on(inspectHostScript, () => inspectHostScript.parse(noOutput))
+    .on(inspectJavaScript, () => ({}))
+    .on(inspectInstallationScript, () => ({ isConfigured: false, hasUnit: false, runsSystemd: false }))
+    .on(readJournalsScript, () => [])
+    .on(checkUnitsScript, () => ({ isOutside: false }))
+    .on(compareConfigScript, () => undefined)
+    .on(readUnitScript, () => readUnitScript.parse(noOutput))
+    .on(findManagementSignsScript, () => [])
+    .on(listScheduledJobsScript, () => ({ realPaths: [], commands: [], tmpfilesRules: [] }));
+}
 
 export function migration(change: object = {}): MigrationArgs {
   return parseMigration({

@@ -5,7 +5,7 @@ import { moveTo, formatOperation } from "../../../core/engine/operation";
 import type { Plan, Step } from "../../../core/engine/step";
 import { FORMAT, toStored } from "../../../core/engine/stored-plan";
 import { readHistory } from "../../../core/migration/state/history";
-import { migrationsOn } from "../../../core/migration/preflight/found-migrations";
+import { migrationsOn, readJournalsScript } from "../../../core/migration/preflight/found-migrations";
 import { namedStill, refuseAnother } from "../../../core/migration/session/journals";
 import { runsOf } from "../../../core/engine/journal";
 import { planOf, step } from "../engine/scene";
@@ -47,9 +47,11 @@ function journal(...runs: readonly Told[]): Entry[] {
 function runtimeWith(migration: string, entries: readonly Entry[], hosts: readonly string[] = EVERYWHERE) {
   const runtime = new FakeRuntime(EVERYWHERE);
   const text = entries.map((entry) => `\n${JSON.stringify(entry)}\n`).join("");
-  for (const name of hosts) {
-    runtime.host(name).answer = (script) =>
-      script.includes("migration-*") ? `\u0001${FOLDER}/${migration}\n${text}` : "";
+  for (const name of EVERYWHERE) {
+    const stdout = hosts.includes(name) ? `\u0001${FOLDER}/${migration}\n${text}` : "";
+    runtime
+      .host(name)
+      .on(readJournalsScript, () => readJournalsScript.parse({ code: 0, stdout, stderr: "" }));
   }
   return runtime;
 }

@@ -26,18 +26,16 @@ const APP = {
 /** @returns the arguments, and the user's commands that were run */
 function declareApp({ isHealthy }: { isHealthy: boolean }) {
   const host = fake.runtime.host("ck1");
-  const commands: string[] = [];
   host.files.set("/etc/app.properties", Buffer.from("zk=10.0.0.11:2181\n"));
   host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
   fakeSockets(host, { peers: ["10.0.0.11:2181"] });
   host.writeFile = () => Promise.reject(new Error("a preview must not write"));
   host.onUserCommand = (command) => {
-    commands.push(command);
     if (!isHealthy) throw new CommandFailed("ck1", command, { code: 7, output: "connection refused" });
     return "";
   };
   const verify = { app: [{ run: "place an order", on: "ck1" }] };
-  return { args: migration({ consumers: [APP], verify, strategy: "snapshot" }), commands };
+  return { args: migration({ consumers: [APP], verify, strategy: "snapshot" }), commands: host.userCommands };
 }
 
 /** Lets every wait time out after a few polls. */

@@ -2,7 +2,10 @@
 import { fake, migration } from "./fake-migration";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { warnOfScheduledJobs } from "../../../core/migration/preflight/scheduled-jobs";
+import {
+  listScheduledJobsScript,
+  warnOfScheduledJobs,
+} from "../../../core/migration/preflight/scheduled-jobs";
 import { previewMigration } from "../../../core/migration/operations/preview";
 import { fakeEnsemble } from "../runtime";
 import { shellHost } from "../shell";
@@ -64,10 +67,10 @@ test("a host that cannot be asked does not count as one without jobs", async () 
 });
 
 test("the preview shows the warning", async () => {
-  const host = fake.runtime.host("zk-old2");
-  const answer = host.answer!;
-  host.answer = (text, ...rest) =>
-    text.includes("print_job") ? "command=/etc/cron.d/zk\tzkCleanup.sh" : answer(text, ...rest);
+  const commands = [{ file: "/etc/cron.d/zk", line: "zkCleanup.sh" }];
+  fake.runtime
+    .host("zk-old2")
+    .on(listScheduledJobsScript, () => ({ realPaths: [], commands, tmpfilesRules: [] }));
   const shown = await previewMigration(migration(), { say: () => undefined });
   expect(JSON.stringify(shown)).toContain(
     "zk-old2: scheduled jobs touch the data directory (/etc/cron.d/zk)",

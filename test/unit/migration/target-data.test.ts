@@ -17,6 +17,7 @@ import { verifyCopy } from "../../../core/zookeeper/steps/tree/verify-copy";
 import { appendToLog, createTxn, EMPTY_LOG, EMPTY_TREE, encodeSnapshot } from "../model/data-files";
 import { ensembleInput, hosts } from "../zookeeper/samples";
 import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
+import { readJournalsScript } from "../../../core/migration/preflight/found-migrations";
 import { toDataFiles } from "../data-files";
 import { listStoredFilesScript } from "../../../core/zookeeper/observation/observe";
 
@@ -75,13 +76,13 @@ function leaveOnTarget(
 ): void {
   for (const name of NEW) {
     const host = fake.runtime.host(name);
+    host.on(readJournalsScript, () => [{ folder: folderOf("migration-rehearsal"), text: `\n${journal}` }]);
     host.on(listFilesScript, () => toDataFiles({ "snapshot.1": 100, "log.2": 100 }));
     host.on(listStoredFilesScript, () => ({
       snapshots: [{ name: "snapshot.1", bytes: 100 }],
       logs: [{ name: "log.2", bytes: 100 }],
     }));
     host.answer = (text) => {
-      if (text.includes("migration-*")) return `\u0001${folderOf("migration-rehearsal")}\n${journal}`;
       return text.includes("! is_disabled") && disabled.includes(name) ? "yes\n" : "";
     };
     const readStream = async (path: string) =>

@@ -127,14 +127,6 @@ const QUERIES: Readonly<Record<string, Script>> = {
     String(disk.read(path) ?? "")
       .split("\n")
       .findLast((line) => new RegExp(pattern).test(line)),
-
-  // journal/. The hosts have no other migration, and every file can be replaced by a rename.
-  "/migration-*/journal.jsonl": () => undefined,
-
-  // migration/preflight/. Every command of the user can run, and no agent manages a file.
-  "allowed() {": () => undefined,
-  "-p RuntimeDirectoryPreserve": () => undefined,
-  "print_job() {": () => undefined,
 };
 
 /** Programs that the product runs without a shell, by their first words. */

@@ -3,10 +3,27 @@ import { posix } from "node:path";
 import type { Problem } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
 import { quote } from "../../../host/quote";
+import { defineScript } from "../../../host/script";
 import type { EnsembleArgs } from "../../config/args";
 import { homeOf } from "../../config/args";
 import type { FolderArgument } from "../../config/own-folders";
 import { FOLDER_ARGUMENTS, isIn, isSystemFolder, OWN_NAMES } from "../../config/own-folders";
+
+const resolveDirectoriesScript = defineScript<{
+  home: string;
+  dataDir: string;
+  dataLogDir: string;
+  logDir: string;
+  args: readonly string[];
+}>(__dirname, "scripts/resolve-directories.sh").returning(({ stdout }) => {
+  const lines = stdout.split("\n");
+  return { realPaths: lines.slice(0, 4), installedLines: lines.slice(4) };
+});
+
+const listDirectoryScript = defineScript<{ directory: string; args: readonly string[] }>(
+  __dirname,
+  "scripts/list-directory.sh",
+).returning(({ stdout }) => stdout.split("\n").filter((path) => path !== ""));
 
 /**
  * Folders that the installed configuration names already are left out. They were given away before, and a refusal would
@@ -20,10 +37,17 @@ export async function checkFolders(host: Host, args: EnsembleArgs): Promise<Prob
     `dataLogDir=${args.dataLogDir}`,
     `export ZOO_LOG_DIR=${quote(args.logDir)}`,
   ];
-  const said = (await host.script(RESOLVE, [...given, ...lines])).stdout.split("\n");
-  const [home = homeOf(args), ...real] = given.map((path, at) => said[at] || path);
+  const { dataDir, dataLogDir, logDir } = args;
+  const { realPaths, installedLines } = await host.query(resolveDirectoriesScript, {
+    home: homeOf(args),
+    dataDir,
+    dataLogDir,
+    logDir,
+    args: lines,
+  });
+  const [home = homeOf(args), ...real] = given.map((path, at) => realPaths[at] || path);
   const folders = FOLDER_ARGUMENTS.map((argument, at) => ({ argument, real: real[at] ?? args[argument] }));
-  const fresh = folders.filter((_, at) => !said.includes(lines[at] ?? ""));
+  const fresh = folders.filter((_, at) => !installedLines.includes(lines[at] ?? ""));
   const found = await Promise.all(
     fresh.map(async (folder): Promise<Problem[]> => {
       const reason = whyMisplaced(folder, home, folders) ?? (await othersIn(host, folder, { home, folders }));
@@ -70,20 +94,10 @@ async function othersIn(
     // What an installation that was cut off has left beside the release.
     ...[".apache-zookeeper-*", ".unpack-*"].map((name) => posix.join(posix.dirname(home), name)),
   ];
-  const { stdout } = await host.script(LIST, [real, ...skipped.flatMap((path) => ["-o", "-path", path])]);
-  const others = stdout.split("\n").filter((path) => path !== "" && !inside.some((own) => isIn(path, own)));
+  const paths = await host.query(listDirectoryScript, {
+    directory: real,
+    args: skipped.flatMap((path) => ["-o", "-path", path]),
+  });
+  const others = paths.filter((path) => !inside.some((own) => isIn(path, own)));
   return others.length === 0 ? undefined : `files of others, such as ${others.slice(0, 3).join(", ")}`;
 }
-
-/** $1 home, $2 to $4 the folders, $5 to $7 their lines. Prints four real paths, then the lines that are installed. */
-const RESOLVE = `
-realpath -m -- "$1" "$2" "$3" "$4" || exit 1
-grep -hsxF -e "$5" -e "$6" -e "$7" "$1/conf/zoo.cfg" "$1/conf/java.env"
-true`;
-
-/** $1 folder, then find's tests for what is skipped. A folder that cannot be read is listed, so it is refused. */
-const LIST = `
-folder=$1; shift
-[ -e "$folder" ] || exit 0
-[ -d "$folder" ] || { echo "$folder, which is no folder"; exit 0; }
-find "$folder" -mindepth 1 \\( -false "$@" \\) -prune -o -print 2>&1 | head -n 50`;

@@ -8,14 +8,21 @@ import { constants, gunzipSync } from "node:zlib";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
 import { localPath } from "../../../host/local-path";
-import { look } from "../../../host/look";
+import { defineScript } from "../../../host/script";
 import type { EnsembleArgs } from "../../config/args";
-import { DOWNLOAD } from "./fetch";
 
 type Release = Pick<EnsembleArgs, "distribution" | "version">;
 
 /** Enough of an archive for the name of its first file. */
 const HEAD_BYTES = 4096;
+
+const downloadHeadScript = defineScript<{ url: string; bytes: number }>(
+  __dirname,
+  "scripts/download-head.sh",
+).returning((output) => ({
+  head: Buffer.from(output.all("head").join(""), "base64"),
+  error: output.all("error").at(-1),
+}));
 
 /** @param hosts those that do not have the release yet */
 export async function checkRelease(release: Release, hosts: readonly Host[]): Promise<Problem[]> {
@@ -41,20 +48,18 @@ async function checkFile(release: Release, path: string): Promise<Problem[]> {
   ];
 }
 
-/** The download's error about the closed pipe is printed too. It counts only if nothing has come. */
-const FETCH_HEAD = `${DOWNLOAD}
-exec 3>&1
-{ download "$1" - | head -c ${HEAD_BYTES} | base64 | sed 's/^/head=/' >&3; } 2>&1 | sed 's/^/said=/'`;
-
 async function checkUrl(release: Release, url: string, host: Host): Promise<Problem[]> {
-  const found = await look(host, FETCH_HEAD, { args: [url], timeoutMs: 120_000 });
-  const head = Buffer.from(found("head").join(""), "base64");
+  const { head, error } = await host.query(
+    downloadHeadScript,
+    { url, bytes: HEAD_BYTES },
+    { timeoutMs: 120_000 },
+  );
   if (head.length > 0) return checkHead(release, url, head);
   return [
     {
       code: "release-url-fails",
       where: `${host.name}: distribution.url`,
-      found: `no download of ${url}: ${found("said").at(-1) ?? "an empty answer"}`,
+      found: `no download of ${url}: ${error ?? "an empty answer"}`,
       expected: "a URL that each new host can fetch",
       fix: "Correct it. Or fetch the release yourself, and name the file in distribution.path.",
     },

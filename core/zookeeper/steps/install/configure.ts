@@ -7,7 +7,13 @@ import type { EnsembleArgs } from "../../config/args";
 import { nameParam } from "../definition/define-step";
 import { defineInstallStep } from "./define";
 import { openAmong, type ServerState } from "./observe";
-import { makeDirectories, SAFE_PATHS } from "../../../host/safe-paths";
+import { makeDirectories } from "../../../host/safe-paths";
+import { defineScript } from "../../../host/script";
+
+const createDirectoriesScript = defineScript<{ user: string; args: readonly string[] }>(
+  __dirname,
+  "scripts/create-directories.sh",
+);
 
 const params = z.object({
   /** Those that are missing or different on the host, without their folders. */
@@ -41,7 +47,7 @@ export const configure = defineInstallStep({
   async apply({ host, installed, params: which }) {
     const { runAs, dataDir, dataLogDir, logDir } = installed;
     const files = filesOf(installed, host.name, which);
-    await host.script(FOLDERS, [runAs, dataDir, dataLogDir, logDir]);
+    await host.exec(createDirectoriesScript, { user: runAs, args: [dataDir, dataLogDir, logDir] });
     const parents = files.flatMap(({ path, secret }) => (secret ? posix.dirname(path) : []));
     if (parents.length > 0) await makeDirectories(host, parents);
     await Promise.all(
@@ -53,7 +59,8 @@ export const configure = defineInstallStep({
       ),
     );
     if (files.some(({ path }) => path === UNIT_PATH)) {
-      await host.script("systemctl daemon-reload && systemctl enable zookeeper");
+      await host.run(["systemctl", "daemon-reload"]);
+      await host.run(["systemctl", "enable", "zookeeper"]);
     }
   },
 });
@@ -65,14 +72,3 @@ function filesOf(installed: EnsembleArgs, name: string, { files, javaMajor }: z.
 function nameOf({ path, secret }: ConfigFile): string {
   return secret ?? posix.basename(path);
 }
-
-/** $1 user; then the folders that belong to it. */
-const FOLDERS = `
-${SAFE_PATHS}
-set -e
-user=$1; shift
-for dir in "$@"; do
-  enter_dir "$dir" create
-  chown "$user:" .
-  chmod 0750 .
-done`;

@@ -8,28 +8,15 @@ import { localPath } from "../../../host/local-path";
 import { homeOf, type EnsembleArgs } from "../../config/args";
 import { defineInstallStep } from "./define";
 import { archiveOf, isUnpacked } from "./release";
-import { makeDirectories, removePath, SAFE_PATHS } from "../../../host/safe-paths";
+import { makeDirectories, removePath } from "../../../host/safe-paths";
+import { defineScript } from "../../../host/script";
 
 const FETCH_TIMEOUT_MS = 600_000;
 
-/** A shell function: `download URL FILE`. The file `-` is the standard output. */
-export const DOWNLOAD = `
-download() {
-  if command -v curl >/dev/null; then curl -fsSL --connect-timeout 15 --retry 3 -o "$2" -- "$1"
-  elif command -v wget >/dev/null; then wget -nv -T 15 -t 4 -O "$2" -- "$1"
-  else echo "neither curl nor wget is installed: give distribution.path instead of url" >&2; return 1; fi
-}`;
-
-/** $1 URL $2 file. curl and wget follow a link at their output, so they write into a private directory. */
-const DOWNLOAD_ARCHIVE = `
-${SAFE_PATHS}
-${DOWNLOAD}
-enter_parent "$2"
-scratch=$file_name.part
-rm -rf "./$scratch"
-enter_scratch "$scratch"
-trap 'cd -P .. && rm -rf "./$scratch"' EXIT
-download "$1" archive && mv -fT archive "../$file_name"`;
+const downloadArchiveScript = defineScript<{ url: string; destination: string }>(
+  __dirname,
+  "scripts/download-archive.sh",
+);
 
 export function fetchStep(installed: EnsembleArgs, name: string): Step {
   return fetchRelease.step({ installed }, { id: `fetch ${name}`, host: name, params: {} });
@@ -53,7 +40,7 @@ export const fetchRelease = defineInstallStep({
     const archive = archiveOf(installed);
     await makeDirectories(host, [installed.installDir]);
     if (url !== undefined)
-      await host.script(DOWNLOAD_ARCHIVE, [url, archive], { timeoutMs: FETCH_TIMEOUT_MS });
+      await host.exec(downloadArchiveScript, { url, destination: archive }, { timeoutMs: FETCH_TIMEOUT_MS });
     else await host.writeStream(archive, createReadStream(localPath(path)), { mode: "0600" });
     const observation = await archiveIs(host, installed);
     if (observation.done) return;

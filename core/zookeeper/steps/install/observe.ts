@@ -8,7 +8,12 @@ import { toMemberData, type MemberData } from "../../server/member-data";
 import { listFiles } from "../../server/data/data-directory";
 import type { HostFacts } from "./preflight";
 import type { Host } from "../../../host/contract";
-import { look } from "../../../host/look";
+import { defineScript } from "../../../host/script";
+
+const findExposedFilesScript = defineScript<{ args: readonly string[] }>(
+  __dirname,
+  "scripts/find-exposed-files.sh",
+).returning((output) => output.all("exposed"));
 
 export interface ServerState {
   readonly name: string;
@@ -73,10 +78,8 @@ async function observeServer(
 /** The paths of those with secrets that others may read. */
 export async function openAmong(host: Host, files: readonly ConfigFile[]): Promise<string[]> {
   const args = files.flatMap(({ path, mode }) => (mode === SECRET_MODE ? path : []));
-  return args.length === 0 ? [] : (await look(host, OPEN, { args }))("open");
+  return args.length === 0 ? [] : host.query(findExposedFilesScript, { args });
 }
-
-const OPEN = `for path; do [ ! -e "$path" ] || find -H "$path" -perm /077 -printf 'open=%p\\n'; done`;
 
 function modeOf(answer: SrvrAnswer): ServerState["mode"] {
   if (answer.kind === "notServing") return "no quorum";

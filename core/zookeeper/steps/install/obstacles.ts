@@ -1,24 +1,6 @@
 /** What a host's own settings may put in the way of a server that is not installed yet. */
 import type { Problem } from "../../../engine/errors";
-import { firstAndRest, type Found } from "../../../host/look";
-
-/** For scripts that have `$user`, and the folders as arguments, `installDir` first. Folders need not exist yet. */
-export const OBSTACLES = `
-may_enter() {
-  if id -u "$user" >/dev/null 2>&1; then runuser -u "$user" -- test -x "$1"; else [ -n "$(find -H "$1" -maxdepth 0 -perm -001)" ]; fi
-}
-for dir in "$@"; do
-  at=$dir
-  while [ ! -d "$at" ]; do at=$(dirname "$at"); done
-  options=,$(awk -v point="$(stat -L -c %m "$at")" '$2 == point { last = $4 } END { print last }' /proc/mounts),
-  case $options in *,ro,*) echo "obstacle=readOnly $dir" ;; *,noexec,*) [ "$dir" != "$1" ] || echo "obstacle=noexec $dir" ;; esac
-  df -Pi "$at" | awk -v dir="$dir" 'NR == 2 && $2 + 0 > 0 && $4 < 1000 { print "obstacle=inodes " dir }'
-  # The other folders are given to the user.
-  [ "$dir" = "$1" ] || [ "$at" != "$dir" ] || at=$(dirname "$at")
-  while [ "$at" != / ]; do may_enter "$at" || echo "obstacle=closed $at"; at=$(dirname "$at"); done
-done
-grep -q '^Max file size  *unlimited' /proc/self/limits || echo obstacle=fileSize
-{ echo "_JAVA_OPTIONS=$_JAVA_OPTIONS"; systemctl show-environment; } 2>/dev/null | grep -q '^_JAVA_OPTIONS=.*-Xmx' && echo obstacle=heap`;
+import { firstAndRest } from "../../../host/look";
 
 const WORDS: Readonly<Record<string, (path: string) => readonly [found: string, fix: string]>> = {
   readOnly: (path) => [`${path} on a file system that is read-only`, "Choose another folder."],
@@ -38,8 +20,9 @@ const WORDS: Readonly<Record<string, (path: string) => readonly [found: string, 
   ],
 };
 
-export function readObstacles(where: string, found: Found): Problem[] {
-  return [...new Set(found("obstacle"))].map(firstAndRest).map(([kind, path]) => {
+/** @param obstacles `KIND` or `KIND PATH`, as printed by scripts/inspect-host.sh */
+export function readObstacles(where: string, obstacles: readonly string[]): Problem[] {
+  return [...new Set(obstacles)].map(firstAndRest).map(([kind, path]) => {
     const [what = kind, fix = ""] = WORDS[kind]?.(path) ?? [];
     return {
       code: "host-unfit",

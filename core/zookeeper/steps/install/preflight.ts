@@ -11,10 +11,11 @@ import { homeOf } from "../../config/args";
 import { NO_LOG_PATTERN } from "../../protocol/files/file-name";
 import { checkFolders } from "./check-folders";
 import { lookAtJava, type JavaFacts } from "./java";
-import { firstAndRest, look, type Found } from "../../../host/look";
+import { firstAndRest } from "../../../host/look";
+import { defineScript, type ScriptOutput } from "../../../host/script";
 import { allPortsOf } from "../../config/client-ports";
 import { clientPortsOf } from "../../server/ensemble-of";
-import { OBSTACLES, readObstacles } from "./obstacles";
+import { readObstacles } from "./obstacles";
 import { ifKnown } from "../../../engine/fact";
 import { allServersOn } from "../../discovery/process";
 import { readRunningConfig } from "../../discovery/running-config";
@@ -54,41 +55,20 @@ export interface SeenHost extends JavaFacts {
   readonly otherServer?: { readonly pid: number; readonly znodes?: number };
 }
 
-/** What is looked up separately, once we know that the host can be reached. */
-type SeenLater = keyof JavaFacts | "listeners" | "otherServer" | "dataUsers" | "folders";
+export const inspectHostScript = defineScript<{
+  home: string;
+  user: string;
+  installDir: string;
+  dataDir: string;
+  dataLogDir: string;
+  logDir: string;
+  fencePattern: string;
+}>(__dirname, "scripts/inspect-host.sh").returning(parseInspection);
 
-/** The files that disable a server are not older data. We wrote them as root, and remove them before the server starts. */
-const LOOK = `
-home=$1 data=$2 user=$3; shift 3
-date +%s%3N | sed 's/^/clock=/'
-id -u | sed 's/^/uid=/'
-sed -n 's/^MemTotal: *\\([0-9]*\\).*/memory=\\1/p' /proc/meminfo
-for tool in sha512sum tar runuser flock sync; do command -v $tool >/dev/null || echo "missing=$tool"; done
-[ -r "$data/myid" ] && sed -n '1s/^/myid=/p' "$data/myid"
-[ -x "$home/bin/zkServer.sh" ] && echo unpacked=yes
-[ -d /run/systemd/system ] && echo systemd=yes
-for unit in /etc/systemd/system/zookeeper.service /run/systemd/system/zookeeper.service /usr/lib/systemd/system/zookeeper.service /lib/systemd/system/zookeeper.service /etc/init.d/zookeeper; do
-  [ -e "$unit" ] || continue
-  grep -qF "$1/apache-zookeeper-" "$unit" || echo "unit=$unit"
-  break
-done
-[ -e "$home/conf/zoo.cfg" ] || grep -lxF "dataDir=$data" "$1"/apache-zookeeper-*-bin/conf/zoo.cfg 2>/dev/null |
-  sed -n 's|.*/apache-zookeeper-\\(.*\\)-bin/conf/zoo.cfg$|other=\\1|p'
-for dir in "$2" "$3"; do
-  [ -d "$dir/version-2" ] || continue
-  echo data=yes
-  other=$dir/version-2
-  ! id -u "$user" >/dev/null 2>&1 || other=$(find -H "$dir/version-2" -name '${NO_LOG_PATTERN}' -prune -o ! -user "$user" -print | head -n 1)
-  [ -z "$other" ] || echo "foreign=$(stat -L -c %U "$other") $other"
-done
-for dir in "$@"; do
-  at=$dir
-  while [ ! -d "$at" ]; do at=$(dirname "$at"); done
-  df -Pk "$at" | awk -v dir="$dir" 'NR==2 {print "free=" $4 " " dir}'
-done
-[ -x "$home/bin/zkServer.sh" ] || {${OBSTACLES}
-}
-true`;
+const checkSharedDataScript = defineScript<{ dataDir: string; dataLogDir: string; args: readonly string[] }>(
+  __dirname,
+  "scripts/check-shared-data.sh",
+).returning((output) => output.has("shared"));
 
 export async function preflight(runtime: RuntimeContext, args: EnsembleArgs): Promise<HostFacts[]> {
   return Promise.all(namesOf(args.hosts).map((name) => observeHost(runtime, args, name)));
@@ -96,19 +76,30 @@ export async function preflight(runtime: RuntimeContext, args: EnsembleArgs): Pr
 
 async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: string): Promise<HostFacts> {
   try {
-    const folders = [args.installDir, args.dataDir, args.dataLogDir, args.logDir];
+    const { runAs, installDir, dataDir, dataLogDir, logDir } = args;
     const server = runtime.ensemble("target").server(name);
     const { host } = server;
-    const asked = new Date();
-    const given = [homeOf(args), args.dataDir, args.runAs, ...folders];
-    const found = await look(host, LOOK, { args: given, timeoutMs: 20_000 });
-    const seen = readLook(found, asked.getTime(), new Date().getTime());
+    const askedAt = Date.now();
+    const { clockMs, hasData, obstacles, ...seen } = await host.query(
+      inspectHostScript,
+      {
+        home: homeOf(args),
+        user: runAs,
+        installDir,
+        dataDir,
+        dataLogDir,
+        logDir,
+        fencePattern: NO_LOG_PATTERN,
+      },
+      { timeoutMs: 20_000 },
+    );
+    const clockOffsetMs = measureClockOffset(clockMs, askedAt, Date.now());
     const [listeners, java, unfit, dataUsers] = await Promise.all([
       // Without root, we may not see which process uses a port. That problem comes first.
       seen.isRoot ? portsTaken(host, args) : new Map<number, Listener>(),
       lookAtJava(host, args),
       seen.isRoot ? checkFolders(host, args) : [],
-      seen.isRoot && found("data").length > 0 ? findDataUsers(host, args) : [],
+      seen.isRoot && hasData ? findDataUsers(host, args) : [],
     ]);
     const otherServer = await observeOther(server, args, listeners.get(server.endpoint.port));
     return {
@@ -116,10 +107,11 @@ async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: st
       seen: {
         ...seen,
         ...java,
+        clockOffsetMs,
         listeners,
         otherServer,
         dataUsers,
-        folders: [...unfit, ...readObstacles(name, found)],
+        folders: [...unfit, ...readObstacles(name, obstacles)],
       },
     };
   } catch (error) {
@@ -146,17 +138,15 @@ async function findDataUsers(host: Host, args: EnsembleArgs): Promise<number[]> 
   const pids = others.map(async (process) => {
     const folders = ifKnown(await readRunningConfig(host, process))?.folders;
     if (!folders) return [];
-    const directories = [args.dataDir, args.dataLogDir, folders.dataDir, folders.dataLogDir];
-    return (await look(host, SHARES_DATA, { args: directories }))("shared").length > 0 ? [process.pid] : [];
+    const sharesData = await host.query(checkSharedDataScript, {
+      dataDir: args.dataDir,
+      dataLogDir: args.dataLogDir,
+      args: [folders.dataDir, folders.dataLogDir],
+    });
+    return sharesData ? [process.pid] : [];
   });
   return (await Promise.all(pids)).flat();
 }
-
-/** $1 $2 our data directories $3 $4 those of another server. */
-const SHARES_DATA = `
-for ours in "$1" "$2"; do
-  for theirs in "$3" "$4"; do [ ! "$ours/version-2" -ef "$theirs/version-2" ] || echo shared=yes; done
-done`;
 
 async function observeOther(
   server: Server,
@@ -169,23 +159,28 @@ async function observeOther(
   return { pid: listener.pid, znodes: answer.kind === "serving" ? answer.nodeCount : undefined };
 }
 
-function readLook(values: Found, asked: number, answered: number): Omit<SeenHost, SeenLater> {
-  const pairs = (key: string) => values(key).map(firstAndRest);
-  const clock = Number(values("clock")[0]);
+function parseInspection(output: ScriptOutput) {
+  const pairs = (key: string) => output.all(key).map(firstAndRest);
   return {
+    clockMs: Number(output.first("clock")),
+    hasData: output.has("data"),
+    obstacles: output.all("obstacle"),
     freeKiB: new Map(pairs("free").map(([free, dir]) => [dir, Number(free)])),
-    memoryKiB: Number(values("memory")[0]),
-    // The host read its clock between our question and its answer. Only a time outside of that is an offset.
-    clockOffsetMs: clock < asked ? clock - asked : clock > answered ? clock - answered : 0,
-    isRoot: values("uid")[0] === "0",
-    missingTools: values("missing"),
-    myid: values("myid")[0],
-    otherVersion: values("other")[0],
-    unpacked: values("unpacked")[0] === "yes",
-    runsSystemd: values("systemd")[0] === "yes",
-    otherUnit: values("unit")[0],
+    memoryKiB: Number(output.first("memory")),
+    isRoot: output.first("uid") === "0",
+    missingTools: output.all("missing"),
+    myid: output.first("myid"),
+    otherVersion: output.first("other"),
+    unpacked: output.has("unpacked"),
+    runsSystemd: output.has("systemd"),
+    otherUnit: output.first("unit"),
     foreignFiles: new Map(pairs("foreign").map(([owner, path]) => [path, owner])),
   };
+}
+
+/** The host read its clock between our request and its response, so only a time outside that interval is an offset. */
+function measureClockOffset(clockMs: number, askedAt: number, answeredAt: number): number {
+  return clockMs < askedAt ? clockMs - askedAt : clockMs > answeredAt ? clockMs - answeredAt : 0;
 }
 
 /** Whether this is the server that we manage: it runs with the configuration in our own folder. */

@@ -8,7 +8,26 @@ import { defineInstallStep } from "./define";
 import { FOLDER_ARGUMENTS, REMOVED_NAMES } from "../../config/own-folders";
 import { filesOn } from "../../config/security-files";
 import { foreignAmong } from "../../security/check-own";
-import { SAFE_PATHS } from "../../../host/safe-paths";
+import { defineScript } from "../../../host/script";
+
+const findMatchingScript = defineScript<{ args: readonly string[] }>(
+  __dirname,
+  "scripts/find-matching.sh",
+).returning(({ stdout }) => stdout.split("\0").filter((path) => path !== ""));
+
+const findRemainingScript = defineScript<{ args: readonly string[] }>(
+  __dirname,
+  "scripts/find-remaining.sh",
+).returning((output) => output.all("remaining"));
+
+const disableUnitScript = defineScript<{ unitPath: string }>(__dirname, "scripts/disable-unit.sh");
+
+const removePathsScript = defineScript<{ args: readonly string[] }>(__dirname, "scripts/remove-paths.sh");
+
+const removeEmptyDirectoriesScript = defineScript<{ args: readonly string[] }>(
+  __dirname,
+  "scripts/remove-empty-directories.sh",
+);
 
 interface Removed {
   /** Removed with everything in them. */
@@ -44,20 +63,23 @@ export const remove = defineInstallStep({
     return { action: `remove ${removed.paths.join(", ")}${data}` };
   },
   async observe({ host, installed }) {
-    const { stdout } = await host.script(LEFT, await pathsOf(host, await ownOf(host, installed)));
-    const left = stdout.trim().replaceAll("\n", ", ");
+    const paths = await pathsOf(host, await ownOf(host, installed));
+    const left = (await host.query(findRemainingScript, { args: paths })).join(", ");
     return { done: left === "", found: left === "" ? "nothing is left" : `${left} left` };
   },
   async apply({ host, installed }) {
     const { paths, folders } = await ownOf(host, installed);
     const unit = paths.includes(UNIT_PATH);
-    // An ensemble that was only partly created or removed may have no unit.
-    if (unit) await host.script('[ ! -e "$1" ] || systemctl disable zookeeper', [UNIT_PATH]);
-    await host.script(REMOVE, await pathsOf(host, { paths, folders }), { timeoutMs: 120_000 });
+    if (unit) await host.exec(disableUnitScript, { unitPath: UNIT_PATH });
+    await host.exec(
+      removePathsScript,
+      { args: await pathsOf(host, { paths, folders }) },
+      { timeoutMs: 120_000 },
+    );
     // One may lie in another, so the longest comes first.
     const emptied = folders.map(({ path }) => path).sort((a, b) => b.length - a.length);
-    if (emptied.length > 0) await host.script(REMOVE_IF_EMPTY, emptied);
-    if (unit) await host.script("systemctl daemon-reload");
+    if (emptied.length > 0) await host.exec(removeEmptyDirectoriesScript, { args: emptied });
+    if (unit) await host.run(["systemctl", "daemon-reload"]);
   },
 });
 
@@ -70,37 +92,6 @@ async function ownOf(host: Host, installed: EnsembleArgs): Promise<Removed> {
 
 async function pathsOf(host: Host, { paths, folders }: Removed): Promise<string[]> {
   const pairs = folders.flatMap(({ path, names }) => names.flatMap((name) => [path, name]));
-  const found = pairs.length > 0 ? (await host.script(MATCHING, pairs)).stdout.split("\0") : [];
-  return [...new Set([...paths, ...found.filter((path) => path !== "")])];
+  const found = pairs.length > 0 ? await host.query(findMatchingScript, { args: pairs }) : [];
+  return [...new Set([...paths, ...found])];
 }
-
-/** Pairs of a folder and an extended regular expression for names. The folder may be a link. */
-const MATCHING = `
-while [ $# -gt 0 ]; do
-  [ ! -d "$1" ] || find -H "$1" -mindepth 1 -maxdepth 1 -regextype posix-extended -regex ".*/($2)" -print0 || exit 1
-  shift 2
-done`;
-
-/** A mount point stays when its data is removed. So a folder counts as gone once no file is in it. */
-const HOLDS_FILES = `holds_files() { [ -n "$(find "$1" ! -type d -print -quit 2>/dev/null)" ]; }`;
-
-const LEFT = `
-${HOLDS_FILES}
-for path in "$@"; do
-  ! holds_files "$path" || echo "$path"
-done`;
-
-/** rm empties a mount point, and then fails with "Device or resource busy". That is no error here. */
-const REMOVE = `
-${SAFE_PATHS}
-${HOLDS_FILES}
-for path in "$@"; do
-  remove_path "$path" || ! holds_files "$path" || exit 1
-done`;
-
-const REMOVE_IF_EMPTY = `
-${SAFE_PATHS}
-for path in "$@"; do
-  (enter_dir "$(dirname "$path")"; rmdir "./$(basename "$path")") 2>/dev/null
-done
-true`;

@@ -10,14 +10,13 @@ import { z } from "zod";
 import { namesOf } from "../../../arguments/hosts";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { look } from "../../../host/look";
+import { defineScript } from "../../../host/script";
 import { freePort } from "../../../host/sockets";
 import { homeOf, type EnsembleArgs } from "../../config/args";
 import { formatEntries, settingsOf } from "../../config/config-files";
 import { runsOnce } from "../definition/define-step";
 import { defineInstallStep } from "./define";
 import { isFlag, JAAS } from "../../config/settings";
-import { LOG_TO_CONSOLE } from "../seed/offline-start";
 import {
   isTrusted,
   mayBeClient,
@@ -40,6 +39,17 @@ export function tryLoginSteps(installed: EnsembleArgs): Step[] {
 
 const SPARE_PORT = 21820;
 
+const tryLoginScript = defineScript<{
+  home: string;
+  user: string;
+  service: string;
+  endpoint: string;
+  args: readonly string[];
+}>(__dirname, "scripts/try-login.sh").returning((output) => ({
+  schemes: output.all("acl"),
+  errors: output.all("error"),
+}));
+
 export const tryLogin = defineInstallStep({
   kind: "zk.tryLogin",
   role: "check",
@@ -60,17 +70,23 @@ export const tryLogin = defineInstallStep({
     const flags = installed.jvm.flags
       .flatMap((flag) => flag.split(/\s+/))
       .filter((flag) => /^(-D(?!com\.sun\.man)|--add-)/.test(flag));
-    const found = await look(host, TRY, {
-      args: [homeOf(installed), installed.runAs, installed.service, `${host.address}:${port}`, ...flags],
+    const params = {
+      home: homeOf(installed),
+      user: installed.runAs,
+      service: installed.service,
+      endpoint: `${host.address}:${port}`,
+      args: flags,
+    };
+    const { schemes, errors } = await host.query(tryLoginScript, params, {
       stdin: files.map((file) => `${Buffer.from(file).toString("base64")}\n`).join(""),
       timeoutMs: 180_000,
     });
-    if (["world", ...client.schemes].every((scheme) => found("acl").includes(scheme))) return;
+    if (["world", ...client.schemes].every((scheme) => schemes.includes(scheme))) return;
     throw new Refusal([
       {
         code: "login-trial-failed",
         where: host.name,
-        found: `that a client cannot log in: ${found("error").join("; ") || `no identity of ${client.schemes.join(" and ")}`}`,
+        found: `that a client cannot log in: ${errors.join("; ") || `no identity of ${client.schemes.join(" and ")}`}`,
         expected: "a login with this host's own keytab, password or certificate",
         fix: `Check that ${installed.runAs} can read the files, and that authProvider.* is set. With Kerberos: the KDC, the clock, and whether the keytab is current.`,
       },
@@ -143,35 +159,3 @@ function clientModuleOf(login: LoginModule): LoginModule | undefined {
     ? undefined
     : { ...login, options: new Map(Object.entries({ username, password })) };
 }
-
-/**
- * $1 home $2 user $3 service $4 address and port, then flags of the JVM. Reads the server's settings, the client's, and its
- * JAAS file, each as a line of Base64. The ACL `auth` stands for all identities of whoever creates the znode.
- */
-const TRY = `
-home=$1 user=$2 at=$4
-[ "$3" != systemd ] || { unset JAVA_HOME; PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin; }
-shift 4
-folder=$(mktemp -d) && cd "$folder" || exit 1
-end_server() { [ ! -s pid ] || runuser -u "$user" -- sh -c 'kill "$(cat pid)"' 2>/dev/null; wait; }
-trap 'end_server; rm -rf "$folder"' EXIT; trap 'exit 1' HUP PIPE TERM
-for file in server.cfg client.cfg client.jaas; do read -r line; echo "$line" | base64 -d >$file; done
-echo "dataDir=$folder/data" >>server.cfg
-${LOG_TO_CONSOLE}
-exec 3>server.log 4>client.log
-chown -R "$user:" . || exit 1
-jvm() {
-  exec runuser -u "$user" -- sh -c '[ -s pid ] || echo $$ >pid; exec timeout -k 5 120 "$@"' sh "\${JAVA_HOME:+$JAVA_HOME/bin/}java" \\
-    -Xmx128m -XX:TieredStopAtLevel=1 -cp "$folder$(printf :%s "$home"/lib/*.jar)" "$@"
-}
-say_errors() { grep -E '^(Caused by: |[a-z.]+\\.[A-Za-z]+(Exception|Error))| ERROR ' "$@" -h | cut -c 1-300 | awk '!seen[$0]++' | head -n 3 | sed 's/^/error=/'; }
-(jvm "$@" org.apache.zookeeper.server.ZooKeeperServerMain server.cfg) >&3 2>&1 </dev/null &
-server=$!
-until grep -qs "Using checkIntervalMs" server.log; do
-  case $(cut -d ' ' -f 3 "/proc/$server/stat" 2>/dev/null) in "" | Z) say_errors server.log; exit 0 ;; esac
-  sleep 0.1
-done
-printf '%s\\n' 'getAcl /' 'create /login x auth::cdrwa' 'getAcl /login' quit |
-  (jvm "$@" ${JAAS}=client.jaas org.apache.zookeeper.ZooKeeperMain -server "$at" -client-configuration client.cfg) >&4 2>&1
-sed -n "s/^'\\([a-z0-9]*\\),'.*/acl=\\1/p" client.log
-say_errors client.log server.log`;

@@ -7,7 +7,15 @@ import type { Step } from "../../../engine/step";
 import { homeOf, type EnsembleArgs } from "../../config/args";
 import { defineInstallStep } from "./define";
 import { archiveOf, isUnpacked } from "./release";
-import { SAFE_PATHS } from "../../../host/safe-paths";
+import { defineScript } from "../../../host/script";
+
+const unpackScript = defineScript<{
+  archive: string;
+  home: string;
+  version: string;
+  user: string;
+  run: string;
+}>(__dirname, "scripts/unpack.sh");
 
 export function unpackStep(installed: EnsembleArgs, name: string): Step {
   return unpack.step({ installed }, { id: `unpack ${name}`, host: name, params: {} });
@@ -24,29 +32,8 @@ export const unpack = defineInstallStep({
     return { done, found: done ? `${home} is there` : `no ${home}` };
   },
   async apply({ host, installed, run }) {
-    const given = [archiveOf(installed), homeOf(installed), installed.version, installed.runAs, run];
-    await host.script(UNPACK, given, { timeoutMs: 120_000 });
+    const { version, runAs } = installed;
+    const params = { archive: archiveOf(installed), home: homeOf(installed), version, user: runAs, run };
+    await host.exec(unpackScript, params, { timeoutMs: 120_000 });
   },
 });
-
-/** $1 archive $2 home $3 version $4 user, who is created if missing $5 run. */
-const UNPACK = `
-${SAFE_PATHS}
-set -e
-archive=$1 home=$2 version=$3 user=$4 scratch=.unpack-$5
-id -u "$user" >/dev/null 2>&1 || useradd --system --home-dir "$(dirname "$home")" --shell /usr/sbin/nologin "$user"
-enter_dir "$(dirname "$home")"
-rm -rf "$scratch"
-enter_scratch "$scratch"
-trap 'cd -P .. && rm -rf "$scratch"' EXIT
-mkdir release
-tar -xzf "$archive" -C release --strip-components=1
-if ! [ -e "release/lib/zookeeper-$version.jar" ]; then
-  echo "the archive holds no lib/zookeeper-$version.jar: it is not a binary release of ZooKeeper $version" >&2
-  exit 1
-fi
-chown -hR "$user:" release
-sync -f release
-remove_path "$home"
-mv -T release "../\${home##*/}"
-remove_path "$archive"`;

@@ -229,7 +229,7 @@ test.each([
     writeFileSync(join(conf, "zoo.cfg"), `tickTime=2000\ndataDir=${installDir}/${configured}\n`);
   }
   const runtime = new FakeRuntime(["zk1"]);
-  runtime.host("zk1").answer = (text, args) => execFileSync("sh", ["-c", text, "sh", ...args]).toString();
+  runtime.hosts.set("zk1", shellHost("zk1"));
   const hosts = { zk1: { connection: { host: "10.0.0.21" } } };
   const [facts] = await observeHosts(runtime, ensemble({ hosts, installDir, dataDir: `${installDir}/data` }));
   rmSync(installDir, { recursive: true });
@@ -243,8 +243,7 @@ test("a JVM that prints other lines first has a version all the same", async () 
   echo 'openjdk version "17.0.15" 2025-04-15' >&2
 }`;
   const runtime = new FakeRuntime(["zk1"]);
-  runtime.host("zk1").answer = (text, args) =>
-    execFileSync("sh", ["-c", `${java}\n${text}`, "sh", ...args]).toString();
+  runtime.hosts.set("zk1", shellHost("zk1", java));
   const [facts] = await observeHosts(
     runtime,
     ensemble({ hosts: { zk1: { connection: { host: "10.0.0.21" } } } }),

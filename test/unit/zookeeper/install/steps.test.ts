@@ -8,6 +8,7 @@ import { UNIT_PATH } from "../../../../core/zookeeper/config/config-files";
 import { ensembleHandlers } from "../../../../core/zookeeper/steps/install/kinds";
 import { type EnsembleArgs } from "../../../../core/zookeeper/config/args";
 import { contextOf, FakeRuntime } from "../../runtime";
+import { shellHost } from "../../shell";
 import { ensemble } from "../samples";
 
 const scene = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-steps-"));
@@ -46,9 +47,10 @@ function contextFor(kind: string, change: Partial<EnsembleArgs>, args: JsonObjec
   const hosts = { zk1: { connection: { host: "10.0.0.21" } } };
   const installed = { ...ensemble({ hosts }), runAs: userInfo().username, ...folders, ...change };
   const runtime = new FakeRuntime(["zk1"]).having({ installed: () => installed });
-  const env = { ...process.env, PATH: `${path("bin")}:${process.env["PATH"]}` };
-  runtime.host("zk1").answer = (text, given) =>
-    execFileSync("sh", ["-c", text, "sh", ...given], { env, stdio: "pipe" }).toString();
+  const host = shellHost("zk1", `PATH=${path("bin")}:$PATH`);
+  // The only plain program is `systemctl daemon-reload`.
+  host.run = async () => ({ code: 0, stdout: "", stderr: "" });
+  runtime.hosts.set("zk1", host);
   return contextOf({ id: kind, host: "zk1", kind, params: args, description: kind }, runtime);
 }
 

@@ -1,5 +1,6 @@
 /** When an undo may discard an ensemble that was open to clients. */
 import { MigrationError } from "../../../../core/engine/errors";
+import { stopScript } from "../../../../core/zookeeper/server/stop-server";
 import { undoGuard } from "../../../../core/zookeeper/steps/undo/undo-guard";
 import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
 import { logOf } from "../protocol/recorded";
@@ -14,9 +15,10 @@ function undoWith({ unstoppable = [] as string[], corrupt = [] as string[] }) {
     const host = new Disk(name, {
       "log.1": corrupt.includes(name) ? Buffer.alloc(20, 1) : logOf(1n, 2n, 3n),
     });
-    if (unstoppable.includes(name))
-      host.command = () =>
-        Promise.reject(new MigrationError("fake-failure", "the stop command has no effect"));
+    host.on(stopScript, () => {
+      if (!unstoppable.includes(name)) return undefined;
+      throw new MigrationError("fake-failure", "the stop command has no effect");
+    });
     runtime.hosts.set(name, host);
   }
   const step = undoGuard.step(

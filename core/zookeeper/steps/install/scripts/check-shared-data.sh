@@ -1,0 +1,7 @@
+#!/bin/sh
+# Prints `shared=yes` if one of our data directories is the same as one of another server's, which are the arguments.
+: "${data_dir?}" "${data_log_dir?}"
+
+for ours in "$data_dir" "$data_log_dir"; do
+  for theirs in "$@"; do [ ! "$ours/version-2" -ef "$theirs/version-2" ] || echo shared=yes; done
+done

@@ -1,0 +1,8 @@
+#!/bin/sh
+# Prints the first bytes of a URL as `head=BASE64` lines, and the downloader's messages as `error=` lines. Those include
+# its complaint about the closed pipe, so they only matter if nothing was received.
+. ./download.sh
+: "${url?}" "${bytes?}"
+
+exec 3>&1
+{ download "$url" - | head -c "$bytes" | base64 | sed 's/^/head=/' >&3; } 2>&1 | sed 's/^/error=/'

@@ -1,0 +1,67 @@
+#!/bin/sh
+# Prints `key=value` lines about a host that ZooKeeper is to be installed on. The directories need not exist yet.
+: "${home?}" "${user?}" "${install_dir?}" "${data_dir?}" "${data_log_dir?}" "${log_dir?}" "${fence_pattern?}"
+
+# Sets `existing` to the directory, or to its nearest ancestor that exists.
+find_existing() {
+  existing=$1
+  while [ ! -d "$existing" ]; do existing=$(dirname "$existing"); done
+}
+
+may_enter() {
+  if id -u "$user" >/dev/null 2>&1; then runuser -u "$user" -- test -x "$1"; else [ -n "$(find -H "$1" -maxdepth 0 -perm -001)" ]; fi
+}
+
+# Prints `obstacle=KIND [PATH]` for each setting of the host that would keep a server from running in these directories.
+print_obstacles() {
+  for dir in "$@"; do
+    find_existing "$dir"
+    options=,$(awk -v point="$(stat -L -c %m "$existing")" '$2 == point { last = $4 } END { print last }' /proc/mounts),
+    case $options in
+      *,ro,*) echo "obstacle=readOnly $dir" ;;
+      *,noexec,*) [ "$dir" != "$install_dir" ] || echo "obstacle=noexec $dir" ;;
+    esac
+    df -Pi "$existing" | awk -v dir="$dir" 'NR == 2 && $2 + 0 > 0 && $4 < 1000 { print "obstacle=inodes " dir }'
+    # The other directories will be given to the user, so only their ancestors matter.
+    [ "$dir" = "$install_dir" ] || [ "$existing" != "$dir" ] || existing=$(dirname "$existing")
+    while [ "$existing" != / ]; do
+      may_enter "$existing" || echo "obstacle=closed $existing"
+      existing=$(dirname "$existing")
+    done
+  done
+  grep -q '^Max file size  *unlimited' /proc/self/limits || echo obstacle=fileSize
+  { echo "_JAVA_OPTIONS=$_JAVA_OPTIONS"; systemctl show-environment; } 2>/dev/null | grep -q '^_JAVA_OPTIONS=.*-Xmx' && echo obstacle=heap
+}
+
+date +%s%3N | sed 's/^/clock=/'
+id -u | sed 's/^/uid=/'
+sed -n 's/^MemTotal: *\([0-9]*\).*/memory=\1/p' /proc/meminfo
+for tool in sha512sum tar runuser flock sync; do command -v $tool >/dev/null || echo "missing=$tool"; done
+[ -r "$data_dir/myid" ] && sed -n '1s/^/myid=/p' "$data_dir/myid"
+[ -x "$home/bin/zkServer.sh" ] && echo unpacked=yes
+[ -d /run/systemd/system ] && echo systemd=yes
+
+for unit in /etc/systemd/system/zookeeper.service /run/systemd/system/zookeeper.service /usr/lib/systemd/system/zookeeper.service /lib/systemd/system/zookeeper.service /etc/init.d/zookeeper; do
+  [ -e "$unit" ] || continue
+  grep -qF "$install_dir/apache-zookeeper-" "$unit" || echo "unit=$unit"
+  break
+done
+[ -e "$home/conf/zoo.cfg" ] || grep -lxF "dataDir=$data_dir" "$install_dir"/apache-zookeeper-*-bin/conf/zoo.cfg 2>/dev/null |
+  sed -n 's|.*/apache-zookeeper-\(.*\)-bin/conf/zoo.cfg$|other=\1|p'
+
+for dir in "$data_dir" "$data_log_dir"; do
+  [ -d "$dir/version-2" ] || continue
+  echo data=yes
+  foreign=$dir/version-2
+  # The files that disable a server are not older data. We wrote them as root, and remove them before the server starts.
+  ! id -u "$user" >/dev/null 2>&1 || foreign=$(find -H "$dir/version-2" -name "$fence_pattern" -prune -o ! -user "$user" -print | head -n 1)
+  [ -z "$foreign" ] || echo "foreign=$(stat -L -c %U "$foreign") $foreign"
+done
+
+set -- "$install_dir" "$data_dir" "$data_log_dir" "$log_dir"
+for dir in "$@"; do
+  find_existing "$dir"
+  df -Pk "$existing" | awk -v dir="$dir" 'NR==2 {print "free=" $4 " " dir}'
+done
+[ -x "$home/bin/zkServer.sh" ] || print_obstacles "$@"
+true

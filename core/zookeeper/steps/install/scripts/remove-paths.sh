@@ -1,0 +1,9 @@
+#!/bin/sh
+# Removes the paths in the arguments. rm empties a mount point and then fails with "Device or resource busy", which is
+# not an error here.
+. ../../../../host/safe-paths.sh
+. ./holds-files.sh
+
+for path in "$@"; do
+  remove_path "$path" || ! holds_files "$path" || exit 1
+done

@@ -1,0 +1,8 @@
+#!/bin/sh
+# Prints the real paths of the release and of the three directories, one on each line. Then prints those lines in the
+# arguments that the installed configuration contains.
+: "${home?}" "${data_dir?}" "${data_log_dir?}" "${log_dir?}"
+
+realpath -m -- "$home" "$data_dir" "$data_log_dir" "$log_dir" || exit 1
+grep -hsxF -e "$1" -e "$2" -e "$3" "$home/conf/zoo.cfg" "$home/conf/java.env"
+true

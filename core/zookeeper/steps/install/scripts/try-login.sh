@@ -1,0 +1,42 @@
+#!/bin/sh
+# Starts an empty standalone server and logs in with ZooKeeper's own client. Prints `acl=SCHEME` for the root's ACL and
+# for each identity that the client was given, and up to three `error=` lines from the logs.
+#
+# The arguments are JVM flags. Standard input has the server's settings, the client's settings and the client's JAAS
+# file, each as one line of Base64.
+. ../../../server/log-to-console.sh
+. ./server-java.sh
+: "${home?}" "${user?}" "${service?}" "${endpoint?}"
+
+end_server() { [ ! -s pid ] || runuser -u "$user" -- sh -c 'kill "$(cat pid)"' 2>/dev/null; wait; }
+run_jvm() {
+  exec runuser -u "$user" -- sh -c '[ -s pid ] || echo $$ >pid; exec timeout -k 5 120 "$@"' sh "$java" \
+    -Xmx128m -XX:TieredStopAtLevel=1 -cp "$folder$(printf :%s "$home"/lib/*.jar)" "$@"
+}
+print_errors() {
+  grep -E '^(Caused by: |[a-z.]+\.[A-Za-z]+(Exception|Error))| ERROR ' "$@" -h | cut -c 1-300 | awk '!seen[$0]++' |
+    head -n 3 | sed 's/^/error=/'
+}
+
+select_java "$service"
+folder=$(mktemp -d) && cd "$folder" || exit 1
+trap 'end_server; rm -rf "$folder"' EXIT
+trap 'exit 1' HUP PIPE TERM
+for file in server.cfg client.cfg client.jaas; do read -r line; echo "$line" | base64 -d >$file; done
+echo "dataDir=$folder/data" >>server.cfg
+log_to_console "$folder"
+exec 3>server.log 4>client.log
+chown -R "$user:" . || exit 1
+
+(run_jvm "$@" org.apache.zookeeper.server.ZooKeeperServerMain server.cfg) >&3 2>&1 </dev/null &
+server=$!
+until grep -qs "Using checkIntervalMs" server.log; do
+  case $(cut -d ' ' -f 3 "/proc/$server/stat" 2>/dev/null) in "" | Z) print_errors server.log; exit 0 ;; esac
+  sleep 0.1
+done
+
+# The ACL `auth` stands for all identities of the client that creates the znode.
+printf '%s\n' 'getAcl /' 'create /login x auth::cdrwa' 'getAcl /login' quit |
+  (run_jvm "$@" -Djava.security.auth.login.config=client.jaas org.apache.zookeeper.ZooKeeperMain -server "$endpoint" -client-configuration client.cfg) >&4 2>&1
+sed -n "s/^'\([a-z0-9]*\),'.*/acl=\1/p" client.log
+print_errors client.log server.log

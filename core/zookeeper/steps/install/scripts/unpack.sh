@@ -1,0 +1,23 @@
+#!/bin/sh
+# Unpacks a release into its home directory and removes the archive. Creates the user if it is missing.
+. ../../../../host/safe-paths.sh
+: "${archive?}" "${home?}" "${version?}" "${user?}" "${run?}"
+
+set -e
+scratch=.unpack-$run
+id -u "$user" >/dev/null 2>&1 || useradd --system --home-dir "$(dirname "$home")" --shell /usr/sbin/nologin "$user"
+enter_dir "$(dirname "$home")"
+rm -rf "$scratch"
+enter_scratch "$scratch"
+trap 'cd -P .. && rm -rf "$scratch"' EXIT
+mkdir release
+tar -xzf "$archive" -C release --strip-components=1
+if ! [ -e "release/lib/zookeeper-$version.jar" ]; then
+  echo "the archive holds no lib/zookeeper-$version.jar: it is not a binary release of ZooKeeper $version" >&2
+  exit 1
+fi
+chown -hR "$user:" release
+sync -f release
+remove_path "$home"
+mv -T release "../${home##*/}"
+remove_path "$archive"
