@@ -101,6 +101,20 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: "test/unit/zookeeper/relay/committed.test.ts",
   },
   {
+    name: "a snapshot in place of the end of an epoch is not seen as a gap",
+    file: "core/zookeeper/protocol/files/zxid-order.ts",
+    text: "(next === undefined || zxid < next)",
+    instead: "next === undefined",
+    caughtBy: "test/unit/zookeeper/steps/log-gaps.test.ts",
+  },
+  {
+    name: "the tail continues a log that was cut back since staging",
+    file: "core/zookeeper/steps/tail/bring-tail.ts",
+    text: "if (found !== after) throw",
+    instead: "if (found === undefined) throw",
+    caughtBy: "test/unit/zookeeper/steps/bring-tail.test.ts",
+  },
+  {
     name: "a move is undone although a quorum may still run",
     file: "core/zookeeper/steps/undo/undo-guard.ts",
     text: "mayRun.length >= quorum",
