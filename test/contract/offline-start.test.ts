@@ -7,7 +7,11 @@ import { drain } from "../../core/zookeeper/protocol/files/drain";
 import { unread, walkLog } from "../../core/zookeeper/protocol/files/log";
 import { FRAME_BYTES } from "../../core/zookeeper/protocol/files/log-end";
 import { describeSnapshot } from "../../core/zookeeper/protocol/files/refit-snapshot";
-import { compactedPath, compactOffline } from "../../core/zookeeper/steps/seed/offline-start";
+import {
+  compactedPath,
+  compactOffline,
+  awaitSnapshotScript,
+} from "../../core/zookeeper/steps/seed/offline-start";
 import { inChunks, logOf, recorded } from "../unit/zookeeper/protocol/recorded";
 import { sshScene } from "./ssh-scene";
 import { releaseOf } from "./zookeeper";
@@ -73,9 +77,9 @@ test("a compaction that is repeated after a kill ends the server of the first at
   const options = { ...LIMITS, folder, home, settings: [], lastZxid: 0n };
   const dying: Host = {
     ...scene.zk1,
-    async script(text, ...rest) {
-      const result = await scene.zk1.script(text, ...rest);
-      if (text.includes("Snapshot taken in")) throw new Error("killed");
+    async query(script, ...rest) {
+      const result = await scene.zk1.query(script, ...rest);
+      if (script.name === awaitSnapshotScript.name) throw new Error("killed");
       return result;
     },
   };

@@ -1,8 +1,30 @@
-/** Builds the result of `listFilesScript` for fake hosts. */
+/** Fakes of the scripts that read and change a data directory. */
 import { listFilesScript, type DataFiles } from "../../core/zookeeper/server/data/data-directory";
+import { backUpScript, hasBackupScript, restoreScript } from "../../core/zookeeper/server/data/backup";
+import {
+  disableServerScript,
+  enableServerScript,
+  isDisabledScript,
+  unmarkClosedScript,
+} from "../../core/zookeeper/server/disable";
+import type { FakeHost } from "./runtime";
 
 /** The listing of a server that has these files, given with their sizes in bytes. The real parser selects and sorts them. */
 export function toDataFiles(sizes: Readonly<Record<string, number>> = {}): DataFiles {
   const lines = Object.entries(sizes).map(([name, bytes]) => `data=${bytes} ${name}\nlog=${bytes} ${name}\n`);
   return listFilesScript.parse({ code: 0, stdout: lines.join(""), stderr: "" });
+}
+
+/** Gives the host an empty data directory without a backup, whose server is enabled. Changes succeed and have no effect. */
+export function fakeDataDirectory(host: FakeHost): FakeHost {
+  const ignore = () => undefined;
+  return host
+    .on(listFilesScript, () => toDataFiles())
+    .on(hasBackupScript, () => false)
+    .on(backUpScript, ignore)
+    .on(restoreScript, ignore)
+    .on(isDisabledScript, () => false)
+    .on(disableServerScript, ignore)
+    .on(enableServerScript, ignore)
+    .on(unmarkClosedScript, ignore);
 }

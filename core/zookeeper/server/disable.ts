@@ -14,20 +14,16 @@
  * Each change is a single rename, so a kill leaves either the old state or the new one.
  */
 import type { Endpoint, Host } from "../../host/contract";
-import { NO_LOG, NO_LOG_DIR, NO_LOG_PATTERN } from "../protocol/files/file-name";
-import { SAFE_PATHS } from "../../host/safe-paths";
-import { VERSION_DIR } from "../config/data-directory";
+import { NO_LOG, NO_LOG_PATTERN } from "../protocol/files/file-name";
+import { defineScript } from "../../host/script";
+import { dataFilePath, type Folders } from "./data/data-directory";
 
-export interface StoppedServer {
-  readonly dataDir: string;
-  readonly dataLogDir: string;
+export interface StoppedServer extends Folders {
   /** Whether it is the only one of its ensemble. */
   readonly alone: boolean;
 }
 
-type Folders = Omit<StoppedServer, "alone">;
-
-/** The name of `myid` while the server is disabled. */
+/** The name of `myid` while the server is disabled. `scripts/disabled-state.sh` has the same name. */
 export const RENAMED_MYID = "myid.stopped-by-pulumi-zookeeper.rename-to-myid-to-start";
 
 /** The id of a server, even if it is disabled. Undefined if it has none. */
@@ -37,35 +33,42 @@ export async function readMyid(host: Host, dataDir: string): Promise<string | un
 }
 
 /** Call this before you stop the server. Does nothing if the disk is not writable: check with {@link isDisabled}. */
-export async function disableServer(host: Host, server: StoppedServer): Promise<void> {
-  await host.script(DISABLE, argsOf(server));
+export async function disableServer(
+  host: Host,
+  { dataDir, dataLogDir, alone }: StoppedServer,
+): Promise<void> {
+  await host.exec(disableServerScript, { dataDir, dataLogDir, alone });
 }
 
 /** True if {@link disableServer} is still in effect. */
-export async function isDisabled(host: Host, server: StoppedServer): Promise<boolean> {
-  const { stdout } = await host.script(`${IS_DISABLED}\n! is_disabled || echo yes`, argsOf(server));
-  return stdout.trim() === "yes";
+export async function isDisabled(
+  host: Host,
+  { dataDir, dataLogDir, alone }: StoppedServer,
+): Promise<boolean> {
+  return host.query(isDisabledScript, { dataDir, dataLogDir, alone });
 }
 
 /** Call this before you start the server. Does nothing if the server was not disabled. */
-export async function enableServer(host: Host, server: Folders): Promise<void> {
-  await host.script(ENABLE, argsOf(server));
+export async function enableServer(host: Host, { dataDir, dataLogDir }: Folders): Promise<void> {
+  await host.exec(enableServerScript, { dataDir, dataLogDir });
 }
 
 /** The same for a server that follows live: it can start only while {@link markClosed} is in effect. */
-export async function enableWhileClosed({ host, port }: Endpoint<Host>, server: Folders): Promise<void> {
-  await host.script(ENABLE, [...argsOf(server), closedMarkOf(port)]);
+export async function enableWhileClosed(
+  { host, port }: Endpoint<Host>,
+  { dataDir, dataLogDir }: Folders,
+): Promise<void> {
+  await host.exec(enableServerScript, { dataDir, dataLogDir, closedMark: closedMarkOf(port) });
 }
 
 /** Whether {@link enableWhileClosed} is in effect. */
 export async function startsOnlyWhileClosed(host: Host, dataLogDir: string): Promise<boolean> {
-  const { stdout } = await host.script('[ ! -L "$1" ] || echo yes', [noLogIn(dataLogDir)]);
-  return stdout.trim() === "yes";
+  return host.query(isLinkScript, { path: noLogIn(dataLogDir) });
 }
 
 /** Notes until the next reboot that the firewall keeps clients out of that port. */
 export async function markClosed({ host, port }: Endpoint<Host>): Promise<void> {
-  await host.script(MARK_CLOSED, [closedMarkOf(port)]);
+  await host.exec(markClosedScript, { mark: closedMarkOf(port) });
 }
 
 export async function isMarkedClosed({ host, port }: Endpoint<Host>): Promise<boolean> {
@@ -74,12 +77,13 @@ export async function isMarkedClosed({ host, port }: Endpoint<Host>): Promise<bo
 
 /** @param dataLogDir of a server that may start from now on, whatever the firewall does */
 export async function unmarkClosed({ host, port }: Endpoint<Host>, dataLogDir?: string): Promise<void> {
-  await host.script(UNMARK_CLOSED, [closedMarkOf(port), dataLogDir === undefined ? "" : noLogIn(dataLogDir)]);
+  const link = dataLogDir === undefined ? undefined : noLogIn(dataLogDir);
+  await host.exec(unmarkClosedScript, { mark: closedMarkOf(port), link });
 }
 
 /** The shell command that enables a server, for someone on the host. */
 export function enableByHand({ dataDir, dataLogDir, alone }: StoppedServer): string {
-  return `rm -rf ${dataLogDir}/version-2/${NO_LOG_PATTERN}${alone ? "" : ` && mv ${dataDir}/${RENAMED_MYID} ${dataDir}/myid`}`;
+  return `rm -rf ${dataFilePath(dataLogDir, NO_LOG_PATTERN)}${alone ? "" : ` && mv ${dataDir}/${RENAMED_MYID} ${dataDir}/myid`}`;
 }
 
 /** The shell command that disables a server, for someone on the host. */
@@ -89,87 +93,26 @@ export function disableByHand(dataLogDir: string): string {
 
 /** The path of the file that disables a server. */
 export function noLogIn(dataLogDir: string): string {
-  return `${dataLogDir}/version-2/${NO_LOG}`;
+  return dataFilePath(dataLogDir, NO_LOG);
 }
 
 function closedMarkOf(port: number): string {
   return `/run/pulumi-zookeeper/port-${port}-is-closed`;
 }
 
-function argsOf({ dataDir, dataLogDir, alone }: Folders & Partial<StoppedServer>): string[] {
-  return [dataDir, dataLogDir, alone ? "alone" : "member"];
-}
-
-/** For `touch -t`. File systems with 32-bit timestamps end in January 2038. */
-const FUTURE_TIMESTAMP = "203801010000";
-
-/** $1 dataDir $2 dataLogDir $3 alone, or member. */
-const IS_DISABLED = `
-is_real() { [ -e "$1" ] && ! [ -L "$1" ]; }
-is_disabled() {
-  is_real "$logs/${NO_LOG}" || is_real "$logs/${NO_LOG_DIR}" ||
-    { [ "$kind" = member ] && [ -e "$data/${RENAMED_MYID}" ] && ! [ -e "$data/myid" ]; }
-}
-data=$1 logs=$2/version-2 kind=$3`;
-
-/** Same arguments. Any one part is enough: `myid` may be mounted, or the disk of the logs may be full. */
-const DISABLE = `
-${SAFE_PATHS}
-${VERSION_DIR}
-${IS_DISABLED}
-(
-  [ "$kind" = member ] && [ -e "$data/myid" ] || exit
-  enter_dir "$data"
-  mv -fT myid ${RENAMED_MYID}
-)
-(
-  [ -d "$logs" ] || { enter_dir "$2"; create_version_dir "$(find_server_owner "$1" "$2")"; }
-  enter_dir "$logs"
-  if is_real ${NO_LOG} && is_real ${NO_LOG_DIR}; then exit; fi
-  rm -rf .no-log
-  enter_scratch .no-log
-  mkdir twin
-  tee notice twin/README > /dev/null <<EOF
-This ZooKeeper was stopped by pulumi-zookeeper, which moves its data to another ensemble.
-It does not start while ${NO_LOG} or ${NO_LOG_DIR} is here. To start it anyway, run as root:
-rm -rf $logs/${NO_LOG_PATTERN}
-EOF
-  touch -t ${FUTURE_TIMESTAMP} notice twin/README twin
-  # ZooKeeper skips an empty log, so a notice that did not fit on the disk must not count.
-  is_real ../${NO_LOG} || ! [ -s notice ] || mv -fT notice ../${NO_LOG}
-  is_real ../${NO_LOG_DIR} || { rm -f ../${NO_LOG_DIR}; mv -T twin ../${NO_LOG_DIR}; }
-  cd -P .. && rm -rf .no-log
-)
-sync "$data" "$2" "$logs"
-true`;
-
-/**
- * Same arguments, and $4: what to link to instead. If somebody, such as configuration management, has written a new
- * `myid` meanwhile, that one stays.
- */
-const ENABLE = `
-${SAFE_PATHS}
-if [ -n "$4" ] || [ -d "$2/version-2" ]; then
-  enter_dir "$2/version-2"
-  if [ -n "$4" ]; then
-    ln -sfT "$4" ${NO_LOG} && touch -h -t ${FUTURE_TIMESTAMP} ${NO_LOG} || exit 1
-    rm -rf ${NO_LOG_DIR}
-  else rm -rf ${NO_LOG_DIR} ${NO_LOG}; fi
-  sync .
-fi
-[ -e "$1/${RENAMED_MYID}" ] || exit 0
-enter_dir "$1"
-if [ -e myid ]; then rm -f ${RENAMED_MYID}; else mv -T ${RENAMED_MYID} myid && sync .; fi`;
-
-/** $1 the mark. It is a log without records: "ZKLG" · int 2 · long 0. */
-const MARK_CLOSED = `
-set -e
-mkdir -p "\${1%/*}"
-[ -s "$1" ] || printf 'ZKLG\\0\\0\\0\\002\\0\\0\\0\\0\\0\\0\\0\\0' > "$1"`;
-
-/** $1 the mark $2 the link to it, or nothing. */
-const UNMARK_CLOSED = `
-${SAFE_PATHS}
-set -e
-[ ! -L "$2" ] || { remove_path "$2"; sync "\${2%/*}"; }
-rm -f "$1"`;
+export const disableServerScript = defineScript<StoppedServer>(__dirname, "scripts/disable-server.sh");
+export const isDisabledScript = defineScript<StoppedServer>(__dirname, "scripts/is-disabled.sh").returning(
+  (output) => output.has("disabled"),
+);
+export const enableServerScript = defineScript<Folders & { closedMark?: string }>(
+  __dirname,
+  "scripts/enable-server.sh",
+);
+export const isLinkScript = defineScript<{ path: string }>(__dirname, "scripts/is-link.sh").returning(
+  (output) => output.has("link"),
+);
+export const markClosedScript = defineScript<{ mark: string }>(__dirname, "scripts/mark-closed.sh");
+export const unmarkClosedScript = defineScript<{ mark: string; link?: string }>(
+  __dirname,
+  "scripts/unmark-closed.sh",
+);

@@ -9,7 +9,7 @@ import { isAllowed } from "../../../core/migration/session/handlers";
 import { readHistory } from "../../../core/migration/state/history";
 import { next } from "../../../core/migration/state/next";
 import { goalOf } from "../../../core/migration/session/goal";
-import { cleanSourceStep } from "../../../core/zookeeper/steps/finalize/clean-source";
+import { cleanSourceStep, listSourceDataScript } from "../../../core/zookeeper/steps/finalize/clean-source";
 import { checkFinalize, planFinalize, reviewFinalize } from "../../../core/migration/plan/finalize";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
@@ -102,6 +102,7 @@ test("cleanUpSource deletes what the preview lists, and leaves the operator's ow
   for (const name of [...ours, ...theirDirs]) mkdirSync(join(dataDir, name, "content"), { recursive: true });
   for (const name of theirFiles) writeFileSync(join(dataDir, name), "");
   const { handler, context } = cleaning(dataDir);
+  fake.runtime.host("zk-old2").on(listSourceDataScript, () => []);
   fake.runtime.host("zk-old3").down = "retired";
 
   const args = migration(CLEANING);

@@ -20,6 +20,7 @@ import { listFilesScript } from "../../../core/zookeeper/server/data/data-direct
 import { readJournalsScript } from "../../../core/migration/preflight/found-migrations";
 import { toDataFiles } from "../data-files";
 import { listStoredFilesScript } from "../../../core/zookeeper/observation/observe";
+import { isDisabledScript } from "../../../core/zookeeper/server/disable";
 
 jest.mock("../../../core/zookeeper/tree/survey", () => ({
   surveyTree: async () => ({ znodes: 1, bytes: 1, masked: [] }),
@@ -77,14 +78,12 @@ function leaveOnTarget(
   for (const name of NEW) {
     const host = fake.runtime.host(name);
     host.on(readJournalsScript, () => [{ folder: folderOf("migration-rehearsal"), text: `\n${journal}` }]);
+    host.on(isDisabledScript, () => disabled.includes(name));
     host.on(listFilesScript, () => toDataFiles({ "snapshot.1": 100, "log.2": 100 }));
     host.on(listStoredFilesScript, () => ({
       snapshots: [{ name: "snapshot.1", bytes: 100 }],
       logs: [{ name: "log.2", bytes: 100 }],
     }));
-    host.answer = (text) => {
-      return text.includes("! is_disabled") && disabled.includes(name) ? "yes\n" : "";
-    };
     const readStream = async (path: string) =>
       Readable.from([path.endsWith("log.2") ? encodeLog(writes) : encodeSnapshot(EMPTY_TREE)]);
     Object.assign(host, { readStream });

@@ -4,18 +4,11 @@
  *
  * An entry mirrors its script statement by statement, and must not be more forgiving.
  */
-import { posix } from "node:path";
 import { CommandFailed } from "../../../core/engine/errors";
-import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
 import { startConsumer, stopConsumer } from "./clients";
 import type { Cluster, Machine, ServerMachine } from "./cluster";
-import { EMPTY_LOG } from "./data-files";
 import type { Disk } from "./disk";
 import { NotModelled } from "./not-modelled";
-import { loadData, writeSnapshot } from "./zookeeper";
-import { RENAMED_MYID } from "../../../core/zookeeper/server/disable";
-
-const FENCE_NAMES = [NO_LOG, NO_LOG_DIR];
 
 interface Context {
   readonly cluster: Cluster;
@@ -40,94 +33,10 @@ export const CONSUMER_COMMANDS = {
 } satisfies Record<string, Script>;
 
 /** Scripts that change a host. The key is a piece of text that no other script has. */
-const CHANGES: Readonly<Record<string, Script>> = {
-  // server/disable.ts
-  "mv -fT myid"({ disk }, dataDir, dataLogDir) {
-    disk.move(`${dataDir}/myid`, `${dataDir}/${RENAMED_MYID}`);
-    for (const notice of [NO_LOG, `${NO_LOG_DIR}/README`])
-      disk.write(`${dataLogDir}/version-2/${notice}`, "This ZooKeeper was stopped");
-  },
-  "ln -sfT"({ disk }, dataDir, dataLogDir, _kind, linkTo = "") {
-    const [myid, renamed] = [`${dataDir}/myid`, `${dataDir}/${RENAMED_MYID}`];
-    if (linkTo) disk.link(`${dataLogDir}/version-2/${NO_LOG}`, linkTo);
-    else disk.remove(`${dataLogDir}/version-2/${NO_LOG}`);
-    disk.remove(`${dataLogDir}/version-2/${NO_LOG_DIR}`);
-    if (disk.exists(myid)) disk.remove(renamed);
-    else disk.move(renamed, myid);
-  },
-  "printf 'ZKLG": ({ disk }, mark) => disk.write(mark, EMPTY_LOG),
-  '[ ! -L "$2" ] || { remove_path'({ disk }, mark, link) {
-    if (disk.stat(link)?.linkTo) disk.remove(link);
-    disk.remove(mark);
-  },
-
-  // zookeeper/snapshot/
-  'else mv -T version-2 "$backup"'({ disk }, dataDir, dataLogDir, backup) {
-    for (const folder of [dataDir, dataLogDir]) {
-      disk.makeDirectory(`${folder}/version-2`);
-      if (disk.exists(`${folder}/${backup}`)) retire(disk, folder, dataLogDir, backup);
-      else disk.move(`${folder}/version-2`, `${folder}/${backup}`);
-      disk.makeDirectory(`${folder}/version-2`);
-    }
-  },
-  'mv -T "$backup" version-2'({ disk }, dataDir, dataLogDir, backup) {
-    for (const folder of [dataDir, dataLogDir]) {
-      if (!disk.exists(`${folder}/${backup}`)) continue;
-      retire(disk, folder, dataLogDir, backup);
-      disk.move(`${folder}/${backup}`, `${folder}/version-2`);
-    }
-  },
-  'enter_dir "$1/data/version-2" create'({ disk }, staging) {
-    for (const folder of ["data", "log"]) disk.makeDirectory(`${staging}/${folder}/version-2`);
-  },
-  'bs=1 seek="$2"'({ disk }, ...pairs) {
-    for (let index = 0; index < pairs.length; index += 2) {
-      const [path, bytes] = [pairs[index]!, Number(pairs[index + 1])];
-      if (bytes === -1) disk.remove(path);
-      else disk.write(path, disk.read(path)!.subarray(0, bytes));
-    }
-  },
-  'ZooKeeperServerMain "$1/fold.cfg"'({ disk, machine }, staging) {
-    if (!disk.exists(staging)) throw createFailure(machine, `${staging}: No such file or directory`);
-    const { tree } = loadData(disk, { dataDir: `${staging}/data`, dataLogDir: `${staging}/log` });
-    writeSnapshot(disk, `${staging}/data`, tree);
-  },
-};
+const CHANGES: Readonly<Record<string, Script>> = {};
 
 /** Scripts that only read, with keys as in {@link CHANGES}. */
-const QUERIES: Readonly<Record<string, Script>> = {
-  // server/disable.ts
-  "! is_disabled || echo yes"({ disk }, dataDir, dataLogDir) {
-    const entries = FENCE_NAMES.map((name) => disk.stat(`${dataLogDir}/version-2/${name}`));
-    const isRenamed = disk.exists(`${dataDir}/${RENAMED_MYID}`) && !disk.exists(`${dataDir}/myid`);
-    return (entries.some((entry) => entry && !entry.linkTo) || isRenamed) && "yes";
-  },
-  '[ ! -L "$1" ] || echo yes': ({ disk }, path) => disk.stat(path)?.linkTo && "yes",
-
-  // zookeeper/snapshot/
-  "|| echo backup": ({ disk }, dataDir, dataLogDir, backup) =>
-    [dataDir, dataLogDir].some((folder) => disk.exists(`${folder}/${backup}`)) && "backup",
-  "echo empty"({ disk }, dataDir, dataLogDir, backup) {
-    for (const folder of [dataDir, dataLogDir]) {
-      if (!disk.exists(`${folder}/${backup}`)) return `no ${folder}/${backup}`;
-      if (disk.list(`${folder}/version-2`).some((name) => !FENCE_NAMES.includes(name)))
-        return `files in ${folder}/version-2`;
-    }
-    return "empty";
-  },
-  'find "$1/data/version-2" -type f': ({ disk }, staging) => disk.list(`${staging}/data/version-2`),
-  'if [ -s "$1/fold.pid" ]': () => undefined,
-  'chown -hR "$2:" .': () => undefined,
-  'until grep -q "Snapshot taken in"': () => "compacted",
-  '-name "[!.]*.*"'({ disk }, ...folders) {
-    const files = folders.flatMap((folder) => listFiles(disk, folder));
-    return String(files.filter((line) => line.includes(".") && !line.endsWith(NO_LOG)).length);
-  },
-  'grep -h "$2" "$1" | tail -n 1': ({ disk }, path, pattern) =>
-    String(disk.read(path) ?? "")
-      .split("\n")
-      .findLast((line) => new RegExp(pattern).test(line)),
-};
+const QUERIES: Readonly<Record<string, Script>> = {};
 
 /** Programs that the product runs without a shell, by their first words. */
 const PROGRAMS: Readonly<Record<string, Script>> = {
@@ -160,8 +69,6 @@ export function findScript(text: string): Model {
 
 /** @throws NotModelled */
 export function findProgram(argv: readonly string[]): { readonly model: Model; readonly args: string[] } {
-  // runuser -u USER -- sh -c SCRIPT sh ARGUMENTS
-  if (argv[0] === "runuser") return { model: findScript(argv[6]!), args: argv.slice(8) };
   for (let length = 1; length <= argv.length; length++) {
     const script = PROGRAMS[argv.slice(0, length).join(" ")];
     if (script) return { model: toModel(script, argv[0] === "rm"), args: argv.slice(length) };
@@ -204,24 +111,4 @@ function toModel(script: Script, changesHost: boolean): Model {
 
 function createFailure({ name }: Machine, output: string): CommandFailed {
   return new CommandFailed(name, "a script", { code: 1, output });
-}
-
-/** Takes `version-2` away, and keeps it under a new name only if there are logs. */
-function retire(disk: Disk, folder: string, dataLogDir: string, backup: string): void {
-  let number = 1;
-  while (disk.exists(`${dataLogDir}/${backup}.${number}`)) number++;
-  const kept = `${folder}/${backup}.${number}`;
-  const hasLogs = disk
-    .list(`${dataLogDir}/version-2`)
-    .some((name) => name.startsWith("log.") && !FENCE_NAMES.includes(name));
-  if (hasLogs && !disk.exists(kept)) disk.move(`${folder}/version-2`, kept);
-  disk.remove(`${folder}/version-2`);
-}
-
-/** `SIZE NAME` of each regular file in `version-2`. */
-function listFiles(disk: Disk, folder: string): string[] {
-  return disk.list(`${folder}/version-2`).flatMap((name) => {
-    const content = disk.stat(posix.join(folder, "version-2", name))?.content;
-    return content ? `${content.length} ${name}` : [];
-  });
 }

@@ -12,6 +12,8 @@ import { toDataFiles } from "../data-files";
 import { fakeSockets } from "../sockets";
 import { contextOf, fakeEnsemble, FakeRuntime } from "../runtime";
 import { answering, type State } from "./answering";
+import { isDisabledScript } from "../../../core/zookeeper/server/disable";
+import { fakeDataDirectory } from "../data-files";
 
 /** @param synced the synced followers in the leader's mntr. Absent if it does not allow mntr */
 function lookAt(modes: readonly State[], synced?: number) {
@@ -26,7 +28,7 @@ function ensembleOf(modes: readonly State[], synced?: number) {
   const runtime = new FakeRuntime(names).having({ ensemble: (side) => fakeEnsemble(side, names) });
   modes.forEach((mode, at) => (runtime.host(names[at]!).dial = async () => answering(mode, synced)));
   for (const host of runtime.hosts.values())
-    host
+    fakeDataDirectory(host)
       .on(stopScript, () => undefined)
       .on(awaitStopScript, () => ({ isStillRunning: false }))
       .on(listFilesScript, () => toDataFiles())
@@ -136,7 +138,7 @@ describe("a server that is left", () => {
   /** @param isKept whether it cannot start by itself */
   function lookAtLeft(isKept: boolean, applied: boolean) {
     const { runtime } = ensembleOf(["stopped", "stopped", "stopped"]);
-    runtime.host("zk1").answer = (text) => (text.includes("is_disabled") && isKept ? "yes\n" : "");
+    runtime.host("zk1").on(isDisabledScript, () => isKept);
     return stop.handler.observe({ ...left(runtime), applied });
   }
 

@@ -4,10 +4,10 @@ import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineServerStep } from "../definition/define-step";
 import type { Server } from "../../server/ensemble";
-import { NO_LOG_PATTERN, BACKUP_NAME_REGEX, BACKUP_PREFIX } from "../../protocol/files/file-name";
+import { BACKUP_PREFIX } from "../../protocol/files/file-name";
 import { PATIENCE_MS } from "../../server/stopped";
-import { look } from "../../../host/look";
-import { SAFE_PATHS } from "../../../host/safe-paths";
+import { defineScript } from "../../../host/script";
+import type { Folders } from "../../server/data/data-directory";
 
 export function cleanSourceStep(server: Server): Step {
   return cleanSource.step({ server }, { id: `clean ${server.name}`, params: {}, pointOfNoReturn: true });
@@ -33,41 +33,16 @@ export const cleanSource = defineServerStep({
         `${host.name}: somebody has started the server again (${found}). Nothing was removed there. Run pulumi up again: it checks for new writes first.`,
       );
     }
-    await host.script(REMOVE_DATA, [folders.data, folders.log]);
+    await host.exec(removeSourceDataScript, { dataDir: folders.data, dataLogDir: folders.log });
   },
 });
 
 /** The directories whose content {@link cleanSource} would delete on that server's host, sorted. */
 export async function listSourceData({ host, folders }: Server): Promise<string[]> {
-  const found = await look(host, LIST_DATA, { args: [folders.data, folders.log] });
-  return [...new Set(found("data"))].sort();
+  return host.query(listSourceDataScript, { dataDir: folders.data, dataLogDir: folders.log });
 }
 
-/**
- * Shell functions that apply an action of `find` to what is deleted: `find_backups DIR ACTION` to our backups in a data
- * directory, and `find_content DIR ACTION` to the entries of a `version-2`, except those that disable the server.
- */
-const FIND_DATA = `
-find_backups() { at=$1; shift; find -H "$at" -mindepth 1 -maxdepth 1 ! -type f -regextype posix-extended -regex '.*/${BACKUP_NAME_REGEX}' "$@"; }
-find_content() { at=$1; shift; find -H "$at" -mindepth 1 -maxdepth 1 ! -name '${NO_LOG_PATTERN}' "$@"; }`;
-
-/** $1 dataDir $2 dataLogDir. They and their `version-2` may be symbolic links. */
-const LIST_DATA = `
-${FIND_DATA}
-for dir in "$1" "$2"; do
-  [ ! -d "$dir" ] || find_backups "$dir" -printf 'data=%p\\n' || exit 1
-  [ ! -d "$dir/version-2" ] || find_content "$dir/version-2" -printf 'data=%H\\n' -quit || exit 1
-done`;
-
-/** Same arguments. `version-2` itself stays if it disables the server, or is a link or a mount point. */
-const REMOVE_DATA = `
-${SAFE_PATHS}
-${FIND_DATA}
-set -e
-for dir in "$1" "$2"; do
-  [ -d "$dir" ] || continue
-  if [ -d "$dir/version-2" ]; then enter_dir "$dir/version-2"; find_content . -exec rm -rf {} +; fi
-  enter_dir "$dir"
-  find_backups . -exec rm -rf {} +
-  rmdir version-2 2>/dev/null || :
-done`;
+export const listSourceDataScript = defineScript<Folders>(__dirname, "scripts/list-source-data.sh").returning(
+  (output) => [...new Set(output.all("data"))].sort(),
+);
+const removeSourceDataScript = defineScript<Folders>(__dirname, "scripts/remove-source-data.sh");

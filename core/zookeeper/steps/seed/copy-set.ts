@@ -8,14 +8,15 @@ import type { Host } from "../../../host/contract";
 import type { FileSet } from "../../protocol/files/choose-set";
 import type { TreeSummary } from "../../protocol/files/tree-summary";
 import { OpCode } from "../../protocol/files/txn-types";
-import type { Folders } from "../../server/data/data-directory";
+import { type Folders, dataFilePath } from "../../server/data/data-directory";
 import type { JudgedFiles } from "../../server/data/judge-files";
 import { judgeServer, requireSet } from "../../server/data/judge-files";
-import { END_OFFLINE } from "./offline-start";
+import { stopOfflineScript } from "./offline-start";
 import type { ServerLimits } from "./unfit";
 import { checkUnfit } from "./unfit";
 import { metered } from "../../../engine/progress";
-import { removePath, SAFE_PATHS } from "../../../host/safe-paths";
+import { removePath } from "../../../host/safe-paths";
+import { defineScript } from "../../../host/script";
 
 export interface Staging {
   /** Where the files come from. */
@@ -73,7 +74,7 @@ export const TTL_SETTINGS = { any: "extendedTypesEnabled=true", of353: "emulate3
 
 /** Ends an offline server that still runs there, and removes what was staged. */
 export async function removeStaged(on: Host, folder: string): Promise<void> {
-  await on.script(END_OFFLINE, [folder]);
+  await on.exec(stopOfflineScript, { folder });
   await removePath(on, folder);
 }
 
@@ -93,7 +94,7 @@ async function copyJudged({
 }: Staging): Promise<JudgedFiles> {
   for (let left = TRIES; ; left--) {
     await removeStaged(on, folder);
-    await on.script(CREATE_STAGING, [folder]);
+    await on.exec(createStagingScript, { folder });
     const listing = await judgeServer(from, folders, async (kind, file, bytes) => {
       await on.writeStream(stagedPath(folder, kind, file.name), metered(bytes, file, say), { mode: "0600" });
     });
@@ -117,28 +118,14 @@ async function leaveTheSet({ on, folder }: Staging, set: FileSet, listing: Judge
     [stagedPath(folder, kind, file.name), String(used.get(file.name) ?? -1)] as const;
   // If a snapshot exists both compressed and uncompressed, the one that was read last is staged.
   const ends = new Map([...listing.snapshots.map(end("snapshot")), ...listing.logs.map(end("log"))]);
-  await on.script(CUT_FILES, [...ends].flat());
+  await on.exec(truncateFilesScript, { args: [...ends].flat() });
 }
 
-/** $1 the staging folder. */
-const CREATE_STAGING = `
-${SAFE_PATHS}
-umask 077
-enter_dir "$1/data/version-2" create
-enter_dir "$1/log/version-2" create`;
-
-/** Pairs of a file and its new size in bytes, or -1 to delete it. */
-const CUT_FILES = `
-${SAFE_PATHS}
-set -e
-while [ $# -gt 0 ]; do
-  if [ "$2" = -1 ]; then remove_path "$1"
-  else enter_parent "$1"; dd if=/dev/null of="./$file_name" bs=1 seek="$2" oflag=nofollow status=none; fi
-  shift 2
-done`;
+export const createStagingScript = defineScript<{ folder: string }>(__dirname, "scripts/create-staging.sh");
+export const truncateFilesScript = defineScript<{ args: string[] }>(__dirname, "scripts/truncate-files.sh");
 
 /** Staged files are uncompressed, so their names have no .gz or .snappy. */
 function stagedPath(folder: string, kind: "snapshot" | "log", name: string): string {
   const plain = name.replace(/\.(gz|snappy)$/, "");
-  return `${folder}/${kind === "snapshot" ? "data" : "log"}/version-2/${plain}`;
+  return dataFilePath(`${folder}/${kind === "snapshot" ? "data" : "log"}`, plain);
 }

@@ -13,7 +13,6 @@ import type { Observation, Step } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
 import { defineMoveStep, zxidParam } from "../definition/define-step";
 import type { Ensemble } from "../../server/ensemble";
-import { NO_LOG } from "../../protocol/files/file-name";
 import { refitSnapshot } from "../../protocol/files/refit-snapshot";
 import { epochOf } from "../../protocol/files/zxid-order";
 import { hasExpiring } from "../../protocol/files/tree-summary";
@@ -26,6 +25,7 @@ import { stage } from "./stage";
 import { checkUnfit, kindsDeletedBy, limitsOf, checkAddressAcls } from "./unfit";
 import { writeToEach } from "../../server/data/write-to-each";
 import { metered } from "../../../engine/progress";
+import { defineScript } from "../../../host/script";
 
 export function distributeStep(
   move: MoveArgs,
@@ -118,11 +118,11 @@ async function beginEpoch(hosts: readonly Host[], dataDir: string, epoch: bigint
 
 /** Whether every server holds exactly one snapshot and no log. */
 async function isDistributed({ servers, dataDir, dataLogDir }: Ensemble): Promise<Observation<never>> {
-  const folders = [dataDir, dataDir === dataLogDir ? "/nonexistent" : dataLogDir];
+  const folders = [...new Set([dataDir, dataLogDir])];
   const counts = await Promise.all(
     servers.map(async ({ name, host }) => {
-      const { stdout } = await host.script(COUNT_FILES, folders, { accept: "any" });
-      return { name, count: Number(stdout.trim()) };
+      const count = await host.query(countDataFilesScript, { args: folders }, { accept: "any" });
+      return { name, count };
     }),
   );
   const wrong = counts.filter(({ count }) => count !== 1);
@@ -130,8 +130,7 @@ async function isDistributed({ servers, dataDir, dataLogDir }: Ensemble): Promis
   return { done: wrong.length === 0, found: found || "one snapshot on every server" };
 }
 
-/**
- * $1 $2 folders. Counts snapshots and logs, whatever their names. The epoch files do not count, because their names
- * have no dot.
- */
-const COUNT_FILES = `find -H "$1/version-2" "$2/version-2" -maxdepth 1 -type f -name "[!.]*.*" ! -name ${NO_LOG} | wc -l`;
+export const countDataFilesScript = defineScript<{ args: string[] }>(
+  __dirname,
+  "scripts/count-data-files.sh",
+).returning(({ stdout }) => Number(stdout.trim()));

@@ -9,10 +9,11 @@
  * begin to expire the sessions that it read, and delete their ephemerals.
  */
 import { MigrationError } from "../../../engine/errors";
-import type { Host } from "../../../host/contract";
+import type { Host, Script } from "../../../host/contract";
 import { freePort } from "../../../host/sockets";
-import { parseFileName, showZxid } from "../../protocol/files/file-name";
-import { SAFE_PATHS } from "../../../host/safe-paths";
+import { parseFileName, showZxid, zxidOf } from "../../protocol/files/file-name";
+import { defineScript, readShellText } from "../../../host/script";
+import { dataFilePath } from "../../server/data/data-directory";
 
 export interface OfflineStart {
   /** Where the set was staged. */
@@ -31,26 +32,31 @@ export interface OfflineStart {
 }
 
 const COMPACT_TIMEOUT_MS = 900_000;
+/** Passing an option keeps the server out of the shell of `Host.warmUp`, which it would outlive. */
+const START_TIMEOUT_MS = 30_000;
 
 /** @returns the name of the snapshot, see {@link compactedPath} */
 export async function compactOffline(host: Host, options: OfflineStart): Promise<string> {
+  const { folder, home, runAs: user, maxHeap, juteMaxBuffer, lastZxid } = options;
   // An interrupted run may have left its server running on the same files.
-  await host.script(END_OFFLINE, [options.folder]);
+  await host.exec(stopOfflineScript, { folder });
   const port = await freePort(host, 20_000 + (process.pid % 20_000));
   // The folder belongs to the server's user from here on, so only that user writes to it.
-  const asUser = ["runuser", "-u", options.runAs, "--"];
-  await host.script(GIVE_TO_USER, [options.folder, options.runAs]);
-  await host.run([...asUser, "sh", "-c", START_OFFLINE, "sh", ...argumentsOf(options, port)]);
-  const { stdout: state } = await host.script(AWAIT_SNAPSHOT, [options.folder], {
-    timeoutMs: COMPACT_TIMEOUT_MS,
-  });
-  await host.script(END_OFFLINE, [options.folder]);
-  const name = await compactedSnapshot(host, options.folder, options.lastZxid);
-  if (state.startsWith("compacted") && name) return name;
-  const log = await host.run([...asUser, "sh", "-c", SHOW_ERRORS, "sh", options.folder]);
+  await host.exec(chownStagingScript, { folder, user });
+  const [trustEmpty, settings] = [String(options.trustEmpty), options.settings.join("\n")];
+  await host.exec(
+    startOfflineScript,
+    { user, folder, home, maxHeap, juteMaxBuffer, trustEmpty, port, settings },
+    { timeoutMs: START_TIMEOUT_MS },
+  );
+  const isCompacted = await host.query(awaitSnapshotScript, { folder }, { timeoutMs: COMPACT_TIMEOUT_MS });
+  await host.exec(stopOfflineScript, { folder });
+  const name = await compactedSnapshot(host, folder, lastZxid);
+  if (isCompacted && name) return name;
+  const errors = await host.query(showOfflineErrorsScript, { user, folder });
   throw new MigrationError(
     "compaction-failed",
-    `${host.name}: the offline start did not compact the files up to zxid ${showZxid(options.lastZxid)}: ${log.stdout.trim()}`,
+    `${host.name}: the offline start did not compact the files up to zxid ${showZxid(lastZxid)}: ${errors}`,
   );
 }
 
@@ -60,102 +66,54 @@ export async function compactedSnapshot(
   folder: string,
   lastZxid: bigint,
 ): Promise<string | undefined> {
-  const { stdout } = await host.script('find "$1/data/version-2" -type f -printf "%f\\n" 2>/dev/null; true', [
-    folder,
-  ]);
-  return stdout
-    .split("\n")
-    .find((one) => parseFileName(one)?.kind === "snapshot" && parseFileName(one)?.zxid === lastZxid);
+  const names = await host.query(listStagedSnapshotsScript, { folder });
+  return names.find((name) => parseFileName(name)?.kind === "snapshot" && zxidOf(name) === lastZxid);
 }
 
 export function compactedPath(folder: string, name: string): string {
-  return `${folder}/data/version-2/${name}`;
-}
-
-function argumentsOf(options: OfflineStart, port: number): string[] {
-  return [
-    options.folder,
-    options.home,
-    options.maxHeap,
-    String(options.juteMaxBuffer),
-    String(options.trustEmpty),
-    String(port),
-    options.settings.join("\n"),
-  ];
+  return dataFilePath(`${folder}/data`, name);
 }
 
 /** For scripts: writes the files of log4j and logback into `$folder`. */
-export const LOG_TO_CONSOLE = `
-cat > "$folder/log4j.properties" <<EOF
-log4j.rootLogger=INFO, CONSOLE
-log4j.appender.CONSOLE=org.apache.log4j.ConsoleAppender
-log4j.appender.CONSOLE.layout=org.apache.log4j.PatternLayout
-log4j.appender.CONSOLE.layout.ConversionPattern=%d{ISO8601} %-5p %m%n
-EOF
-cat > "$folder/logback.xml" <<EOF
-<configuration>
-  <appender name="CONSOLE" class="ch.qos.logback.core.ConsoleAppender">
-    <encoder><pattern>%d{ISO8601} %-5p %m%n</pattern></encoder>
-  </appender>
-  <root level="INFO"><appender-ref ref="CONSOLE" /></root>
-</configuration>
-EOF`;
+export const LOG_TO_CONSOLE = `${readShellText(`${__dirname}/../../server/log-to-console.sh`)}\nlog_to_console "$folder"`;
 
-/**
- * $1 folder $2 home $3 heap $4 jute.maxbuffer $5 trust an empty start $6 port $7 settings. The log shows when
- * the snapshot is written. With the C1 compiler alone, such a short run takes a third less time. Digests are off: if a
- * JVM with another charset wrote the logs, the digests in them would not match, and nobody reads them here. The jars
- * are sorted by name. With `-cp "lib/*"`, their order would depend on the file system.
- */
-const START_OFFLINE = `
-set -e
-folder=$1 home=$2
-cd "$folder"
-cat > "$folder/fold.cfg" <<EOF
-tickTime=3000
-clientPort=$6
-clientPortAddress=127.90.0.1
-dataDir=$folder/data
-dataLogDir=$folder/log
-admin.enableServer=false
-digest.enabled=false
-$7
-EOF
-${LOG_TO_CONSOLE}
-rm -f "$folder/fold.log" "$folder/fold.ended"
-( sh -c 'echo $$ > "$1/fold.pid"; echo 1000 > /proc/$$/oom_score_adj
-  jars=$(printf %s: "$0"/lib/*.jar)
-  exec nice -n 19 java -Xmx"$2" -XX:+UseParallelGC -XX:TieredStopAtLevel=1 -Xshare:auto \\
-  -Djute.maxbuffer="$3" -Dzookeeper.snapshot.trust.empty="$4" -Dzookeeper.jmx.log4j.disable=true \\
-  -Dlog4j.configuration="file:$1/log4j.properties" -Dlogback.configurationFile="$1/logback.xml" -cp "\${jars%:}" \\
-  org.apache.zookeeper.server.ZooKeeperServerMain "$1/fold.cfg"' \\
-  "$home" "$folder" "$3" "$4" "$5" > "$folder/fold.log" 2>&1 < /dev/null || true; : > "$folder/fold.ended"
-) > /dev/null 2>&1 < /dev/null &`;
+type InFolder = { readonly folder: string };
+type StartParams = Pick<OfflineStart, "folder" | "home" | "maxHeap" | "juteMaxBuffer"> & {
+  /** `true` or `false`, as Java reads it. */
+  readonly trustEmpty: string;
+  readonly port: number;
+  readonly settings: string;
+};
 
-/** $1 folder $2 user. On a second attempt the folder is the user's already, and root must not walk it. */
-const GIVE_TO_USER = `
-${SAFE_PATHS}
-enter_dir "$1"
-[ "$(stat -c %u .)" != 0 ] || chown -hR "$2:" .`;
+export const chownStagingScript = defineScript<InFolder & { user: string }>(
+  __dirname,
+  "scripts/chown-staging.sh",
+);
+export const startOfflineScript = runAsUser(defineScript<StartParams>(__dirname, "scripts/start-offline.sh"));
+export const awaitSnapshotScript = defineScript<InFolder>(__dirname, "scripts/await-snapshot.sh").returning(
+  (output) => output.has("compacted"),
+);
+export const stopOfflineScript = defineScript<InFolder>(__dirname, "scripts/stop-offline.sh");
+export const listStagedSnapshotsScript = defineScript<InFolder>(
+  __dirname,
+  "scripts/list-staged-snapshots.sh",
+).returning((output) => output.all("name"));
+const showOfflineErrorsScript = runAsUser(
+  defineScript<InFolder>(__dirname, "scripts/show-offline-errors.sh").returning(({ stdout }) =>
+    stdout.trim(),
+  ),
+);
 
-/** $1 folder. */
-const SHOW_ERRORS = 'grep -E "ERROR|Exception|Error" "$1/fold.log" | head -n 5; tail -n 3 "$1/fold.log"';
-
-/** Ends our server if it still runs, and waits until it is gone. $1 folder. */
-export const END_OFFLINE = `
-${SAFE_PATHS}
-if [ -s "$1/fold.pid" ]; then
-  pid=$(cat "$1/fold.pid")
-  tr '\\0' '\\n' < "/proc/$pid/cmdline" 2>/dev/null | grep -qx "$1/fold.cfg" && kill -9 "$pid"
-  while [ -d "/proc/$pid" ] && grep -q fold.cfg "/proc/$pid/cmdline"; do sleep 0.02; done
-  remove_path "$1/fold.pid"
-fi
-true`;
-
-/** $1 folder. Prints `compacted` once the server has written its snapshot, or `ended` when it gave up. */
-const AWAIT_SNAPSHOT = `
-until grep -q "Snapshot taken in" "$1/fold.log" 2>/dev/null; do
-  [ ! -e "$1/fold.ended" ] || { echo ended; exit; }
-  sleep 0.05
-done
-echo compacted`;
+/** Wraps a script so that it runs as `user`. Root must not follow the links that the folder's owner may plant. */
+function runAsUser<Params, Result>(
+  script: Script<Params, Result>,
+): Script<Params & { user: string }, Result> {
+  const wrapper = defineScript<{ user: string; text: string; args: readonly string[] }>(
+    __dirname,
+    "scripts/run-as-user.sh",
+  );
+  return {
+    ...script,
+    render: ({ user, ...params }) => wrapper.render({ user, ...script.render(params as Params) }),
+  };
+}

@@ -10,13 +10,14 @@
 import { defineProblem, type Problem } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
 import type { Ensemble, Server } from "../../server/ensemble";
-import { parseFileName, showZxid } from "../../protocol/files/file-name";
+import { showZxid, zxidOf } from "../../protocol/files/file-name";
 import { describeSnapshot } from "../../protocol/files/refit-snapshot";
 import type { TreeSums } from "../../protocol/files/replayed-tree";
 import { unpacked } from "../../protocol/files/unpack";
 import type { ExpectedTree } from "./expected-tree";
-import { listFiles } from "../../server/data/data-directory";
+import { listFiles, dataFilePath } from "../../server/data/data-directory";
 import { readLeader } from "../../relay/served-tree";
+import { defineScript } from "../../../host/script";
 
 /** A server may create this many znodes for itself when it starts, such as /zookeeper/config in 3.5 and later. */
 const OWN_NODES = 2;
@@ -63,16 +64,21 @@ export async function compareLoaded(
   if (logFile !== undefined) return compareLogged(host, logFile, expected);
   const { snapshots } = await listFiles(host, { dataDir, dataLogDir: dataDir });
   const zxid = BigInt(expected.zxid);
-  const written = snapshots.find(({ name }) => name !== distributed && parseFileName(name)?.zxid === zxid);
-  return written && compareWritten(host, `${dataDir}/version-2/${written.name}`, expected);
+  const written = snapshots.find(({ name }) => name !== distributed && zxidOf(name) === zxid);
+  return written && compareWritten(host, dataFilePath(dataDir, written.name), expected);
 }
+
+export const findLastMatchScript = defineScript<{ file: string; pattern: string }>(
+  __dirname,
+  "find-last-match.sh",
+).returning(({ stdout }) => stdout);
 
 async function compareLogged(host: Host, logFile: string, expected: Expected): Promise<Problem[]> {
   const zxid = BigInt(expected.zxid).toString(16);
   // A server that was restarted since has loaded the clients' writes too.
-  const line = `Snapshot loaded in${expected.hasChanged ? `.* zxid is 0x${zxid},` : ""}`;
-  const { stdout } = await host.script('grep -h "$2" "$1" | tail -n 1', [logFile, line], { accept: "any" });
-  const found = /highest zxid is 0x([0-9a-f]+), digest is (-?\d+)/.exec(stdout);
+  const pattern = `Snapshot loaded in${expected.hasChanged ? `.* zxid is 0x${zxid},` : ""}`;
+  const logged = await host.query(findLastMatchScript, { file: logFile, pattern }, { accept: "any" });
+  const found = /highest zxid is 0x([0-9a-f]+), digest is (-?\d+)/.exec(logged);
   if (found?.[1] === zxid && found[2] === expected.digest) return [];
   return [
     check(

@@ -1,19 +1,148 @@
 /** Models of the scripts for the data directory, the fence and seeding. */
+import { CommandFailed } from "../../../../core/engine/errors";
+import { NO_LOG, NO_LOG_DIR } from "../../../../core/zookeeper/protocol/files/file-name";
+import {
+  backUpScript,
+  hasBackupScript,
+  observeBackupScript,
+  restoreScript,
+} from "../../../../core/zookeeper/server/data/backup";
 import { listFilesScript } from "../../../../core/zookeeper/server/data/data-directory";
+import {
+  disableServerScript,
+  enableServerScript,
+  isDisabledScript,
+  isLinkScript,
+  markClosedScript,
+  RENAMED_MYID,
+  unmarkClosedScript,
+} from "../../../../core/zookeeper/server/disable";
+import { createStagingScript, truncateFilesScript } from "../../../../core/zookeeper/steps/seed/copy-set";
+import { countDataFilesScript } from "../../../../core/zookeeper/steps/seed/distribute";
+import {
+  awaitSnapshotScript,
+  chownStagingScript,
+  listStagedSnapshotsScript,
+  startOfflineScript,
+  stopOfflineScript,
+} from "../../../../core/zookeeper/steps/seed/offline-start";
+import { findLastMatchScript } from "../../../../core/zookeeper/steps/verify/loaded-tree";
+import { toDataFiles } from "../../data-files";
+import { EMPTY_LOG } from "../data-files";
 import type { Disk } from "../disk";
 import { modelScript } from "../script-models";
+import { loadData, writeSnapshot } from "../zookeeper";
 
-modelScript(listFilesScript, ({ disk }, { dataDir, dataLogDir }) => {
-  const lines = [
-    ...listRegularFiles(disk, dataDir).map(({ name, bytes }) => `data=${bytes} ${name}`),
-    ...listRegularFiles(disk, dataLogDir).map(({ name, bytes }) => `log=${bytes} ${name}`),
-  ];
-  return listFilesScript.parse({ code: 0, stdout: lines.join("\n"), stderr: "" });
+const FENCE_NAMES = [NO_LOG, NO_LOG_DIR];
+
+modelScript(listFilesScript, ({ disk }, { dataDir, dataLogDir }) => ({
+  snapshots: toDataFiles(readFileSizes(disk, dataDir)).snapshots,
+  logs: toDataFiles(readFileSizes(disk, dataLogDir)).logs,
+}));
+
+modelScript(disableServerScript, ({ disk }, { dataDir, dataLogDir }) => {
+  disk.move(`${dataDir}/myid`, `${dataDir}/${RENAMED_MYID}`);
+  for (const notice of [NO_LOG, `${NO_LOG_DIR}/README`])
+    disk.write(`${dataLogDir}/version-2/${notice}`, "This ZooKeeper was stopped");
+});
+modelScript(enableServerScript, ({ disk }, { dataDir, dataLogDir, closedMark }) => {
+  const [myid, renamed] = [`${dataDir}/myid`, `${dataDir}/${RENAMED_MYID}`];
+  if (closedMark) disk.link(`${dataLogDir}/version-2/${NO_LOG}`, closedMark);
+  else disk.remove(`${dataLogDir}/version-2/${NO_LOG}`);
+  disk.remove(`${dataLogDir}/version-2/${NO_LOG_DIR}`);
+  if (disk.exists(myid)) disk.remove(renamed);
+  else disk.move(renamed, myid);
+});
+modelScript(isDisabledScript, ({ disk }, { dataDir, dataLogDir }) => {
+  const entries = FENCE_NAMES.map((name) => disk.stat(`${dataLogDir}/version-2/${name}`));
+  const isRenamed = disk.exists(`${dataDir}/${RENAMED_MYID}`) && !disk.exists(`${dataDir}/myid`);
+  return entries.some((entry) => entry && !entry.linkTo) || isRenamed;
+});
+modelScript(isLinkScript, ({ disk }, { path }) => disk.stat(path)?.linkTo !== undefined);
+modelScript(markClosedScript, ({ disk }, { mark }) => disk.write(mark, EMPTY_LOG));
+modelScript(unmarkClosedScript, ({ disk }, { mark, link }) => {
+  if (link && disk.stat(link)?.linkTo) disk.remove(link);
+  disk.remove(mark);
 });
 
-function listRegularFiles(disk: Disk, folder: string): { name: string; bytes: number }[] {
-  return disk.list(`${folder}/version-2`).flatMap((name) => {
-    const content = disk.stat(`${folder}/version-2/${name}`)?.content;
-    return content ? { name, bytes: content.length } : [];
-  });
+modelScript(backUpScript, ({ disk }, { dataDir, dataLogDir, backup }) => {
+  for (const folder of [dataDir, dataLogDir]) {
+    disk.makeDirectory(`${folder}/version-2`);
+    if (disk.exists(`${folder}/${backup}`)) retire(disk, folder, dataLogDir, backup);
+    else disk.move(`${folder}/version-2`, `${folder}/${backup}`);
+    disk.makeDirectory(`${folder}/version-2`);
+  }
+});
+modelScript(restoreScript, ({ disk }, { dataDir, dataLogDir, backup }) => {
+  for (const folder of [dataDir, dataLogDir]) {
+    if (!disk.exists(`${folder}/${backup}`)) continue;
+    retire(disk, folder, dataLogDir, backup);
+    disk.move(`${folder}/${backup}`, `${folder}/version-2`);
+  }
+});
+modelScript(hasBackupScript, ({ disk }, { dataDir, dataLogDir, backup }) =>
+  [dataDir, dataLogDir].some((folder) => disk.exists(`${folder}/${backup}`)),
+);
+modelScript(observeBackupScript, ({ disk }, { dataDir, dataLogDir, backup }) => {
+  for (const folder of [dataDir, dataLogDir]) {
+    if (!disk.exists(`${folder}/${backup}`)) return `no ${folder}/${backup}`;
+    if (disk.list(`${folder}/version-2`).some((name) => !FENCE_NAMES.includes(name)))
+      return `files in ${folder}/version-2`;
+  }
+  return "empty";
+});
+
+modelScript(createStagingScript, ({ disk }, { folder }) => {
+  for (const kind of ["data", "log"]) disk.makeDirectory(`${folder}/${kind}/version-2`);
+});
+modelScript(truncateFilesScript, ({ disk }, { args: pairs }) => {
+  for (let index = 0; index < pairs.length; index += 2) {
+    const [path, bytes] = [pairs[index]!, Number(pairs[index + 1])];
+    if (bytes === -1) disk.remove(path);
+    else disk.write(path, disk.read(path)!.subarray(0, bytes));
+  }
+});
+modelScript(chownStagingScript, () => undefined);
+// The fake offline server has written its snapshot and exited when the start returns.
+modelScript(startOfflineScript, ({ disk, machine }, { folder }) => {
+  if (!disk.exists(folder)) {
+    const output = `${folder}: No such file or directory`;
+    throw new CommandFailed(machine.name, startOfflineScript.name, { code: 1, output });
+  }
+  const { tree } = loadData(disk, { dataDir: `${folder}/data`, dataLogDir: `${folder}/log` });
+  writeSnapshot(disk, `${folder}/data`, tree);
+});
+modelScript(awaitSnapshotScript, () => true);
+modelScript(stopOfflineScript, () => undefined);
+modelScript(listStagedSnapshotsScript, ({ disk }, { folder }) => disk.list(`${folder}/data/version-2`));
+modelScript(countDataFilesScript, ({ disk }, { args: folders }) => {
+  const names = folders.flatMap((folder) => Object.keys(readFileSizes(disk, folder)));
+  return names.filter((name) => name.includes(".") && name !== NO_LOG).length;
+});
+
+modelScript(findLastMatchScript, ({ disk }, { file, pattern }) => {
+  const lines = String(disk.read(file) ?? "").split("\n");
+  return lines.findLast((line) => new RegExp(pattern).test(line)) ?? "";
+});
+
+/** The size of each regular file in `version-2`, by its name. */
+function readFileSizes(disk: Disk, folder: string): Record<string, number> {
+  return Object.fromEntries(
+    disk.list(`${folder}/version-2`).flatMap((name) => {
+      const content = disk.stat(`${folder}/version-2/${name}`)?.content;
+      return content ? [[name, content.length]] : [];
+    }),
+  );
+}
+
+/** Takes `version-2` away, and keeps it under a new name only if there are logs. */
+function retire(disk: Disk, folder: string, dataLogDir: string, backup: string): void {
+  let number = 1;
+  while (disk.exists(`${dataLogDir}/${backup}.${number}`)) number++;
+  const kept = `${folder}/${backup}.${number}`;
+  const hasLogs = disk
+    .list(`${dataLogDir}/version-2`)
+    .some((name) => name.startsWith("log.") && !FENCE_NAMES.includes(name));
+  if (hasLogs && !disk.exists(kept)) disk.move(`${folder}/version-2`, kept);
+  disk.remove(`${folder}/version-2`);
 }

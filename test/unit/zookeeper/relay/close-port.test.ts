@@ -7,6 +7,7 @@ import { fakeEmptyFirewall } from "../../firewall";
 import { contextOf, FakeRuntime } from "../../runtime";
 import { ensemble } from "../samples";
 import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
+import { fakeDataDirectory } from "../../data-files";
 
 const side = ensembleOf("target", ensemble());
 const server = side.servers[0]!;
@@ -14,7 +15,7 @@ const server = side.servers[0]!;
 /** Whether clients are let in. */
 async function letsIn(step: Step, listener?: number): Promise<boolean> {
   const runtime = new FakeRuntime([server.name]).having({ ensemble: () => side });
-  const host = fakeEmptyFirewall(runtime.host(server.name));
+  const host = fakeDataDirectory(fakeEmptyFirewall(runtime.host(server.name)));
   fakeSockets(host, { listener });
   await closePort.handler.undo?.(contextOf(step, runtime));
   return host.callsTo(removeRulesScript).length > 0;

@@ -11,6 +11,7 @@ import { unframed } from "../../../../core/zookeeper/protocol/quorum-packet";
 import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
 import { logOf } from "../protocol/recorded";
 import { Disk } from "./disk";
+import { hasBackupScript, observeBackupScript } from "../../../../core/zookeeper/server/data/backup";
 
 type Files = Readonly<Record<string, Buffer>>;
 
@@ -27,7 +28,7 @@ function setUp(files: readonly Files[], { hasBackup = false } = {}) {
   });
   for (const [index, name] of NAMES.entries()) {
     const host = new Disk(name, files[index]);
-    host.answer = (text) => (hasBackup && text.includes("echo backup") ? "backup" : "");
+    host.on(hasBackupScript, () => hasBackup);
     runtime.hosts.set(name, host);
   }
   const [from, to] = [runtime.ensemble("target"), runtime.ensemble("source")];
@@ -91,7 +92,7 @@ test.each([true, false])(
   async (isDisabled) => {
     const { runtime, context } = setUp([]);
     const host = runtime.host("zk1");
-    host.answer = () => "empty";
+    host.on(observeBackupScript, () => "empty");
     host.run = async () => ({ code: isDisabled ? 0 : 1, stdout: "", stderr: "" });
     expect(await backUpData.handler.observe(context)).toMatchObject({ done: isDisabled });
   },

@@ -1,8 +1,13 @@
 /** Which of a server's files we stage for the fold, and which settings the fold needs to load them. */
 import { describeSnapshot } from "../../../../core/zookeeper/protocol/files/refit-snapshot";
-import { copySet } from "../../../../core/zookeeper/steps/seed/copy-set";
+import {
+  copySet,
+  createStagingScript,
+  truncateFilesScript,
+} from "../../../../core/zookeeper/steps/seed/copy-set";
 import { collect, inChunks, plain, recorded, type Version } from "../protocol/recorded";
 import { Disk } from "./disk";
+import { stopOfflineScript } from "../../../../core/zookeeper/steps/seed/offline-start";
 
 const folders = { dataDir: "/logs", dataLogDir: "/logs" };
 const limits = { juteMaxBuffer: 1 << 20, extendedTypes: true, containers: true, acceptDataLoss: false };
@@ -10,9 +15,12 @@ const limits = { juteMaxBuffer: 1 << 20, extendedTypes: true, containers: true, 
 async function staged(version: Version, names: readonly string[]) {
   const files = Object.fromEntries(names.map((name) => [name, recorded(version, name)]));
   const on = new Disk("zk-new1");
+  on.on(stopOfflineScript, () => undefined)
+    .on(createStagingScript, () => undefined)
+    .on(truncateFilesScript, () => undefined);
   const staging = { from: new Disk("zk-old1", files), folders, on, folder: "/staging" };
   const { settings } = await copySet(staging, { where: "zk-new1", limits });
-  const ends = on.scripts.find(({ text }) => text.includes("seek="))?.args ?? [];
+  const ends = on.callsTo(truncateFilesScript)[0]?.args ?? [];
   return { settings, files: on.files, endOf: (path: string) => Number(ends[ends.indexOf(path) + 1]) };
 }
 

@@ -4,7 +4,7 @@ import { FakeHost } from "../../runtime";
 import { collect, inChunks } from "../protocol/recorded";
 import { listFilesScript, type DataFiles } from "../../../../core/zookeeper/server/data/data-directory";
 import { removeEarlierTail } from "../../../../core/zookeeper/steps/tail/bring-tail";
-import { toDataFiles } from "../../data-files";
+import { toDataFiles, fakeDataDirectory } from "../../data-files";
 
 /** The log folder of a server whose dataLogDir is `/logs`. */
 export const LOGS = "/logs/version-2";
@@ -27,6 +27,7 @@ export class Disk extends FakeHost {
       },
     };
     Object.assign(this, access);
+    fakeDataDirectory(this);
     this.on(removeEarlierTail, () => undefined);
     this.on(listFilesScript, ({ dataDir, dataLogDir }) => ({
       snapshots: this.list(dataDir).snapshots,

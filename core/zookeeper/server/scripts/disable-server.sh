@@ -1,0 +1,31 @@
+#!/bin/sh
+# Renames a member's myid, and puts a file and a directory that are not logs among the transaction logs.
+# Never fails, because any one part is enough: myid may be mounted, or the disk of the logs may be full.
+. ../../../host/safe-paths.sh
+. ./disabled-state.sh
+: "${data_dir?}" "${data_log_dir?}" "${alone?}"
+(
+  [ -z "$alone" ] && [ -e "$data_dir/myid" ] || exit
+  enter_dir "$data_dir"
+  mv -fT myid "$RENAMED_MYID"
+)
+(
+  [ -d "$logs" ] || { enter_dir "$data_log_dir"; create_version_dir "$(find_server_owner "$data_dir" "$data_log_dir")"; }
+  enter_dir "$logs"
+  if is_real "$NO_LOG" && is_real "$NO_LOG_DIR"; then exit; fi
+  rm -rf .no-log
+  enter_scratch .no-log
+  mkdir twin
+  tee notice twin/README > /dev/null <<EOF
+This ZooKeeper was stopped by pulumi-zookeeper, which moves its data to another ensemble.
+It does not start while $NO_LOG or $NO_LOG_DIR is here. To start it anyway, run as root:
+rm -rf $logs/$NO_LOG_PATTERN
+EOF
+  touch -t "$FUTURE_TIMESTAMP" notice twin/README twin
+  # ZooKeeper skips an empty log, so a notice that did not fit on the disk must not count.
+  is_real "../$NO_LOG" || ! [ -s notice ] || mv -fT notice "../$NO_LOG"
+  is_real "../$NO_LOG_DIR" || { rm -f "../$NO_LOG_DIR"; mv -T twin "../$NO_LOG_DIR"; }
+  cd -P .. && rm -rf .no-log
+)
+sync "$data_dir" "$data_log_dir" "$logs"
+true

@@ -1,0 +1,14 @@
+#!/bin/sh
+# Deletes a server's data and our backups of it. version-2 itself stays if it disables the server, or is a link or a
+# mount point.
+. ../../../../host/safe-paths.sh
+. ./find-source-data.sh
+: "${data_dir?}" "${data_log_dir?}"
+set -e
+for dir in "$data_dir" "$data_log_dir"; do
+  [ -d "$dir" ] || continue
+  if [ -d "$dir/version-2" ]; then enter_dir "$dir/version-2"; find_content . -exec rm -rf {} +; fi
+  enter_dir "$dir"
+  find_backups . -exec rm -rf {} +
+  rmdir version-2 2>/dev/null || :
+done

@@ -1,0 +1,7 @@
+#!/bin/sh
+# Creates the dataDir and dataLogDir of the offline server in the staging folder, for their owner only.
+. ../../../../host/safe-paths.sh
+: "${folder?}"
+umask 077
+enter_dir "$folder/data/version-2" create
+enter_dir "$folder/log/version-2" create

@@ -1,0 +1,11 @@
+#!/bin/sh
+# Kills the offline server of a staging folder if it still runs, and waits until it is gone.
+. ../../../../host/safe-paths.sh
+: "${folder?}"
+if [ -s "$folder/fold.pid" ]; then
+  pid=$(cat "$folder/fold.pid")
+  tr '\0' '\n' < "/proc/$pid/cmdline" 2>/dev/null | grep -qx "$folder/fold.cfg" && kill -9 "$pid"
+  while [ -d "/proc/$pid" ] && grep -q fold.cfg "/proc/$pid/cmdline"; do sleep 0.02; done
+  remove_path "$folder/fold.pid"
+fi
+true
