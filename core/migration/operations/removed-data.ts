@@ -1,11 +1,10 @@
 /** Keeps `removeData` from deleting what clients have written on an ensemble since a move left it. */
 import type { Problem } from "../../engine/errors";
 import { type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
-import { changesAfter } from "../../zookeeper/server/data/changes-after";
-import { changesInEnsemble } from "../../zookeeper/server/data/ensemble-changes";
 import { earlierMove } from "../state/earlier-move";
 import { formatWrites, lastCopied } from "../preflight/left-behind";
 import type { History } from "../state/history";
+import { writesSince } from "../../zookeeper/server/writes-since";
 
 /**
  * An ensemble that no move has left is not checked: its data is what `removeData` is about.
@@ -25,17 +24,13 @@ export async function checkRemovedData(
   const from = earlierMove(latest.move)?.donor;
   if (!ensemble.servers.some(({ name }) => name === from)) return [];
   const side = latest.history.active === "source" ? "target" : "source";
-  const since = lastCopied(latest.history, side);
-  const hosts = ensemble.servers.map(({ host }) => host);
-  const changes = await changesInEnsemble({ hosts, quorum: ensemble.quorum }, (host) =>
-    changesAfter(host, ensemble, since),
-  );
-  if (changes?.length === 0) return [];
+  const writes = await writesSince(ensemble, lastCopied(latest.history, side));
+  if (writes.state === "absent") return [];
   return [
     {
       code: "writes-would-be-removed",
       where: formatServers(ensemble),
-      found: formatWrites(changes, side),
+      found: formatWrites(writes, side),
       expected: "only data that the other ensemble got, since removeData leaves no copy",
       fix: "Nothing was removed. Set removeData: false, and after a rollback active: source. Run pulumi up, and then pulumi destroy: the data stays.",
     },

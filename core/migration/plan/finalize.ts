@@ -56,12 +56,12 @@ export async function checkFinalize(context: Context): Promise<Problem[]> {
 async function checkCleanUp(context: Context): Promise<Problem[]> {
   const { args, history } = context;
   if (!args.cleanUpSource) return [];
-  const changes = await writesSinceLeft(context, "source");
+  const writes = await writesSinceLeft(context, "source");
   const isShared = !hasStoppedSource(history);
-  if (!isShared && changes?.length === 0) return [];
+  if (!isShared && writes.state === "absent") return [];
   const found = [
     ...(isShared ? ["a source that the move has left running for other clients"] : []),
-    ...(changes?.length === 0 ? [] : [formatWrites(changes, "source")]),
+    ...(writes.state === "absent" ? [] : [formatWrites(writes, "source")]),
   ];
   return [
     {

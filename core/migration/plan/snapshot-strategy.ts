@@ -29,6 +29,7 @@ import { oncePerObservation, type ForwardFacts } from "../preflight/facts";
 import { formatPreparation } from "./load";
 import type { DataMove, DataReview, Strategy } from "./strategy";
 import { parseMntr } from "../../zookeeper/protocol/four-letter-words";
+import { dataFilePath } from "../../zookeeper/server/data/data-directory";
 
 export const snapshot: Strategy = {
   check: checkSource,
@@ -145,7 +146,7 @@ async function readNewest(
   const leader = ensemble.servers.find(({ server }) => server.name === ensemble.leader?.name);
   const newest = leader?.seen && newestSnapshot(leader.seen);
   if (!leader || !newest) return undefined;
-  const stream = await runtime.host(leader.server.name).readStream(`${source.dataDir}/version-2/${newest}`);
+  const stream = await runtime.host(leader.server.name).readStream(dataFilePath(source.dataDir, newest));
   try {
     const plain = unpacked(newest, stream as AsyncIterable<Buffer>);
     return (await describeSnapshot(newest, plain)).summary;

@@ -56,13 +56,13 @@ export async function checkAbandonedSide(
       },
     ];
   }
-  const changes = history.pendingMove ? undefined : await writesSinceLeft(context, "source");
-  const written = changes?.length === 0 ? "No client has written there yet." : WRITES_STAY;
+  const writes = history.pendingMove ? undefined : await writesSinceLeft(context, "source");
+  const written = writes?.state === "absent" ? "No client has written there yet." : WRITES_STAY;
   return [
     {
       code: "source-serves-again",
       where,
-      found: `the old ensemble serving again${changes?.length ? `, and ${formatWrites(changes, "source")}` : ""}`,
+      found: `the old ensemble serving again${writes?.state === "known" ? `, and ${formatWrites(writes, "source")}` : ""}`,
       expected: history.standby
         ? "a firewall rule that keeps clients out while it follows"
         : "it stopped since the fence",

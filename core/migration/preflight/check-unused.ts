@@ -6,13 +6,18 @@ import { defineProblem, formatSome, ifReachable, type Problem } from "../../engi
 import type { Host } from "../../host/contract";
 import { countByClient, type Client } from "../../zookeeper/observation/clients";
 import { type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
-import { parseFileName } from "../../zookeeper/protocol/files/file-name";
+import { zxidOf } from "../../zookeeper/protocol/files/file-name";
 import { judgeSnapshot, type SnapshotVisitor } from "../../zookeeper/protocol/files/snapshot";
 import { changesOf } from "../../zookeeper/protocol/files/txn";
 import { OpCode } from "../../zookeeper/protocol/files/txn-types";
 import { unpacked } from "../../zookeeper/protocol/files/unpack";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
-import { listFiles, type Folders } from "../../zookeeper/server/data/data-directory";
+import {
+  listFiles,
+  type Folders,
+  dataFilePath,
+  versionDirs,
+} from "../../zookeeper/server/data/data-directory";
 import { walkLogs } from "../../zookeeper/server/data/walk-logs";
 
 const EXPECTED = "a target that nobody uses: this strategy replaces all its data";
@@ -68,14 +73,13 @@ export async function checkNoZnodes(
   if (holders.length === 0)
     return servers.length - known.length < target.quorum ? [] : [unknownData(target, known.length)];
   const paths = [...new Set(holders.flatMap((one) => one.paths))].sort();
-  const folders = [...new Set([target.dataDir, target.dataLogDir])].map((one) => `${one}/version-2`);
   return [
     {
       code: "target-has-data",
       where: formatServers({ servers: holders.map(({ server }) => server) }),
       found: `znodes that this migration did not put there: ${formatSome(paths, LISTED) || `${holders[0]?.more} by its own count`}`,
       expected: EXPECTED,
-      fix: `${USE_TREE} If nobody needs them, stop the target's servers and rename ${folders.join(" and ")} on each.`,
+      fix: `${USE_TREE} If nobody needs them, stop the target's servers and rename ${versionDirs(target).join(" and ")} on each.`,
     },
   ];
 }
@@ -115,10 +119,10 @@ async function readForeignZnodes(
   let from = 0n;
   let hasBase = snapshots.length === 0;
   for (const { name } of snapshots.toReversed()) {
-    const bytes = await host.readStream(`${folders.dataDir}/version-2/${name}`);
+    const bytes = await host.readStream(dataFilePath(folders.dataDir, name));
     const { complete } = await judgeSnapshot(name, unpacked(name, bytes as AsyncIterable<Buffer>), visitor);
     if (!complete) continue;
-    from = parseFileName(name)?.zxid ?? 0n;
+    from = zxidOf(name);
     hasBase = true;
     break;
   }

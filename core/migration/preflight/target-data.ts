@@ -9,7 +9,7 @@ import { movesAll } from "../../engine/route";
 import { stepsOf } from "../../engine/step";
 import { folderOf } from "../../journal/folder";
 import { namesIn } from "../../zookeeper/server/ensemble";
-import { parseFileName } from "../../zookeeper/protocol/files/file-name";
+import { zxidOf } from "../../zookeeper/protocol/files/file-name";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 import { joined } from "../../zookeeper/steps/service/joined";
 import { start } from "../../zookeeper/steps/service/start";
@@ -88,9 +88,7 @@ function findCopyOwner(histories: readonly History[], { servers }: EnsembleFacts
   const copied = distribute.resultIn(latest?.run)?.zxid;
   if (copied === undefined) return undefined;
   const snapshots = servers.flatMap(({ seen }) => seen?.snapshots ?? []);
-  return snapshots.some(({ name }) => (parseFileName(name)?.zxid ?? -1n) >= BigInt(copied))
-    ? latest?.history
-    : undefined;
+  return snapshots.some(({ name }) => zxidOf(name) >= BigInt(copied)) ? latest?.history : undefined;
 }
 
 function hasFilledTarget(run: Run): boolean {

@@ -3,12 +3,12 @@ import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import type { Server } from "./ensemble";
 import { drain } from "../protocol/files/drain";
-import { parseFileName } from "../protocol/files/file-name";
+import { zxidOf } from "../protocol/files/file-name";
 import { HEADER_BYTES, unread, walkLog, type LogVerdict } from "../protocol/files/log";
 import { findRecord } from "../protocol/files/log-end";
 import { zxidIn } from "../protocol/files/txn";
 import { counterOf } from "../protocol/files/zxid-order";
-import { listFiles } from "./data/data-directory";
+import { listFiles, dataFilePath } from "./data/data-directory";
 
 /** Enough for the last record of nearly every log. If that record is larger, the whole log is read. */
 const WINDOW_BYTES = 16 * 1024;
@@ -23,8 +23,7 @@ export async function readLastLoggedZxid(server: Server): Promise<bigint | undef
   const { snapshots, logs } = await listFiles(server.host, server.ensemble);
   // A counter of 0 marks the beginning of an epoch, which is not a transaction.
   const snapshotZxid =
-    snapshots.map(({ name }) => parseFileName(name)?.zxid ?? 0n).findLast((zxid) => counterOf(zxid) > 0n) ??
-    0n;
+    snapshots.map(({ name }) => zxidOf(name)).findLast((zxid) => counterOf(zxid) > 0n) ?? 0n;
   for (const { name } of logs.toReversed()) {
     const { zxid, end } = await readLogEnd(server, name);
     if (end === "corrupt") return undefined;
@@ -34,7 +33,7 @@ export async function readLastLoggedZxid(server: Server): Promise<bigint | undef
 }
 
 async function readLogEnd({ host, folders }: Server, name: string) {
-  const path = `${folders.log}/version-2/${name}`;
+  const path = dataFilePath(folders.log, name);
   const window = await buffer(await host.readStream(path, { withoutPadding: true, lastBytes: WINDOW_BYTES }));
   const offset = findRecord(window);
   if (offset >= 0) {

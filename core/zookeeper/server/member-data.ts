@@ -11,7 +11,7 @@ import { defineProblem, type Problem } from "../../engine/errors";
 import { namesIn, type Ensemble, type Server } from "./ensemble";
 import { parseFileName, showZxid } from "../protocol/files/file-name";
 import { counterOf } from "../protocol/files/zxid-order";
-import { listFiles, type NamedFile } from "./data/data-directory";
+import { listFiles, type NamedFile, versionDirs } from "./data/data-directory";
 import { isLed, runs, type SrvrAnswer } from "../protocol/srvr";
 
 export interface MemberData {
@@ -153,12 +153,12 @@ const emptyMajority = defineProblem(
 const aheadOfLeader = defineProblem(
   "member-ahead-of-leader",
   (
-    { dataDir, dataLogDir }: Ensemble,
+    ensemble: Ensemble,
     { name, fileZxid = 0n }: MemberData,
     { serving, leaderZxid }: { readonly serving: readonly MemberData[]; readonly leaderZxid: bigint },
   ) => {
     const others = serving.map((member) => member.name).join(", ");
-    const folders = [...new Set([dataDir, dataLogDir])].map((folder) => `${folder}/version-2`).join(" and ");
+    const folders = versionDirs(ensemble).join(" and ");
     return {
       where: name,
       found: `data up to at least zxid ${showZxid(fileZxid)}, while ${others} serve at ${showZxid(leaderZxid)} and so have started without it`,

@@ -28,8 +28,7 @@ import { answering, type State } from "../zookeeper/answering";
 import { ensemble, ensembleInput, existing, hosts } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 import { createServerSockets, fakeServerProcess, fakeSockets, formatOwnAddress } from "../sockets";
-import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
-import { toDataFiles } from "../data-files";
+import { fakeDataDirectory } from "../data-files";
 
 export const OLD = ["zk-old1", "zk-old2", "zk-old3"];
 export const NEW = ["zk-new1", "zk-new2", "zk-new3"];
@@ -64,10 +63,7 @@ beforeEach(() => {
   fake.folder = mkdtempSync(join(tmpdir(), "fake-migration-"));
   fake.runtime = new FakeRuntime([...OLD, ...NEW, "ck1"]).having(argumentsOf(migration()));
   fake.writtenSince = [];
-  for (const host of fake.runtime.hosts.values()) {
-    fakeEmptyFirewall(host).on(listFilesScript, () => toDataFiles());
-    fakePreflight(host);
-  }
+  for (const host of fake.runtime.hosts.values()) fakePreflight(fakeDataDirectory(fakeEmptyFirewall(host)));
   runs(OLD, "serving");
   runs(NEW, "stopped");
 });

@@ -11,15 +11,23 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { NO_LOG, NO_LOG_DIR, parseFileName } from "../../../core/zookeeper/protocol/files/file-name";
+import {
+  NO_LOG,
+  NO_LOG_DIR,
+  parseFileName,
+  BACKUP_NAME_REGEX,
+  NO_LOG_PATTERN,
+} from "../../../core/zookeeper/protocol/files/file-name";
 import {
   isDisabled,
   disableServer,
   enableServer,
   enableByHand,
   enableWhileClosed,
+  RENAMED_MYID,
 } from "../../../core/zookeeper/server/disable";
 import { shellHost } from "../shell";
+import { readShellText } from "../../../core/host/script";
 
 const host = shellHost("zk1");
 let folders: { dataDir: string; dataLogDir: string; alone: boolean };
@@ -134,4 +142,14 @@ test("a server that replicates keeps only the link into /run, and that does not 
   runJob(REMOVE_WHAT_IS_OLD_NEXT_YEAR);
   expect(await isDisabled(host, folders)).toBe(false);
   expect(names()).toEqual(["myid", "version-2", NO_LOG]);
+});
+
+test("the scripts use the same names as the TypeScript modules", () => {
+  const library = readShellText(join(__dirname, "../../../core/zookeeper/server/scripts/disabled-state.sh"));
+  const names = { NO_LOG, NO_LOG_DIR, NO_LOG_PATTERN, BACKUP_NAME_REGEX, RENAMED_MYID };
+  const prints = Object.keys(names).map((name) => `echo "$${name}"`);
+  const text = ["data_dir= data_log_dir=", library, ...prints].join("\n");
+  expect(spawnSync("sh", ["-c", text], { encoding: "utf8" }).stdout.trim().split("\n")).toEqual(
+    Object.values(names),
+  );
 });

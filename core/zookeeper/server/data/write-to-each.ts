@@ -1,6 +1,7 @@
 /** Writes one stream to all servers at the same time, and reads it only once. The file gets the owner of `version-2`. */
 import type { Host } from "../../../host/contract";
 import { tee } from "./tee";
+import { dataFilePath, versionDir } from "./data-directory";
 
 /**
  * @param file `folder` is dataDir or dataLogDir; the file goes into its version-2
@@ -16,8 +17,8 @@ export async function writeToEach(
   await tee(
     bytes,
     hosts.map((host) => async (content: AsyncIterable<Buffer>) => {
-      const owner = (await host.run(["stat", "-L", "-c", "%u:%g", `${folder}/version-2`])).stdout.trim();
-      const written = await host.writeStream(`${folder}/version-2/${name}`, content, { mode: "0640", owner });
+      const owner = (await host.run(["stat", "-L", "-c", "%u:%g", versionDir(folder)])).stdout.trim();
+      const written = await host.writeStream(dataFilePath(folder, name), content, { mode: "0640", owner });
       sums.add(written.sha256);
     }),
   );

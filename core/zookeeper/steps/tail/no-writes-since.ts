@@ -7,11 +7,10 @@ import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineServerStep, runsOnce } from "../definition/define-step";
 import { showZxid } from "../../protocol/files/file-name";
-import { changesAfter } from "../../server/data/changes-after";
-import { formatChanges } from "../../server/data/ensemble-changes";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import { noWrites } from "../fence/no-writes";
 import { tail } from "./tail";
+import { formatChanges, readServerWrites } from "../../server/writes-since";
 
 export function noWritesSinceStep({ from }: MoveArgs, { donor }: MoveFacts): Step {
   return noWritesSince.step({ server: from.server(donor) }, { params: {} });
@@ -29,13 +28,13 @@ export const noWritesSince = defineServerStep({
     const answer = await server.status();
     if (answer.kind === "serving" && answer.zxid === before) return;
     const { lastZxid: zxid, end } = result(tail);
-    const changes = await changesAfter(server.host, server.ensemble, { zxid, end });
+    const writes = await readServerWrites(server, { zxid, end });
     // A stopped consumer leaves sessions behind, which may expire during the copy.
-    if (answer.kind === "serving" && changes?.length === 0) return;
+    if (answer.kind === "serving" && writes.state === "absent") return;
     throw new MigrationError(
       "written-during-copy",
       `zxid ${showZxid(before)} at the fence, ${answer.kind === "serving" ? showZxid(answer.zxid) : answer.kind} ` +
-        `after the copy (${changes ? formatChanges(changes) : "its logs do not tell why"}): somebody still writes there. ` +
+        `after the copy (${writes.state === "known" ? formatChanges(writes.value) : "its logs do not tell why"}): somebody still writes there. ` +
         "Find the client by `cons`, and pause it.",
     );
   },

@@ -11,13 +11,19 @@ import { observersIn, type Server } from "../../server/ensemble";
 import { exists } from "../../../host/exists";
 import { servesWithQuorum } from "../../server/quorum";
 import { backUp, hasBackup, observeBackup, restore, type Backup } from "../../server/data/backup";
-import { changesAfter } from "../../server/data/changes-after";
 import { distribute } from "../seed/distribute";
-import { changesInEnsemble, formatChanges } from "../../server/data/ensemble-changes";
 import { follows, type MoveArgs } from "../definition/move";
 import { namesParam } from "../definition/params";
 import { tail } from "../tail/tail";
-import { changesWhileFollowing } from "../../server/while-following";
+import { dataFilePath, versionDir } from "../../server/data/data-directory";
+import {
+  collectWrites,
+  formatChanges,
+  readReplicaWrites,
+  readServerWrites,
+  type Writes,
+} from "../../server/writes-since";
+import { ABSENT, unknown } from "../../../engine/fact";
 
 const params = z.object({
   /** Those of the other ensemble's servers that have no vote. */
@@ -70,7 +76,7 @@ export const backUpData = defineServerStep({
     const { server, host } = context;
     await refuseRunning(server);
     const startsOver = await hasBackup(host, backupOf(context));
-    await refuseWrites(context, startsOver ? readChangesInCopy : readChangesSincePlanned);
+    await refuseWrites(context, startsOver ? readWritesInCopy : readWritesSincePlanned);
     await backUp(host, backupOf(context));
     await server.disable();
   },
@@ -79,7 +85,7 @@ export const backUpData = defineServerStep({
     if (await hasBackup(host, backupOf(context))) {
       await refuseRunning(server);
       await keepOnlyCopy(context);
-      await refuseWrites(context, readChangesInCopy);
+      await refuseWrites(context, readWritesInCopy);
       await restore(host, backupOf(context));
     }
     if (await staysDisabled(context)) await server.disable();
@@ -99,36 +105,37 @@ async function staysDisabled({ server, params: { servesOthers }, resultIfAny }: 
   return exists(server.host, noLogIn(server.folders.log));
 }
 
-/** Reads the writes of clients in the files that this step replaces on a server. Undefined if its logs cannot tell. */
-type ReadChanges = (context: Context, server: Server) => Promise<readonly string[] | undefined>;
+/** Reads the writes of clients in the files that this step replaces on a server. */
+type ReadWrites = (context: Context, server: Server) => Promise<Writes>;
 
-const readChangesInCopy: ReadChanges = async (context, server) => {
+const readWritesInCopy: ReadWrites = async (context, server) => {
   const isFollowing = context.params.follows && !context.resultIfAny(tail);
   return isFollowing && (await hasBackup(server.host, backupOf(context)))
-    ? changesWhileFollowing(server)
-    : [];
+    ? readReplicaWrites(server)
+    : ABSENT;
 };
 
-const readChangesSincePlanned: ReadChanges = async (context, { host, ensemble }) => {
+const readWritesSincePlanned: ReadWrites = async (context, server) => {
   const zxid = context.params.unchangedSince;
-  return zxid === undefined || (await hasBackup(host, backupOf(context)))
-    ? []
-    : changesAfter(host, ensemble, { zxid });
+  return zxid === undefined || (await hasBackup(server.host, backupOf(context)))
+    ? ABSENT
+    : readServerWrites(server, { zxid });
 };
 
 /** @throws Refusal if the server's files have writes of clients, or if too few servers can rule that out */
-async function refuseWrites(context: Context, readChanges: ReadChanges): Promise<void> {
+async function refuseWrites(context: Context, readWrites: ReadWrites): Promise<void> {
   const { name, folders } = context.server;
-  const changes =
-    (await readChanges(context, context.server)) ?? (await askOtherVoters(context, readChanges));
-  if (changes?.length === 0) return;
+  const own = await readWrites(context, context.server);
+  const writes = own.state === "unknown" ? await askOtherVoters(context, readWrites) : own;
+  if (writes.state === "absent") return;
   throw new Refusal([
     {
       code: "writes-in-replaced-files",
-      where: `${name}:${folders.log}/version-2`,
-      found: changes
-        ? `writes of clients that the other ensemble does not have: ${formatChanges(changes)}`
-        : "logs with a gap or damage, and too few other servers whose logs can tell whether clients have written",
+      where: `${name}:${versionDir(folders.log)}`,
+      found:
+        writes.state === "known"
+          ? `writes of clients that the other ensemble does not have: ${formatChanges(writes.value)}`
+          : "logs with a gap or damage, and too few other servers whose logs can tell whether clients have written",
       expected: "no writes of clients, since these files are about to be replaced",
       fix: "They stay as they are. Run pulumi preview: it says how to go on.",
     },
@@ -139,17 +146,20 @@ async function refuseWrites(context: Context, readChanges: ReadChanges): Promise
  * Decides for a server whose own logs cannot tell. A voter that has writes of clients keeps them by refusing its own
  * step, so only the number of voters that cannot tell matters here.
  */
-function askOtherVoters(context: Context, readChanges: ReadChanges): ReturnType<ReadChanges> {
+function askOtherVoters(context: Context, readWrites: ReadWrites): Promise<Writes> {
   const { voters } = context.server.ensemble.with({ observers: context.params.observers });
-  const hosts = voters.servers.map(({ host }) => host);
-  return changesInEnsemble({ hosts, quorum: voters.quorum }, async ({ name }) => {
-    if (name === context.server.name) return undefined;
-    const read = () =>
-      readChanges(context, voters.server(name)).catch((error: unknown) => {
-        if (!(error instanceof CommandFailed)) throw error;
-      });
+  return collectWrites(voters, async (voter) => {
+    if (voter.name === context.server.name) return unknown("logs that cannot tell");
+    const canTell = () =>
+      readWrites(context, voter).then(
+        ({ state }) => state !== "unknown",
+        (error: unknown) => {
+          if (error instanceof CommandFailed) return false;
+          throw error;
+        },
+      );
     // That server's own step runs at the same time, and may rename its folders once while we read them.
-    return ((await read()) ?? (await read())) ? [] : undefined;
+    return (await canTell()) || (await canTell()) ? ABSENT : unknown("logs that cannot tell");
   });
 }
 
@@ -161,7 +171,7 @@ async function keepOnlyCopy(context: Context): Promise<void> {
   if (!(await isComplete(context)) || (await servesWithQuorum(from))) return;
   throw new MigrationError(
     "only-copy-kept",
-    `${server.name}:${server.folders.data}/version-2 keeps what was brought there: the ensemble that it was taken from does not ` +
+    `${server.name}:${versionDir(server.folders.data)} keeps what was brought there: the ensemble that it was taken from does not ` +
       "serve, and this may be the only copy. Start that ensemble, and run the same command again.",
   );
 }
@@ -185,8 +195,8 @@ async function isComplete({ server: { host, folders }, resultIfAny }: Context): 
   const [distributed, brought] = [resultIfAny(distribute), resultIfAny(tail)];
   if (!distributed || !brought) return false;
   const files = [
-    `${folders.data}/version-2/${distributed.name}`,
-    ...(brought.log === undefined ? [] : [`${folders.log}/version-2/${brought.log}`]),
+    dataFilePath(folders.data, distributed.name),
+    ...(brought.log === undefined ? [] : [dataFilePath(folders.log, brought.log)]),
   ];
   const there = await Promise.all(files.map((path) => exists(host, path)));
   return !there.includes(false);

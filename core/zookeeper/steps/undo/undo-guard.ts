@@ -14,11 +14,11 @@ import { defineEnsembleStep, type ContextOf } from "../definition/define-step";
 import { observersIn, type Ensemble, type Server, formatServers } from "../../server/ensemble";
 import { waitForLeader } from "../../server/quorum";
 import { restartMember } from "../../server/start-order";
-import { changesAfter } from "../../server/data/changes-after";
-import { changesInEnsemble, formatChanges } from "../../server/data/ensemble-changes";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
 import { tail } from "../tail/tail";
+import { formatChanges, writesSince, type Writes } from "../../server/writes-since";
+import { ABSENT, unknown } from "../../../engine/fact";
 
 const params = z.object({
   /** Those that the move starts. */
@@ -50,10 +50,10 @@ export const undoGuard = defineEnsembleStep({
   async undo(context) {
     // Without all the data, it was never opened.
     const zxid = context.resultIfAny(tail)?.zxid;
-    const changes = zxid === undefined ? [] : await stopAndRead(context, zxid);
-    if (changes?.length === 0) return;
+    const writes = zxid === undefined ? ABSENT : await stopAndRead(context, zxid);
+    if (writes.state === "absent") return;
     const where = formatServers(ensemblesOf(context).started);
-    if (!changes) {
+    if (writes.state === "unknown") {
       throw new NeedsDecision(
         "writes-unknown",
         `${where}: found too few servers that can be stopped and whose logs can be read; expected enough to know that no ` +
@@ -61,7 +61,7 @@ export const undoGuard = defineEnsembleStep({
           `are gone for good, make sure that they stay off, ${adviseDataLoss(context.ensemble.side)}`,
       );
     }
-    const kept = `${where}: clients have written there (${formatChanges(changes)}), so the move stays`;
+    const kept = `${where}: clients have written there (${formatChanges(writes.value)}), so the move stays`;
     throw new CannotUndo("clients-have-written", [kept, ...(await startAgain(context))].join("\n"));
   },
 });
@@ -89,8 +89,7 @@ async function startAgain(context: Context): Promise<string[]> {
   return failures;
 }
 
-/** @returns undefined if a write cannot be ruled out */
-async function stopAndRead(context: Context, zxid: string): Promise<readonly string[] | undefined> {
+async function stopAndRead(context: Context, zxid: string): Promise<Writes> {
   const { whole, started } = ensemblesOf(context);
   const stop = async (server: Server) => {
     try {
@@ -103,7 +102,6 @@ async function stopAndRead(context: Context, zxid: string): Promise<readonly str
   };
   const { quorum } = whole;
   const mayRun = (await Promise.all(started.servers.map(stop))).filter((isStopped) => !isStopped);
-  if (mayRun.length >= quorum) return undefined;
-  const hosts = started.servers.map(({ host }) => host);
-  return changesInEnsemble({ hosts, quorum }, (host) => changesAfter(host, whole, { zxid }));
+  if (mayRun.length >= quorum) return unknown("a quorum that may still run");
+  return writesSince({ servers: started.servers, quorum }, { zxid });
 }

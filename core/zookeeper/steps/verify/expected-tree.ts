@@ -10,6 +10,7 @@ import { distribute } from "../seed/distribute";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import { treeSums } from "../definition/params";
 import { tail } from "../tail/tail";
+import { dataFilePath } from "../../server/data/data-directory";
 
 export const expectedSums = treeSums.extend({ zxid: zxidParam });
 
@@ -39,9 +40,9 @@ export const expectedTree = defineServerStep({
       open: async () => (await host.readStream(path)) as AsyncIterable<Buffer>,
     });
     const { lastZxid, ...sums } = await computeTree(
-      file(`${folders.data}/version-2/${name}`),
+      file(dataFilePath(folders.data, name)),
       { znodes, digest, aclDigest },
-      file(`${folders.log}/version-2/${log}`),
+      file(dataFilePath(folders.log, log)),
     );
     if (lastZxid?.toString() !== end) {
       throw new Error(`${host.name}: the log ends at ${lastZxid}, not at ${end} as it was written`);

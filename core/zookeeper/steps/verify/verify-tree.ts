@@ -8,15 +8,15 @@ import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { highestZxid } from "../../protocol/srvr";
 import { defineEnsembleStep, runsOnce, type ContextOf } from "../definition/define-step";
-import type { Ensemble, Server } from "../../server/ensemble";
+import type { Ensemble } from "../../server/ensemble";
 import { showZxid } from "../../protocol/files/file-name";
 import { probeWrite } from "../../server/probe";
-import { changesAfter } from "../../server/data/changes-after";
 import { distribute } from "../seed/distribute";
 import { expectedSums, expectedTree, type ExpectedTree } from "./expected-tree";
 import { compareAnswer, compareLoaded, compareServed, type Expected } from "./loaded-tree";
 import { follows, type MoveArgs, type MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
+import { readServerWrites } from "../../server/writes-since";
 
 const params = z.object({
   servers: namesParam,
@@ -81,8 +81,8 @@ export const verifyTree = defineEnsembleStep({
 async function haveClientsWritten(context: Context, { zxid }: ExpectedTree): Promise<boolean> {
   if (context.params.follows) return false;
   const started = context.ensemble.only(context.params.servers);
-  const read = ({ host }: Server) => changesAfter(host, started, { zxid });
-  return (await Promise.all(started.servers.map(read))).some((changes) => changes?.length);
+  const answers = await Promise.all(started.servers.map((server) => readServerWrites(server, { zxid })));
+  return answers.some(({ state }) => state === "known");
 }
 
 /** @returns the names of the servers whose whole tree was compared */

@@ -1,7 +1,6 @@
 /** When the data of a server may be replaced although its logs cannot tell whether clients have written. */
 import { backUpData, backUpDataStep } from "../../../../core/zookeeper/steps/undo/back-up-data";
 import type { MoveArgs } from "../../../../core/zookeeper/steps/definition/move";
-import { changesWhileFollowing } from "../../../../core/zookeeper/server/while-following";
 import { CommandFailed } from "../../../../core/engine/errors";
 import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
 import { TailWriter } from "../../../../core/zookeeper/protocol/files/tail-writer";
@@ -12,6 +11,7 @@ import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
 import { logOf } from "../protocol/recorded";
 import { Disk } from "./disk";
 import { hasBackupScript, observeBackupScript } from "../../../../core/zookeeper/server/data/backup";
+import { readReplicaWrites, type Writes } from "../../../../core/zookeeper/server/writes-since";
 
 type Files = Readonly<Record<string, Buffer>>;
 
@@ -45,20 +45,20 @@ function buildRelayedLog(zxid: bigint): Buffer {
   return Buffer.concat(writer.take());
 }
 
-test.each<[string, Files, string[] | undefined]>([
-  ["intact logs", INTACT, []],
-  ["no files yet", {}, []],
-  ["a gap", GAP, undefined],
-  ["a corrupt log", CORRUPT, undefined],
+test.each<[string, Files, Writes["state"]]>([
+  ["intact logs", INTACT, "absent"],
+  ["no files yet", {}, "absent"],
+  ["a gap", GAP, "unknown"],
+  ["a corrupt log", CORRUPT, "unknown"],
   [
     "a gap between relayed transactions",
     { "log.3": buildRelayedLog(3n), "log.9": buildRelayedLog(9n) },
-    undefined,
+    "unknown",
   ],
-  ["purged logs, after which the relay went on", { "log.9": buildRelayedLog(9n) }, []],
-  ["purged logs, and no sign of the relay since", { "log.9": logOf(9n) }, undefined],
+  ["purged logs, after which the relay went on", { "log.9": buildRelayedLog(9n) }, "absent"],
+  ["purged logs, and no sign of the relay since", { "log.9": logOf(9n) }, "unknown"],
 ])("the writes on a server that has followed, with %s", async (_, files, expected) => {
-  expect(await changesWhileFollowing(setUp([files]).server, "2")).toEqual(expected);
+  expect(await readReplicaWrites(setUp([files]).server, "2")).toMatchObject({ state: expected });
 });
 
 describe.each([

@@ -1,9 +1,10 @@
 /** What the logs say about writes since a zxid. The logs of real servers are recorded ones. */
 import { changesAfter } from "../../../../core/zookeeper/server/data/changes-after";
-import { changesInEnsemble } from "../../../../core/zookeeper/server/data/ensemble-changes";
-import { FakeHost } from "../../runtime";
+import { fakeEnsemble } from "../../runtime";
 import { logOf, recorded } from "../protocol/recorded";
 import { Disk } from "./disk";
+import { collectWrites, type Writes } from "../../../../core/zookeeper/server/writes-since";
+import { ABSENT, known, unknown } from "../../../../core/engine/fact";
 
 const FOLDERS = { dataDir: "/logs", dataLogDir: "/logs" };
 const after = (zxid: bigint, files: Record<string, Buffer>) =>
@@ -40,13 +41,13 @@ test.each<[string, Record<string, Buffer>, string[] | undefined]>([
   expect(await after(2n, files)).toEqual(expected);
 });
 
-test.each<[(string[] | undefined)[], string[] | undefined]>([
-  [[[], [], undefined], []],
-  [[[], undefined, undefined], undefined],
-  [[["create /a"], undefined, undefined], ["create /a"]],
-])("three servers that say %j have %j", async (each, expected) => {
-  const hosts = each.map((_, at) => new FakeHost(String(at)));
-  expect(await changesInEnsemble({ hosts, quorum: 2 }, async ({ name }) => each[Number(name)])).toEqual(
-    expected,
-  );
+const UNREADABLE = unknown("a corrupt log");
+
+test.each<[Writes[], Writes]>([
+  [[ABSENT, ABSENT, UNREADABLE], ABSENT],
+  [[ABSENT, UNREADABLE, UNREADABLE], unknown("too few readable logs")],
+  [[known(["create /a"]), UNREADABLE, UNREADABLE], known(["create /a"])],
+])("three servers that say %j have %j", async (answers, expected) => {
+  const ensemble = fakeEnsemble("source", ["zk0", "zk1", "zk2"]);
+  expect(await collectWrites(ensemble, async ({ name }) => answers[Number(name.at(-1))]!)).toEqual(expected);
 });
