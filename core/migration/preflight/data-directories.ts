@@ -12,6 +12,7 @@ import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { isIn } from "../../zookeeper/config/own-folders";
 import type { EnsembleFacts, SeenServer } from "../../zookeeper/observation/observe";
 import { pathSeenBy } from "../../zookeeper/discovery/running-config";
+import { versionDir } from "../../zookeeper/server/data/data-directory";
 
 const UNIT_HOOKS = ["ExecStartPre", "ExecStop", "ExecStopPost"];
 
@@ -52,7 +53,7 @@ export async function checkDataDirectories(ensemble: Ensemble, facts: EnsembleFa
   };
   const transient = await checkEach(checkOutlivesServer);
   if (transient.length > 0) throw new Refusal(transient);
-  const versionDirs = [ensemble.dataDir, ensemble.dataLogDir].map((directory) => `${directory}/version-2`);
+  const versionDirs = [ensemble.dataDir, ensemble.dataLogDir].map(versionDir);
   return checkEach(async (host) => (await ifReachable(checkLinks(host, versionDirs))) ?? []);
 }
 

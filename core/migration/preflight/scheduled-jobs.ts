@@ -6,6 +6,7 @@ import { ifReachable } from "../../engine/errors";
 import { attempt, ifKnown, known } from "../../engine/fact";
 import { defineScript } from "../../host/script";
 import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
+import { versionDir } from "../../zookeeper/server/data/data-directory";
 
 /** A line of a crontab, unit, script or tmpfiles.d file, and the file that schedules it. */
 interface JobLine {
@@ -44,7 +45,7 @@ async function findJobs({ host, folders }: Server): Promise<string[]> {
     dataDir: folders.data,
     dataLogDir: folders.log,
   });
-  const versionDirs = [folders.data, folders.log, ...realPaths].map((directory) => `${directory}/version-2`);
+  const versionDirs = [folders.data, folders.log, ...realPaths].map(versionDir);
   const select = (lines: readonly JobLine[], touches: (line: string, versionDir: string) => boolean) =>
     lines.flatMap(({ file, line }) =>
       versionDirs.some((versionDir) => touches(line, versionDir)) ? file : [],

@@ -12,7 +12,7 @@ import { MigrationError } from "../../../engine/errors";
 import type { Host, Script } from "../../../host/contract";
 import { freePort } from "../../../host/sockets";
 import { parseFileName, showZxid, zxidOf } from "../../protocol/files/file-name";
-import { defineScript, readShellText } from "../../../host/script";
+import { defineScript } from "../../../host/script";
 import { dataFilePath } from "../../server/data/data-directory";
 
 export interface OfflineStart {
@@ -73,9 +73,6 @@ export async function compactedSnapshot(
 export function compactedPath(folder: string, name: string): string {
   return dataFilePath(`${folder}/data`, name);
 }
-
-/** For scripts: writes the files of log4j and logback into `$folder`. */
-export const LOG_TO_CONSOLE = `${readShellText(`${__dirname}/../../server/log-to-console.sh`)}\nlog_to_console "$folder"`;
 
 type InFolder = { readonly folder: string };
 type StartParams = Pick<OfflineStart, "folder" | "home" | "maxHeap" | "juteMaxBuffer"> & {
