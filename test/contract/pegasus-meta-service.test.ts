@@ -47,10 +47,6 @@ const [OLD, NEW] = ["127.0.0.1:1", "127.0.0.1:2"];
 
 /** Runs scripts with this machine's shell, and the user's commands as a host does. */
 class ThisMachine extends FakeHost {
-  override script(text: string, args: readonly string[] = []): Promise<RunResult> {
-    return runText(text, args);
-  }
-
   override exec<Params, Result>(script: Script<Params, Result>, params: Params): Promise<Result> {
     const { text, args } = script.render(params);
     return (script.runsUserCommand ? runHidden : runText)(text, args).then(script.parse);

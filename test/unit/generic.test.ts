@@ -38,11 +38,6 @@ function scene(quorum: string, { peers = [OLD], args = {}, route = {} } = {}) {
   /** What each command does. */
   const effects: Record<string, () => void> = {};
   host.files.set(PATH, Buffer.from(site(quorum)));
-  host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
-  host.answer = (text, [path = "", copy = ""]) => {
-    if (text.includes("cp -p")) host.files.set(copy, host.files.get(path)!);
-    return "";
-  };
   fakeSockets(host, { peers });
   fakeNames(host, { "old.example": "10.0.0.11" });
   host.onUserCommand = (command) => {

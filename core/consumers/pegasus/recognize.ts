@@ -47,7 +47,7 @@ export async function recognize(program: Program, host: Host): Promise<Recognize
   };
 }
 
-export const findMetaFiles = defineScript<{ pid: number; config: string }>(
+const findMetaFiles = defineScript<{ pid: number; config: string }>(
   __dirname,
   "scripts/find-meta-files.sh",
 ).returning((output) => ({ path: output.first("config"), script: output.first("script") }));

@@ -14,6 +14,7 @@ import { namesOf } from "../../arguments/hosts";
 import { CommandFailed, HostUnreachable, UnknownHost } from "../../engine/errors";
 import type { Host, RunResult } from "../../host/contract";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { ping } from "../../host/reachable";
 import { defineScript, renderCommand } from "../../host/script";
 import type { PegasusArgs } from "./args";
 import type { ShellAnswer } from "./read/answer";
@@ -122,9 +123,6 @@ export const runShell = defineScript<ShellParams>(__dirname, "scripts/run-shell.
   runsUserCommand: true,
 }).returning<RunResult>(({ code, stdout, stderr }) => ({ code, stdout, stderr }));
 
-/** Unlike `host.run(["true"])`, a script can use the warmed-up shell. */
-export const checkLogin = defineScript(__dirname, "scripts/check-login.sh");
-
 const CLUSTER = /(--cluster(?:=|\s+)["']?)([\w.,:[\]-]+)/g;
 
 /** The command without these metas in its `--cluster`. Unchanged if it has no such list, or the list would be empty. */
@@ -164,7 +162,7 @@ async function firstOf(runtime: RuntimeContext, names: readonly string[]): Promi
   for (const name of names) {
     try {
       const host = runtime.host(name);
-      await host.query(checkLogin, {});
+      await host.exec(ping, {});
       return host;
     } catch (error) {
       if (error instanceof UnknownHost) found.push(`${name}: removed from the arguments`);

@@ -86,11 +86,6 @@ export function play(
         )
       : Promise.reject(new DialFailed(host.name, "refused", { reason: "nobody listens", fix: "Start it." }));
   fakeEmptyFirewall(host);
-  host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
-  host.answer = (text, [path = "", copy = ""]) => {
-    if (text.includes("cp -p")) host.files.set(copy, host.files.get(path)!);
-    return "";
-  };
   fakeSockets(host, () => ({ peers: server.peers }));
   fakeNames(host, server.resolves);
   host.onUserCommand = (command) => {

@@ -26,13 +26,7 @@ function hostWith(config: string, original?: string) {
   const kept = `${folderOf(runtime.migration)}/originals${PATH}`;
   host.files.set(PATH, Buffer.from(config));
   if (original !== undefined) host.files.set(kept, Buffer.from(original));
-  host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
   fakeNames(host, RESOLVED);
-  host.script = async (_, args) => {
-    const [from, to] = args as [string, string];
-    host.files.set(to, host.files.get(from) as Buffer);
-    return { code: 0, stdout: "", stderr: "" };
-  };
   const textOf = (path: string) => host.files.get(path)?.toString();
   return { runtime, config: () => textOf(PATH), original: () => textOf(kept) };
 }

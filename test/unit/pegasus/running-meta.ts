@@ -3,7 +3,7 @@ import { compareFileAge } from "../../../core/consumers/pegasus/loaded";
 import { findMissingTools } from "../../../core/consumers/pegasus/meta-service";
 import { readHostNames } from "../../../core/consumers/pegasus/observe";
 import { signalRestart } from "../../../core/consumers/pegasus/restart-command";
-import { checkLogin, runShell } from "../../../core/consumers/pegasus/shell";
+import { runShell } from "../../../core/consumers/pegasus/shell";
 import { fakeSockets } from "../sockets";
 import type { FakeHost } from "../runtime";
 
@@ -19,7 +19,6 @@ export function fakeMeta(
 ): void {
   fakeSockets(host, { listener: isRunning ? 7 : undefined });
   host
-    .on(checkLogin, () => undefined)
     .on(findMissingTools, () => [])
     .on(readHostNames, () => [host.name])
     .on(signalRestart, () => "none")
