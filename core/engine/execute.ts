@@ -126,7 +126,7 @@ async function whereToResume<Runtime>(
     if (unreachable.length > 0) throw cannotStartOver(because, unreachable);
     await passGuards(earlier, execution);
     execution.progress.say(`${because}; starting over`);
-    await execution.journal.write([{ event: "rewound", because }]);
+    await execution.journal.write([{ event: "restarted", because }]);
     return { from: 0, startedOver: true };
   }
   const started = passed.flatMap((stage) => stage.steps.filter((step) => step.startsAgain === true));
@@ -190,7 +190,7 @@ async function runStage<Runtime>(pass: Pass<Runtime>, { steps, phase, quorum }: 
     }
     const done = await runStep(pass, step).finally(() => running--);
     // While clients wait, the steps of a stage share one journal write.
-    if (running > 0 && phase !== "fence" && phase !== "switch") await journal.write([done]);
+    if (running > 0 && phase !== "fence" && phase !== "cutover") await journal.write([done]);
     else journal.note([done]);
   };
   const settled = await Promise.allSettled(steps.map(runOrDefer));

@@ -38,7 +38,7 @@ export type Entry = {
   /**
    * Somebody has undone a step that had to last. The run starts over, and what it left on the hosts no longer counts.
    */
-  | { readonly event: "rewound"; readonly because: string }
+  | { readonly event: "restarted"; readonly because: string }
   | { readonly event: "undoing"; readonly step: string }
   /** `lossAccepted`: the step is a guard that objected, and was overridden by `acceptDataLoss`. */
   | { readonly event: "undone"; readonly step: string; readonly lossAccepted?: true }
@@ -55,7 +55,7 @@ export type Begin = Extract<Entry, { readonly event: "begin" }>;
 const OWNERS = "owners";
 
 /** How a run ended: all steps done, or all undone. */
-export type Outcome = "done" | "taken back";
+export type Outcome = "done" | "undone";
 
 type WithoutPlace<T> = T extends unknown ? Omit<T, "run" | "seq" | "at"> : never;
 /** An entry without run, number and time. The {@link Journal} adds these. */
@@ -189,7 +189,7 @@ function readRun(entries: readonly Entry[], describe?: Describe): Run | undefine
       results.set(entry.step, entry.result ?? {});
       found.set(entry.step, entry.result ?? {});
     }
-    if (entry.event === "rewound" || entry.event === "undoing") {
+    if (entry.event === "restarted" || entry.event === "undoing") {
       // A run that is half undone counts as unfinished. Continuing it means starting over.
       outcome = undefined;
       restarted = true;

@@ -81,8 +81,8 @@ const entry = z.discriminatedUnion("event", [
     found: z.string(),
   }),
   place.extend({ event: z.enum(["failed", "deferred"]), step: z.string(), reason: z.string() }),
-  place.extend({ event: z.enum(["rewound", "kept"]), because: z.string() }),
-  place.extend({ event: z.literal("end"), outcome: z.enum(["done", "taken back"]) }),
+  place.extend({ event: z.enum(["restarted", "kept"]), because: z.string() }),
+  place.extend({ event: z.literal("end"), outcome: z.enum(["done", "undone"]) }),
   place.extend({ event: z.literal("owned"), what: z.string(), by: z.array(line) }),
 ]) satisfies z.ZodType<Entry>;
 

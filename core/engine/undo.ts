@@ -46,7 +46,7 @@ export async function undoRun<Runtime>(
   }
   const serious = await withoutSkippable(run, execution, failures);
   if (serious.length > 0) throw new UndoFailed(serious);
-  await execution.journal.write([{ event: "end", outcome: "taken back" }]);
+  await execution.journal.write([{ event: "end", outcome: "undone" }]);
 }
 
 /** See {@link Step.guardsUndo}. */

@@ -139,7 +139,7 @@ function reportRun(run: Run): ReportedRun {
         ...lastOf(run, step.id),
       })),
     ),
-    restarted: run.entries.flatMap((entry) => (entry.event === "rewound" ? [entry.because] : [])),
+    restarted: run.entries.flatMap((entry) => (entry.event === "restarted" ? [entry.because] : [])),
   };
 }
 
@@ -251,5 +251,5 @@ function spanning(times: readonly string[]): Interval {
 }
 
 function outcomeOf({ outcome }: Run): Report["outcome"] {
-  return outcome === "taken back" ? "undone" : (outcome ?? "not finished");
+  return outcome ?? "not finished";
 }

@@ -158,7 +158,7 @@ export async function seed(
   });
   const results: Record<string, JsonObject> = {
     stage: { lastZxid: String(lastZxid), trustEmpty, settings: [] },
-    fold: { name },
+    compact: { name },
   };
   for (const { dataLogDir } of to.servers) {
     // As in a rollback, so that the staging folder is not in the folder that is written.

@@ -134,7 +134,7 @@ test("most new hosts are gone for good after a live cutover: with acceptDataLoss
 test("most new hosts lose power after a client has written: once they are back, the same command keeps that", async () => {
   const { failed } = await betweenSteps(
     (onStep) => scene.up(args(), onStep),
-    after("zk.joined"),
+    after("zk.awaitQuorum"),
     async () => {
       acknowledged.push(...(await write(scene.lab.inventory.new, "/unseen", 5)));
       await power("kill");
@@ -148,7 +148,7 @@ test("most new hosts lose power after a client has written: once they are back, 
 
 test("a rollback has to start over, and a host is missing: once it is back, the same command keeps what a client wrote", async () => {
   const back = args({ active: "source" });
-  expect((await scene.up(back, diesAt(after("zk.joined")))).failed).toContain("dies here");
+  expect((await scene.up(back, diesAt(after("zk.awaitQuorum")))).failed).toContain("dies here");
   acknowledged.push(...(await write(scene.lab.inventory.old, "/meanwhile", 5)));
   await scene.lab.host("zk-new2").kill();
   await scene.on("zk-old2", `${OLD_SERVER} stop`);
@@ -162,7 +162,7 @@ test("a rollback has to start over, and a host is missing: once it is back, the 
 test("no old server starts in an undo: once somebody has started that ensemble, the same command ends the undo", async () => {
   const back = args({ active: "source" });
   const { oldEnsemble } = scene.lab;
-  expect((await scene.up(args(), diesAt(after("zk.joined")))).failed).toContain("dies here");
+  expect((await scene.up(args(), diesAt(after("zk.awaitQuorum")))).failed).toContain("dies here");
 
   const { failed } = await withoutStart("zk-old1", OLD_SERVER, () =>
     withoutStart("zk-old2", OLD_SERVER, () => withoutStart("zk-old3", OLD_SERVER, () => scene.up(back))),
@@ -176,7 +176,7 @@ test("no old server starts in an undo: once somebody has started that ensemble, 
 
 test("somebody starts a new server in an undo: once it is stopped, the same command restores its folders", async () => {
   const back = args({ active: "source" });
-  expect((await scene.up(args(), diesAt(after("zk.joined")))).failed).toContain("dies here");
+  expect((await scene.up(args(), diesAt(after("zk.awaitQuorum")))).failed).toContain("dies here");
   const { undo } = backUpData.handler;
   const meddling = jest.spyOn(backUpData.handler, "undo").mockImplementation(async (context) => {
     if (context.step.host === "zk-new1") {
@@ -244,7 +244,7 @@ test("an old host is lost while it replicates: the rollback waits until it is of
   await follow(live("target"));
   acknowledged.push(...(await write(scene.lab.inventory.new, "/before-the-loss", 5)));
   const rollBack = (onStep?: OnStep) => scene.up(live("source"), onStep);
-  const lost = await betweenSteps(rollBack, after("zk.joined"), () => cutOffFromOperator(scene, NAME));
+  const lost = await betweenSteps(rollBack, after("zk.awaitQuorum"), () => cutOffFromOperator(scene, NAME));
   expect(lost.failed).toContain(NAME);
   acknowledged.push(...(await write(scene.lab.inventory.new, "/after-the-loss", 5)));
 
@@ -268,7 +268,7 @@ describe("a target host is unreachable at a live cutover: once it is back, the n
 
   async function migrateWith(fault: () => Promise<unknown>): Promise<void> {
     const up = (onStep: OnStep) => scene.up(live(), onStep);
-    const told = await betweenSteps(up, after("zk.switchOver"), fault);
+    const told = await betweenSteps(up, after("zk.cutover"), fault);
 
     expect(told.failed).toBe("");
     expect(told.said).toContain(`${NAME}  deferred "let clients in`);
@@ -307,7 +307,7 @@ describe("a target host is unreachable at a live cutover: once it is back, the n
 
 test("a rollback cannot start over, and its host stays away: with active: target the other two serve again", async () => {
   const back = args({ active: "source" });
-  expect((await scene.up(back, diesAt(after("zk.joined")))).failed).toContain("dies here");
+  expect((await scene.up(back, diesAt(after("zk.awaitQuorum")))).failed).toContain("dies here");
   await scene.lab.host("zk-new2").kill();
   await scene.on("zk-old2", `${OLD_SERVER} stop`);
 

@@ -122,7 +122,7 @@ test("servers on zookeeper.properties are checked and move live, and no client o
 
   const there = await betweenSteps(
     (onStep) => scene.forward(args, onStep),
-    after("zk.prove"),
+    after("zk.verifyTree"),
     connectOn("zk-new2"),
   );
   expect([there.failed, gotIn]).toEqual(["", [""]]);
@@ -130,7 +130,7 @@ test("servers on zookeeper.properties are checked and move live, and no client o
   const tree = await readTree(newServers());
   const back = await betweenSteps(
     (onStep) => scene.back(args, onStep),
-    after("zk.prove"),
+    after("zk.verifyTree"),
     connectOn("zk-old2"),
   );
   expect([back.failed, gotIn]).toEqual(["", ["", ""]]);

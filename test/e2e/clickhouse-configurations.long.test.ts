@@ -353,7 +353,7 @@ describe("fence consumersOnly", () => {
     await underLoad(async () => {
       const { failed } = await betweenSteps(
         (onStep) => scene.forward(shared(), onStep),
-        after("zk.noWrites"),
+        after("zk.awaitNoWrites"),
         () => scene.lab.host("zk-new1").kill(),
       );
       expect(failed).toContain("the source serves again");

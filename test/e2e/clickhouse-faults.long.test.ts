@@ -47,7 +47,7 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
     async function refusedThenBack(to: (active: ActiveSide) => MigrationArgs, boot: () => Promise<unknown>) {
       const told = await happening(
         (onStep) => scene.up(to("target"), onStep),
-        after("zk.prove"),
+        after("zk.verifyTree"),
         () => scene.lab.host("ck1").kill(),
       );
       expectSaid(told, "ck1");

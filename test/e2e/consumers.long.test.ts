@@ -265,7 +265,7 @@ describe("fence consumersOnly", () => {
         for (let n = 0; moving; n++) await client.create(`/late/n${n}`, "").then(() => sleep(100));
       };
       const { failed } = await scene.forward(others(), (event) => {
-        if (after("zk.noWrites").isAt(event)) writing = write();
+        if (after("zk.awaitNoWrites").isAt(event)) writing = write();
       });
       moving = false;
       await writing;

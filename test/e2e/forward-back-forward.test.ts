@@ -159,6 +159,6 @@ function report(what: string, outputs: Record<string, unknown>): void {
 function timelines(output: string): string {
   return output
     .split("\n")
-    .filter((line) => /(fence|copy|fold) \d/.test(line))
+    .filter((line) => /(fence|copy|compact) \d/.test(line))
     .join("\n");
 }

@@ -86,7 +86,7 @@ test("a new server goes down when the operator dies during the repointing: nothi
 
 test("a rollback by snapshot is killed after its test write: the second proof passes too", async () => {
   const back = { ...args(), strategy: "snapshot", active: "source" } as const;
-  expect((await scene.up(back, diesAt(after("zk.prove")))).failed).toContain("dies here");
+  expect((await scene.up(back, diesAt(after("zk.verifyTree")))).failed).toContain("dies here");
   expect(await scene.up(back)).toMatchObject({ failed: "", said: expect.stringContaining("verify: znodes") });
   await expectRows();
 });

@@ -64,7 +64,7 @@ test.each(["target", "source"] as const)(
     if (active === "target") await scene.install(args.target);
     const { failed, said } = await betweenSteps(
       (onStep) => scene.up(args, onStep),
-      after("zk.follow"),
+      after("zk.replicate"),
       () => restartBroker(scene, "app2"),
     );
     expect(failed).toBe("");

@@ -77,7 +77,7 @@ async function reboot(hosts: readonly HostSpec[]): Promise<void> {
 /** Prepares the rollback, and then dies. */
 async function standByOnce(): Promise<void> {
   let isPrepared = false;
-  const step: OnStep = (event) => (isPrepared ||= after("zk.follow").isAt(event));
+  const step: OnStep = (event) => (isPrepared ||= after("zk.replicate").isAt(event));
   // The next line that is kept comes when the journal has all steps.
   const say = () => {
     if (isPrepared) throw new Error("the operator's process dies here");
@@ -97,7 +97,7 @@ describe("a target that clients have written to is not undone", () => {
 
   test("a client writes as soon as the servers start, and the operator dies: the rollback copies that", async () => {
     const bySnapshot = args({ strategy: "snapshot" });
-    expect((await scene.forward(bySnapshot, diesAt(after("zk.joined")))).failed).toContain("dies here");
+    expect((await scene.forward(bySnapshot, diesAt(after("zk.awaitQuorum")))).failed).toContain("dies here");
     const written = await write(scene.lab.inventory.new, "/early", 10);
 
     const back = await scene.up({ ...bySnapshot, active: "source" });

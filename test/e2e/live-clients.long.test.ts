@@ -83,7 +83,7 @@ async function move(
   const over = new AbortController();
   const opened = destination.map((host) => firstOpen(host, over.signal));
   const { timeline } = await moveData(args, to, SILENT).finally(() => over.abort());
-  const [follow, change] = [spanOf(timeline, "follow"), spanOf(timeline, "switch")];
+  const [follow, change] = [spanOf(timeline, "replicate"), spanOf(timeline, "cutover")];
   expect(Date.parse(follow.to)).toBeLessThanOrEqual(Date.parse(change.from));
   for (const at of await Promise.all(opened)) expect(at).toBeGreaterThanOrEqual(Date.parse(change.from));
 }

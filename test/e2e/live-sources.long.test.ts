@@ -72,7 +72,7 @@ test("containers and TTL znodes that appear while it follows, and that the new l
   };
   const { failed, said } = await betweenSteps(
     (onStep) => scene.forward(args, onStep),
-    after("zk.follow"),
+    after("zk.replicate"),
     meanwhile,
   );
   expect(failed).toBe("");

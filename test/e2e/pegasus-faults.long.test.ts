@@ -24,22 +24,22 @@ const cut = faultsOf(() => pegasus);
 const by = (method: Method, active: ActiveSide) => impatient(pegasus, method, active);
 
 test.each<[string, keyof typeof cut, Method, ActiveSide, Place]>([
-  ["pg-meta1", "reboots", "copy", "target", after("pg.down")],
-  ["pg-meta2", "reboots", "copy", "source", after("pg.down")],
+  ["pg-meta1", "reboots", "copy", "target", after("pg.ensureStopped")],
+  ["pg-meta2", "reboots", "copy", "source", after("pg.ensureStopped")],
   ["pg-meta2", "reboots without its meta", "copy", "target", after("start meta")],
   ["pg-meta1", "loses its power", "copy", "source", PRIMARY_META_STOPPED],
   ["pg-meta2", "reboots without its meta", "recover", "target", after("start for recovery")],
-  ["pg-meta1", "reboots", "recover", "source", after("pg.lease")],
+  ["pg-meta1", "reboots", "recover", "source", after("pg.awaitLeases")],
   ["zk-new1", "loses its power", "copy", "target", BACKUP_META_STOPPED],
   ["zk-old1", "loses its power", "copy", "source", BACKUP_META_STOPPED],
   ["pg-rep1", "loses its power", "copy", "target", PRIMARY_META_STOPPED],
-  ["pg-meta1", "is cut off from the operator", "copy", "source", after("tree.prove")],
+  ["pg-meta1", "is cut off from the operator", "copy", "source", after("tree.verifyCopy")],
   ["pg-meta2", "loses its power", "recover", "target", after("start for recovery")],
   ["pg-meta1", "loses its power", "recover", "source", after("pg.recover")],
-  ["zk-new2", "loses its power", "recover", "target", after("pg.lease")],
-  ["pg-meta2", "is cut off from the operator", "recover", "source", after("pg.lease")],
-  ["pg-rep2", "loses its power", "recover", "target", after("pg.lease")],
-  ["zk-old2", "loses its power", "recover", "source", after("pg.lease")],
+  ["zk-new2", "loses its power", "recover", "target", after("pg.awaitLeases")],
+  ["pg-meta2", "is cut off from the operator", "recover", "source", after("pg.awaitLeases")],
+  ["pg-rep2", "loses its power", "recover", "target", after("pg.awaitLeases")],
+  ["zk-old2", "loses its power", "recover", "source", after("pg.awaitLeases")],
 ])("%s %s, %s on the way to the %s", async (name, fault, method, active, place) => {
   const args = by(method, active);
 

@@ -88,7 +88,7 @@ test("a kill at every journal entry of the undo of the stops leaves a meta that 
 test.each<[string, ActiveSide, Place]>([
   ["the metas have stopped", "target", PRIMARY_META_STOPPED],
   ["only the backup's file is edited", "target", after("pg.edit")],
-  ["the rollback has copied", "source", after("pg.down")],
+  ["the rollback has copied", "source", after("pg.ensureStopped")],
 ])("lost when %s: the other direction keeps what the meta has written since", async (_, active, place) => {
   const other = active === "target" ? "source" : "target";
   expect(await pegasus.scene.up(to(other))).toMatchObject({ failed: "" });
@@ -134,7 +134,9 @@ test("the primary is started after the last copy: no file of it is edited, and t
 test("an env that is changed on a meta that has come back is kept, and the same command finishes", async () => {
   expect(await pegasus.scene.up(to("source"))).toMatchObject({ failed: "" });
   for (const active of ["target", "source"] as const) {
-    expect((await pegasus.scene.up(to(active), diesAt(after("pg.down")))).failed).toContain("dies here");
+    expect((await pegasus.scene.up(to(active), diesAt(after("pg.ensureStopped")))).failed).toContain(
+      "dies here",
+    );
     await untilOneLeads("the kill");
     await pegasus.shell(`use t1\nset_app_envs business.info ${active}`);
     before = { ...before, tables: (await pegasus.observe()).tables };

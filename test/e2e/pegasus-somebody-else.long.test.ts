@@ -38,10 +38,10 @@ const cut = faultsOf(() => pegasus);
 const by = (method: Method, active: ActiveSide) => impatient(pegasus, method, active);
 
 test.each<[Method, ActiveSide, Place]>([
-  ["copy", "target", after("tree.prove")],
-  ["copy", "source", after("pg.down")],
+  ["copy", "target", after("tree.verifyCopy")],
+  ["copy", "source", after("pg.ensureStopped")],
   ["recover", "target", PRIMARY_META_STOPPED],
-  ["recover", "source", after("pg.down")],
+  ["recover", "source", after("pg.ensureStopped")],
 ])(
   "a table that is made on a meta whose host boots after the fence comes along: %s to the %s",
   async (method, active, place) => {
@@ -72,7 +72,7 @@ test("a run that starts over gives back the level of before, not the one that it
 
   const told = await betweenSteps(
     (onStep) => pegasus.scene.up(args, onStep),
-    after("pg.blind"),
+    after("pg.setBlind"),
     () => cutOffFromOperator(pegasus.scene, primary),
   );
   expect(told.failed).toContain(primary);
@@ -218,7 +218,7 @@ test("made by a meta whose file was edited before a repointing failed: rolling b
   await pegasus.service(backup, "start");
   await make("by_the_edited_one");
   // The next run stops this meta server, but dies before its journal says so.
-  const dies = diesAt(after("pg.down"));
+  const dies = diesAt(after("pg.ensureStopped"));
   expect((await within(pegasus.scene.up(by("copy", "target"), dies))).failed).toContain("dies here");
   expect(await pegasus.scene.on(backup, "/usr/bin/ss -Hltn 'sport = :34601'")).toBe("");
 

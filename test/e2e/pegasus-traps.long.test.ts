@@ -170,7 +170,7 @@ test("a lost partition: refused, and gone on with once its replica is back", asy
 
 test("recover on a root that somebody has filled meanwhile: the meta ends by itself, and the rollback is free", async () => {
   const args = wrapped("recover");
-  const { failed } = await betweenSteps(up(args), after("pg.lease"), () =>
+  const { failed } = await betweenSteps(up(args), after("pg.awaitLeases"), () =>
     copyTree({ source: endpoint("old"), target: endpoint("new"), roots: [PEGASUS_ROOT] }),
   );
 
@@ -184,7 +184,7 @@ test.each(["up with active: source", "destroy"])(
   async (command) => {
     const args = wrapped("recover");
     try {
-      const { failed } = await betweenSteps(up(args), after("pg.lease"), () => newEnsemble("stop"));
+      const { failed } = await betweenSteps(up(args), after("pg.awaitLeases"), () => newEnsemble("stop"));
       expect(failed).toContain("the meta server ended by itself after it was started");
       expect(failed).toContain("ERR_TIMEOUT means an ensemble that it cannot reach");
       expect(failed).toContain("[consumer-stays-fenced]");
@@ -206,7 +206,7 @@ test("a backup meta that cannot reach the target does not count as started", asy
   const route = (verb: string) =>
     pegasus.scene.on(backup, `ip route ${verb} blackhole ${pegasus.scene.newEnsemble[0]?.address}/32`);
 
-  const { failed } = await betweenSteps(up(args), after("pg.stayedDown"), () => route("add"));
+  const { failed } = await betweenSteps(up(args), after("pg.checkStopped"), () => route("add"));
   await route("del");
 
   expect(failed).toContain(`${backup}: the meta server ended by itself after it was started`);
@@ -218,10 +218,10 @@ test("the wait for the leases, cut short by force: the cluster is broken, and no
   const args = wrapped("recover", (consumer) => (consumer["healthTimeoutSeconds"] = 15));
   await pegasus.setLease(60);
   originals = await pegasus.configs();
-  const waiting = handlers["pg.lease"];
+  const waiting = handlers["pg.awaitLeases"];
   if (!waiting) throw new Error("nobody waits for the leases");
   const noWait = { ...waiting, apply: async () => undefined };
-  const forced = jest.replaceProperty(handlers, "pg.lease", noWait);
+  const forced = jest.replaceProperty(handlers, "pg.awaitLeases", noWait);
   const { failed } = await pegasus.scene.up(args);
   forced.restore();
 
@@ -240,7 +240,7 @@ test("the wait for the leases, cut short by force: the cluster is broken, and no
 
 test("a meta is started while the leases run out: once it is stopped, the same command recovers", async () => {
   const args = wrapped("recover");
-  const { failed } = await betweenSteps(up(args), after("pg.down"), async () => {
+  const { failed } = await betweenSteps(up(args), after("pg.ensureStopped"), async () => {
     await pegasus.service("pg-meta2", "start");
     await pegasus.observe();
   });

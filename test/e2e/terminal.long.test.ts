@@ -150,7 +150,7 @@ test("a second operator is refused while a run goes on; its CLI is killed alone,
   const hold = await holdOn(stage.lab, stage.old);
   const since = new Date();
   const up = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
-  await untilAt(stage.lab, after("zk.leads"), since);
+  await untilAt(stage.lab, after("zk.checkLeader"), since);
   const held = moveData(parseMigration(labArguments(stage.lab.inventory)), "source", {
     say: () => undefined,
   });

@@ -101,7 +101,7 @@ async function observeWorking(context: Context, fenced: ReadonlySet<string>): Pr
         found: unwell.map(({ consumer }) => consumer.name).join(", "),
       };
     },
-    { timeoutMs: history.runs.at(-1)?.outcome === "taken back" ? WELL_AGAIN_MS : 0, everyMs: 1_000 },
+    { timeoutMs: history.runs.at(-1)?.outcome === "undone" ? WELL_AGAIN_MS : 0, everyMs: 1_000 },
   );
   return consumers;
 }

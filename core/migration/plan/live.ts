@@ -72,17 +72,17 @@ export function planLiveMove(move: MoveArgs, facts: MoveFacts): Plan {
     // each transaction with what the destination commits. The sessions of other clients are listed repeatedly, because
     // a stopped server can no longer tell whose they are.
     {
-      phase: "follow",
+      phase: "replicate",
       steps: [
         // Deleting a large staging directory is slow, so it is not left for the pause.
         cleanStagingStep(move, facts),
         ...ifKeepingSessions(keepSessionsStep(move, facts, "before it follows")),
       ],
     },
-    { phase: "follow", steps: [followStep(move, facts)] },
-    { phase: "follow", steps: ifKeepingSessions(keepSessionsStep(move, facts, "before the pause")) },
+    { phase: "replicate", steps: [followStep(move, facts)] },
+    { phase: "replicate", steps: ifKeepingSessions(keepSessionsStep(move, facts, "before the pause")) },
     // Replicated sessions have extended timeouts, because their clients cannot ping the destination yet.
-    { phase: "follow", steps: ifKeepingSessions(restoreTimeoutsStep(move)) },
+    { phase: "replicate", steps: ifKeepingSessions(restoreTimeoutsStep(move)) },
 
     // 4. The write pause begins, first for the consumers that have to stop writing by themselves.
     ...move.consumerFence,
@@ -108,13 +108,13 @@ export function planLiveMove(move: MoveArgs, facts: MoveFacts): Plan {
 
     // 6. Cut over: replay the rest of the donor's log, prove from the other voters' logs that no acknowledged write is
     // missing, and end the sessions that are not kept, so that restarted consumers do not wait for their own locks.
-    { phase: "switch", steps: [cutoverStep(move, facts)] },
+    { phase: "cutover", steps: [cutoverStep(move, facts)] },
 
     // 7. Open the destination. A majority of its voters must succeed; unreachable hosts are deferred to the next `up`.
     // With other clients, this is the point of no return, because they may write at once. Without them, the move can
     // still be undone, provided that the undo guard finds no client's write in the destination's logs.
     {
-      phase: "switch",
+      phase: "cutover",
       steps: [
         ...destination.servers.map((server) => openPortStep(move, server)),
         ...planStopForwarding(move, facts),
@@ -127,12 +127,12 @@ export function planLiveMove(move: MoveArgs, facts: MoveFacts): Plan {
     // host, and only then reset the stale connections. This ends their pause; a consumer's ends when it is repointed.
     // Any host may be deferred here, because a client skips an address that fails.
     {
-      phase: "switch",
+      phase: "cutover",
       steps: forwardingServers.map((server) => forwardStep(move, server)),
       quorum: BEST_EFFORT,
     },
-    { phase: "switch", steps: heldServers.map(releaseClientsStep), quorum: BEST_EFFORT },
-    { phase: "switch", steps: heldServers.map(tellClientsStep), quorum: BEST_EFFORT },
+    { phase: "cutover", steps: heldServers.map(releaseClientsStep), quorum: BEST_EFFORT },
+    { phase: "cutover", steps: heldServers.map(tellClientsStep), quorum: BEST_EFFORT },
 
     // 9. Clean up. The relay stops keeping the sessions alive, which cannot be deferred because it ends with this
     // process. The forwarding is made to survive firewall reloads and reboots.

@@ -52,8 +52,8 @@ export function planSeeding(move: MoveArgs, facts: MoveFacts): Stage[] {
     { phase: "prepare", steps: move.route.forwards ? [tryForwardingStep(move)] : [] },
     { phase: "prepare", steps: servers.map(backUp) },
     { phase: "prepare", steps: [stageStep(move, facts)] },
-    { phase: "fold", steps: [compactStep(move, facts)] },
-    { phase: "fold", steps: [distributeStep(move, facts)] },
+    { phase: "compact", steps: [compactStep(move, facts)] },
+    { phase: "compact", steps: [distributeStep(move, facts)] },
   ];
 }
 

@@ -61,9 +61,7 @@ export async function refuseAnother(
 const checkAnother = defineProblem(
   "another-migration",
   ({ folder, hosts, history: { pendingMove, runs } }: FoundMigration) => {
-    const move = runs.findLast(
-      ({ plan, outcome }) => plan.operation.kind === "move" && outcome !== "taken back",
-    );
+    const move = runs.findLast(({ plan, outcome }) => plan.operation.kind === "move" && outcome !== "undone");
     return {
       where: `${folder} on ${hosts.join(", ")}`,
       found:

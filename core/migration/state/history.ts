@@ -103,7 +103,7 @@ export function readHistory(runs: readonly Run[]): History {
     finalized,
     deferred: moved && !finalized ? findDeferred(moved, runs) : [],
     lastRepointing: (consumer) =>
-      repointings.findLast((run) => consumerOf(run) === consumer && run.outcome !== "taken back"),
+      repointings.findLast((run) => consumerOf(run) === consumer && run.outcome !== "undone"),
     isReleased: (consumer) => {
       const last = repointedSince.findLast((run) => consumerOf(run) === consumer);
       const repointing = last?.outcome === undefined && last?.plan.operation.to === active ? last : undefined;
@@ -119,7 +119,7 @@ export function readHistory(runs: readonly Run[]): History {
 
 /** A move that was undone completely does not hide an earlier one that still has to be cleaned up on some hosts. */
 function findLastMove(moves: readonly RunOf<Move>[]): RunOf<Move> | undefined {
-  const earlier = moves.findLast(({ outcome }) => outcome !== "taken back");
+  const earlier = moves.findLast(({ outcome }) => outcome !== "undone");
   return earlier && isUndoneButForFolders(earlier) ? earlier : moves.at(-1);
 }
 

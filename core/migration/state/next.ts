@@ -112,7 +112,7 @@ function afterwards({ runs }: History, { kind, run }: Settling): History {
   const settled: Run =
     kind === "resume"
       ? { ...run, outcome: "done" }
-      : { ...run, outcome: "taken back", begunSteps: [], results: new Map() };
+      : { ...run, outcome: "undone", begunSteps: [], results: new Map() };
   return readHistory(runs.map((one) => (one === run ? settled : one)));
 }
 

@@ -75,7 +75,7 @@ export async function roundTrip(one: Case): Promise<Trip> {
 
 const serverOf = ([first]: readonly HostSpec[]) => `${first?.address}:${ZK_CLIENT_PORT}`;
 
-const IN_PAUSE = new Set<Span["phase"]>(["fence", "copy", "start", "switch"]);
+const IN_PAUSE = new Set<Span["phase"]>(["fence", "copy", "start", "cutover"]);
 
 /** With `live`, the new servers start before the fence. */
 function pauseOf(timeline: readonly Span[]): string[] {

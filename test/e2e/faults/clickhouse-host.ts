@@ -17,7 +17,7 @@ type Fault = keyof typeof FAULTS;
 
 /** The host, its fault, where the move goes, and the place at which the fault happens. The directions take turns. */
 export const CLICKHOUSE_LOSSES: [string, Fault, ActiveSide, Place][] = [
-  ["ck1", "loses its power", "target", after("zk.setAside")],
+  ["ck1", "loses its power", "target", after("zk.backUpData")],
   ["ck2", "loses its power", "source", LEADER_STOPPED],
   ["ck2", "loses its power", "target", after("ck.edit")],
   ["ck1", "loses its power", "source", after("ck.edit")],

@@ -25,7 +25,7 @@ const dayOf = (date: Date) => date.toLocaleDateString("sv");
 export const ON_THE_WAY_FORWARD: Faults = {
   async "a new server is cut off from everybody"(scene) {
     const host = scene.lab.host("zk-new3");
-    const told = await scene.moveWhile("target", after("zk.setAside"), () => host.partition());
+    const told = await scene.moveWhile("target", after("zk.backUpData"), () => host.partition());
     expectSaid(told, "zk-new3");
     await host.heal();
     await scene.thenAgain("target");
@@ -66,7 +66,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
   async "the sessions of the target's sshd are killed in the middle of a transfer"(scene) {
     const kill =
       "for pid in $(ps -e -o pid=,args= | awk '/sshd.*(root@|notty)/ {print $1}'); do kill -9 $pid; done";
-    const told = await scene.moveWhile("target", after("zk.setAside"), () =>
+    const told = await scene.moveWhile("target", after("zk.backUpData"), () =>
       scene.lab.host("zk-new1").exec(["sh", "-c", kill]),
     );
     expectSaid(told, "zk-new1");
@@ -83,7 +83,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
 
   async "the old leader loses its lead while it is staged"(scene) {
     const leader = await scene.oldLeader();
-    const told = await scene.moveWhile("target", after("zk.setAside"), () =>
+    const told = await scene.moveWhile("target", after("zk.backUpData"), () =>
       scene.on(leader, `${OLD_SERVER} restart`),
     );
     expect(told.failed).toContain(`${leader} in the lead, as when the move was planned`);
@@ -125,7 +125,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
             if (LAST_WRITES.isAt(event)) setOperatorClock(-HOUR_MS);
             onStep(event);
           }),
-        after("zk.setAside"),
+        after("zk.backUpData"),
         async () => setOperatorClock(HOUR_MS),
       );
       expect(told).toMatchObject({ failed: "" });
@@ -142,7 +142,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
     const jumps = { "zk-new2": 10, "zk-old2": -10 };
     const begun = new Date();
     await giveClocks(scene, Object.keys(jumps));
-    const told = await scene.moveWhile("target", after("zk.setAside"), () =>
+    const told = await scene.moveWhile("target", after("zk.backUpData"), () =>
       Promise.all(Object.entries(jumps).map(([name, days]) => setHostClock(scene, name, days))),
     );
     expect(told).toMatchObject({ failed: "" });

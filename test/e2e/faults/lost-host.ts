@@ -16,20 +16,20 @@ type Loss = [string, ActiveSide, Place];
 
 /** At steps that only a live move has. */
 const LIVE_POWER_CUTS: Loss[] = [
-  ["zk-new2", "target", after("follow")],
+  ["zk-new2", "target", after("replicate")],
   ["zk-old1", "source", LEADER_STOPPED],
 ];
 const LIVE_CUT_OFFS: Loss[] = [
   ["zk-new2", "target", LAST_WRITES],
-  ["zk-old2", "source", after("follow")],
+  ["zk-old2", "source", after("replicate")],
 ];
 
 export function testLostHosts(strategy: SceneStrategy): void {
   const sceneOf = useFaultScene(strategy);
 
   test.each<Loss>([
-    ["zk-new2", "target", after("zk.setAside")],
-    ["zk-old1", "source", after("zk.setAside")],
+    ["zk-new2", "target", after("zk.backUpData")],
+    ["zk-old1", "source", after("zk.backUpData")],
     ["zk-new1", "target", FOLLOWER_STOPPED],
     ["zk-old3", "source", FOLLOWER_STOPPED],
     ["zk-old2", "target", after("zk.stage")],
@@ -58,12 +58,12 @@ export function testLostHosts(strategy: SceneStrategy): void {
   });
 
   test.each<Loss>([
-    ["zk-old1", "target", after("zk.setAside")],
+    ["zk-old1", "target", after("zk.backUpData")],
     ["zk-new2", "source", FOLLOWER_STOPPED],
     ["zk-old2", "target", LEADER_STOPPED],
     ["zk-new1", "source", LAST_WRITES],
     ["zk-old3", "target", LAST_WRITES],
-    ["zk-new3", "source", after("zk.setAside")],
+    ["zk-new3", "source", after("zk.backUpData")],
     ...(strategy ? [] : LIVE_CUT_OFFS),
   ])("%s is cut off from the operator alone on the way to the %s", async (name, to, place) => {
     const scene = sceneOf();

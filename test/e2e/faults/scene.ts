@@ -15,10 +15,14 @@ export type Faults = Readonly<Record<string, (scene: FaultScene) => Promise<void
 
 /** Places in a move that each strategy reaches after another step. */
 const PLACES = {
-  snapshot: { beforeFence: after("zk.fold"), beforeStart: LAST_WRITES, afterLastWrites: after("zk.joined") },
+  snapshot: {
+    beforeFence: after("zk.compact"),
+    beforeStart: LAST_WRITES,
+    afterLastWrites: after("zk.awaitQuorum"),
+  },
   live: {
-    beforeFence: after("still follows"),
-    beforeStart: after("zk.handOver"),
+    beforeFence: after("check replication"),
+    beforeStart: after("zk.distribute"),
     afterLastWrites: after("open"),
   },
 };

@@ -209,7 +209,7 @@ describe("going on after a kill", () => {
   test("killed once more after it started over: still nothing from before is trusted", async () => {
     const { runtime, store } = await stoppedAfterCopy();
     runtime.values.delete("stop");
-    store.left = 3; // rewound; intent stop; done stop, intent copy
+    store.left = 3; // restarted; intent stop; done stop, intent copy
     await expect(execute(another(runtime, store))).rejects.toThrow("killed");
     store.left = Infinity;
     runtime.notes.length = 0;

@@ -71,12 +71,12 @@ test("half undone counts as unfinished, with nothing to trust", () => {
 
 test("undone whole", () => {
   const all = [begin, intent("a"), done("a"), undoing("a"), undone("a")];
-  const [run] = runsOf(entries("x", [...all, { event: "end", outcome: "taken back" }]));
-  expect(run).toMatchObject({ outcome: "taken back", begunSteps: [] });
+  const [run] = runsOf(entries("x", [...all, { event: "end", outcome: "undone" }]));
+  expect(run).toMatchObject({ outcome: "undone", begunSteps: [] });
 });
 
 test("a step begun again counts from its latest beginning, without its old result", () => {
-  const restarted: Event = { event: "rewound", because: "a server was started" };
+  const restarted: Event = { event: "restarted", because: "a server was started" };
   const [run] = runsOf(
     entries("x", [begin, intent("a"), done("a"), intent("b"), done("b"), restarted, intent("a"), done("a")]),
   );

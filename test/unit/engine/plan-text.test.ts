@@ -13,7 +13,7 @@ test("numbered; what is the same on several hosts of a stage is one line; hosts 
   const plan = planOf(
     [step("1", { ...stop, host: "zk1" }), step("2", { ...stop, host: "zk3" })],
     [step("3", { description: "stop (leader)", host: "zk2", undo: "start" })],
-    [step("4", { description: "fold", host: "zk9", undo: undefined })],
+    [step("4", { description: "compact", host: "zk9", undo: undefined })],
   );
   expect(describeSteps(plan)).toEqual([
     "01 zk1, zk3  stop (follower)   undo: start",

@@ -10,7 +10,7 @@ function buildPlan(...stages: readonly [verb: string, quorum?: StageQuorum, host
   return {
     ...planOf(),
     stages: stages.map(([verb, quorum, hosts = HOSTS]) => ({
-      phase: "switch",
+      phase: "cutover",
       steps: hosts.map((host) => step(`${verb} ${host}`, { host })),
       quorum,
     })),

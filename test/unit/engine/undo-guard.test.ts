@@ -90,6 +90,6 @@ test("gives way if the loss is accepted, and says what it has found", async () =
   verdict = new CannotUndo("fake-failure", "written");
   const execution = next({ acceptDataLoss: true });
   await undoRun(store.runs[0]!, execution);
-  expect(store.runs[0]?.outcome).toBe("taken back");
+  expect(store.runs[0]?.outcome).toBe("undone");
   expect(execution.said.join("\n")).toMatch(/acceptDataLoss.*written/);
 });

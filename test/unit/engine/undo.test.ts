@@ -19,7 +19,7 @@ test("undoes what was begun, latest first, and leaves what has no rollback", asy
   await undoRun(execution.earlier, execution);
   expect(runtime.only("undo")).toEqual(["c", "b1", "b2", "a"]);
   expect([...runtime.values.keys()]).toEqual(["kept"]);
-  expect(store.runs[0]).toMatchObject({ outcome: "taken back" });
+  expect(store.runs[0]).toMatchObject({ outcome: "undone" });
   expect(execution.said[0]).toMatch(/^zk1 {2}unset c {2}\d/);
 });
 
@@ -38,7 +38,7 @@ test("what was done side by side is undone side by side: servers that only start
   };
   await undoRun(earlier, { ...execution, handlers: { set: { ...set, undo } } });
   expect(arrived).toEqual(["b1", "b2"]);
-  expect(store.runs[0]?.outcome).toBe("taken back");
+  expect(store.runs[0]?.outcome).toBe("undone");
 });
 
 test("a step that was only intended is undone too: it may have been half done", async () => {
@@ -67,7 +67,7 @@ test("goes on after a failure, tells all of them, and does the rest the next tim
   const again = another(runtime, store);
   await undoRun(again.earlier, again);
   expect(runtime.only("undo").filter((id) => id !== "kept")).toEqual(["b2", "a"]);
-  expect(store.runs[0]?.outcome).toBe("taken back");
+  expect(store.runs[0]?.outcome).toBe("undone");
 });
 
 describe("what a host that never comes back cannot undo", () => {
@@ -95,7 +95,7 @@ describe("what a host that never comes back cannot undo", () => {
       return true;
     });
     expect(left).toEqual([["b2", "zk1: no route [fake-failure]", "b2", "kept"]]);
-    expect(store.runs[0]).toMatchObject({ outcome: "taken back" });
+    expect(store.runs[0]).toMatchObject({ outcome: "undone" });
     expect(said.at(-1)).toBe("zk1  could not unset b2; continuing without it: zk1: no route [fake-failure]");
   });
 
@@ -130,7 +130,7 @@ describe("what a host that never comes back cannot undo", () => {
     await expect(gone.undoWith(undefined)).rejects.toThrow("zk1: found no host of that name");
     const taken = await failing("b2", new UnknownHost("zk1", ["zk2"]));
     await taken.undoWith(async ({ step: { host } }, failure) => isTakenOut(failure, host));
-    expect(taken.store.runs[0]).toMatchObject({ outcome: "taken back" });
+    expect(taken.store.runs[0]).toMatchObject({ outcome: "undone" });
     const other = await failing("b2", new UnknownHost("zk7", ["zk1"]));
     const ofAnother = other.undoWith(async ({ step: { host } }, failure) => isTakenOut(failure, host));
     await expect(ofAnother).rejects.toThrow("zk7: found no host of that name");
@@ -202,7 +202,7 @@ test("whatever the plan, and wherever it was killed: gone on with it is done, un
       const last = another(runtime, store);
       await (back ? undoRun(last.earlier, last) : execute(last));
       expect(runtime.values.size).toBe(back ? 0 : shape.flat().length);
-      expect(store.runs[0]?.outcome).toBe(back ? "taken back" : "done");
+      expect(store.runs[0]?.outcome).toBe(back ? "undone" : "done");
     }),
     { numRuns: 200 },
   );

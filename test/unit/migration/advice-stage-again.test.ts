@@ -28,7 +28,8 @@ beforeEach(() => {
         await failing[id]?.();
         applied.push(id);
         // The final verification asks the fake servers, so they must switch over as real ones would.
-        if (id.startsWith("open ") || (id === "prove" && !params["follows"])) serveOnlyOn(params["side"]);
+        if (id.startsWith("open ") || (id === "verify tree" && !params["follows"]))
+          serveOnlyOn(params["side"]);
         return undefined;
       },
       undo: async () => undefined,
@@ -57,7 +58,7 @@ function logIsGone() {
 describe.each<ActiveSide>(["target", "source"])("to the %s", (to) => {
   test.each([
     ["the logs were cut back", "snapshot", "tail", logIsGone],
-    ["the trees differ before the origin stops", "live", "still follows", treesDiffer],
+    ["the trees differ before the origin stops", "live", "check replication", treesDiffer],
     ["the trees differ at the cutover", "live", "tail", treesDiffer],
   ])("%s: the same command begins with a new snapshot", async (_what, strategy, step, fail) => {
     const args = migration({ strategy });
@@ -71,6 +72,10 @@ describe.each<ActiveSide>(["target", "source"])("to the %s", (to) => {
     const { history } = await moveData(args, to, caller);
 
     expect(history.isSettledOn(to)).toBe(true);
-    expect(applied.filter((id) => ["stage", "fold", "tail"].includes(id))).toEqual(["stage", "fold", "tail"]);
+    expect(applied.filter((id) => ["stage", "compact", "tail"].includes(id))).toEqual([
+      "stage",
+      "compact",
+      "tail",
+    ]);
   });
 });

@@ -19,7 +19,7 @@ const ROWS = readFileSync("docs/cutover.md", "utf8")
     return kind === undefined ? [] : [{ kind, texts }];
   });
 
-const BEHIND: readonly Phase[] = ["fence", "copy", "switch", "start", "repoint", "release"];
+const BEHIND: readonly Phase[] = ["fence", "copy", "cutover", "start", "repoint", "release"];
 
 const connection = { host: "10.0.0.30" };
 const other = { connection: { host: "10.0.0.31" } };

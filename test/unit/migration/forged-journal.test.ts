@@ -153,7 +153,7 @@ test("harmless words for one of our own steps are replaced by its own", async ()
 test("lines that are not entries count as not written, and are not copied", async () => {
   const args = migration();
   const climbing = interrupted(
-    { host: "zk-new1", kind: "zk.setAside", params: {} },
+    { host: "zk-new1", kind: "zk.backUpData", params: {} },
     { run: "x/../../../etc" },
   );
   write(args, [null, 7, {}, { ...climbing[0], run: "r", plan: { stages: 1 } }, ...climbing]);
@@ -165,7 +165,7 @@ test("the user's own run is copied to hosts that lack it, but not a forged resul
   const args = migration();
   const lines = interrupted({}, toStored(planMoveOffline(args, "target")));
   const result = { path: "/etc/shadow" };
-  write(args, [...lines, { ...lines[1], seq: 2, event: "done", step: "fold", found: "", result }]);
+  write(args, [...lines, { ...lines[1], seq: 2, event: "done", step: "compact", found: "", result }]);
   await readLocked(args);
   expect(holders(args, '"begin"')).toEqual([...OLD, ...NEW]);
   expect(holders(args, "shadow")).toEqual(["zk-old3"]);
@@ -175,7 +175,7 @@ test("a run that has ended on a quorum is copied, though a consumer was removed 
   const args = migration();
   const before = migration({ consumers: [CLICKHOUSE] });
   const lines = interrupted({}, toStored(planMoveOffline(before, "target")));
-  write(args, [...lines, { ...lines[1], seq: 2, event: "end", outcome: "taken back" }], OLD);
+  write(args, [...lines, { ...lines[1], seq: 2, event: "end", outcome: "undone" }], OLD);
   await readLocked(args);
   expect(holders(args, '"begin"')).toEqual([...OLD, ...NEW]);
 });

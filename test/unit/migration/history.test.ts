@@ -33,20 +33,20 @@ test("a move that is done can be undone as long as no consumer worked with the t
   const moved = forward("done");
   expect(readHistory([moved])).toMatchObject({ active: "target", undoable: moved, pendingMove: undefined });
   expect(readHistory([moved, repoint("target")]).undoable).toBe(moved);
-  expect(readHistory([moved, repoint("target", "taken back")]).undoable).toBe(moved);
+  expect(readHistory([moved, repoint("target", "undone")]).undoable).toBe(moved);
   expect(readHistory([moved, repoint("target", undefined, restarted)]).undoable).toBeUndefined();
   expect(readHistory([moved, repoint("target", "done")]).undoable).toBeUndefined();
 });
 
 test("undone, it is as if it had never been; a second one may follow", () => {
   const second = forward("done");
-  expect(readHistory([forward("taken back")])).toMatchObject({ active: "source", undoable: undefined });
-  expect(readHistory([forward("taken back"), second])).toMatchObject({ active: "target", undoable: second });
+  expect(readHistory([forward("undone")])).toMatchObject({ active: "source", undoable: undefined });
+  expect(readHistory([forward("undone"), second])).toMatchObject({ active: "target", undoable: second });
 });
 
 test("half undone (its outcome is gone again) it is to be settled", () => {
   const half = forward();
-  expect(readHistory([forward("taken back"), half])).toMatchObject({ active: "source", pendingMove: half });
+  expect(readHistory([forward("undone"), half])).toMatchObject({ active: "source", pendingMove: half });
 });
 
 test("there and back: the source is active, nothing can be undone, consumers wait for their release", () => {
@@ -104,7 +104,7 @@ test("a repointing that stopped before a start is to be undone with its move", (
   const stopped = repoint("target");
   const again = repoint("target");
   expect(readHistory([forward("done"), stopped, again]).halfRepointed).toEqual([again, stopped]);
-  expect(readHistory([forward("done"), repoint("target", "taken back")]).halfRepointed).toEqual([]);
+  expect(readHistory([forward("done"), repoint("target", "undone")]).halfRepointed).toEqual([]);
   expect(readHistory([forward("done"), stopped, forward("done")]).halfRepointed).toEqual([]);
 });
 
@@ -127,12 +127,10 @@ test("moved there and back and there again, a consumer waits for its repointing,
 test("a repointing that was undone changed nothing: the one before it is the last", () => {
   const released = repoint("source", "done");
   const before = [forward("done"), repoint("target", "done"), back("done"), released];
-  const taken = readHistory([...before, forward("taken back"), repoint("target", "taken back")]);
+  const taken = readHistory([...before, forward("undone"), repoint("target", "undone")]);
   expect(taken.lastRepointing("ck")).toBe(released);
   expect(taken.awaitsRepointing("ck")).toBe(false);
-  expect(
-    readHistory([forward("taken back"), repoint("target", "taken back")]).lastRepointing("ck"),
-  ).toBeUndefined();
+  expect(readHistory([forward("undone"), repoint("target", "undone")]).lastRepointing("ck")).toBeUndefined();
   const half = repoint("target");
   expect(readHistory([...before, forward("done"), half]).lastRepointing("ck")).toBe(half);
   expect(readHistory(before).lastRepointing("another")).toBeUndefined();
@@ -140,7 +138,7 @@ test("a repointing that was undone changed nothing: the one before it is the las
 
 test("what a step last came to is told also when it was undone since, and that it no longer stands", () => {
   const first = recorded("done", { tables: 3 });
-  const taken = { ...recorded("taken back", { tables: 4 }), results: new Map() };
+  const taken = { ...recorded("undone", { tables: 4 }), results: new Map() };
   expect(readHistory([]).lastDone("record ck")).toBeUndefined();
   expect(readHistory([first]).lastDone("record ck")).toEqual({ result: { tables: 3 }, stands: true });
   expect(readHistory([first, taken]).lastDone("record ck")).toEqual({ result: { tables: 4 }, stands: false });
@@ -159,9 +157,9 @@ function recorded(outcome: Outcome, result: JsonObject): Run {
 test("undone but for folders of the side that was to be joined, it is settled; with anything else left it is not", () => {
   const rest = (...begun: readonly Step[]) =>
     readHistory([{ ...run(moveTo("target"), undefined, begun), isUndoing: true }]);
-  const backUpData = step("set aside", { kind: "zk.setAside" });
+  const backUpData = step("set aside", { kind: "zk.backUpData" });
   const start = step("start", { kind: "zk.start" });
-  const proof = step("prove", { kind: "zk.prove", undo: undefined });
+  const proof = step("verify tree", { kind: "zk.verifyTree", undo: undefined });
   expect(rest(backUpData, start, proof).isSettledOn("source")).toBe(true);
   const rule = (args: JsonObject) => step("close", { kind: "zk.closePort", params: args });
   expect(rest(rule({ port: 2181 })).isSettledOn("source")).toBe(true);
@@ -173,5 +171,5 @@ test("undone but for folders of the side that was to be joined, it is settled; w
 test("once a rollback was begun that copies, the move forward is never undone as if nobody had worked there", () => {
   const moved = forward("done");
   expect(readHistory([moved, back()]).undoable).toBeUndefined();
-  expect(readHistory([moved, back("taken back")])).toMatchObject({ active: "target", undoable: undefined });
+  expect(readHistory([moved, back("undone")])).toMatchObject({ active: "target", undoable: undefined });
 });

@@ -86,7 +86,7 @@ test("so is one that is half done, in either direction; a rollback that was undo
   expect(await refusal(runtimeWith("migration-2", journal([FORWARD, "done"], [BACK])))).toContain(
     "half done: move to the source",
   );
-  const stayed = journal([FORWARD, "done"], [BACK, "taken back"]);
+  const stayed = journal([FORWARD, "done"], [BACK, "undone"]);
   expect(await refusal(runtimeWith("migration-2", stayed))).toContain("on its target: move to the target");
 });
 
@@ -107,7 +107,7 @@ test.each<[string, string, readonly Entry[], readonly string[]]>([
     EVERYWHERE,
   ],
   ["one that rolled back", "migration-2", journal([FORWARD, "done"], [BACK, "done"]), EVERYWHERE],
-  ["one that was undone", "migration-2", journal([FORWARD, "taken back"]), EVERYWHERE],
+  ["one that was undone", "migration-2", journal([FORWARD, "undone"]), EVERYWHERE],
   ["one that brought the data to what is the source now", "migration-2", THERE, OLD],
 ])("nothing is said about %s", async (_what, migration, entries, hosts) => {
   expect(await refusal(runtimeWith(migration, entries, hosts))).toBe("");
@@ -123,7 +123,7 @@ describe("an ensemble whose data rolled back", () => {
     name,
     address: connection.host,
   }));
-  const joined = [step("joined", { kind: "zk.joined", params: { servers } })];
+  const joined = [step("joined", { kind: "zk.awaitQuorum", params: { servers } })];
   const started = [step("start zk-old1", { host: "zk-old1", kind: "zk.start" }), ...joined];
   const there: readonly Told[] = [
     [FORWARD, "done"],

@@ -19,7 +19,7 @@ interface Told {
 }
 
 const STOPPED = step("stop zk-old1", { kind: "zk.stop" });
-const FOLDERS = step("set aside zk-new1", { kind: "zk.setAside" });
+const FOLDERS = step("back up zk-new1", { kind: "zk.backUpData" });
 const RESTARTED = step("restart ck", { pointOfNoReturn: true });
 
 const there: Told = { operation: moveTo("target"), outcome: "done" };
@@ -38,7 +38,7 @@ const STATES: Readonly<Record<string, readonly Told[]>> = {
   "half way to the target": [halfThere],
   "half undone from there": [{ ...halfThere, isUndoing: true }],
   "undone but for folders out of reach": [{ ...halfThere, isUndoing: true, begun: [FOLDERS] }],
-  undone: [{ ...halfThere, outcome: "taken back", begun: [] }],
+  undone: [{ ...halfThere, outcome: "undone", begun: [] }],
   "on the target, ck still fenced": [there],
   "on the target, ck half repointed": [
     there,

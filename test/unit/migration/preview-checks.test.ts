@@ -94,7 +94,7 @@ describe("an unfinished run whose leader has changed", () => {
   }
 
   test("is checked from where it stopped", async () => {
-    expect(await checkAfter(({ phase }) => phase === "prepare" || phase === "fold")).toEqual({
+    expect(await checkAfter(({ phase }) => phase === "prepare" || phase === "compact")).toEqual({
       problems: [expect.objectContaining({ code: "leader-changed" })],
       leftToUp: [],
     });

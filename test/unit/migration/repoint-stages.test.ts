@@ -17,7 +17,7 @@ function guardOf(to: ActiveSide, options: object = {}) {
     ...options,
   });
   const first = repointStages(args, offlineConsumers(args)[0]!, askedRoute(args, to))[0]?.steps[0];
-  return first?.kind === "zk.stayedFenced" ? first : undefined;
+  return first?.kind === "zk.checkFenced" ? first : undefined;
 }
 
 test("a whole ensemble is left stopped on either way, until its consumers have started elsewhere", () => {

@@ -78,12 +78,12 @@ test.each(["live", "snapshot"])(
 test("a target that does not answer does not count as unused", async () => {
   const args = migration({ strategy: "snapshot", consumers: [CLICKHOUSE], acceptForeignClients: true });
   const verified = { znodes: 4, digest: "1", aclDigest: "1", zxid: "4", servers: NEW, trees: NEW, probe: "" };
-  const history = moved(args, new Map([["prove", { ...verified, zxidAfterProof: "0x5" }]]));
+  const history = moved(args, new Map([["verify tree", { ...verified, zxidAfterProof: "0x5" }]]));
   expect(await isUnused({ runtime: fake.runtime, args, history })).toBe(false);
 });
 
 test.each(["zk-old2", "zk-new2"])("a rollback is planned by snapshot while %s is down", async (name) => {
-  const follows = async () => stepsOf(await plan({})).some(({ kind }) => kind === "zk.follow");
+  const follows = async () => stepsOf(await plan({})).some(({ kind }) => kind === "zk.replicate");
   runs(OLD, "stopped");
   expect(await follows()).toBe(true);
   fake.runtime.host(name).down = "no route";

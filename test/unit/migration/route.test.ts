@@ -129,7 +129,7 @@ describe("auto after a failure", () => {
   };
 
   test.each([lost, impossible])("never turns a live move forward into one by snapshot: %s", (reason) => {
-    expect(retry({ ending: moveUndone, kind: "zk.handOver", reason })).toBe(false);
+    expect(retry({ ending: moveUndone, kind: "zk.distribute", reason })).toBe(false);
   });
 
   test("goes on with a rollback by snapshot only if following is impossible, before the fence", () => {

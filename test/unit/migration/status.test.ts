@@ -21,7 +21,7 @@ const say = (...runs: readonly Run[]) => formatWrites(readHistory(runs), ASKED);
 test.each<[string, readonly Run[]]>([
   ["nothing has happened", []],
   ["a move was stopped before its fence", [run(moveTo("target"), undefined, [])]],
-  ["a move was undone", [run(moveTo("target"), "taken back")]],
+  ["a move was undone", [run(moveTo("target"), "undone")]],
   [
     "all is done",
     [run(moveTo("target"), "done"), run({ kind: "repoint", consumer: "ck", to: "target" }, "done")],

@@ -126,7 +126,7 @@ test("after an undo, the source must have reached the zxid of the fence, unless 
   runs(NEW, "stopped");
   const undone = runWith({
     plan: planMoveOffline(migration(), "target"),
-    outcome: "taken back",
+    outcome: "undone",
     found: new Map([["data guard", { zxid: String(SERVED_ZXID + 1n) }]]),
   });
   expect(await verify(readHistory([undone]))).toEqual([

@@ -16,7 +16,7 @@ function buildMove(route: Route): Run {
     { title: "move", operation: moveTo("target"), route },
     [
       { phase: "fence", host: "ops", description: "pause", takes: 0.1, params: { consumer: "paused" } },
-      { phase: "switch", host: "zk-new1", description: "cut over", takes: 1 },
+      { phase: "cutover", host: "zk-new1", description: "cut over", takes: 1 },
       { phase: "clean up", host: "zk-old1", description: "keep forwarding", takes: 3 },
     ],
     "2026-11-28T01:00:00.000Z",

@@ -37,7 +37,7 @@ describe.each(SCENARIOS)("$title", (scenario) => {
       const repeated = repeatEvery("apply");
       const failure = await upAmidClients(cluster, scenario, { active: scenario.to });
       expect(failure ?? checkFinished(cluster, { ...scenario, active: scenario.to }, before)).toEqual([]);
-      expect(repeated).toEqual(expect.arrayContaining(["stage", "hand over", "tail"]));
+      expect(repeated).toEqual(expect.arrayContaining(["stage", "distribute", "tail"]));
     },
     TIME_LIMIT_MS,
   );

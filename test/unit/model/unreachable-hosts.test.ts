@@ -68,7 +68,7 @@ describe("hosts of the target are cut off when their client ports are to be open
       "open zk-new1",
       cutOff("zk-new1"),
     );
-    expect(run.cluster.servers[0]!.journal).toContain('"done","step":"hand over sessions"');
+    expect(run.cluster.servers[0]!.journal).toContain('"done","step":"detach sessions"');
     await run.healAndFinish("target");
   });
 
@@ -91,7 +91,7 @@ describe("a cutover that cannot finish is undone", () => {
   });
 
   test("when the followers have acknowledged writes that the leader has not logged", async () => {
-    const run = await runWithFault("migration (snapshot)", "hand over", STALLED_LEADER);
+    const run = await runWithFault("migration (snapshot)", "distribute", STALLED_LEADER);
     expect(run.failure).toContain("[move-undone]");
     expect(run.checkServing("source")).toEqual([]);
   });
@@ -120,7 +120,7 @@ describe("work that an unreachable host has missed", () => {
   });
 
   test("a server that an undo has left replicating is stopped once its host is back", async () => {
-    await (await runWithFault("migration (live)", "prove", cutOff("zk-new3"))).healAndFinish("source");
+    await (await runWithFault("migration (live)", "verify tree", cutOff("zk-new3"))).healAndFinish("source");
   });
 
   test("a copy that an undo has left on the target is cleaned up, also after another attempt has failed", async () => {
@@ -135,30 +135,30 @@ test("a rollback that starts over keeps a supervisor from restarting the servers
   heal(run.cluster);
   // It gets as far as the fence, where it notices that the target has elected another leader.
   expect(await run.up("source")).toContain("[leader-changed]");
-  expect(run.cluster.servers[0]!.journal).toContain('"event":"rewound"');
+  expect(run.cluster.servers[0]!.journal).toContain('"event":"restarted"');
   await run.healAndFinish("source");
 });
 
 test("a migration that starts over does not take its own firewall rule for one that blocks the forwarding", async () => {
   const run = await runWithFault(
     "migration (live, with forwarding and a consumer)",
-    "follow",
+    "replicate",
     powerOff("zk-old1", "zk-new1", "zk-new2"),
   );
   await run.healAndFinish("target");
-  expect(run.cluster.servers[0]!.journal).toContain('"event":"rewound"');
+  expect(run.cluster.servers[0]!.journal).toContain('"event":"restarted"');
 });
 
 describe("a server of the source was left replicating by a rollback that failed", () => {
   test("the next rollback is refused while that server may win the election", async () => {
-    const run = await runWithFault("rollback (live)", "prove", cutOff("zk-old1"));
+    const run = await runWithFault("rollback (live)", "verify tree", cutOff("zk-old1"));
     expect(await run.up("source")).toContain("[stray-server-may-lead]");
     expect(run.checkServing("target")).toEqual([]);
     await run.healAndFinish("source");
   });
 
   test("the next rollback does without it if its host is down", async () => {
-    const run = await runWithFault("rollback (live)", "prove", powerOff("zk-old1"));
+    const run = await runWithFault("rollback (live)", "verify tree", powerOff("zk-old1"));
     expect((await run.up("source")) ?? run.checkServing("source")).toEqual([]);
     await run.healAndFinish("source");
   });

@@ -52,7 +52,7 @@ test("once a meta has run on the target, acceptLost and active: source copy over
   expect(await isUnused(context)).toBe(false);
   const { plan } = await planRollback(context);
   expect(stepsOf(plan).find(({ kind }) => kind === verifyCopy.kind)?.params["fromServers"]).toEqual(NEW);
-  expect(stepsOf(plan).map(({ kind }) => kind)).not.toContain("pg.notThere");
+  expect(stepsOf(plan).map(({ kind }) => kind)).not.toContain("pg.checkNoMetaJoined");
 });
 
 test("after a recovery with losses, the rollback recovers too, and the error says so", async () => {

@@ -33,7 +33,7 @@ function contextAt(level: string, freezed: boolean, { nodes = [] as JsonObject[]
   };
   const stepping = { params: { metas, record }, args: { acceptLost: true, ...args }, target: SERVERS };
   return {
-    ...stepIn(clusterAt(level), "pg.healthy", stepping),
+    ...stepIn(clusterAt(level), "pg.verifyHealthy", stepping),
     applied: true,
     result: (): JsonObject => ({}),
   };
@@ -46,7 +46,7 @@ test.each([
   ["steady", true, true],
   ["freezed", true, true],
 ])("reads as %s, recorded as freezed: %s, so its level is as before: %s", async (level, freezed, done) => {
-  const observation = await handlers["pg.healthy"]!.observe(contextAt(level, freezed));
+  const observation = await handlers["pg.verifyHealthy"]!.observe(contextAt(level, freezed));
   expect(observation.done).toBe(done);
   if (!done) expect(observation.found).toBe("meta_function_level is freezed, expected steady");
 });
@@ -54,7 +54,7 @@ test.each([
 test("after a recovery: the wait for the leases is told apart from what came after it", async () => {
   const waited = { seconds: 23, endedAt: new Date(Date.now() - 60_000).toISOString() };
   const said: string[] = [];
-  const felt = await handlers["pg.healthy"]!.apply({
+  const felt = await handlers["pg.verifyHealthy"]!.apply({
     ...contextAt("steady", false),
     has: (id) => id === "leases of pegasus",
     result: (id): JsonObject => (id === "leases of pegasus" ? waited : {}),
@@ -74,7 +74,10 @@ test.each([
   async (skipBadNodes, found) => {
     const nodes = [{ address: "pg-rep4:34804", alive: true }];
     const context = contextAt("steady", false, { nodes, args: { method: "recover", skipBadNodes } });
-    const observation = await handlers["pg.healthy"]!.observe({ ...context, result: () => ({ ranOn: [] }) });
+    const observation = await handlers["pg.verifyHealthy"]!.observe({
+      ...context,
+      result: () => ({ ranOn: [] }),
+    });
     expect(observation).toMatchObject({ done: skipBadNodes, found: expect.stringContaining(found) });
   },
 );
@@ -112,11 +115,11 @@ describe("tables that differ from the record", () => {
       ],
     );
     const context = {
-      ...stepIn(runtime, "pg.healthy", { params: { metas, record }, target: SERVERS }),
+      ...stepIn(runtime, "pg.verifyHealthy", { params: { metas, record }, target: SERVERS }),
       has: (id: string) => results.has(id),
       result: (id: string) => results.get(id) ?? {},
     };
-    return { runtime, metas, verify: () => handlers["pg.healthy"]!.apply(context) };
+    return { runtime, metas, verify: () => handlers["pg.verifyHealthy"]!.apply(context) };
   }
 
   test.each<[string, Situation]>([

@@ -7,7 +7,7 @@ import { handlers, RECORD, stepIn } from "./scene";
 
 const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
 const levelIn = (runtime: FakeRuntime) =>
-  stepIn(runtime, "pg.level", { params: { metas: METAS, record: RECORD } });
+  stepIn(runtime, "pg.restoreLevel", { params: { metas: METAS, record: RECORD } });
 
 /** A cluster that reports these levels one by one, and then always the last one. @returns the levels that we set */
 async function bringOn(levels: string[]): Promise<string[]> {
@@ -22,8 +22,8 @@ async function bringOn(levels: string[]): Promise<string[]> {
   };
   fakeMeta(runtime.host("pg-meta1"), { shell });
   fakeMeta(runtime.host("pg-meta2"), { isRunning: false });
-  await handlers["pg.level"]?.apply(levelIn(runtime));
-  expect(await handlers["pg.level"]?.observe(levelIn(runtime))).toMatchObject({ done: true });
+  await handlers["pg.restoreLevel"]?.apply(levelIn(runtime));
+  expect(await handlers["pg.restoreLevel"]?.observe(levelIn(runtime))).toMatchObject({ done: true });
   return told;
 }
 
@@ -34,7 +34,7 @@ test("it is set where the metas started with another one", async () => {
 
 function blindIn(runtime: FakeRuntime) {
   const params = { metas: METAS, shellOn: "pg-meta1", copiesOver: false };
-  return { ...stepIn(runtime, "pg.blind", { host: "pg-meta1", params }), result: () => RECORD };
+  return { ...stepIn(runtime, "pg.setBlind", { host: "pg-meta1", params }), result: () => RECORD };
 }
 
 /** Two hosts whose meta servers do not run. Any use of a shell fails the test. */
@@ -46,16 +46,16 @@ function downEverywhere() {
 
 test("where no meta runs none is made blind, also by a run that has started over and does not look first", async () => {
   const { context } = downEverywhere();
-  await expect(handlers["pg.blind"]!.apply(context)).resolves.toBeUndefined();
+  await expect(handlers["pg.setBlind"]!.apply(context)).resolves.toBeUndefined();
 });
 
 test("where no meta runs none is given its level back; one that is out of reach may run", async () => {
   const { runtime, context } = downEverywhere();
-  await expect(handlers["pg.blind"]!.undo!(context)).resolves.toBeUndefined();
+  await expect(handlers["pg.setBlind"]!.undo!(context)).resolves.toBeUndefined();
   runtime.host("pg-meta2").down = "no answer";
   const hostsList = { name: "hosts_list", section: "zookeeper", type: "FV_STRING", value: "zk1:2181" };
   runtime.host("pg-meta2").dial = async () => httpSaying(JSON.stringify(hostsList));
-  await expect(handlers["pg.blind"]!.undo!(context)).rejects.toThrow("asked: get_meta_level");
+  await expect(handlers["pg.setBlind"]!.undo!(context)).rejects.toThrow("asked: get_meta_level");
 });
 
 describe("the host that the shell was planned on does not come back", () => {
@@ -71,7 +71,7 @@ describe("the host that the shell was planned on does not come back", () => {
     };
     fakeMeta(runtime.host("pg-meta2"), { shell });
     const context = blindIn(runtime);
-    return { runtime, told, undo: () => handlers["pg.blind"]!.undo!(context) };
+    return { runtime, told, undo: () => handlers["pg.setBlind"]!.undo!(context) };
   }
 
   test("where it is out of reach, the level is set back through another meta's", async () => {

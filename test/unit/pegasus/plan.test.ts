@@ -132,7 +132,7 @@ test("a replica server that does not tell its lease may have any below the grace
 test("the wait is as long as the leases that were recorded, or found, or shipped", () => {
   const waitBy = (facts: PegasusFacts) => {
     const steps = planRepoint(moveBy("recover", facts)).flatMap((one) => one.steps);
-    return steps.find(({ kind }) => kind === "pg.lease")?.params["seconds"];
+    return steps.find(({ kind }) => kind === "pg.awaitLeases")?.params["seconds"];
   };
   const facts = factsOf("recover");
   expect(waitBy(facts)).toBe(30);

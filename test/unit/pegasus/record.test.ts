@@ -109,7 +109,7 @@ test("a meta that runs on the side that is copied over: refused, with its name a
   await expect(refused).rejects.toThrow(/pg-meta1.*active as it was before/s);
 });
 
-test.each(["pg.stop", "pg.blind"])(
+test.each(["pg.stop", "pg.setBlind"])(
   "one that was started there after the cluster was recorded: %s refuses, so that nothing is copied over it",
   async (kind) => {
     const runtime = blindCluster(TARGET);

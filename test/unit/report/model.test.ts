@@ -39,9 +39,9 @@ test("undoing a finished move later reports the pause of the undo, not the time 
   const entries = [
     ...forward.entries,
     { ...place, at: "2026-11-28T03:00:00.000Z", event: "undoing", step: "stop" } as const,
-    { ...place, at: "2026-11-28T03:00:09.000Z", event: "end", outcome: "taken back" } as const,
+    { ...place, at: "2026-11-28T03:00:09.000Z", event: "end", outcome: "undone" } as const,
   ];
-  expect(reportOf([{ ...forward, entries, outcome: "taken back" }], [], context).writePause?.seconds).toBe(9);
+  expect(reportOf([{ ...forward, entries, outcome: "undone" }], [], context).writePause?.seconds).toBe(9);
 });
 
 test("verifications, diffs and every step's own duration come from the journal", () => {

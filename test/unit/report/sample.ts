@@ -27,7 +27,7 @@ export function sampleRun(
   plan: Pick<Plan, "title" | "operation" | "found" | "route">,
   planned: readonly Planned[],
   begun: string,
-  ends: "done" | "failed" | "taken back" = "done",
+  ends: "done" | "failed" | "undone" = "done",
 ): Run {
   const stages = planned.map(({ phase, takes: _takes, found: _found, result: _result, ...step }, index) => ({
     phase,
@@ -51,7 +51,7 @@ export function sampleRun(
     if (fails) add({ event: "failed", step: `step ${index}`, reason: found });
     else add({ event: "done", step: `step ${index}`, found, result });
   });
-  if (ends === "taken back") {
+  if (ends === "undone") {
     for (const step of stepsOf(whole)
       .reverse()
       .filter(({ undo }) => undo !== undefined)) {
@@ -120,7 +120,7 @@ export const forward = sampleRun(
       found: "the set is whole",
     },
     {
-      phase: "fold",
+      phase: "compact",
       host: "zk-new1",
       description: "compact the files into one snapshot with ZooKeeper 3.7.1, offline",
       takes: 2.6,
@@ -211,7 +211,7 @@ export const undone = sampleRun(
     },
     { phase: "fence", host: "zk-old1", description: "stop (follower)", takes: 1, undo: "start" },
     {
-      phase: "fold",
+      phase: "compact",
       host: "zk-new1",
       description: "compact the files into one snapshot",
       takes: 1,
@@ -219,7 +219,7 @@ export const undone = sampleRun(
     },
   ],
   "2026-11-27T23:02:10.000Z",
-  "taken back",
+  "undone",
 );
 
 export const context: ReportContext = {

@@ -123,7 +123,7 @@ test.each<[string, Expiry, boolean, true | undefined]>([
   const sums = { znodes: 5, digest: "1", aclDigest: "1", dataBytes: 0, sessions: 0, ephemerals: 0 };
   const distributed = { ...sums, name: "snapshot.1", sha256: "", zxid: "1", hasExpiring };
   const context = contextOf(startStep(ensemble, { name: "zk1" }, { follows }), runtime);
-  await start.handler.apply({ ...context, has: (id) => id === "hand over", result: () => distributed });
+  await start.handler.apply({ ...context, has: (id) => id === "distribute", result: () => distributed });
   expect(expiries.get("zk1")).toBe(expected);
 });
 

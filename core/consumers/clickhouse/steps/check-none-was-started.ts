@@ -21,7 +21,7 @@ export function checkNoneWasStartedStep(subject: Subject): Step {
 }
 
 export const checkNoneWasStarted = defineClickHouseStep({
-  kind: "ck.stayedDown",
+  kind: "ck.checkStopped",
   role: "check",
   params: z.object({}),
   describe: () => ({ action: "none was started since it was fenced" }),

@@ -49,7 +49,7 @@ export function downId(server: string): string {
 }
 
 export const ensureServerIsDown = defineClickHouseStep({
-  kind: "ck.down",
+  kind: "ck.ensureStopped",
   role: "fence",
   params,
   result,

@@ -17,7 +17,7 @@ export function verifyHealthyStep(subject: Subject, { name, staying }: ReplicaSe
 const HEALTH_TIMEOUT_MS = 120_000;
 
 export const verifyHealthy = defineClickHouseStep({
-  kind: "ck.healthy",
+  kind: "ck.verifyHealthy",
   role: "verify",
   /** Names of the server's ensembles that do not move. */
   params: z.object({ staying: z.array(z.string()).readonly().optional() }),

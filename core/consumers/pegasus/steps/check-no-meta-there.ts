@@ -22,7 +22,7 @@ export function checkNoMetaThereSteps(pegasus: Pegasus): Step[] {
 }
 
 export const checkNoMetaThere = definePegasusStep({
-  kind: "pg.notThere",
+  kind: "pg.checkNoMetaJoined",
   role: "check",
   preview: { name: "whether a meta server uses the destination", runs: "always" },
   params: clusterParams.extend(overwritingParams.shape),

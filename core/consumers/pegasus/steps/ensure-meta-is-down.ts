@@ -48,7 +48,7 @@ export function downId(meta: string): string {
 }
 
 export const ensureMetaIsDown = definePegasusStep({
-  kind: "pg.down",
+  kind: "pg.ensureStopped",
   role: "fence",
   params,
   result,

@@ -14,7 +14,7 @@ export function restoreLevelStep(pegasus: Pegasus): Step {
 }
 
 export const restoreLevel = definePegasusStep({
-  kind: "pg.level",
+  kind: "pg.restoreLevel",
   role: "resume",
   params: recordedParams,
   describe: ({ params, shown = "as before" }) => ({

@@ -21,7 +21,7 @@ export function setBlindStep(pegasus: Pegasus): Step {
 }
 
 export const setBlind = definePegasusStep({
-  kind: "pg.blind",
+  kind: "pg.setBlind",
   role: "fence",
   params: clusterParams.extend(overwritingParams.shape),
   describe: () => ({ action: "set_meta_level blind", undo: "set_meta_level to what it was" }),

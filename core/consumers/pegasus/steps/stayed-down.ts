@@ -24,7 +24,7 @@ export function stayedDownStep(
 }
 
 export const stayedDown = definePegasusStep({
-  kind: "pg.stayedDown",
+  kind: "pg.checkStopped",
   role: "check",
   params: metaParams.extend({ edited: z.boolean() }),
   describe: ({ params }) => ({

@@ -44,7 +44,7 @@ function expectedOf(context: Context<typeof recordedParams>): Expected {
 }
 
 export const verifyHealthy = definePegasusStep({
-  kind: "pg.healthy",
+  kind: "pg.verifyHealthy",
   role: "verify",
   params: recordedParams,
   describe: () => ({

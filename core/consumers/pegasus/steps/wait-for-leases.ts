@@ -25,7 +25,7 @@ export function leasesId(consumer: string): string {
 }
 
 export const waitForLeases = definePegasusStep({
-  kind: "pg.lease",
+  kind: "pg.awaitLeases",
   role: "fence",
   params: clusterParams.extend({ seconds: z.number() }),
   /** `endedAt` is by this machine's clock, as ISO 8601. */

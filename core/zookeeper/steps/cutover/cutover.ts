@@ -31,7 +31,7 @@ export function cutoverStep(move: MoveArgs, facts: MoveFacts): Step {
 }
 
 export const cutover = defineMoveStep({
-  kind: "zk.switchOver",
+  kind: "zk.cutover",
   id: tail.id,
   role: "copy",
   params: relayParams.extend({ fencedBy: fencedByParam, ...fencedLogsParams.shape }),

@@ -29,7 +29,7 @@ export function followStep(move: MoveArgs, facts: MoveFacts): Step {
  */
 export function stillFollowsStep(move: MoveArgs, facts: MoveFacts): Step {
   return followOrigin.step(move, {
-    id: "still follows",
+    id: "check replication",
     host: facts.reachableTo[0],
     params: { ...paramsOf(move, facts), again: true },
   });
@@ -52,8 +52,8 @@ const SAY_EVERY_MS = 1_000;
 const PATIENCE_MS = 120_000;
 
 export const followOrigin = defineMoveStep({
-  kind: "zk.follow",
-  id: "follow",
+  kind: "zk.replicate",
+  id: "replicate",
   role: "copy",
   params: relayParams.extend({ fromObservers: namesParam, again: z.boolean().optional() }),
   describe: ({ params }) =>

@@ -9,11 +9,11 @@ import type { Server } from "../../server/ensemble";
 import { endConnections } from "../../server/port-rule";
 
 export function tellClientsStep(server: Server): Step {
-  return tellClients.step({ server }, { id: `tell clients of ${server.name}`, params: {} });
+  return tellClients.step({ server }, { id: `reset connections ${server.name}`, params: {} });
 }
 
 export const tellClients = defineServerStep({
-  kind: "zk.tellClients",
+  kind: "zk.resetConnections",
   role: "resume",
   params: z.object({}),
   describe: () => ({ action: "tell waiting clients that it is stopped" }),

@@ -48,8 +48,8 @@ export function handOverSessionsStep(move: FromTo): Step {
 
 /** Runs once clients are let in. Until then, the relay has kept their sessions alive. */
 export const handOverSessions = defineMoveStep({
-  kind: "zk.handOverSessions",
-  id: "hand over sessions",
+  kind: "zk.detachSessions",
+  id: "detach sessions",
   role: "cleanup",
   params: z.object({}),
   /** The sessions that survived the cutover, in decimal. Absent if another process has run the cutover. */

@@ -16,8 +16,8 @@ export function noWritesStep({ from }: MoveArgs, { donor }: MoveFacts): Step {
 }
 
 export const noWrites = defineServerStep({
-  kind: "zk.noWrites",
-  id: "origin stands still",
+  kind: "zk.awaitNoWrites",
+  id: "await no writes",
   role: "fence",
   params: z.object({
     /** How long there must be no write. */

@@ -22,8 +22,8 @@ export function stayedFencedStep(from: Ensemble, until: string | undefined): Ste
 }
 
 export const stayedFenced = defineEnsembleStep({
-  kind: "zk.stayedFenced",
-  id: "what is left stayed fenced",
+  kind: "zk.checkFenced",
+  id: "check fenced",
   role: "check",
   params: z.object({}),
   describe: ({ ensemble }) => ({

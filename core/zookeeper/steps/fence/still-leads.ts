@@ -40,7 +40,7 @@ export function stillLeadsStep({ from }: MoveArgs, { donor, reachableFrom: serve
 const PATIENCE_MS = 10_000;
 
 export const stillLeads = defineServerStep({
-  kind: "zk.leads",
+  kind: "zk.checkLeader",
   role: "check",
   preview: { name: "whether the leader has changed", runs: "always" },
   params,

@@ -41,7 +41,7 @@ export function writersGoneStep(consumer: Writers["consumer"], from: Ensemble): 
 }
 
 export const writersGone = defineWritersStep({
-  kind: "zk.clientsGone",
+  kind: "zk.awaitWritersDisconnected",
   role: "fence",
   params: z.object({}),
   describe: ({ consumer }) => ({

@@ -15,7 +15,7 @@ export function metricsStep(installed: EnsembleArgs, name: string): Step {
 }
 
 export const metrics = defineInstallStep({
-  kind: "zk.metrics",
+  kind: "zk.checkMetrics",
   role: "check",
   preview: { name: "the metrics endpoint", runs: "unlessHostsChange" },
   params: z.object({}),

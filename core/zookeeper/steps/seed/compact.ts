@@ -16,8 +16,8 @@ export function compactStep(move: MoveArgs, { compactOn }: MoveFacts): Step {
 }
 
 export const compact = defineMoveStep({
-  kind: "zk.fold",
-  id: "fold",
+  kind: "zk.compact",
+  id: "compact",
   role: "copy",
   preview: { name: "loading the copied data", runs: "never" },
   params: z.object({ juteMaxBuffer: z.number() }),

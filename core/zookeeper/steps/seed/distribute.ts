@@ -39,8 +39,8 @@ export function distributeStep(
 }
 
 export const distribute = defineMoveStep({
-  kind: "zk.handOver",
-  id: "hand over",
+  kind: "zk.distribute",
+  id: "distribute",
   role: "copy",
   params: z.object({
     servers: namesParam,

@@ -17,7 +17,7 @@ export function joinedStep(ensemble: Ensemble, via: Pick<Server, "name">, timeou
 }
 
 export const joined = defineEnsembleStep({
-  kind: "zk.joined",
+  kind: "zk.awaitQuorum",
   role: "check",
   preview: { name: "whether the servers form a quorum", runs: "unlessHostsChange" },
   params: z.object({ servers: z.array(nameParam), timeoutMs: z.number() }),

@@ -17,8 +17,8 @@ export function noWritesSinceStep({ from }: MoveArgs, { donor }: MoveFacts): Ste
 }
 
 export const noWritesSince = defineServerStep({
-  kind: "zk.noWritesSince",
-  id: "origin stood still",
+  kind: "zk.checkNoWritesSince",
+  id: "check no writes",
   role: "check",
   params: z.object({}),
   describe: () => ({ action: "nobody wrote there while it was copied" }),

@@ -11,8 +11,8 @@ export function backUpDataStep({ excluded, ...part }: TreePart): Step {
 }
 
 export const backUpData = defineTreeStep({
-  kind: "tree.setAside",
-  id: "set aside what is there",
+  kind: "tree.backUpData",
+  id: "back up tree",
   role: "prepare",
   params: treeParams,
   result: z.object({ znodes: z.number(), path: z.string(), bytes: z.number(), sha256: z.string() }).partial(),

@@ -15,7 +15,7 @@ export function copyBulkStep({ excluded, ...part }: TreePart): Step {
 
 export const copyBulk = defineTreeStep({
   kind: "tree.copy",
-  id: "copy the bulk",
+  id: "copy bulk",
   role: "copy",
   params: treeParams,
   /** The counts of `copy-counts.ts`, or why it stopped. Only people read them. */

@@ -16,8 +16,8 @@ export function verifyCopyStep({ excluded, ...part }: TreePart): Step {
 }
 
 export const verifyCopy = defineTreeStep({
-  kind: "tree.prove",
-  id: "prove the copy",
+  kind: "tree.verifyCopy",
+  id: "verify copy",
   preview: { name: "verifying the copied data", runs: "never" },
   role: "verify",
   params: treeParams,

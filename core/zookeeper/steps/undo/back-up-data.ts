@@ -47,7 +47,7 @@ export function backUpDataStep(move: MoveArgs, server: Server, unchangedSince?: 
   return backUpData.step(
     { server },
     {
-      id: `set aside ${server.name}`,
+      id: `back up ${server.name}`,
       params: {
         fromObservers,
         servesOthers,
@@ -60,7 +60,7 @@ export function backUpDataStep(move: MoveArgs, server: Server, unchangedSince?: 
 }
 
 export const backUpData = defineServerStep({
-  kind: "zk.setAside",
+  kind: "zk.backUpData",
   role: "prepare",
   params,
   describe: () => ({ action: "back up version-2", undo: "restore version-2" }),

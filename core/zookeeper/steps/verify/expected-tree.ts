@@ -22,7 +22,7 @@ export function expectedTreeStep({ to }: MoveArgs, { reachableTo: [first = ""] }
 }
 
 export const expectedTree = defineServerStep({
-  kind: "zk.expectedTree",
+  kind: "zk.computeExpectedTree",
   id: "expected tree",
   role: "check",
   preview: { name: "verifying the copied data", runs: "never" },

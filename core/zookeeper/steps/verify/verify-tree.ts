@@ -34,8 +34,8 @@ export function verifyTreeStep(move: MoveArgs, { compactOn, reachableTo: servers
 }
 
 export const verifyTree = defineEnsembleStep({
-  kind: "zk.prove",
-  id: "prove",
+  kind: "zk.verifyTree",
+  id: "verify tree",
   role: "verify",
   preview: { name: "verifying the copied data", runs: "never" },
   params,

@@ -70,9 +70,9 @@ test("back: the same with the sides changed; hosts that are gone are tried only 
 });
 
 test.each([
-  ["3.4.5", source.servers, ["zk.joined", "zk.sessionIds", "zk.prove"]],
-  ["3.4.5", source.servers.slice(0, 1), ["zk.joined", "zk.prove"]],
-  ["3.4.6", source.servers, ["zk.joined", "zk.prove"]],
+  ["3.4.5", source.servers, ["zk.awaitQuorum", "zk.sessionIds", "zk.verifyTree"]],
+  ["3.4.5", source.servers.slice(0, 1), ["zk.awaitQuorum", "zk.verifyTree"]],
+  ["3.4.6", source.servers, ["zk.awaitQuorum", "zk.verifyTree"]],
 ])("back to %s: session ids are checked only where they can be the same (%#)", (version, servers, kinds) => {
   const { stages } = plan(
     { route: { ...FORWARD, to: "source" }, from: target, to: source.with({ version }) },
@@ -99,7 +99,7 @@ test.each([
     expect(Math.min(...stops)).toBeGreaterThan(ids.indexOf("stage"));
     expect(Math.min(...stops)).toBeGreaterThan(ids.indexOf("pause"));
     expect(Math.max(...stops)).toBeLessThan(ids.indexOf("tail"));
-    expect(Math.min(...starts)).toBeGreaterThan(ids.indexOf("hand over"));
+    expect(Math.min(...starts)).toBeGreaterThan(ids.indexOf("distribute"));
     expect(new Set(ids).size).toBe(ids.length);
   },
 );
@@ -125,7 +125,7 @@ test("the server that was chosen for its lead is looked at until it is stopped, 
     ["stop zk-old2"],
   ]);
   const step = plan().stages[at]!.steps[0]!;
-  expect(step).toMatchObject({ host: "zk-old2", kind: "zk.leads", holdsUntil: "stop zk-old2" });
+  expect(step).toMatchObject({ host: "zk-old2", kind: "zk.checkLeader", holdsUntil: "stop zk-old2" });
   expect(step.params["servers"]).toHaveLength(3);
   for (const other of [back(), plan({ route: { ...FORWARD, fromKeepsServing: true } })]) {
     expect(
@@ -141,7 +141,9 @@ test("the tail knows how far the fenced servers had come; without stopping them,
     one.stages.flatMap((stage) => stage.steps).find((each) => each.id === id)!;
   expect(find(plan(), "tail").params["fencedBy"]).toEqual(["stop zk-old1", "stop zk-old2", "stop zk-old3"]);
   const quiet = plan({ route: { ...FORWARD, fromKeepsServing: true } });
-  const waiting = quiet.stages.flatMap(({ steps }) => steps).filter(({ kind }) => kind === "zk.noWrites");
+  const waiting = quiet.stages
+    .flatMap(({ steps }) => steps)
+    .filter(({ kind }) => kind === "zk.awaitNoWrites");
   expect(waiting.map(({ host }) => host)).toEqual(["zk-old2"]);
   expect(find(quiet, "tail").params["fencedBy"]).toEqual([waiting[0]!.id]);
   expect(quiet.stages.flatMap(({ steps }) => steps).some(({ id }) => id === "stop zk-old1")).toBe(false);
@@ -149,7 +151,7 @@ test("the tail knows how far the fenced servers had come; without stopping them,
 
 test("folded with room for the largest znode of either side", () => {
   const huge = plan({ from: source.with({ juteMaxBuffer: 128 << 20 }) });
-  const compact = huge.stages.flatMap(({ steps }) => steps).find(({ id }) => id === "fold");
+  const compact = huge.stages.flatMap(({ steps }) => steps).find(({ id }) => id === "compact");
   expect(compact?.params["juteMaxBuffer"]).toBe(128 << 20);
 });
 

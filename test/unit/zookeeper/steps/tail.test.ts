@@ -12,7 +12,7 @@ function runTail(
   facts: Partial<MoveFacts> = {},
   move: Partial<MoveArgs> = {},
 ) {
-  results.set("fold", { name: "snapshot.2" });
+  results.set("compact", { name: "snapshot.2" });
   const path = "/data/.pulumi-zookeeper-staging/data/version-2/snapshot.2";
   runtime.host("new1").files.set(path, recorded("3.5.9", "snapshot.0"));
   return tail.handler.apply(toContext(tailStep({ ...MOVE, ...move }, { ...FACTS, ...facts })));

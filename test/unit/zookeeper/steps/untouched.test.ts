@@ -19,7 +19,7 @@ function followedTo(zxid: bigint): Run {
   const plan: Run["plan"] = {
     title: "",
     operation: { kind: "move", to: "target" },
-    stages: [{ phase: "switch", steps: [step] }],
+    stages: [{ phase: "cutover", steps: [step] }],
   };
   return {
     ...{

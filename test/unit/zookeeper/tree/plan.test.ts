@@ -37,5 +37,5 @@ test("where nothing is copied, it does not matter who serves of the ensemble tha
 test("what compares the sides copies before: where they differ, going on begins with it", () => {
   const steps = stepsOf(planTreeMove({ ...move, roots: ["/pegasus/lab"] }));
   const kinds = steps.map(({ kind }) => kind);
-  expect(kinds.slice(kinds.indexOf("tree.copy"))).toEqual(["tree.copy", "tree.prove"]);
+  expect(kinds.slice(kinds.indexOf("tree.copy"))).toEqual(["tree.copy", "tree.verifyCopy"]);
 });
