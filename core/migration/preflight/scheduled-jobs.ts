@@ -46,10 +46,8 @@ async function findJobs({ host, folders }: Server): Promise<string[]> {
     dataLogDir: folders.log,
   });
   const versionDirs = [folders.data, folders.log, ...realPaths].map(versionDir);
-  const select = (lines: readonly JobLine[], touches: (line: string, versionDir: string) => boolean) =>
-    lines.flatMap(({ file, line }) =>
-      versionDirs.some((versionDir) => touches(line, versionDir)) ? file : [],
-    );
+  const select = (lines: readonly JobLine[], touches: (line: string, dataPath: string) => boolean) =>
+    lines.flatMap(({ file, line }) => (versionDirs.some((dataPath) => touches(line, dataPath)) ? file : []));
   return [
     ...new Set([...select(commands, commandTouches), ...select(tmpfilesRules, tmpfilesRuleTouches)]),
   ].sort();
@@ -60,30 +58,30 @@ function parseJobLine(entry: string): JobLine {
   return { file, line: words.join(" ") };
 }
 
-function commandTouches(command: string, versionDir: string): boolean {
+function commandTouches(command: string, dataPath: string): boolean {
   if (/\b(zkCleanup|PurgeTxnLog|version-2)\b/.test(command)) return true;
   // A command that merely names a directory above the data, as `df /var` does, is of no interest.
   const descends = /\b(find|rm|tmpwatch|tmpreaper)\b/.test(command);
   return (command.match(/(?<![\w.}/-])\/[\w.*?@+/-]+/g) ?? []).some((path) => {
-    const levels = countLevelsAbove(path, versionDir);
+    const levels = countLevelsAbove(path, dataPath);
     return levels !== undefined && (levels <= 1 || descends);
   });
 }
 
 /** A line is `TYPE PATH MODE USER GROUP AGE`. `D`, `r` and `R` remove at boot; any type with an age, daily. @see tmpfiles.d(5) */
-function tmpfilesRuleTouches(rule: string, versionDir: string): boolean {
+function tmpfilesRuleTouches(rule: string, dataPath: string): boolean {
   const [type = "", path = "", , , , age = "-"] = rule.trim().split(/\s+/);
   const removes = /^[DrR]/.test(type) || (/^[devqQC]/.test(type) && age !== "-");
-  return removes && countLevelsAbove(path, versionDir) !== undefined;
+  return removes && countLevelsAbove(path, dataPath) !== undefined;
 }
 
 /**
  * How many levels a path or glob lies above `version-2`: 1 for the data directory, 0 or less for `version-2` and its content.
  * @returns undefined for an unrelated path, for the root directory, and for a leading wildcard, as in `"$DIR"/*`
  */
-function countLevelsAbove(glob: string, versionDir: string): number | undefined {
+function countLevelsAbove(glob: string, dataPath: string): number | undefined {
   const split = (path: string) => path.split("/").filter((name) => name !== "" && name !== ".");
-  const [patterns, names] = [split(glob), split(versionDir)];
+  const [patterns, names] = [split(glob), split(dataPath)];
   const isRelated = patterns.slice(0, names.length).every((pattern, index) => {
     const source = pattern
       .replace(/[^\w*?]/g, "\\$&")

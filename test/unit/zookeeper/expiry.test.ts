@@ -2,13 +2,12 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
 import { ensembleOf } from "../../../core/zookeeper/server/ensemble-of";
 import { readExpiryScript, restartFor, type Expiry } from "../../../core/zookeeper/server/expiry";
 import { startScript } from "../../../core/zookeeper/server/start-server";
 import { awaitStopScript, stopScript } from "../../../core/zookeeper/server/stop-server";
 import { start, startStep } from "../../../core/zookeeper/steps/service/start";
-import { toDataFiles } from "../data-files";
+import { fakeDataDirectory } from "../data-files";
 import { contextOf, fakeEnsemble, FakeRuntime } from "../runtime";
 import { shellHost } from "../shell";
 import { answering, type State } from "./answering";
@@ -97,13 +96,12 @@ function setUp(states: readonly State[], expiry: Expiry) {
     if (state !== "stopped") expiries.set(host.name, expiry);
     host.dial = async () =>
       answering(!expiries.has(host.name) ? "stopped" : state === "stopped" ? "no quorum" : state);
-    host
+    fakeDataDirectory(host)
       .on(stopScript, () => {
         expiries.delete(host.name);
         restarted.push(host.name);
         return undefined;
       })
-      .on(listFilesScript, () => toDataFiles())
       .on(awaitStopScript, () => ({ isStillRunning: false }))
       .on(startScript, ({ suspendsExpiry }) => {
         expiries.set(host.name, suspendsExpiry ? "suspended" : "normal");

@@ -5,6 +5,7 @@ import { collect, inChunks } from "../protocol/recorded";
 import { listFilesScript, type DataFiles } from "../../../../core/zookeeper/server/data/data-directory";
 import { removeEarlierTail } from "../../../../core/zookeeper/steps/tail/bring-tail";
 import { toDataFiles, fakeDataDirectory } from "../../data-files";
+import { fakeIdleHost } from "../../sockets";
 
 /** The log folder of a server whose dataLogDir is `/logs`. */
 export const LOGS = "/logs/version-2";
@@ -28,6 +29,7 @@ export class Disk extends FakeHost {
     };
     Object.assign(this, access);
     fakeDataDirectory(this);
+    fakeIdleHost(this);
     this.on(removeEarlierTail, () => undefined);
     this.on(listFilesScript, ({ dataDir, dataLogDir }) => ({
       snapshots: this.list(dataDir).snapshots,
