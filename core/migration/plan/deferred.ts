@@ -7,6 +7,8 @@ import { findReachable } from "../../host/reachable";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { closePort } from "../../zookeeper/steps/fence/close-port";
 import { openPort, releaseClientsStep } from "../../zookeeper/steps/cutover/open-port";
+import { cleanStaging } from "../../zookeeper/steps/seed/clean-staging";
+import { stage } from "../../zookeeper/steps/seed/stage";
 import { start, startStep } from "../../zookeeper/steps/service/start";
 import { stop } from "../../zookeeper/steps/service/stop";
 import { earlierMove } from "../state/earlier-move";
@@ -48,6 +50,7 @@ export function listDeferred({ runtime, history }: Sources): (readonly Step[])[]
   return [
     ...history.deferred.map(({ steps }) => steps),
     ...listDeferredUndo(ensemble, history),
+    listStagingToRemove({ runtime, history }),
     ...listRejoins(ensemble, history),
   ];
 }
@@ -71,6 +74,17 @@ function listDeferredUndo(ensemble: Ensemble, { runs, active, lastMoveTo }: Hist
     replace(stop.kind, (name) => startStep(ensemble, { name }, { servesOthers: true })),
     replace(closePort.kind, (name) => releaseClientsStep(ensemble.server(name))),
   ];
+}
+
+/** An undone move may have left its staged copy of the data behind. */
+function listStagingToRemove({ runtime, history: { runs } }: Sources): Step[] {
+  const move = runs.findLast(({ plan }) => stage.isIn(plan));
+  const staging =
+    move && stepsOf(move.plan).find(({ id, kind }) => kind === stage.kind && move.deferredUndo.has(id));
+  if (!staging) return [];
+  const ensembles = { from: runtime.ensemble("source"), to: runtime.ensemble("target") };
+  const step = cleanStaging.step(ensembles, { host: staging.host, params: {} });
+  return isCompletedSince(runs, move, step.id) ? [] : [step];
 }
 
 /** A rollback is planned without the source's unreachable hosts. They rejoin one at a time. */

@@ -3,7 +3,7 @@ import { hasChanges, status } from "./operator";
 import { prepareCluster, SCENARIOS, upAmidClients } from "./scenarios";
 import { otherSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
-import { copyCluster } from "./cluster";
+import { copyCluster, LAYOUTS } from "./cluster";
 import { cutOff, heal, powerOff, STALLED_LEADER, type Fault } from "./faults";
 import { checkFinished, checkSuccess } from "./invariants";
 import { TIME_LIMIT_MS } from "./sample";
@@ -121,6 +121,15 @@ describe("work that an unreachable host has missed", () => {
 
   test("a server that an undo has left replicating is stopped once its host is back", async () => {
     await (await runWithFault("migration (live)", "verify tree", cutOff("zk-new3"))).healAndFinish("source");
+  });
+
+  test("staged files that an undo could not remove are removed once their host is back", async () => {
+    const run = await runWithFault("migration (live)", "compact", cutOff("zk-new1"));
+    const { disk } = run.cluster.servers.find(({ name }) => name === "zk-new1")!;
+    const staging = `${LAYOUTS.target.dataDir}/.pulumi-zookeeper-staging`;
+    expect(disk.exists(staging)).toBe(true);
+    await run.healAndFinish("source");
+    expect(disk.exists(staging)).toBe(false);
   });
 
   test("a copy that an undo has left on the target is cleaned up, also after another attempt has failed", async () => {

@@ -68,6 +68,6 @@ export const stage = defineMoveStep({
     return { lastZxid: set.lastZxid.toString(), trustEmpty: set.trustEmpty, settings, last };
   },
   undo: (context) => removeStaged(context.host, stagingOf(context).folder),
-  // Only a folder is left behind. The next run that stages there empties it.
+  // Only a directory is left behind, and removing it is deferred.
   canSkipUndo: async (_context, failure) => failure instanceof HostUnreachable,
 });

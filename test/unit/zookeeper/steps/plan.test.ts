@@ -109,7 +109,7 @@ test("what is fenced must last, and is undone by starting it; what is set aside 
   for (const { name } of source.servers) {
     expect(steps.find(({ id }) => id === `stop ${name}`)).toMatchObject({ undo: "start", lasting: true });
   }
-  expect(steps.filter(({ id }) => id.startsWith("set aside")).map(({ undo }) => undo)).toEqual(
+  expect(steps.filter(({ id }) => id.startsWith("back up")).map(({ undo }) => undo)).toEqual(
     Array(3).fill("restore version-2"),
   );
   expect(steps.some((one) => one.pointOfNoReturn)).toBe(false);
