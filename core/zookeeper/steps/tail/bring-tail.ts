@@ -5,13 +5,14 @@
  * Reading starts at the last staged transaction, which must still be there. A server that lost the lead may have cut
  * its log back (`Learner.syncWithLeader`, TRUNC). Then the compacted snapshot holds writes that were never acknowledged.
  */
-import { Refusal } from "../../../engine/errors";
+import { defineProblem, Refusal } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
 import { chainLogs, type Chain } from "../../protocol/files/chain-logs";
 import { reachesServer } from "../../protocol/files/choose-set";
 import { NO_LOG_PATTERN, showZxid, zxidOf } from "../../protocol/files/file-name";
 import { TailWriter, type WrittenTail, type TailOptions } from "../../protocol/files/tail-writer";
 import { zxidIn } from "../../protocol/files/txn";
+import { findGap, zxidOrder } from "../../protocol/files/zxid-order";
 import type { CopiedSet } from "../seed/copy-set";
 import { type Folders, listFiles, logsFrom, versionDir } from "../../server/data/data-directory";
 import { checkTail, type ServerLimits } from "../seed/unfit";
@@ -77,19 +78,29 @@ async function* copyTail(
   after: bigint,
 ): AsyncGenerator<Buffer, Chain, void> {
   const where = `${from.name}:${folders.dataLogDir}`;
-  const { logs: present } = await listFiles(from, folders);
+  const { logs: present, snapshots } = await listFiles(from, folders);
   const names = last
     ? present.map((log) => log.name).filter((name) => zxidOf(name) >= zxidOf(last.log))
     : logsFrom(present, after);
   const start = last && { log: last.log, bytes: last.offset };
   /** The staged log, until its first record has turned out to be the last staged transaction. */
   let unconfirmedLog = last?.log;
+  const snapshotZxids = snapshots.map(({ name }) => zxidOf(name));
+  let previous = after;
+  // Zxids alone cannot show that the end of an epoch is missing, but a snapshot in its place does.
+  const refuseSkippedEpochEnd = (next: bigint | undefined) => {
+    const found = findGap(previous, next, { snapshotZxids });
+    if (found !== undefined) throw new Refusal([tailIncompleteProblem(where, previous, found)]);
+  };
   const stream = streamLogs(from, { dataLogDir: folders.dataLogDir, names, start }, (payload, file) => {
     if (unconfirmedLog !== undefined) {
       const found = file === unconfirmedLog ? zxidIn(payload) : undefined;
       if (found !== after) throw cutBack(`${where}/${unconfirmedLog}`, after, found);
       unconfirmedLog = undefined;
     }
+    const zxid = zxidIn(payload);
+    if (zxidOrder(previous, zxid) === "new-epoch") refuseSkippedEpochEnd(zxid);
+    if (zxid > previous) previous = zxid;
     writer.add(payload);
   });
   let step = await stream.next();
@@ -98,10 +109,21 @@ async function* copyTail(
   const chain = chainLogs(where, { name: "what was staged", zxid: after }, step.value);
   const problems = [...chain.problems, ...reachesServer(where, chain.lastZxid, atLeast)];
   if (problems.length > 0) throw new Refusal(problems);
+  refuseSkippedEpochEnd(undefined);
   writer.finish();
   yield* writer.take();
   return chain;
 }
+
+const tailIncompleteProblem = defineProblem(
+  "log-replaced-by-snapshot",
+  (where: string, last: bigint, found: string) => ({
+    where,
+    found: `logs up to ${showZxid(last)}, and then ${found}`,
+    expected: "a log of every transaction since staging",
+    fix: "The server received a snapshot from another leader since. Run the same command again: it copies that snapshot.",
+  }),
+);
 
 function cutBack(where: string, after: bigint, found: bigint | undefined): Refusal {
   return new Refusal([

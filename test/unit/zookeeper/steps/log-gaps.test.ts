@@ -22,6 +22,7 @@ const TORN = { "log.1": logOf(1n, 2n, 3n, 4n).subarray(0, -10) };
 const NEW_EPOCH = { "log.100000001": logOf(EPOCH + 1n) };
 
 const [GAP, CHAIN, BROKEN] = ["live-log-gap", "log-chain-broken", "data-file-broken"];
+const REPLACED = "log-replaced-by-snapshot";
 
 /** The relay and the tail give the last zxid or an error code. The search for changes is complete or not. */
 type Row = [name: string, files: Files, relay: bigint | string, isComplete: boolean, tail: bigint | string];
@@ -43,7 +44,7 @@ test.each<Row>([
     { ...FIRST, "snapshot.0": SNAPSHOT, "snapshot.9": SNAPSHOT, ...NEW_EPOCH },
     GAP,
     false,
-    EPOCH + 1n,
+    REPLACED,
   ],
   [
     "a snapshot at the start of an epoch",
@@ -59,7 +60,7 @@ test.each<Row>([
     { ...FIRST, "snapshot.0": SNAPSHOT, "snapshot.9": SNAPSHOT },
     GAP,
     false,
-    3n,
+    REPLACED,
   ],
 
   ["a torn end", TORN, 3n, true, 3n],
