@@ -191,21 +191,8 @@ export interface Host {
    * @param input what the script reads first. Unlike arguments, this is hidden from `ps` and `pkill -f`.
    */
   spawn<Params>(script: Script<Params, unknown>, params: NoInfer<Params>, input?: string): Promise<Held>;
-  /** Runs a script with `sh -c`. `args` become "$1", "$2", … */
-  script(text: string, args?: readonly string[], options?: RunOptions): Promise<RunResult>;
   /** Starts a shell that waits there, so that the next scripts take less time. Call this before clients have to wait. */
   warmUp(): Promise<void>;
-  /**
-   * Like {@link script}, but for a command of the user. The command is not in the arguments of any process, so a
-   * `pkill -f` in it does not kill the shell that runs it. When its time is up, we stop the command and everything that
-   * it started. The exit code is then 124.
-   * @param options.isBrief it usually ends within seconds. Then it may run in the shell of {@link warmUp}, with the same time limit.
-   */
-  command(
-    text: string,
-    args?: readonly string[],
-    options?: Pick<RunOptions, "timeoutMs" | "accept"> & { readonly isBrief?: boolean },
-  ): Promise<RunResult>;
   /**
    * The content of a file; undefined when there is no such file. Refuses files above 64 MiB.
    * @param options.checkLinks refuses the links that {@link writeFile} refuses. Set it if the content may be written back
@@ -236,13 +223,6 @@ export interface Host {
    * Rejects with {@link DialFailed}.
    */
   dial(port: number, address?: string): Promise<Duplex>;
-  /**
-   * Starts a program that runs until it is released or the connection is lost, for example to hold a lock. We send it a
-   * dot on standard input every five seconds. Resolves when it prints its first line to standard output.
-   * @param input what it reads first. Unlike arguments, this is not shown in a list of processes, so `pkill -f` does
-   * not find it.
-   */
-  hold(argv: readonly string[], input?: string): Promise<Held>;
   /**
    * The same host, for the commands of one run. They wait until the commands of earlier runs have ended. They fail if a
    * later run has begun on the host. Both share one connection, so closing one closes the other.

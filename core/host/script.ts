@@ -66,6 +66,12 @@ export function defineScript<Params extends ScriptParams<Params> = NoParams>(
   };
 }
 
+/** Splits a value of a script's output: `12 a b` becomes `12` and `a b`. */
+export function splitFirstWord(value: string): [first: string, rest: string] {
+  const space = value.indexOf(" ");
+  return space === -1 ? [value, ""] : [value.slice(0, space), value.slice(space + 1)];
+}
+
 /** The command line that runs a script. */
 export function toArgv({ text, args }: ShellText): string[] {
   return ["sh", "-c", text, "sh", ...args];

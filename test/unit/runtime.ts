@@ -1,4 +1,4 @@
-/** Fake hosts with their files in a map. A test answers scripts with `answer`. Ports refuse. Any other request is an error. */
+/** Fake hosts with their files in a map. A test fakes scripts with `on`. Ports refuse. Any other request is an error. */
 import { createHash } from "node:crypto";
 import { HostUnreachable, UnknownHost, MigrationError } from "../../core/engine/errors";
 import type { Step, HandlerContext } from "../../core/engine/step";
@@ -16,18 +16,14 @@ import type { Arguments, RuntimeContext } from "../../core/zookeeper/steps/defin
 import { NO_ARGUMENTS } from "../../core/zookeeper/steps/definition/arguments";
 import type { Ensemble } from "../../core/zookeeper/server/ensemble";
 import { ensembleOf } from "../../core/zookeeper/server/ensemble-of";
-import { LAST_LINE } from "../../core/host/look";
 import { fakeIdleHost } from "./sockets";
 
 export class FakeHost implements Host {
   readonly files = new Map<string, Buffer>();
-  readonly scripts: { text: string; args: readonly string[]; stdin: string }[] = [];
   /** The reason why the host cannot be reached. Absent if it can be. */
   down?: string;
   /** Whether its disk is full. */
   full = false;
-  /** Returns what a script prints. Without this, scripts print nothing. */
-  answer?: (text: string, args: readonly string[], stdin: string) => string;
   /** The first line that a held program prints. */
   holds = "locked";
   released = 0;
@@ -56,19 +52,6 @@ export class FakeHost implements Host {
 
   run(): Promise<RunResult> {
     return Promise.reject(new Error("no program of this host is known to the test"));
-  }
-
-  async script(
-    text: string,
-    args: readonly string[] = [],
-    options: { stdin?: string | Buffer } = {},
-  ): Promise<RunResult> {
-    this.reach();
-    const stdin = String(options.stdin ?? "");
-    this.scripts.push({ text, args, stdin });
-    const stdout = this.answer?.(text, args, stdin) ?? "";
-    const lacksEnd = text.endsWith(LAST_LINE) && !stdout.includes(LAST_LINE);
-    return { code: 0, stdout: lacksEnd ? `${stdout}\n${LAST_LINE}\n` : stdout, stderr: "" };
   }
 
   /** Every call of a script, in order. */
@@ -132,10 +115,6 @@ export class FakeHost implements Host {
     return { code: 0, stdout: this.onUserCommand(command), stderr: "" };
   }
 
-  spawn: Host["spawn"] = () => this.hold();
-
-  command: Host["command"] = (text, args) => this.script(text, args);
-
   async readFile(path: string): Promise<Buffer | undefined> {
     this.reach();
     return this.files.get(onHost(path));
@@ -154,7 +133,7 @@ export class FakeHost implements Host {
     this.files.set(path, Buffer.concat([this.files.get(path) ?? Buffer.alloc(0), Buffer.from(content)]));
   }
 
-  async hold(): Promise<Held> {
+  async spawn(): Promise<Held> {
     this.reach();
     return {
       firstLine: this.holds,

@@ -6,12 +6,6 @@ import { FakeHost } from "./runtime";
 /** @param before shell text at the start of each script, for example a function that replaces a program */
 export function shellHost(name: string, before = ""): FakeHost {
   const host = new FakeHost(name);
-  host.answer = (text, args) => {
-    const argv = ["-c", `${before}\n${text}`, "sh", ...args];
-    const { status, stdout, stderr } = spawnSync("sh", argv, { encoding: "utf8" });
-    if (status !== 0) throw new Error(`exit code ${status}: ${stderr}`);
-    return stdout;
-  };
   host.fallback = (script, params, { accept = [0], stdin }) => {
     const { text, args } = script.render(params);
     const argv = ["-c", `${before}\n${text}`, "sh", ...args];

@@ -94,12 +94,10 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
       const argv = toArgv(script.render(params));
       return nameFailure(script.name, hold(reader, argv, { input, timeoutMs: dialTimeoutMs }));
     },
-    script: (text, args = [], runOptions = {}) => runText(writer, { text, args }, runOptions),
     warmUp: async () => {
       await shell.end();
       await shell.run({ argv: ["true"], turn: writer.turn });
     },
-    command: (text, args = [], runOptions = {}) => runHidden(writer, { text, args }, runOptions),
     readFile: async (path, readOptions = {}) => {
       const from = absolute(name, path);
       await writer.turn?.taken();
@@ -124,7 +122,6 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
       const link = await connection.open();
       return new ChannelSocket(await link.forward(target, port, new Deadline(dialTimeoutMs)), link.lost);
     },
-    hold: (argv, input) => hold(reader, argv, { input, timeoutMs: dialTimeoutMs }),
     inTurn: (turn) => accessOf({ ...reader, turn: new HostTurn(reader, turn) }),
     close: async ({ leaves = false } = {}) => {
       if (leaves) await Promise.all([...appenders.values(), ranges, shell].map((resident) => resident.end()));

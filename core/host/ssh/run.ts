@@ -20,7 +20,7 @@ export async function run(
   return asText(await collect(host, frame(argv, host.turn?.args), options));
 }
 
-/** {@link Host.command}. The host stops the command when its time is up, so we wait a little longer. */
+/** {@link Host.userCommand}. The host stops the command when its time is up, so we wait a little longer. */
 export async function runUserCommand(
   host: Starter,
   text: string,
@@ -88,7 +88,7 @@ export async function collect(
 const HEARTBEAT_MS = 5_000;
 
 /**
- * {@link Host.hold}: starts `argv`, resolves at its first line, and keeps its standard input open until it is
+ * {@link Host.spawn}: starts `argv`, resolves at its first line, and keeps its standard input open until it is
  * released. The program must end when its input ends or is silent for too long. So it ends when this process dies or
  * its network fails.
  * @param options.input what it reads first

@@ -76,7 +76,7 @@ async function askPastFirewall(server: Endpoint, word: Word, options: AskOptions
 }
 
 function runsScripts(host: Dialler): host is Host {
-  return "script" in host;
+  return "query" in host;
 }
 
 async function orLate(asked: Promise<Answer>): Promise<Answer | Late> {

@@ -45,12 +45,10 @@ test("stopped, and cut off before anybody heard of it: the next look still tells
   const runtime = runtimeOf(MOVE, ["ck1"]);
   const host = runtime.host("ck1");
   let runs = true;
-  host.answer = (text) => {
-    if (text === "stop it") {
-      runs = false;
-      throw new Error("the connection is gone");
-    }
-    return "";
+  host.onUserCommand = (command) => {
+    expect(command).toBe("stop it");
+    runs = false;
+    throw new Error("the connection is gone");
   };
   fakeSockets(host, () => ({ listener: runs ? 7 : undefined, peers: ["10.0.0.11:2181"] }));
   const down = ensureServerIsDown.handler;

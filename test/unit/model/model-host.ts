@@ -13,17 +13,16 @@ import type {
   Script,
   Written,
 } from "../../../core/host/contract";
-import { LAST_LINE } from "../../../core/host/look";
 import { onHost } from "../runtime";
 import { formatOwnAddress } from "../sockets";
 import { collect } from "../zookeeper/protocol/recorded";
 import { findMachine, routeToClientPort } from "./clients";
 import { getLeader, isServer, QUORUM_PORT, type Cluster, type Machine, type ServerMachine } from "./cluster";
+import { findProgram, findUserCommand, type CommandModel } from "./commands";
 import { settle } from "./invariants";
 import { NotModelled } from "./not-modelled";
 import { acceptClient, acceptLearner, createSocket } from "./protocols";
-import { findProgram, findScript, type Model } from "./script-texts";
-import { findModel, type HeldModel } from "./script-models";
+import { findModel, type HeldModel, type ScriptContext } from "./script-models";
 import "./scripts/consumers";
 import "./scripts/data";
 import "./scripts/firewall";
@@ -64,19 +63,13 @@ export class ModelHost implements Host {
   }
 
   async run(argv: readonly string[], options?: RunOptions): Promise<RunResult> {
-    const { model, args } = findProgram(argv);
-    return this.execute(model, args, options);
-  }
-
-  async script(text: string, args: readonly string[] = [], options?: RunOptions): Promise<RunResult> {
-    const result = await this.execute(findScript(text), args, options);
-    return text.endsWith(LAST_LINE) ? { ...result, stdout: `${result.stdout}${LAST_LINE}\n` } : result;
+    return this.execute(findProgram(argv), options);
   }
 
   async exec<Params, Result>(script: Script<Params, Result>, params: Params): Promise<Result> {
     await this.roundTrip();
     try {
-      return this.runModel(script, params);
+      return findModel(script)(this.context, params);
     } finally {
       settle(this.cluster);
     }
@@ -84,20 +77,20 @@ export class ModelHost implements Host {
 
   async query<Params, Result>(script: Script<Params, Result>, params: Params): Promise<Result> {
     await this.roundTrip();
-    return this.runModel(script, params);
+    return findModel(script)(this.context, params);
   }
 
-  userCommand: Host["userCommand"] = (command, options) => this.script(command, [], options);
+  async userCommand(command: string, options?: RunOptions): Promise<RunResult> {
+    return this.execute(findUserCommand(command), options);
+  }
 
   async spawn<Params>(script: Script<Params, unknown>, params: Params): Promise<Held> {
     await this.roundTrip();
-    const { firstLine, ports = [], leadsTo } = this.runModel(script, params) as HeldModel;
+    const { firstLine, ports = [], leadsTo } = findModel(script)(this.context, params) as HeldModel;
     for (const port of ports) this.trialPorts.set(`${this.address}:${port}`, leadsTo);
     const release = async () => ports.forEach((port) => this.trialPorts.delete(`${this.address}:${port}`));
     return { firstLine, lost: this.connection.signal, release };
   }
-
-  command: Host["command"] = (text, args, options) => this.script(text, args, options);
 
   async readFile(path: string): Promise<Buffer | undefined> {
     await this.roundTrip();
@@ -148,13 +141,6 @@ export class ModelHost implements Host {
     return socket;
   }
 
-  async hold(argv: readonly string[]): Promise<Held> {
-    throw new NotModelled(
-      `this held program:\n${argv.join(" ")}`,
-      "a file in scripts/, with modelHeldScript",
-    );
-  }
-
   warmUp = () => this.roundTrip();
   inTurn = () => this;
 
@@ -163,12 +149,9 @@ export class ModelHost implements Host {
     this.sockets.clear();
   }
 
-  private runModel<Params, Result>(script: Script<Params, Result>, params: Params): Result {
+  private get context(): ScriptContext {
     const { cluster, machine } = this;
-    return findModel(script)(
-      { cluster, machine, server: machine as ServerMachine, disk: machine.disk },
-      params,
-    );
+    return { cluster, machine, server: machine as ServerMachine, disk: machine.disk };
   }
 
   private connect(port: number, address: string): Duplex | "refused" | "unanswered" {
@@ -186,10 +169,10 @@ export class ModelHost implements Host {
     return "server" in route ? acceptClient(cluster, route.server) : route.failure;
   }
 
-  private async execute(model: Model, args: readonly string[], { accept = [0] }: RunOptions = {}) {
+  private async execute(model: CommandModel, { accept = [0] }: RunOptions = {}) {
     await this.roundTrip();
     try {
-      return { code: 0, stdout: model.run(this.cluster, this.machine, args), stderr: "" };
+      return { code: 0, stdout: model.run(this.context), stderr: "" };
     } catch (error) {
       if (!(error instanceof CommandFailed) || (accept !== "any" && !accept.includes(error.exitCode)))
         throw error;

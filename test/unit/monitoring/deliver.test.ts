@@ -124,8 +124,6 @@ class HostOfAMap {
         this.files.set(path, content.toString());
         return Promise.resolve({ bytes: content.length, sha256: "" });
       },
-      script: unused,
-      command: unused,
       exec: (script, params) => scripts.exec(script, params),
       query: unused,
       userCommand: unused,
@@ -136,7 +134,6 @@ class HostOfAMap {
       writeStream: unused,
       append: unused,
       dial: unused,
-      hold: unused,
       inTurn: () => this.access(),
       close: () => Promise.resolve(),
     };

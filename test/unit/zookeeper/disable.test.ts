@@ -1,5 +1,5 @@
 /** What keeps a stopped server from starting, on real folders. The journeys test that ZooKeeper does not start then. */
-import { spawnSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import {
   mkdirSync,
   mkdtempSync,
@@ -87,7 +87,7 @@ test.each([
 test("what a person on the host is told to do does the same", async () => {
   for (const server of [folders, { ...folders, alone: true }]) {
     await disableServer(host, server);
-    await host.script(enableByHand(server));
+    execFileSync("sh", ["-c", enableByHand(server)]);
     expect(names()).toEqual(["myid", "version-2"]);
   }
 });

@@ -1,6 +1,6 @@
 /** What a host's own settings may put in the way of a server that is not installed yet. */
 import type { Problem } from "../../../engine/errors";
-import { firstAndRest } from "../../../host/look";
+import { splitFirstWord } from "../../../host/script";
 
 const WORDS: Readonly<Record<string, (path: string) => readonly [found: string, fix: string]>> = {
   readOnly: (path) => [`${path} on a file system that is read-only`, "Choose another folder."],
@@ -22,7 +22,7 @@ const WORDS: Readonly<Record<string, (path: string) => readonly [found: string, 
 
 /** @param obstacles `KIND` or `KIND PATH`, as printed by scripts/inspect-host.sh */
 export function readObstacles(where: string, obstacles: readonly string[]): Problem[] {
-  return [...new Set(obstacles)].map(firstAndRest).map(([kind, path]) => {
+  return [...new Set(obstacles)].map(splitFirstWord).map(([kind, path]) => {
     const [what = kind, fix = ""] = WORDS[kind]?.(path) ?? [];
     return {
       code: "host-unfit",

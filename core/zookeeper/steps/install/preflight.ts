@@ -11,8 +11,7 @@ import { homeOf } from "../../config/args";
 import { NO_LOG_PATTERN } from "../../protocol/files/file-name";
 import { checkFolders } from "./check-folders";
 import { lookAtJava, type JavaFacts } from "./java";
-import { firstAndRest } from "../../../host/look";
-import { defineScript, type ScriptOutput } from "../../../host/script";
+import { defineScript, splitFirstWord, type ScriptOutput } from "../../../host/script";
 import { allPortsOf } from "../../config/client-ports";
 import { clientPortsOf } from "../../server/ensemble-of";
 import { readObstacles } from "./obstacles";
@@ -160,7 +159,7 @@ async function observeOther(
 }
 
 function parseInspection(output: ScriptOutput) {
-  const pairs = (key: string) => output.all(key).map(firstAndRest);
+  const pairs = (key: string) => output.all(key).map(splitFirstWord);
   return {
     clockMs: Number(output.first("clock")),
     hasData: output.has("data"),

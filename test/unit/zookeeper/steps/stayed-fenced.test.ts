@@ -30,7 +30,7 @@ test("a stopped server does not serve, and neither does one whose host is gone",
   hosts.host("zk-new2").dial = (port) =>
     hosts
       .host("zk-new2")
-      .script("")
+      .readFile("/")
       .then(() => dial(port));
   hosts.host("zk-new2").down = "no route";
   const step = stayedFencedStep(sideOf("target"), "repoint ck1");

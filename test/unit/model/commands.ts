@@ -1,0 +1,70 @@
+/** What the user's commands, and the programs that run without a shell, do to a fake host. */
+import { CommandFailed } from "../../../core/engine/errors";
+import { startConsumer, stopConsumer } from "./clients";
+import type { Machine } from "./cluster";
+import { NotModelled } from "./not-modelled";
+import type { ScriptContext } from "./script-models";
+
+export interface CommandModel {
+  readonly changesHost: boolean;
+  /** @returns standard output. @throws CommandFailed */
+  run(context: ScriptContext): string;
+}
+
+/** The user's commands for the consumer, by their whole text. None prints anything. */
+const CONSUMER_COMMANDS: Readonly<Record<string, (context: ScriptContext) => unknown>> = {
+  "app restart": ({ cluster }) => startConsumer(cluster),
+  "app stop": ({ cluster }) => stopConsumer(cluster),
+  "app health"({ cluster, machine }) {
+    if (!cluster.consumer.process?.connection) throw createFailure(machine, "no connection to ZooKeeper");
+  },
+  "app pause": ({ cluster }) => (cluster.consumer.areWritersPaused = true),
+  "app resume": ({ cluster }) => (cluster.consumer.areWritersPaused = false),
+};
+
+/** Programs by their first words. Each gets the remaining words, and returns the line that it prints, if any. */
+const PROGRAMS: Readonly<Record<string, (context: ScriptContext, ...args: string[]) => string | void>> = {
+  true: () => undefined,
+  "test -e"({ disk, machine }, path) {
+    if (!disk.exists(path)) throw createFailure(machine, "");
+  },
+  "rm -f --": ({ disk }, ...paths) => paths.forEach((path) => disk.remove(path)),
+  "stat -c %s"({ disk, machine }, path) {
+    if (!disk.exists(path)) throw createFailure(machine, `${path}: No such file or directory`);
+    return String(disk.read(path)?.length);
+  },
+  "stat -L -c %u:%g": () => "1000:1000",
+};
+
+/** @throws NotModelled */
+export function findUserCommand(command: string): CommandModel {
+  const model = CONSUMER_COMMANDS[command];
+  if (!model) throw new NotModelled(`the user's command "${command}".`, "CONSUMER_COMMANDS in commands.ts");
+  return {
+    changesHost: true,
+    run(context) {
+      model(context);
+      return "";
+    },
+  };
+}
+
+/** @throws NotModelled */
+export function findProgram(argv: readonly string[]): CommandModel {
+  for (let length = 1; length <= argv.length; length++) {
+    const model = PROGRAMS[argv.slice(0, length).join(" ")];
+    if (!model) continue;
+    return {
+      changesHost: argv[0] === "rm",
+      run(context) {
+        const line = model(context, ...argv.slice(length));
+        return line ? `${line}\n` : "";
+      },
+    };
+  }
+  throw new NotModelled(`the program ${JSON.stringify(argv)}.`, "PROGRAMS in commands.ts");
+}
+
+function createFailure({ name }: Machine, output: string): CommandFailed {
+  return new CommandFailed(name, "a command", { code: 1, output });
+}
