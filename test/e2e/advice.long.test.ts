@@ -1,7 +1,7 @@
 /**
- * Errors after the fence: each test does what the message says, first in the preview, and looks for every acknowledged
- * write. docs/advice.md lists the tests of all other advice. The tests share one lab, and each begins where the one
- * before has ended.
+ * Checks the advice in errors that occur after the fence. Each test follows the advice, previews and runs it, and
+ * expects every acknowledged write. docs/advice.md lists the tests for all other advice. The tests share one lab, and
+ * each continues from the state that the previous test left.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -29,7 +29,7 @@ const LOST = ["zk-new2", "zk-new3"];
 const reports = mkdtempSync(join(tmpdir(), "advice-"));
 
 let scene: Scene;
-/** Every write whose loss nobody has accepted. */
+/** The paths of all acknowledged writes, except for writes whose loss a test has accepted. */
 const acknowledged: string[] = [];
 
 beforeAll(async () => {
@@ -39,10 +39,10 @@ beforeAll(async () => {
 afterAll(() => scene?.close());
 afterAll(() => rmSync(reports, { recursive: true }));
 
-const args = (change: object = {}) => scene.args((args) => Object.assign(args, change));
+const args = (change: object = {}) => scene.args((input) => Object.assign(input, change));
 
 /**
- * Runs `pulumi up` as advised. Its preview accepts, it succeeds, and the active side has every write.
+ * Runs `pulumi up` with the advised arguments. The preview and the run must succeed, and no write may be missing.
  * @param servers the connect string to read from; by default all servers of the active side
  */
 async function follow(advised: MigrationArgs, servers?: string): Promise<Told> {
@@ -62,7 +62,7 @@ async function withoutStart<T>(host: string, script: string, act: () => Promise<
   return act().finally(() => scene.on(host, 'mv "$1.good" "$1"', script));
 }
 
-/** A client that nobody has declared writes on these servers. */
+/** Writes on the given servers as an undeclared client, and returns the created paths. */
 async function writeOn(names: readonly string[], parent: string): Promise<string[]> {
   const servers = names.map((name) => scene.lab.host(name).spec);
   await untilQuorum(servers);
@@ -71,7 +71,7 @@ async function writeOn(names: readonly string[], parent: string): Promise<string
 
 const power = (how: "kill" | "start") => Promise.all(LOST.map((name) => scene.lab.host(name)[how]()));
 
-test("a new server does not start, and a client writes on the others: once that is fixed, the same command goes on", async () => {
+test("if a target server does not start and a client writes to the others, the same command resumes after the fix", async () => {
   const { undo } = undoGuard.handler;
   jest.spyOn(undoGuard.handler, "undo").mockImplementationOnce(async (context) => {
     acknowledged.push(...(await writeOn(["zk-new1", "zk-new2"], "/early")));
@@ -84,7 +84,7 @@ test("a new server does not start, and a client writes on the others: once that 
   await follow(args());
 });
 
-test("an old server does not start, and a client writes on the others: acceptDataLoss gives up only those writes", async () => {
+test("if a source server does not start and a client writes to the others, acceptDataLoss discards only those writes", async () => {
   await withoutStart("zk-old3", OLD_SERVER, async () => {
     const stopped = await scene.up(args({ active: "source" }));
     expect(stopped.failed).toContain("pulumi up with active: target makes the target serve again");
@@ -99,10 +99,10 @@ test("an old server does not start, and a client writes on the others: acceptDat
   await scene.on("zk-old1", `grep -rq /stray/n4 ${ZK_DATA_LOG_DIR}/version-2.aside-*`);
 });
 
-test("destroy is refused until an argument is changed: up with active: source takes the new one", async () => {
-  // The form in which Pulumi's engine passes them.
+test("if destroy is refused until an argument is changed, up with active: source applies the new argument", async () => {
+  // Pulumi's engine passes the properties as plain JSON.
   const destroy = (change: object) => {
-    const stored = JSON.stringify(scene.arguments((args) => Object.assign(args, { reports }, change)));
+    const stored = JSON.stringify(scene.arguments((input) => Object.assign(input, { reports }, change)));
     return tell(() => zkDataMigration.delete("", JSON.parse(stored) as Record<string, unknown>));
   };
   await withZooKeeper(scene.lab.inventory.new, async (client) => {
@@ -118,7 +118,7 @@ test("destroy is refused until an argument is changed: up with active: source ta
   });
 });
 
-test("most new hosts are gone for good after a live cutover: with acceptDataLoss the source serves again", async () => {
+test("if most target hosts die after a live cutover, acceptDataLoss lets the source serve again", async () => {
   const live = (change = {}) => args({ strategy: "live", ...change });
   expect((await scene.up(live(), diesAt(after("open")))).failed).toContain("dies here");
   await power("kill");
@@ -131,7 +131,7 @@ test("most new hosts are gone for good after a live cutover: with acceptDataLoss
   await follow(live({ active: "source" }));
 });
 
-test("most new hosts lose power after a client has written: once they are back, the same command keeps that", async () => {
+test("if most target hosts lose power after a client's write, the same command keeps the write once they are back", async () => {
   const { failed } = await betweenSteps(
     (onStep) => scene.up(args(), onStep),
     after("zk.awaitQuorum"),
@@ -146,7 +146,7 @@ test("most new hosts lose power after a client has written: once they are back, 
   await follow(args());
 });
 
-test("a rollback has to start over, and a host is missing: once it is back, the same command keeps what a client wrote", async () => {
+test("if a rollback has to start over while a host is down, it keeps a client's writes once the host is back", async () => {
   const back = args({ active: "source" });
   expect((await scene.up(back, diesAt(after("zk.awaitQuorum")))).failed).toContain("dies here");
   acknowledged.push(...(await write(scene.lab.inventory.old, "/meanwhile", 5)));
@@ -159,7 +159,7 @@ test("a rollback has to start over, and a host is missing: once it is back, the 
   await follow(back);
 });
 
-test("no old server starts in an undo: once somebody has started that ensemble, the same command ends the undo", async () => {
+test("if no source server starts during an undo, the same command finishes once the source is started by hand", async () => {
   const back = args({ active: "source" });
   const { oldEnsemble } = scene.lab;
   expect((await scene.up(args(), diesAt(after("zk.awaitQuorum")))).failed).toContain("dies here");
@@ -174,7 +174,7 @@ test("no old server starts in an undo: once somebody has started that ensemble, 
   expect((await follow(back)).said).toContain("zk-new1  restore version-2");
 });
 
-test("somebody starts a new server in an undo: once it is stopped, the same command restores its folders", async () => {
+test("if a target server is started during an undo, the same command restores its data once it is stopped", async () => {
   const back = args({ active: "source" });
   expect((await scene.up(args(), diesAt(after("zk.awaitQuorum")))).failed).toContain("dies here");
   const { undo } = backUpData.handler;
@@ -195,7 +195,7 @@ test("somebody starts a new server in an undo: once it is stopped, the same comm
   expect((await follow(back)).said).toContain("zk-new1  restore version-2");
 });
 
-test("the source loses its files when it stops: it is not restarted empty, and once they are restored the same command works", async () => {
+test("if the source loses its files when it stops, it is not restarted empty, and the move succeeds once they are restored", async () => {
   const live = (active = "target") => args({ strategy: "live", active });
   const { oldEnsemble, inventory } = scene.lab;
   const onOldHosts = (script: string) =>
@@ -220,7 +220,7 @@ test("the source loses its files when it stops: it is not restarted empty, and o
   await follow(live("source"));
 });
 
-test("a firewall keeps clients from the target: up fails and status is critical, until the port is open", async () => {
+test("if a firewall keeps clients from the target, up fails and status is critical until the port is open", async () => {
   const live = (active = "target") => args({ strategy: "live", active });
   const onNewHosts = (script: string) =>
     Promise.all(scene.newEnsemble.map(({ name }) => scene.on(name, script)));
@@ -237,7 +237,7 @@ test("a firewall keeps clients from the target: up fails and status is critical,
   await follow(live("source"));
 });
 
-test("an old host is lost while it replicates: the rollback waits until it is off, and its server rejoins later", async () => {
+test("if a source host is lost while it replicates, the rollback waits until it is off, and its server rejoins later", async () => {
   const NAME = "zk-old2";
   const host = scene.lab.host(NAME);
   const live = (active: string) => args({ strategy: "live", active });
@@ -262,7 +262,7 @@ test("an old host is lost while it replicates: the rollback waits until it is of
   await untilQuorum(scene.lab.oldEnsemble);
 });
 
-describe("a target host is unreachable at a live cutover: once it is back, the next up lets its server serve clients", () => {
+describe("a target host that is unreachable at a live cutover is opened to clients by the next up", () => {
   const NAME = "zk-new3";
   const live = (active = "target") => args({ strategy: "live", active });
 
@@ -287,7 +287,7 @@ describe("a target host is unreachable at a live cutover: once it is back, the n
     expect(await observeStatus(live())).toMatchObject({ level: "ok" });
   }
 
-  test("if only its answers are lost", async () => {
+  test("after the host was cut off from the operator", async () => {
     await migrateWith(() => cutOffFromOperator(scene, NAME));
     await reconnectToOperator(scene, NAME);
     await scene.on(NAME, "flock --wait 60 /var/lib/pulumi-zookeeper/lock true");
@@ -296,7 +296,7 @@ describe("a target host is unreachable at a live cutover: once it is back, the n
     await follow(live("source"));
   });
 
-  test("if it has lost power", async () => {
+  test("after the host lost power", async () => {
     const host = scene.lab.host(NAME);
     await migrateWith(() => host.kill());
     await host.start();
@@ -305,7 +305,7 @@ describe("a target host is unreachable at a live cutover: once it is back, the n
   });
 });
 
-test("a rollback cannot start over, and its host stays away: with active: target the other two serve again", async () => {
+test("if a rollback cannot start over because a host stays down, active: target lets the other two serve again", async () => {
   const back = args({ active: "source" });
   expect((await scene.up(back, diesAt(after("zk.awaitQuorum")))).failed).toContain("dies here");
   await scene.lab.host("zk-new2").kill();
@@ -322,7 +322,7 @@ function newServer(verb: "start" | "stop"): string {
   return `${serviceCommand(scene.target(), verb)} 2>&1`;
 }
 
-/** Waits until the server's answer to `srvr`, or the reason why there is none, has these words. */
+/** Waits until the server's reply to `srvr`, or the connection error, contains `words`. */
 function untilSays(name: string, words: string): Promise<void> {
   return until(`${name}: ${words}`, async () => {
     const answer = await modeOf(scene.lab.host(name).spec);

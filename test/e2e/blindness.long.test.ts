@@ -1,7 +1,8 @@
 /**
- * Makes every observation of a preview fail, and answer nothing. No preview may stay green and say less.
+ * Makes each host query of a preview fail or return nothing, one at a time. The preview must then refuse or report the
+ * gap, and never pass while silently omitting a finding.
  *
- * The observations are not listed here. They are recorded from a preview that has something to say of each kind.
+ * The queries are recorded from a baseline preview that has a finding of every kind.
  */
 import { Duplex } from "node:stream";
 import { CommandFailed } from "../../core/engine/errors";
@@ -38,7 +39,7 @@ const NO_OUTPUT = { code: 0, stdout: "", stderr: "" };
 
 type AnyScript = Script<unknown, unknown>;
 
-/** What each way to look at a host gives if it answers nothing. */
+/** The empty result of each `Host` method that reads from a host. */
 const NOTHING: Readonly<Record<string, (script: AnyScript) => unknown>> = {
   run: () => NO_OUTPUT,
   exec: (script) => script.parse(NO_OUTPUT),
@@ -53,7 +54,7 @@ const NOTHING: Readonly<Record<string, (script: AnyScript) => unknown>> = {
   spawn: () => ({ firstLine: "", release: async () => undefined }),
 };
 
-/** The same script, file or port counts once for all hosts of a kind. */
+/** Names an observation so that the same script, file or port counts once for all hosts of a role. */
 function nameOf(host: Host, method: string, what: unknown): string {
   if (typeof what === "object" && what !== null && "render" in what)
     return nameOf(host, method, (what as AnyScript).name);
@@ -85,7 +86,7 @@ let client: ZooKeeperSession;
 beforeAll(async () => {
   const sourceSettings = ["maxSessionTimeout=90000", "skipACL=yes", "fancy=1"];
   scene = await Scene.bare({ scenario: "clickhouse", znodes: 50, metrics: false, sourceSettings });
-  // Otherwise system.query_log appears between two previews.
+  // Creates system.query_log now, so that the table does not appear between two previews.
   for (const host of withRole(scene.lab.specs, "clickhouse")) await query(host, "SYSTEM FLUSH LOGS");
   client = await openZooKeeper(scene.lab.inventory.old);
   await scene.on("zk-old1", "sed -i '1i # Managed by Puppet' /opt/zookeeper-3.4.14/conf/zoo.cfg");
@@ -102,10 +103,10 @@ function written(): Arguments {
   });
 }
 
-/** Lines that say that something could not be seen. They may stand for what they would have shown. */
+/** Matches a summary line which reports a failed observation, and which may therefore replace other lines. */
 const ADMITS = /could not|cannot|not tested|not ruled out|whoever else|by snapshot, with a longer pause/;
 
-test("no preview stays green and says less", async () => {
+test("no failed observation makes a preview pass with fewer findings", async () => {
   const seeing = await preview(written());
   expect(seeing.refused).toBe("");
   for (const said of ["NOT a consumer", "skipACL=yes", "fancy", "Puppet"])

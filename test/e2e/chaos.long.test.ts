@@ -1,5 +1,5 @@
 /**
- * A seeded sample of the crash explorer, under load: `up` and `destroy` are each killed again and again.
+ * Runs a seeded sample of the crash explorer under load, in which `up` and `destroy` are each killed repeatedly.
  * `npm run chaos` runs the whole explorer.
  */
 import { mkdtempSync, rmSync } from "node:fs";
@@ -32,18 +32,18 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-test("killed on the way forward and in a rollback: nothing lost, nobody on two ensembles, nothing left", async () => {
+test("repeated kills in a migration and a rollback cause no data loss, no split brain and no leftovers", async () => {
   const gaps = gapsOf(SEED);
   for (const name of ["up", "destroy"]) {
     const direction = DIRECTIONS.find((one) => one.name === name)!;
-    const { kills, findings } = await explorer.relay(direction, "again and again", gaps);
-    expect([name, findings, kills > 3]).toEqual([name, [], true]);
+    const { kills, findings: violations } = await explorer.relay(direction, "again and again", gaps);
+    expect([name, violations, kills > 3]).toEqual([name, [], true]);
   }
   expect(explorer.unmeantTexts()).toEqual([]);
   expect(await explorer.end()).toEqual([]);
 });
 
-test("a consumer's host on both ensembles is a split brain, unless sshd only forwards our own connection", async () => {
+test("a consumer host that is connected to both ensembles is a split brain, unless sshd forwards the provider's connection", async () => {
   const { address } = lab.host("zk-new1").spec;
   const watch = new Watch(subjectOf(lab, "clickhouse"));
   const findings = () => {
@@ -51,7 +51,7 @@ test("a consumer's host on both ensembles is a split brain, unless sshd only for
     watch.observe();
     return watch.take();
   };
-  // A stand-in for a server of the target: it only listens.
+  // A fake target server that only listens.
   await hold("zk-new1", `Listen => 5, ReuseAddr => 1, LocalPort => ${ZK_CLIENT_PORT}`);
 
   await withMigrationRuntime(parseMigration(labArguments(lab.inventory)), async (runtime) => {
@@ -66,7 +66,7 @@ test("a consumer's host on both ensembles is a split brain, unless sshd only for
   expect(findings()).toEqual([{ kind: "split brain", what }]);
 });
 
-/** Opens a socket on the host. It stays open until the lab is taken down. */
+/** Opens a socket on the host, which stays open until the lab is shut down. */
 async function hold(host: string, options: string): Promise<void> {
   const program = `my $socket = IO::Socket::INET->new(${options}) or die $@;
     exit if fork; close STDOUT; close STDERR; sleep`;

@@ -1,6 +1,6 @@
 /**
- * Ensembles that are not what the arguments claim, or not what the usual installation is. Each is either moved without a
- * loss, or refused in the preview while nothing has changed.
+ * Tests ensembles that differ from their arguments or from a standard installation. Each must be migrated without loss,
+ * or refused in the preview before anything changes.
  */
 import { formatProblem } from "../../core/engine/errors";
 import type { MigrationArgs } from "../../core/migration/state/args";
@@ -35,7 +35,7 @@ function moving(strategy: "live" | "snapshot", change?: (args: Arguments) => voi
   });
 }
 
-/** The reasons against, or the word `accepted`. */
+/** Returns the reasons for the refusal, or "accepted". */
 async function preview(args: MigrationArgs): Promise<string> {
   const shown = await previewMigration(args, { say: () => undefined });
   return "problems" in shown ? shown.problems.map(formatProblem).join("\n") : "accepted";
@@ -45,7 +45,7 @@ const onOld = (script: string) =>
   Promise.all(scene.lab.oldEnsemble.map(({ name }) => scene.on(name, script)));
 const onNew = (script: string) => Promise.all(scene.newEnsemble.map(({ name }) => scene.on(name, script)));
 
-test("members that are not declared are named, also when the files no longer have them", async () => {
+test("undeclared members are reported, even if zoo.cfg no longer lists them", async () => {
   const leader = await scene.oldLeader();
   const [follower, missing] = scene.lab.oldEnsemble.filter(({ name }) => name !== leader);
   const only = (...names: string[]) =>
@@ -64,7 +64,7 @@ test("members that are not declared are named, also when the files no longer hav
   expect(await preview(only(leader, follower!.name))).toContain(`followed from ${missing!.address},`);
 });
 
-test("a server in a container whose data is not in the declared folder is refused", async () => {
+test("a containerized server whose data is not in the declared directory is refused", async () => {
   const leader = await scene.oldLeader();
   const follower = scene.lab.oldEnsemble.find(({ name }) => name !== leader)!;
   const { name, address } = follower;
@@ -75,7 +75,7 @@ test("a server in a container whose data is not in the declared folder is refuse
       ${enter} unshare -m sh -c 'mount --bind /srv /conf; ${OLD_SERVER} start /conf/zoo.cfg' >/dev/null 2>&1`,
     );
 
-  // Only other hosts reach this one. To its own host, it looks like a member that is down.
+  // Only other hosts can reach the containerized server. From its own host, it looks like a member that is down.
   await scene.on(name, `${OLD_SERVER} stop`);
   await scene.on(name, PUBLISH_BY_NAT, address, address.replace(/\d+$/, "249"));
   try {
@@ -89,12 +89,12 @@ test("a server in a container whose data is not in the declared folder is refuse
     expect(failed).toContain("[server-not-visible]");
     expect(await modeOf(scene.lab.host(leader).spec)).toBe("leader");
   } finally {
-    // The host's network outlives a reset.
+    // A reset does not restore the host's network configuration.
     await scene.on(name, "ip link del docker0");
   }
 });
 
-/** $1 the host's address $2 the container's. */
+/** Publishes a container's client port as Docker does. Arguments: $1 the host's address, $2 the container's address. */
 const PUBLISH_BY_NAT = `set -e
 ip netns add container
 ip link add docker0 type veth peer name eth9 netns container
@@ -104,7 +104,7 @@ ip -n container link set eth9 up; ip -n container link set lo up; ip -n containe
 echo 1 > /proc/sys/net/ipv4/ip_forward
 nft "table ip docker { chain publish { type nat hook prerouting priority -100; ip daddr $1 tcp dport ${ZK_CLIENT_PORT} dnat to $2; }; }"`;
 
-test("servers on zookeeper.properties are checked and move live, and no client on a following host gets in, there and back", async () => {
+test("servers configured by zookeeper.properties migrate and roll back live, and reject local clients while replicating", async () => {
   const file = "/etc/kafka/zookeeper.properties";
   await onOld(`${OLD_SERVER} stop; mkdir -p /etc/kafka; mv ${ZOO_CFG} ${file}; ${OLD_SERVER} start ${file}`);
   await untilQuorum(scene.lab.oldEnsemble);
@@ -139,12 +139,12 @@ test("servers on zookeeper.properties are checked and move live, and no client o
   expect(gotIn[2]).toContain("127.0.0.1");
 });
 
-/** As root. $1 the host's address. Prints each address that lets it in. */
+/** Prints each local address on which root can connect to the client port. Argument: $1 the host's address. */
 const CONNECT = `for address in "$1" 127.0.0.1 127.0.1.1 ::1; do
   if (exec 3<>"/dev/tcp/$address/${ZK_CLIENT_PORT}") 2>/dev/null; then echo "$address"; fi
 done`;
 
-test("a move by snapshot needs no right on / or /zookeeper: there, back, and there again", async () => {
+test("a migration, a rollback and a second migration by snapshot need no permission on / or /zookeeper", async () => {
   await write(oldServers(), "/app", 1);
   const admin = await connectZooKeeper({
     host: dialDirectly(scene.lab.oldEnsemble[0]),
@@ -164,7 +164,7 @@ test("a move by snapshot needs no right on / or /zookeeper: there, back, and the
   expect(await children(newServers())).toContain("after");
 });
 
-test("a target that others use is not overwritten, whether it runs or not, until its data is renamed", async () => {
+test("a target that others use is not overwritten, running or not, until its data directories are renamed", async () => {
   const args = moving("snapshot");
   await onNew(serviceCommand(args.target, "start"));
   await untilQuorum(scene.newEnsemble);

@@ -1,6 +1,6 @@
 /**
- * The ordinary move of ClickHouse 18.16, with the real Pulumi CLI and under load. This version cannot reload its
- * ensemble, and refuses inserts without one. So its writers are paused, and its servers are restarted.
+ * Migrates ClickHouse 18.16 under load with the real Pulumi CLI. This version cannot reload its ZooKeeper settings and
+ * rejects inserts without ZooKeeper, so its writers are paused and its servers are restarted.
  */
 import { ended } from "./harness/expect";
 import { useStage } from "./harness/stage";

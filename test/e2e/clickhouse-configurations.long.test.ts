@@ -1,6 +1,6 @@
 /**
- * ClickHouse 25.8 as people configure it: other files, auxiliary ensembles, users with few grants, HTTPS. Each trap is
- * either moved, or refused before anybody is fenced.
+ * Tests real-world configurations of ClickHouse 25.8: other files, auxiliary ensembles, users with few grants, and
+ * HTTPS. Each must be migrated, or refused before the fence.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -43,14 +43,14 @@ afterAll(async () => {
 });
 
 function args(consumer: object = {}, migration: object = {}): MigrationArgs {
-  return scene.args((args) => {
-    args.consumers = args["lab consumers"] as Arguments["consumers"];
-    Object.assign(args.consumers["clickhouse"]!, consumer);
-    Object.assign(args, { reports: folder }, migration);
+  return scene.args((input) => {
+    input.consumers = input["lab consumers"] as Arguments["consumers"];
+    Object.assign(input.consumers["clickhouse"]!, consumer);
+    Object.assign(input, { reports: folder }, migration);
   });
 }
 
-/** The reasons against, or the summary. */
+/** Returns the reasons for the refusal, or the preview's summary. */
 async function preview(migration = args()): Promise<string> {
   const { said, failed } = await tell(async (say) => {
     const shown = await previewMigration(migration, { say: () => undefined });
@@ -83,7 +83,7 @@ async function expectUp(migration: MigrationArgs): Promise<string> {
   return said;
 }
 
-/** Inserts and SELECTs that are never paused, and do not retry. */
+/** Runs `act` under inserts and SELECTs that are never paused or retried, and expects that none of them fails. */
 async function underLoad(act: () => Promise<unknown>): Promise<void> {
   let [rows, going] = [0, true];
   const errors: string[] = [];
@@ -100,7 +100,7 @@ async function underLoad(act: () => Promise<unknown>): Promise<void> {
   await expectRowsOf(scene.lab.clickhouse, "load", rows);
 }
 
-describe("the server is asked what it uses", () => {
+describe("the loaded configuration is queried from the server", () => {
   test("a metrika.xml that nothing includes is refused as configPath, and otherwise left alone", async () => {
     const stale = `<yandex><zookeeper-servers>${node(old)}</zookeeper-servers></yandex>`;
     await onBoth((host) => put(host, METRIKA_XML, stale));
@@ -112,7 +112,7 @@ describe("the server is asked what it uses", () => {
     expect(await read(ck1, METRIKA_XML)).toBe(stale);
   });
 
-  test("auxiliary ensembles on the same servers go over too, also hidden or by name, and with an identity", async () => {
+  test("auxiliary ensembles on the source are repointed too, even if hidden, addressed by name, or using an identity", async () => {
     const identity = "<identity>clickhouse:s3cret</identity>";
     const files = {
       [ZOOKEEPER_XML]: xml(`<zookeeper>${node(old)}${identity}</zookeeper>`),
@@ -175,7 +175,7 @@ describe("the server is asked what it uses", () => {
     expect(said).toMatch(new RegExp(`REFUSED ck2:${ZOOKEEPER_XML}: found .*incl`));
   });
 
-  test("a cluster that is not healthy, and a user who does not see the tables: refused, with what to do", async () => {
+  test("an unhealthy cluster and a user who cannot see the tables are refused with advice", async () => {
     await query(ck1, "CREATE USER blind");
     await query(ck1, "GRANT SELECT ON system.* TO blind");
     expect(await preview(args({ query: { user: "blind" } }))).toMatch(
@@ -193,7 +193,7 @@ describe("the server is asked what it uses", () => {
     expect(said).toMatch(/ck2: found nothing that listens on port 8123.*Start ClickHouse/);
   });
 
-  test("the preview says what writers will feel, from the settings and the query log", async () => {
+  test("the preview derives the impact on writers from the settings and the query log", async () => {
     await onBoth((host) => query(host, "SYSTEM FLUSH LOGS"));
     const quiet = await preview();
     expect(quiet).toContain("inserts wait and do not fail, for up to 143 s (async inserts: 120 s)");
@@ -214,8 +214,8 @@ describe("the server is asked what it uses", () => {
   });
 });
 
-describe("what the cutover needs is tried before the fence", () => {
-  test("a file in config.d that does not parse, or that does not load", async () => {
+describe("the prerequisites of the cutover are checked before the fence", () => {
+  test("a file in config.d that does not parse or load is refused", async () => {
     await put(
       ck2,
       `${CONFIG_D}/drop.xml`,
@@ -246,7 +246,7 @@ describe("what the cutover needs is tried before the fence", () => {
     await underLoad(() => expectUp(args(mover, { active: "source" })));
   });
 
-  test("HTTPS: the certificate is verified", async () => {
+  test("the HTTPS certificate is verified", async () => {
     const make =
       "cd /etc/clickhouse-server; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ck " +
       '-addext "subjectAltName=IP:$1" -keyout key.pem -out cert.pem 2>/dev/null; chmod 644 key.pem; cat cert.pem';
@@ -283,7 +283,7 @@ describe("the canary", () => {
     const migration = args({ query: { cluster: "lab_cluster" } });
     expect((await scene.forward(migration)).failed).toBe("");
     expect((await scene.up(migration, diesAt(after("ck.canary")))).failed).toContain("dies here");
-    // As a kill in the middle leaves it.
+    // Recreates the canary table that a kill in the middle of the step would leave behind.
     const name = `pulumi_zookeeper_canary_${migrationId(migration).replace("migration-", "")}_0badf00d`;
     await query(
       ck2,
@@ -308,8 +308,8 @@ describe("the canary", () => {
   });
 });
 
-describe("the edit is the cutover", () => {
-  test("killed right after it: what the server then writes to the target is rolled back with the rest", async () => {
+describe("the configuration edit takes effect immediately", () => {
+  test("after a kill just after the edit, the rollback keeps what the server wrote to the target", async () => {
     const migration = args();
     const { failed } = await scene.up(migration, diesAt(after("ck.edit")));
     expect(failed).toContain("dies here");
@@ -325,7 +325,7 @@ describe("the edit is the cutover", () => {
 describe("fence consumersOnly", () => {
   const shared = (more: object = {}) => args({}, { fence: "consumersOnly", ...more });
 
-  test("no server is stopped, and no insert or SELECT fails, there and back", async () => {
+  test("a migration and a rollback stop no server and fail no insert or SELECT", async () => {
     const before = await pids();
     await underLoad(async () => {
       expect(await expectUp(shared())).toContain("block ClickHouse's connections to the old servers");
@@ -336,7 +336,7 @@ describe("fence consumersOnly", () => {
     expect(await rules()).toEqual(["", ""]);
   });
 
-  test("a host that boots before it is repointed has lost its rules: what it writes is kept by a rollback", async () => {
+  test("a rollback keeps the writes of a host that rebooted and lost its firewall rules before it was repointed", async () => {
     expect((await scene.forward(shared())).failed).toBe("");
     await scene.lab.host("ck1").kill();
     await scene.lab.host("ck1").start();
@@ -349,7 +349,7 @@ describe("fence consumersOnly", () => {
     expect(await rules()).toEqual(["", ""]);
   });
 
-  test("a move that fails behind the fence lets the inserts go on", async () => {
+  test("inserts resume if the move fails after the fence", async () => {
     await underLoad(async () => {
       const { failed } = await betweenSteps(
         (onStep) => scene.forward(shared(), onStep),

@@ -1,10 +1,10 @@
 /**
- * A ClickHouse host loses its power, or the operator cannot reach it, at every phase of a move. The move succeeds, or
- * fails within a time limit with a message that names the host. Once the host is back, the same command succeeds. Then
- * the replicas are writable, and both have every row. The tests of a version share one lab. The last one moves forward, with
- * everything that the others have left behind.
+ * A ClickHouse host loses power or becomes unreachable for the operator, in each phase of a move. The move must
+ * succeed, or fail in bounded time with a message that names the host. Once the host is back, the same command must
+ * succeed and leave both replicas writable with every row. The tests for a version share one lab, and the last test
+ * migrates with everything that the others left behind.
  *
- * These moves are by snapshot. clickhouse-live-faults.long.test.ts has the same faults with the default strategy.
+ * These moves are by snapshot. clickhouse-live-faults.long.test.ts injects the same faults with the default strategy.
  */
 import type { MigrationArgs } from "../../core/migration/state/args";
 import { previewMigration } from "../../core/migration/operations/preview";
@@ -27,9 +27,9 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
   afterAll(() => scene?.close());
 
   const args = (active: ActiveSide) =>
-    scene.args((args) => {
-      args.consumers = args["lab consumers"] as Arguments["consumers"];
-      args["active"] = active;
+    scene.args((input) => {
+      input.consumers = input["lab consumers"] as Arguments["consumers"];
+      input["active"] = active;
     });
 
   let row = 0;
@@ -43,7 +43,7 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
     await expectRows(written);
   });
 
-  describe("what is left takes a write after the copy: refused, and the rollback has what was written", () => {
+  describe("a write to the source after the copy stops the migration, and the rollback keeps the write", () => {
     async function refusedThenBack(to: (active: ActiveSide) => MigrationArgs, boot: () => Promise<unknown>) {
       const told = await happening(
         (onStep) => scene.up(to("target"), onStep),
@@ -62,14 +62,14 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
       return failed;
     }
 
-    test("fence consumersOnly: a server of ClickHouse boots", async () => {
+    test("with fence consumersOnly, when a ClickHouse host reboots", async () => {
       const onlyConsumers = (active: ActiveSide) => ({ ...args(active), fence: "consumersOnly" as const });
       const failed = await refusedThenBack(onlyConsumers, async () => undefined);
       expect(failed).toContain("ck1 (connected to 10.");
       expect(failed).toContain("was started after it was fenced");
     });
 
-    test("fence stopSource: the old host boots, which starts no server, and somebody starts it all the same", async () => {
+    test("with fence stopSource, when the source host reboots and its disabled server is started by hand", async () => {
       const failed = await refusedThenBack(args, async () => {
         for (const { name } of scene.lab.oldEnsemble) {
           await scene.lab.host(name).kill();
@@ -91,7 +91,7 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
     });
   });
 
-  test("ck2 never comes back: taken out of the arguments, it keeps nobody from going on or back", async () => {
+  test("a replica that never comes back blocks neither direction once it is removed from the arguments", async () => {
     const without = (active: ActiveSide) => {
       const [clickhouse] = args(active).consumers;
       if (clickhouse?.kind !== "clickhouse") throw new Error("the lab's consumer is ClickHouse");
@@ -109,13 +109,13 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
     expect(await within(scene.up(without("source")))).toMatchObject({ failed: "" });
     await untilWritable(scene.lab.clickhouse.slice(0, 1));
     await scene.lab.host("ck2").start();
-    // To use this host again, you put its file back from the saved original.
+    // A user would bring this host back by restoring its configuration from the backup.
     await scene.on("ck2", 'cp -p /var/lib/pulumi-zookeeper/*/originals"$1" "$1"', METRIKA_XML);
     await scene.on("ck2", `${CLICKHOUSE_SERVICE} restart`);
     await expectRows(written);
   });
 
-  test("a half done move: preview says what up will do; once undone, the next one waits until ClickHouse works with its ensemble again", async () => {
+  test("the preview of an interrupted move says what up will do, and a move after the undo waits for ClickHouse to recover", async () => {
     const written = ++row;
     await insert(written);
     const dies = diesAt(after("zk.start"));

@@ -1,9 +1,10 @@
 /**
- * ClickHouse 25.8 with all that it can keep in ZooKeeper: 300 replicated tables, a Replicated database, the queue of ON
- * CLUSTER, a KeeperMap table and users. It also has an auxiliary ensemble on another server, which must not notice
- * anything. config.d names the ensembles, and the arguments do not say where. Its clients are never paused.
+ * Migrates ClickHouse 25.8 with everything that it can store in ZooKeeper: 300 replicated tables, a Replicated
+ * database, the ON CLUSTER queue, a KeeperMap table and users. An auxiliary ensemble on another server must be
+ * unaffected. The ensembles are configured in config.d, in a file that the arguments do not name. Clients are never
+ * paused.
  *
- * After each move, each of these takes a write on one replica, and the other replica has all writes so far.
+ * After each move, every feature takes a write on one replica, and the other replica must have all writes so far.
  */
 import { query, untilWritable } from "../lab/clickhouse";
 import { ENSEMBLE_FILES } from "../lab/clickhouse-config";
@@ -38,25 +39,25 @@ beforeAll(async () => {
   await stage.startUnpausedLoad();
 });
 
-test("up", async () => {
+test("up migrates every feature without disturbing clients", async () => {
   expect(ended(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
   await expectOn("new");
 });
 
-test("rollback: the file is as it was", async () => {
+test("a rollback restores the configuration file exactly", async () => {
   stage.configure((config) => (config["active"] = "source"));
   expect(ended(await stage.pulumi.up())).toMatch(/DONE +the source is active/);
   await expectOn("old");
   expect(files(ENSEMBLE_FILES["config.d"])).toEqual(before.main);
 });
 
-test("up again", async () => {
+test("a second migration succeeds", async () => {
   stage.configure();
   expect(ended(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
   await expectOn("new");
 });
 
-test("finalize: everything works without the old ensemble and its data", async () => {
+test("after finalizing, everything works without the source and its data", async () => {
   stage.configure((config) => {
     config["finalized"] = true;
     config.options["cleanUpSource"] = true;
@@ -67,7 +68,7 @@ test("finalize: everything works without the old ensemble and its data", async (
 });
 
 async function expectOn(side: "old" | "new"): Promise<void> {
-  // No wait: the move has said that all tables work.
+  // There is no need to poll, because the move has already verified that all tables are writable.
   expect(await onEach("SELECT countIf(database = 'many'), sum(is_readonly) FROM system.replicas")).toEqual([
     "300\t0",
     "300\t0",
@@ -146,7 +147,7 @@ async function logIn({ address }: HostSpec, n: number): Promise<string> {
   return (await response.text()).trim();
 }
 
-async function forMany(act: (table: string) => Promise<unknown>): Promise<void> {
+async function forMany(act: (tableName: string) => Promise<unknown>): Promise<void> {
   for (let at = 0; at < MANY.length; at += AT_A_TIME)
     await Promise.all(MANY.slice(at, at + AT_A_TIME).map(act));
 }

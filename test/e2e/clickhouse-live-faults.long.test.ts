@@ -1,7 +1,7 @@
 /**
- * A ClickHouse host is lost during moves with the default strategy, which is live here. Once it is back, the same command
- * succeeds, and both replicas have every row. Each test goes on where the one before has ended.
- * 25.8 reloads its configuration. 18.16 is restarted.
+ * A ClickHouse host is lost during live moves. Once the host is back, the same command must succeed, and both replicas
+ * must have every row. Version 25.8 reloads its configuration, while 18.16 is restarted. Each test continues from the
+ * state that the previous test left.
  */
 import type { Arguments } from "../lab/arguments";
 import { expectRowsOf, insertRow } from "./direct/rows";

@@ -1,4 +1,4 @@
-/** ClickHouse dials the TLS port, shows a certificate, and verifies the servers'. Its clients are never paused. */
+/** ClickHouse connects to ZooKeeper with mutual TLS. Its clients are never paused. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { CLICKHOUSE_SERVICE, METRIKA_XML, query, serverInUse, untilWritable } from "../lab/clickhouse";
@@ -53,7 +53,7 @@ test("without secure, the preview says that ClickHouse needs it", async () => {
   expect(refused(await stage.pulumi.preview())).toContain("[consumer-on-other-port]");
 });
 
-test("init writes secure", async () => {
+test("init writes secure: true for a consumer that uses TLS", async () => {
   stage.pulumi.configure({ reports: undefined });
   const answers = ["restart", "stop"].map(
     (verb) => `consumers.clickhouse.${verb}=${CLICKHOUSE_SERVICE} ${verb}`,
@@ -76,7 +76,7 @@ test("an auxiliary ensemble on the source's plain port would stay behind, and is
   expect(refused(preview)).toContain("[clickhouse-source-by-other-address]");
 });
 
-test("up and destroy: no statement fails, no server is restarted, and both replicas have every row", async () => {
+test("up and destroy fail no statement, restart no server and lose no row", async () => {
   configureSecure();
   const before = stage.clickhouse.map(metrikaOf);
   await stage.startUnpausedLoad();

@@ -1,9 +1,10 @@
 /**
- * What happens to ClickHouse 18.16, which is stopped and restarted, and to its writers when a move fails half way, when ClickHouse is repointed too early, and
- * when the old ensemble continues to serve others. The tests share one lab, and each goes on where the one before has
- * ended, unless it resets the lab.
+ * Tests ClickHouse 18.16, which has to be restarted, and its writers when a move fails halfway, when ClickHouse is
+ * repointed too early, and when the source keeps serving other clients. The tests share one lab, and each continues
+ * from the previous test's state unless it resets the lab.
  *
- * The moves are by snapshot, where ClickHouse stays fenced until it is repointed. go-over.long.test.ts has the live ones.
+ * The moves are by snapshot, so ClickHouse stays fenced until it is repointed. For live moves, see
+ * clickhouse-18-live.long.test.ts.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { migration as zkDataMigration } from "../../core/resources/migration";
@@ -32,19 +33,19 @@ beforeAll(async () => {
 });
 afterAll(() => scene.close());
 
-/** ClickHouse, with writers that leave a line on ck1 when they are paused and resumed. */
-function withWriters(args: Arguments): void {
-  args.consumers = args["lab consumers"] as Arguments["consumers"];
+/** Adds ClickHouse as a consumer, with pause and resume commands that each append a line to a file on ck1. */
+function withWriters(input: Arguments): void {
+  input.consumers = input["lab consumers"] as Arguments["consumers"];
   const tellOf = (what: string) => [{ run: `echo ${what} >> /var/tmp/writers`, on: "ck1" }];
-  Object.assign(args.consumers["clickhouse"]!, {
+  Object.assign(input.consumers["clickhouse"]!, {
     writers: { pause: tellOf("pause"), resume: tellOf("resume") },
   });
 }
 
-function args(change: (args: Arguments) => void = () => undefined): MigrationArgs {
-  return scene.args((args) => {
-    withWriters(args);
-    change(args);
+function args(change: (input: Arguments) => void = () => undefined): MigrationArgs {
+  return scene.args((input) => {
+    withWriters(input);
+    change(input);
   });
 }
 
@@ -52,7 +53,7 @@ const writers = async () => (await scene.on("ck1", "cat /var/tmp/writers 2>/dev/
 const config = (host: string) => scene.on(host, 'cat "$1"', METRIKA_XML);
 const addresses = (servers: readonly { address: string }[]) => servers.map(({ address }) => address);
 
-/** A move forward. Once the source is stopped, a target host loses its power. */
+/** Runs a migration in which `victim` loses power once the source has stopped. */
 const forwardLosing = (victim: LabHost) =>
   betweenSteps(
     (onStep) => scene.forward(args(), onStep),
@@ -69,9 +70,9 @@ async function repointAll(migration: MigrationArgs): Promise<Told> {
 describe("before a move", () => {
   test("a migration that begins with the source active touches no consumer", async () => {
     const before = await config("ck1");
-    const stay = args((args) => {
-      args["active"] = "source";
-      args.consumers["clickhouse"]!["restart"] = "false";
+    const stay = args((input) => {
+      input["active"] = "source";
+      input.consumers["clickhouse"]!["restart"] = "false";
     });
     const { said, failed } = await scene.up(stay);
     expect([said, failed]).toEqual(["", ""]);
@@ -79,7 +80,7 @@ describe("before a move", () => {
     expect(await writers()).toEqual([""]);
   });
 
-  test("a consumer alone is not repointed before its data is there, and nothing of it is touched", async () => {
+  test("a consumer is neither repointed nor touched before its data has moved", async () => {
     const before = await config("ck1");
     const { failed } = await repointAll(args());
     expect(failed).toContain("the migration's active side is source; expected target");
@@ -89,9 +90,9 @@ describe("before a move", () => {
     expect(await writers()).toEqual([""]);
   });
 
-  test("a cluster that ClickHouse does not know is a refusal before anybody is fenced", async () => {
-    const wrong = args((args) =>
-      Object.assign(args.consumers["clickhouse"]!, { query: { cluster: "nowhere" } }),
+  test("a cluster name that ClickHouse does not know is refused before the fence", async () => {
+    const wrong = args((input) =>
+      Object.assign(input.consumers["clickhouse"]!, { query: { cluster: "nowhere" } }),
     );
     const { failed } = await scene.forward(wrong);
     expect(failed).toMatch(/no cluster nowhere, only lab_cluster.*\[clickhouse-cluster-missing\]/);
@@ -102,17 +103,17 @@ describe("before a move", () => {
 describe("the first move", () => {
   beforeEach(() => scene.reset());
 
-  test("the servers go by names, and ClickHouse is stopped before its ensemble: there with distributed DDL, and back", async () => {
+  test("a migration and a rollback work with host names, distributed DDL, and ClickHouse stopped before its ensemble", async () => {
     await insertRow(scene.lab.clickhouse, "names", 1);
-    const named = (args: Arguments) => {
-      // Names and `fence: stopped` matter to the default strategy, too.
-      delete args["strategy"];
-      for (const [name, host] of Object.entries({ ...args.source.hosts, ...args.target.hosts }))
+    const named = (input: Arguments) => {
+      // Uses the default strategy, to which host names and `fence: stopped` apply too.
+      delete input["strategy"];
+      for (const [name, host] of Object.entries({ ...input.source.hosts, ...input.target.hosts }))
         host.address = name;
     };
-    const stopped = args((args) => {
-      named(args);
-      Object.assign(args.consumers["clickhouse"]!, { fence: "stopped", query: { cluster: "lab_cluster" } });
+    const stopped = args((input) => {
+      named(input);
+      Object.assign(input.consumers["clickhouse"]!, { fence: "stopped", query: { cluster: "lab_cluster" } });
     });
 
     const { said, failed } = await scene.up(stopped);
@@ -127,7 +128,7 @@ describe("the first move", () => {
     await expectRowsOf(scene.lab.clickhouse, "names", 1);
   });
 
-  test("a target host loses power after the fence: the source serves again by itself, and the next run goes through", async () => {
+  test("if a target host loses power after the fence, the source serves again automatically and the next run succeeds", async () => {
     const before = await readTree(scene.lab.inventory.old, "/seed");
     const victim = scene.lab.host("zk-new2");
     const { said, failed } = await forwardLosing(victim);
@@ -153,16 +154,16 @@ describe("the first move", () => {
 });
 
 describe("after a move", () => {
-  // This moves only if the test before has not ended on the target.
+  // Does nothing if the previous test already ended on the target.
   beforeEach(async () => {
     expect((await scene.up(args())).failed).toBe("");
     await scene.on("ck1", "rm -f /var/tmp/writers");
   });
 
-  test("a file that somebody changed after the move is seen by refresh and preview, and put right while the writers go on", async () => {
+  test("a file that was edited after the move shows as drift, and is corrected without pausing the writers", async () => {
     const moved = await config("ck1");
     const migration = scene.arguments(withWriters);
-    // The form in which Pulumi's engine passes them.
+    // Pulumi's engine passes the properties as plain JSON.
     const given = JSON.stringify({ consumer: migration.consumers["clickhouse"], migration });
     const properties = JSON.parse(given) as Record<string, unknown>;
     const sees = async () => {
@@ -184,10 +185,10 @@ describe("after a move", () => {
     expect(await writers()).toEqual([""]);
   });
 
-  test("from a rollback that stopped half way, forward again: ClickHouse is not asked to work before it can, joins nothing that is not proved, and stays fenced where that fails", async () => {
-    const back = args((args) => {
-      args["active"] = "source";
-      args.consumers["clickhouse"]!["restart"] = "false";
+  test("a migration after an unfinished rollback keeps ClickHouse fenced until the data is verified, even if it fails", async () => {
+    const back = args((input) => {
+      input["active"] = "source";
+      input.consumers["clickhouse"]!["restart"] = "false";
     });
     expect((await scene.back(back)).failed).toBe("");
     expect((await repointAll(back)).failed).toContain("clickhouse stays fenced. Continue rolling back");
@@ -208,15 +209,15 @@ describe("after a move", () => {
     expect((await writers()).slice(-2)).toEqual(["pause", "resume"]);
   });
 
-  test("there and back and there again before ClickHouse had followed: its writers go on all the same", async () => {
+  test("writers are resumed if a rollback is reversed before ClickHouse was repointed", async () => {
     expect((await scene.back(args())).failed).toBe("");
     expect((await scene.up(args())).failed).toBe("");
     await untilWritable(scene.lab.clickhouse);
     expect(await writers()).toEqual(["pause", "pause", "resume"]);
   });
 
-  test("until ClickHouse is repointed to the source the target is left stopped; started by hand, it is told to be stopped again", async () => {
-    const back = args((args) => (args["active"] = "source"));
+  test("the target stays stopped until ClickHouse is repointed to the source, and must be stopped again if started by hand", async () => {
+    const back = args((input) => (input["active"] = "source"));
     expect((await scene.back(back)).failed).toBe("");
 
     const another = scene.target((target) => Object.assign(target["jvm"] as object, { maxHeap: "640m" }));
@@ -228,7 +229,7 @@ describe("after a move", () => {
     expect(installed.said).toMatch(/zk-new3 +write java.env/);
     expect(await Promise.all(scene.newEnsemble.map(modeOf))).not.toContain("leader");
 
-    const [dead, ...others] = scene.newEnsemble;
+    const [dead, ...survivors] = scene.newEnsemble;
     const start = serviceCommand(another, "start");
     await Promise.all(scene.newEnsemble.map(({ name }) => scene.startAllTheSame(name, start)));
     await untilQuorum(scene.newEnsemble);
@@ -240,7 +241,7 @@ describe("after a move", () => {
 
     await scene.lab.host(dead!.name).kill();
     const advice = /on each of its hosts: (.*); then run/.exec(failed)?.[1] ?? "false";
-    await Promise.all(others.map(({ name }) => scene.on(name, advice)));
+    await Promise.all(survivors.map(({ name }) => scene.on(name, advice)));
     expect((await repointAll(back)).failed).toBe("");
     expect(await config("ck1")).toBe(original);
     await untilWritable(scene.lab.clickhouse);
@@ -253,10 +254,10 @@ describe("after a move", () => {
 });
 
 describe("fence consumersOnly", () => {
-  const others = () => args((args) => (args["fence"] = "consumersOnly"));
+  const others = () => args((input) => (input["fence"] = "consumersOnly"));
   beforeAll(() => scene.reset());
 
-  test("anyone who writes on is found out, and ClickHouse runs on the source again", async () => {
+  test("a client that keeps writing is detected, and ClickHouse runs on the source again", async () => {
     await withZooKeeper(scene.lab.inventory.old, async (client) => {
       await client.create("/late", "");
       let writing: Promise<void> | undefined;
@@ -278,7 +279,7 @@ describe("fence consumersOnly", () => {
     expect(await writers()).toEqual(["pause", "resume"]);
   });
 
-  test("the source serves others on, ClickHouse is with the new servers alone", async () => {
+  test("the source keeps serving other clients, while ClickHouse uses only the target", async () => {
     await withZooKeeper(scene.lab.inventory.old, async (client) => {
       await client.create("/others", "are at rest");
       expect((await scene.forward(others())).failed).toBe("");
@@ -298,13 +299,13 @@ describe("fence consumersOnly", () => {
     }
   });
 
-  test("the source's list of hosts is changed after the move: refused, since the target has the only newest data", async () => {
+  test("changing the source's hosts after the move is refused, because only the target has the latest data", async () => {
     expect((await scene.up(others())).failed).toBe("");
     const written = await write(scene.lab.inventory.new, "/since", 3);
     for (const active of ["target", "source"]) {
-      const changed = (args: Arguments) => {
-        Object.assign(args, { fence: "consumersOnly", active });
-        delete args.source.hosts["zk-old3"];
+      const changed = (input: Arguments) => {
+        Object.assign(input, { fence: "consumersOnly", active });
+        delete input.source.hosts["zk-old3"];
       };
       const refusal = expect.stringMatching(
         /migration-\w+ on .*zk-new1.*: found another migration of these hosts, whose data is on its target: move zk-old1, zk-old2, zk-old3 to zk-new1/,

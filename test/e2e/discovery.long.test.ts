@@ -1,4 +1,4 @@
-/** Ensembles that are described by their hosts alone, on hosts with the real systemd. */
+/** Tests discovery of a source for which the arguments list only the hosts. The hosts run a real systemd. */
 import { observeStatus } from "../../core/migration/operations/status";
 import type { Arguments } from "../lab/arguments";
 import { BRIDGE_ADDRESS, ZK_CLIENT_PORT, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
@@ -21,7 +21,7 @@ beforeEach(() => scene.reset());
 const onOld = (script: string, ...args: string[]) =>
   Promise.all(scene.lab.oldEnsemble.map(({ name }) => scene.on(name, script, ...args)));
 
-/** Of the source, only the hosts and these are written. */
+/** Builds arguments whose source has only its hosts and the fields of `source`. */
 function written(source: object = {}, more: object = {}): Arguments {
   const args = scene.arguments();
   return { ...args, ...more, source: { hosts: args.source.hosts, ...source } };
@@ -38,7 +38,7 @@ const UNIT = `printf '[Service]\\nExecStart=${OLD_SERVER} start-foreground\\nRes
   printf '[Service]\\nExecStart=/bin/sleep 1000\\n' >/etc/systemd/system/other.service
   systemctl daemon-reload; systemctl start zk other`;
 
-test("servers in units move with their settings, survive a power cut on all new hosts, and roll back from stopped ones", async () => {
+test("servers in systemd units migrate with their settings, survive a power cut of the target, and roll back", async () => {
   await restartOld(`printf 'tickTime=3000\\nmaxSessionTimeout=120000\\nfancy=1\\n' >>${CONF}/zoo.cfg
     echo 'JVMFLAGS="$JVMFLAGS -Djute.maxbuffer=4194304 -Dzookeeper.skipACL=yes"' >>${CONF}/java.env; ${UNIT}`);
   expect((await preview(written(BY_SCRIPT))).refused).toContain("[supervisor-restarts-server]");
@@ -77,7 +77,7 @@ test("servers in units move with their settings, survive a power cut on all new 
   await scene.on("zk-new2", "systemctl start zookeeper");
   await untilQuorum(scene.newEnsemble);
 
-  // As another process, which knows only what the hosts have kept.
+  // Reloads the modules to act as a new process, which knows only what is stored on the hosts.
   let args = await discover(written());
   await jest.isolateModulesAsync(async () => {
     args = await (await import("./direct/discovered")).discover(written());
@@ -88,7 +88,7 @@ test("servers in units move with their settings, survive a power cut on all new 
   expect(await onOld("systemctl is-active zk")).toEqual(["active", "active", "active"]);
 });
 
-/** Like Docker's bridge without its proxy: only NAT rules publish the ports. $1 the host's address. */
+/** Imitates Docker's bridge without its proxy, so that only NAT rules publish the ports. $1 is the host's address. */
 const NETWORK = `set -e
 ip netns add c
 ip link add docker0 type veth peer name eth9 netns c
@@ -103,7 +103,7 @@ nft "table ip docker {
   chain post { type nat hook postrouting priority 100; ip saddr 172.31.0.2 masquerade; }
 }"`;
 
-/** No engine: a script gives the server a network and mounts of its own. */
+/** Imitates a container without a container engine, by giving the server its own network and mount namespaces. */
 const CONTAINER = `#!/bin/sh
 case $1 in
   start) setsid nsenter --net=/run/netns/c unshare -m sh -c '
@@ -112,7 +112,7 @@ case $1 in
   stop) pid=$(cat /run/container.pid); kill "$pid" 2>/dev/null; while kill -0 "$pid" 2>/dev/null; do sleep 0.05; done ;;
 esac`;
 
-test("servers in containers move live, there and back", async () => {
+test("servers in containers migrate and roll back live", async () => {
   const { oldEnsemble, inventory } = scene.lab;
   try {
     await Promise.all(oldEnsemble.map(({ name, address }) => scene.on(name, NETWORK, address)));
@@ -145,12 +145,12 @@ test("servers in containers move live, there and back", async () => {
     expect(await scene.destroy(args)).toMatchObject({ failed: "", said: expect.stringContaining("follow") });
     expect(await readTree(inventory.old)).toEqual(tree);
   } finally {
-    // A host's network outlives a reset.
+    // A reset does not restore a host's network configuration.
     await onOld("ip link del docker0");
   }
 });
 
-test("a client on an old host is named, whichever address it dials", async () => {
+test("a client on a source host is reported, whichever address it connects to", async () => {
   for (const address of ["127.0.0.1", scene.lab.oldEnsemble[1]!.address]) {
     const connect = `exec 3<>/dev/tcp/${address}/${ZK_CLIENT_PORT}; exec -a billing sleep 600`;
     await scene.on("zk-old1", 'setsid bash --norc -c "$1" >/dev/null 2>&1 &', connect);
@@ -161,7 +161,7 @@ test("a client on an old host is named, whichever address it dials", async () =>
   });
 });
 
-test("logins by SASL are refused until the target has them", async () => {
+test("a source that uses SASL is refused until the target has a JAAS file", async () => {
   await restartOld(`echo 'Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_app="hunter2"; };' >/etc/jaas.conf
     echo authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider >>${CONF}/zoo.cfg
     echo 'JVMFLAGS="$JVMFLAGS -Djava.security.auth.login.config=/etc/jaas.conf"' >>${CONF}/java.env; ${OLD_SERVER} start`);
@@ -171,7 +171,7 @@ test("logins by SASL are refused until the target has them", async () => {
 });
 
 test.each(["drop", "reject with tcp reset"])(
-  "ports between the new hosts that a firewall closes (%s) are found before anything is installed",
+  "a firewall (%s) between the target hosts is detected before anything is installed",
   async (verdict) => {
     await scene.on(
       "zk-new2",
@@ -182,7 +182,7 @@ test.each(["drop", "reject with tcp reset"])(
   },
 );
 
-test("a Java that does not start says why, and too few SSH sessions are found", async () => {
+test("the preview reports why Java does not start, and that sshd allows too few sessions", async () => {
   await scene.on("zk-new1", "echo export JAVA_TOOL_OPTIONS=-XX:+Nonsense >>/root/.bashrc");
   expect((await preview(written(BY_SCRIPT))).refused).toContain(
     "zk-new1: found a Java that does not start: Unrecognized VM option",

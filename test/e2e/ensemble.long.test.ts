@@ -1,4 +1,4 @@
-/** An ensemble in service: changed server by server while a client keeps writing, and repaired after manual edits. */
+/** Tests rolling changes to a serving ensemble while a client keeps writing, and repairs after manual edits. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { modeOf } from "../lab/old-zookeeper";
 import { jvmFlagsOf, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
@@ -69,9 +69,9 @@ test("two wiped members are started only with consent, and get the data of the t
   ended(await stage.pulumi.up(ENSEMBLE));
 });
 
-test("a change with which no server joins costs the first of them alone, however often; put back, it goes on", async () => {
+test("a change that keeps servers from joining takes down only the first server, even when retried, and can be reverted", async () => {
   const modes = async () => (await Promise.all(stage.new.map(modeOf))).sort();
-  // With a proxy that is not there, a server runs, but reaches nobody.
+  // With a nonexistent SOCKS proxy, a server starts but cannot reach its peers.
   const flags = [...jvmFlagsOf("target"), "-DsocksProxyHost=127.0.0.1"];
   stage.configure((config) => Object.assign((config.target as { jvm: object }).jvm, { flags }));
   for (let times = 0; times < 2; times++) {
@@ -85,10 +85,10 @@ test("a change with which no server joins costs the first of them alone, however
   expect(await modes()).toEqual(["follower", "follower", "leader"]);
 });
 
-test("another heap and log folder are a rolling restart: followers first, a quorum all the while, no session lost", async () => {
+test("changing the heap and log directory restarts the followers first, and keeps the quorum and all sessions", async () => {
   const writer = await SessionWriter.start(stage.lab.inventory.new);
   const watch = watchServers();
-  const modes = await Promise.all(stage.new.map(modeOf));
+  const initialModes = await Promise.all(stage.new.map(modeOf));
   stage.configure((config) => {
     const jvm = { initialHeap: "256m", maxHeap: "640m", flags: jvmFlagsOf("target") };
     Object.assign(config.target as object, { jvm, logDir: "/var/log/zk" });
@@ -100,7 +100,7 @@ test("another heap and log folder are a rolling restart: followers first, a quor
   const lines = ended(up).matchAll(/(zk-new\d) +stop \((\w+)\)/g);
   const stopped = [...new Map([...lines].map(([, host = "", mode = ""]) => [host, mode]))];
 
-  const leader = stage.new[modes.indexOf("leader")]?.name;
+  const leader = stage.new[initialModes.indexOf("leader")]?.name;
   expect(stopped.map(([, mode]) => mode)).toEqual(["follower", "follower", "leader"]);
   expect(stopped[2]?.[0]).toBe(leader);
   expect(fewest).toBe(2);
@@ -116,8 +116,8 @@ test("another heap and log folder are a rolling restart: followers first, a quor
   }
 });
 
-test("killed while it is removed, it is installed again; killed while it is created, Pulumi says that destroy leaves it", async () => {
-  // It is a matter of chance whether the others are removed, too.
+test("up reinstalls after a killed destroy, and destroy warns about an ensemble whose creation was killed", async () => {
+  // The kill may come before or after the release is removed from the other hosts.
   await killed(["destroy", ...ENSEMBLE], (installed) => installed < stage.new.length);
   expect((await homes()).length).toBeLessThan(stage.new.length);
   ended(await stage.pulumi.up(ENSEMBLE));
@@ -134,8 +134,7 @@ test("killed while it is removed, it is installed again; killed while it is crea
   expect(await homes()).toHaveLength(0);
 });
 
-/** Ends the CLI and the provider once the line was printed. */
-/** @param isDue gets the number of hosts that have the release */
+/** Runs a Pulumi command, and kills the CLI and the provider once `isDue` accepts the number of installed hosts. */
 async function killed(command: readonly string[], isDue: (installed: number) => boolean): Promise<void> {
   const run = stage.pulumi.start([...command, "--yes", "--skip-preview"]);
   await until(
@@ -148,7 +147,7 @@ async function killed(command: readonly string[], isDue: (installed: number) => 
   ended(await stage.pulumi.run(["cancel", "--yes"]));
 }
 
-/** Hosts that have the release. */
+/** Returns the target hosts on which the release is installed. */
 async function homes(): Promise<HostSpec[]> {
   const found = await Promise.all(
     stage.new.map(({ name }) => stage.lab.host(name).exec(["test", "-e", HOME])),
@@ -156,7 +155,7 @@ async function homes(): Promise<HostSpec[]> {
   return stage.new.filter((_, index) => found[index]?.code === 0);
 }
 
-/** Watches how many servers of the new ensemble run. `end` returns the lowest number. */
+/** Polls how many target servers are running. `end` stops polling and returns the lowest count. */
 function watchServers(): { end(): Promise<number> } {
   let going = true;
   let fewest = Infinity;

@@ -1,4 +1,6 @@
-/** Hosts lose their power, or the operator cannot reach them, during moves with the default strategy, which is live here. */
+/**
+ * Hosts lose power or become unreachable for the operator during moves with the default strategy, which is live here.
+ */
 import { testLostHosts } from "./faults/lost-host";
 
 testLostHosts(undefined);

@@ -1,4 +1,4 @@
-/** The end of a migration: `finalized` closes the rollback, and only then may the old data be deleted. */
+/** Tests the end of a migration: `finalized` rules out a rollback, and only then may the source's data be deleted. */
 import { ZK_DATA_DIR } from "../lab/layout";
 import { modeOf } from "../lab/old-zookeeper";
 import { untilWritable } from "../lab/clickhouse";
@@ -8,7 +8,7 @@ import { useStage, type StackConfig } from "./harness/stage";
 
 const stage = useStage({ targetVersion: "3.9.4" });
 
-test("finalized closes the rollback; the old data goes only then, and destroy touches no host", async () => {
+test("finalized rules out a rollback and allows deleting the source's data, and destroy then touches no host", async () => {
   let name = "zookeeper";
   const cleaning = (config: StackConfig) => {
     config["name"] = name;
@@ -18,7 +18,7 @@ test("finalized closes the rollback; the old data goes only then, and destroy to
   ended(await stage.pulumi.up());
   expect(await oldData()).toEqual(["zk-old1: there", "zk-old2: there", "zk-old3: there"]);
 
-  // For Pulumi these are new resources. They take over, and deleting the earlier ones touches no host.
+  // A new name makes Pulumi create new resources. They adopt the migration, so deleting the old resources is a no-op.
   name = "renamed";
   const moved = disksOf(stage.lab.specs, SERVERS_OWN);
   stage.configure(cleaning);
@@ -32,7 +32,7 @@ test("finalized closes the rollback; the old data goes only then, and destroy to
   const review = ended(await stage.pulumi.preview(["--diff"]));
   expect(review).toMatch(/Closes +the rollback, for good/);
   expect(review).toMatch(/no rollback --[^]*remove the old ensemble's data/);
-  // The diff also shows the previous plan, on the left. This text may only be there.
+  // The diff also shows the previous plan on the left, which is the only place where this text may appear.
   expect(review).not.toMatch(/(=>|\+ .*:) *"[^"]*rolling back means copying/);
   ended(await stage.pulumi.up());
   expect(await oldData()).toEqual(["zk-old1: gone", "zk-old2: gone", "zk-old3: gone"]);
@@ -56,10 +56,10 @@ test("finalized closes the rollback; the old data goes only then, and destroy to
   await untilWritable(stage.clickhouse);
 });
 
-/** The journal does change, because it records who has taken over. */
+/** The journal is expected to change, because it records which resource adopted the migration. */
 const isNoJournal = (change: string) => !change.includes("/var/lib/pulumi-zookeeper");
 
-/** Data of servers that serve all the time, so it changes. */
+/** The data directories of running servers, which change all the time. */
 const SERVERS_OWN = ["/opt/zookeeper/data/version-2", "/opt/zookeeper/log/version-2", "/var/lib/clickhouse"];
 
 function oldData(): Promise<string[]> {

@@ -1,8 +1,10 @@
 /**
- * The whole way by snapshot, from 3.4.5 and under load: forward, back by `active: source`, forward again, back by
- * `destroy`. After each move we check that no acknowledged write is missing. We compare the trees znode by znode only
- * while nobody writes: after the data was moved, and before any consumer uses it. A live move has no such moment. On the
- * way, Pulumi's state is once outdated and once lost.
+ * Migrates by snapshot from 3.4.5 under load, rolls back with `active: source`, migrates again, and rolls back with
+ * `destroy`. No acknowledged write may be missing after any move. Along the way, Pulumi's state is once outdated and
+ * once lost.
+ *
+ * The trees are compared znode by znode after the data has moved and before any consumer uses it. A live move has no
+ * such moment without writes.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -28,12 +30,12 @@ beforeAll(async () => {
   load = await stage.startLoad();
 });
 
-test("forward: every persistent znode arrives as it was, and its next sequential number is the right one", async () => {
+test("a migration preserves every persistent znode and its next sequence number", async () => {
   await load.untilWriting();
   const modes = await Promise.all(stage.old.map(modeOf));
   const leader = stage.lab.host(stage.old[modes.indexOf("leader")]?.name ?? "no leader");
 
-  // Moves only the data. The consumer stays fenced, so nobody writes on either side.
+  // Moves only the data. The consumer stays fenced, so neither side receives writes.
   ended(await stage.pulumi.up(only("ZooKeeperEnsemble", "ZkDataMigration")));
   const target = `${stage.new[0]?.address}:2181`;
   const after = await readTree(target);
@@ -57,7 +59,7 @@ test("forward: every persistent znode arrives as it was, and its next sequential
   await expectComplete("new");
 });
 
-test("back by active: source, and forward again from an outdated state", async () => {
+test("active: source rolls back, and a second migration works from an outdated Pulumi state", async () => {
   const backup = join(stage.pulumi.folder, "backup.json");
   writeFileSync(backup, await stage.pulumi.export());
 
@@ -67,7 +69,7 @@ test("back by active: source, and forward again from an outdated state", async (
   report("back by active: source", await stage.pulumi.outputs());
   expect(await metrikas()).toEqual(originals);
 
-  // This state says that the data is on the target.
+  // The outdated state still records the target as active.
   ended(await stage.pulumi.run(["stack", "import", "--file", backup]));
   expect(await activeSide()).toBe("target");
   ended(await stage.pulumi.refresh());
@@ -77,7 +79,7 @@ test("back by active: source, and forward again from an outdated state", async (
   await expectComplete("new");
 });
 
-test("the state is lost: up takes over what is there, and restarts nothing", async () => {
+test("after Pulumi's state is lost, up adopts the existing migration and restarts nothing", async () => {
   const before = await processes();
   expect(before).not.toContain("");
   await PulumiStack.create(stage.pulumi.folder, stage.config({ withLoad: true }));
@@ -86,7 +88,7 @@ test("the state is lost: up takes over what is there, and restarts nothing", asy
   expect(await processes()).toEqual(before);
 });
 
-test("back by destroy: the files are as they were, and nothing of ours is left", async () => {
+test("destroy rolls back, restores the configuration files and leaves no temporary files", async () => {
   const began = Date.now();
   const destroyed = ended(await stage.pulumi.destroy());
   console.log(`destroy took ${((Date.now() - began) / 1000).toFixed(1)} s\n${timelines(destroyed)}`);
@@ -96,7 +98,7 @@ test("back by destroy: the files are as they were, and nothing of ours is left",
   expect(await findOn(stage.lab, LEFT_OVERS)).toEqual([]);
 });
 
-/** Which process serves on each host, and since when. */
+/** Returns the pid and start time of the server on each target and ClickHouse host. */
 function processes(): Promise<string[]> {
   const find = "ps -eo pid,lstart,args | grep -E '[Q]uorumPeerMain|[c]lickhouse-server' | cut -c1-40";
   return Promise.all(
@@ -115,8 +117,8 @@ async function activeSide(): Promise<unknown> {
 }
 
 /**
- * Expects every acknowledged write on that side and on both replicas, which are connected to that side only. Then
- * writes continue.
+ * Expects every acknowledged write on the given ensemble and on both replicas, which must be connected only to that
+ * ensemble. The load resumes afterwards.
  */
 async function expectComplete(side: "old" | "new"): Promise<void> {
   await load.untilWriting();
@@ -132,7 +134,9 @@ function metrikas(): Promise<string[]> {
   );
 }
 
-/** Expects that both replicas are writable and connected to that side only, and that the other side has no clients. */
+/**
+ * Expects that both replicas are writable and use only the given ensemble, and that the other ensemble has no clients.
+ */
 async function expectOn(side: "old" | "new"): Promise<void> {
   await untilWritable(stage.clickhouse);
   const [on, off] = side === "new" ? [stage.new, stage.old] : [stage.old, stage.new];
@@ -148,7 +152,9 @@ async function expectOn(side: "old" | "new"): Promise<void> {
   for (const { name } of off) expect([name, await clientsOf(stage.lab.host(name))]).toEqual([name, []]);
 }
 
-/** Our locks, staging folders and half-written files on any host. The journal and the lock file stay by design. */
+/**
+ * A `find` expression for the provider's locks, staging directories and partial files, except the journal's directory.
+ */
 const LEFT_OVERS = `\\( -name '.*pulumi*' -o -name '*.tmp' -o -name '.*.part*' \\) \
   -not -path './var/lib/pulumi-zookeeper*' -not -path './var/lib/clickhouse/*'`;
 

@@ -1,4 +1,6 @@
-/** What can break a forwarded port: each works, or is refused in the preview. These hosts have no systemd. */
+/**
+ * Conditions that could break port forwarding. Each must work or be refused in the preview. The hosts have no systemd.
+ */
 import { directlyTo } from "../../core/host/direct";
 import { observeStatus } from "../../core/migration/operations/status";
 import { OPEN_ACL } from "../../core/zookeeper/protocol/client";
@@ -40,7 +42,7 @@ const serves = async (name: string) => /leader|follower/.test(await modeOf(scene
 const untilServes = (name: string) =>
   until(`${name} answers`, async () => ((await serves(name)) ? undefined : "not yet"));
 
-/** Whether app1 reaches the sshd of a host by way of another one. */
+/** Whether app1 can reach sshd on the host `to` when it routes through the host `router`. */
 async function routes(router: string, to: string): Promise<boolean> {
   const dial = `ip route add "$1" via "$2"; timeout 1 bash -c 'exec 3<>"/dev/tcp/$0/22"' "$1" >/dev/null 2>&1 && echo yes; ip route del "$1"`;
   return (await scene.on("app1", dial, addressOf(to), addressOf(router))) === "yes";
@@ -76,7 +78,7 @@ describe("the preview refuses", () => {
   });
 });
 
-test("the trial works beside the table that a rollback leaves if it is killed before its clean-up", async () => {
+test("the forwarding trial works despite a table that a killed rollback left behind", async () => {
   const host = await openHost("zk-old1", (await discover(written())).source.hosts["zk-old1"]!);
   const pairs = [[ZK_CLIENT_PORT, ZK_CLIENT_PORT]] as const;
   const left = { host, port: ZK_CLIENT_PORT, toAddress: addressOf("zk-new1"), pairs };
@@ -113,7 +115,7 @@ describe("after the move", () => {
     expect((await scene.up(await discover(written()))).failed).toBe("");
   });
 
-  test("our own connections do not take the new servers for the old ones, and four-letter words are no clients", async () => {
+  test("status does not mistake forwarded servers for the source, or four-letter words for clients", async () => {
     const args = await discover(written());
     await scene.on(
       "app2",
@@ -124,11 +126,11 @@ describe("after the move", () => {
     expect((await forwardedNow(args)).map(({ address }) => address)).not.toContain(addressOf("app2"));
   });
 
-  test("the argument cannot be changed", async () => {
+  test("forwardClientPort cannot be changed", async () => {
     expect(await refusal(written({ forwardClientPort: false }))).toContain("[forwarding-changed]");
   });
 
-  test("an old host is no router, not even while its firewall is flushed", async () => {
+  test("a source host does not route other traffic, even while its firewall is flushed", async () => {
     const setting = "/proc/sys/net/ipv4/conf/eth0/forwarding";
     await scene.on("app2", `echo 1 >${setting}`);
     expect(await routes("app2", "zk-new2")).toBe(true);
@@ -143,9 +145,9 @@ describe("after the move", () => {
     await scene.on("zk-old1", "rm /tmp/flushed");
   });
 
-  test("the keeper puts the rules back", () => untilServes("zk-old1"));
+  test("the keeper process restores the flushed rules", () => untilServes("zk-old1"));
 
-  test("status tells of a reboot, and up repairs it", async () => {
+  test("status reports forwarding that a reboot has removed, and up restores it", async () => {
     await scene.lab.host("zk-old3").kill();
     await scene.lab.host("zk-old3").start();
     await until(
@@ -160,7 +162,7 @@ describe("after the move", () => {
     expect(await serves("zk-old3")).toBe(true);
   });
 
-  test("while a new server is down, its old address refuses, and clients take the others", async () => {
+  test("while a target server is down, its forwarded address refuses connections and clients use the others", async () => {
     const args = await discover(written());
     await scene.on("zk-new2", serviceCommand(args.target, "stop"));
     await untilServes("zk-old1");

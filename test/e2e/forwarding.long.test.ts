@@ -1,6 +1,6 @@
 /**
- * Clients that know only the old addresses, and that nobody touches: kazoo, also on an old host, Curator, and two Kafka
- * brokers. Each test begins where the one before has ended.
+ * Tests clients that know only the source's addresses and are never reconfigured: kazoo (also on a source host),
+ * Curator, and two Kafka brokers. Each test continues from the state that the previous test left.
  */
 import type { MigrationArgs } from "../../core/migration/state/args";
 import type { Arguments } from "../lab/arguments";
@@ -18,7 +18,7 @@ let scene: Scene;
 let java: Witness;
 let kazoos: Witness[] = [];
 beforeAll(async () => {
-  // It does not answer cons.
+  // ZooKeeper 3.6.4 does not answer the four-letter word `cons` by default.
   scene = await Scene.bare({ scenario: "apps", sourceVersion: "3.6.4", systemd: true, metrics: false });
   const { old } = scene.lab.inventory;
   await startKafka(scene, old);
@@ -61,7 +61,7 @@ async function up(wanted: Arguments): Promise<{ args: MigrationArgs; said: strin
   return { args, said };
 }
 
-test("the refusal of unknown clients offers it first, and its trial leaves nothing", async () => {
+test("the refusal of unknown clients suggests forwarding first, and the forwarding trial leaves no rules", async () => {
   expect((await preview(written({ forwardClientPort: false }))).refused).toMatch(
     /will be stopped\. Set forwardClientPort: true/,
   );
@@ -71,7 +71,7 @@ test("the refusal of unknown clients offers it first, and its trial leaves nothi
 
 describe("wrong arguments", () => testWrongClaims(withKafka, { areOfKafka: true }));
 
-test("up: status lists everybody, by address and session", async () => {
+test("after up, status lists every forwarded client by address and session", async () => {
   const { args } = await up(written());
   const addresses = [BRIDGE_ADDRESS, "127.0.0.1", ...brokers().map(({ address }) => address)];
   await until("all six sessions are listed", async () => {
@@ -100,7 +100,7 @@ test("a rollback leaves no rule behind", async () => {
   await expectNoTraces(scene);
 });
 
-test("up again: every session is still the first one", async () => {
+test("after a second migration, every client still has its first session", async () => {
   await up(written());
   for (const kazoo of kazoos) await kazoo.expectWell("end kazoo");
   await java.expectWell("end curator");
@@ -136,17 +136,17 @@ async function expectRepointed(active: "target" | "source"): Promise<void> {
 
 test("Kafka is repointed one broker at a time, the controller last", () => expectRepointed("target"));
 
-test("the same in a rollback, for which the new hosts forward", async () => {
+test("a rollback repoints Kafka in the same order, while the target hosts forward", async () => {
   await expectRepointed("source");
   await expectNoTraces(scene);
 });
 
-test("the same in a move, and no message is lost", async () => {
+test("another migration repoints Kafka in the same order, and no message is lost", async () => {
   await expectRepointed("target");
   await java.expectWell("end kafka");
 });
 
-test("the list empties, and finalized removes the forwarding", async () => {
+test("finalized removes the forwarding once no client uses it", async () => {
   const args = await discover(withKafka());
   await until(
     "nobody comes",

@@ -68,7 +68,7 @@ function configure(more: Record<string, unknown> = {}): void {
   });
 }
 
-/** The znode that each running client has made is on that side, under the chroot. */
+/** Expects that each running client has registered its znode on the given ensemble, under the chroot. */
 async function expectMembersOn(side: readonly HostSpec[]): Promise<void> {
   const session = await openZooKeeper(connectString(side));
   await until("every member is registered", async () => {
@@ -80,7 +80,7 @@ async function expectMembersOn(side: readonly HostSpec[]): Promise<void> {
   }).finally(() => session.close());
 }
 
-/** What the service was asked to do on each host since the last call. */
+/** Returns the commands that the service script received on each host since the last call. */
 function calls(): Promise<string[]> {
   const read = "touch /var/log/member.calls; xargs < /var/log/member.calls; rm /var/log/member.calls";
   return Promise.all(hosts().map(async (host) => (await host.exec(["sh", "-c", read])).stdout.trim()));
@@ -113,7 +113,7 @@ test("the preview shows the edit and no other line; up restarts one host after t
   expect(await calls()).toEqual(["restart", "restart"]);
 });
 
-test("a file that somebody has changed is drift: up corrects it, and restarts only that host", async () => {
+test("up corrects a file that has drifted, and restarts only that host", async () => {
   write("ck2", fileFor(stage.old));
   expect(ended(await stage.pulumi.preview())).toContain(`ck2:${FILE} was changed since it was repointed`);
   ended(await stage.pulumi.up());
@@ -122,7 +122,7 @@ test("a file that somebody has changed is drift: up corrects it, and restarts on
   expect(await calls()).toEqual(["", "restart"]);
 });
 
-test("a rollback restores the servers, and keeps what somebody has added to a file since", async () => {
+test("a rollback restores the connect string, and keeps lines that were added to the file since", async () => {
   write("ck2", `${fileFor(stage.new)}added=since\n`);
   configure({ active: "source" });
   ended(await stage.pulumi.up());

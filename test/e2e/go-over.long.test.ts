@@ -1,7 +1,7 @@
 /**
- * Strategy `live` with ClickHouse 18.16, which cannot reload its configuration and stays read-only until it is restarted.
- * Whatever happens in between, the same command continues, you can also go the other way, and no row is lost.
- * Each test goes on where the one before has ended.
+ * Tests live moves of ClickHouse 18.16, which cannot reload its configuration and stays read-only until it is
+ * restarted. After any interruption, the move can be resumed or reversed without losing a row. Each test continues from
+ * the state that the previous test left.
  */
 import type { MigrationArgs } from "../../core/migration/state/args";
 import { METRIKA_XML, untilWritable } from "../lab/clickhouse";
@@ -19,11 +19,11 @@ beforeAll(async () => {
 afterAll(() => scene?.close());
 beforeEach(() => untilWritable(scene.lab.clickhouse));
 
-function args(change: (args: Arguments) => void = () => undefined): MigrationArgs {
-  return scene.args((args) => {
-    args.consumers = args["lab consumers"] as Arguments["consumers"];
-    args["strategy"] = "live";
-    change(args);
+function args(change: (input: Arguments) => void = () => undefined): MigrationArgs {
+  return scene.args((input) => {
+    input.consumers = input["lab consumers"] as Arguments["consumers"];
+    input["strategy"] = "live";
+    change(input);
   });
 }
 
@@ -52,7 +52,7 @@ test("a run that dies before the restart is resumed, and destroy rolls back live
 
 test("a rollback before the repointing makes the replicas writable on the source again", async () => {
   expect((await scene.forward(args())).failed).toBe("");
-  expect(await scene.up(args((args) => (args["active"] = "source")))).toMatchObject({ failed: "" });
+  expect(await scene.up(args((input) => (input["active"] = "source")))).toMatchObject({ failed: "" });
   await untilWritable(scene.lab.clickhouse);
   await insert();
   await expectRows();
@@ -60,7 +60,7 @@ test("a rollback before the repointing makes the replicas writable on the source
 });
 
 test("by default, the rollback moves by snapshot if an old host has no firewall, and says so", async () => {
-  const byDefault = args((args) => delete args["strategy"]);
+  const byDefault = args((input) => delete input["strategy"]);
   expect(await scene.up(byDefault)).toMatchObject({ failed: "" });
   await insert();
   const back = await withoutFirewall(scene.lab.host("zk-old2"), () =>
@@ -71,7 +71,7 @@ test("by default, the rollback moves by snapshot if an old host has no firewall,
   await expectRows();
 });
 
-test("a new server goes down when the operator dies during the repointing: nothing is undone", async () => {
+test("nothing is undone if a target server goes down after the operator crashed during the repointing", async () => {
   const died = await scene.up(args(), diesAt(after("ck.edit")));
   expect(died.failed).toContain("dies here");
   await scene.lab.host("zk-new2").kill();
@@ -84,7 +84,7 @@ test("a new server goes down when the operator dies during the repointing: nothi
   expect(await Promise.all(scene.lab.oldEnsemble.map(modeOf))).not.toContain("leader");
 });
 
-test("a rollback by snapshot is killed after its test write: the second proof passes too", async () => {
+test("a rollback by snapshot that is killed after its test write passes verification again", async () => {
   const back = { ...args(), strategy: "snapshot", active: "source" } as const;
   expect((await scene.up(back, diesAt(after("zk.verifyTree")))).failed).toContain("dies here");
   expect(await scene.up(back)).toMatchObject({ failed: "", said: expect.stringContaining("verify: znodes") });

@@ -1,6 +1,7 @@
 /**
- * The shortest path of a new user: `init`, one setting, `pulumi up`, and `pulumi destroy`. A client that knows only the old
- * addresses, and that nobody reconfigures, keeps its session throughout. Each test begins where the one before has ended.
+ * Tests the shortest path for a new user: `init`, one setting, `pulumi up` and `pulumi destroy`. A client that knows
+ * only the source's addresses and is never reconfigured keeps its session throughout. Each test continues from the
+ * state that the previous test left.
  */
 import { traces } from "../lab/forwarding";
 import { BRIDGE_ADDRESS } from "../lab/layout";

@@ -1,4 +1,4 @@
-/** From the lab's addresses alone: init, preview, up and status, with ClickHouse and Pegasus, on hosts with systemd. */
+/** Runs init, preview, up and status from the hosts' addresses alone, with ClickHouse and Pegasus under systemd. */
 import { readFileSync } from "node:fs";
 import { METRIKA_XML } from "../lab/clickhouse";
 import { BRIDGE_ADDRESS, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
@@ -23,7 +23,7 @@ test("init overwrites nothing, accepts no key by itself, and asks for what it ca
   expect([code, stderr]).toEqual([1, expect.stringContaining("--set 'consumers.pegasus.start=…'")]);
 });
 
-test("its file needs no edit", async () => {
+test("the stack file that init writes migrates without edits", async () => {
   const answers = ["start", "stop"].map((verb) => `consumers.pegasus.${verb}=${PEGASUS_SERVICE} ${verb}`);
   const wrote = await withZooKeeper(stage.lab.inventory.old, () =>
     init("--accept-host-keys", "--set", ...answers),

@@ -1,4 +1,4 @@
-/** The other way to install an ensemble: the hosts download the release, and systemd runs it. */
+/** Tests an installation in which the hosts download the release and systemd runs the servers. */
 import { ensureEnsemble, removeEnsemble } from "../../core/migration/operations/install";
 import type { EnsembleArgs } from "../../core/zookeeper/config/args";
 import { modeOf } from "../lab/old-zookeeper";
@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 afterAll(() => scene.close());
 
-test("downloaded, checked, run by systemd, changed server by server, and removed with its unit", async () => {
+test("the release is downloaded, verified, run by systemd, updated server by server, and removed with its unit", async () => {
   const { path, sha512 } = scene.lab.inventory.distribution;
   await withDownload(path, async (url) => {
     const args = (maxHeap: string): EnsembleArgs =>
@@ -40,10 +40,10 @@ test("downloaded, checked, run by systemd, changed server by server, and removed
   });
 });
 
-test("removed without a host that is dead, but not without one that is cut off from the operator alone", async () => {
-  const args = scene.target();
-  await scene.install(args);
-  const remove = () => tell((say) => removeEnsemble(args, { say }));
+test("removal skips a dead host, but fails if a running host is only cut off from the operator", async () => {
+  const target = scene.target();
+  await scene.install(target);
+  const remove = () => tell((say) => removeEnsemble(target, { say }));
   await cutOffFromOperator(scene, "zk-new3");
   expect((await remove()).failed).toContain("its server runs, as zk-new1 and zk-new2 can see");
   await reconnectToOperator(scene, "zk-new3");
@@ -63,7 +63,7 @@ test("removed without a host that is dead, but not without one that is cut off f
   }
 });
 
-/** Expects one leader and two followers. Each has this heap, and runs as the user that the arguments name. */
+/** Expects one leader and two followers, each running with the given heap flag as the user `zookeeper`. */
 async function expectServing(heap: string): Promise<void> {
   const modes = await Promise.all(scene.newEnsemble.map(modeOf));
   expect(modes.sort()).toEqual(["follower", "follower", "leader"]);
@@ -74,7 +74,7 @@ async function expectServing(heap: string): Promise<void> {
   }
 }
 
-/** What systemd on the first host says of the unit. */
+/** Returns the properties of the systemd unit on zk-new1. */
 async function unit(): Promise<Record<string, string>> {
   const lines = (await scene.on("zk-new1", "systemctl show zookeeper")).split("\n");
   return Object.fromEntries(lines.map((line) => line.split("=", 2) as [string, string]));

@@ -1,7 +1,6 @@
 /**
- * The package works where it is installed: in a program from `pulumi new typescript`, and in a program that has it only
- * through another package, as pnpm installs that. No host is needed. If a resource's answer is in the preview, it was
- * loaded.
+ * Tests the packed package in a program from `pulumi new typescript`, and as a transitive dependency under pnpm. No lab
+ * is needed, because a resource's validation error in the preview shows that the provider was loaded.
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -15,8 +14,8 @@ const folder = mkdtempSync(join(tmpdir(), "elsewhere-"));
 let tarball = "";
 
 beforeAll(async () => {
-  const packed = await must(["npm", "pack", "--silent", "--pack-destination", folder, checkout()]);
-  tarball = join(folder, packed.trim().split("\n").at(-1) ?? "");
+  const packOutput = await must(["npm", "pack", "--silent", "--pack-destination", folder, checkout()]);
+  tarball = join(folder, packOutput.trim().split("\n").at(-1) ?? "");
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -45,7 +44,7 @@ const ENSEMBLE = `new ZooKeeperEnsemble("zk", {
 `;
 const ANSWER = /hosts: found an empty map; expected at least one host/;
 
-test("npm, CommonJS, TypeScript with the template's settings", async () => {
+test("the package loads with npm, CommonJS and the TypeScript settings of Pulumi's template", async () => {
   const program = write("npm", {
     "package.json": {
       dependencies: { "@pulumi/pulumi": devDependencies["@pulumi/pulumi"], "pulumi-zookeeper": tarball },
@@ -63,7 +62,7 @@ test("npm, CommonJS, TypeScript with the template's settings", async () => {
   await must([join(program, "node_modules/.bin/tsc"), "-p", program]);
   expect(await preview(program)).toMatch(ANSWER);
 
-  // Other languages use the plugin that comes with the package. They find it by name.
+  // Other languages use the plugin that ships with the package, which Pulumi finds by name.
   const other = write("npm/other", {
     "package.json": { main: "index.js" },
     "index.js": `const { ComponentResource } = require("@pulumi/pulumi");
@@ -80,7 +79,7 @@ test("npm, CommonJS, TypeScript with the template's settings", async () => {
   expect(await preview(other)).toMatch(ANSWER);
 });
 
-test("pnpm, an ES module, and behind another package", async () => {
+test("the package loads with pnpm as a transitive dependency of an ES module", async () => {
   const own = write("own", {
     "package.json": {
       name: "own",
@@ -113,7 +112,7 @@ test("pnpm, an ES module, and behind another package", async () => {
   expect(await preview(program)).toMatch(ANSWER);
 });
 
-/** Writes text as it is, and everything else as JSON. Pulumi.yaml may be JSON too. */
+/** Writes a project's files, strings verbatim and other values as JSON, which is also valid for Pulumi.yaml. */
 function write(name: string, files: Readonly<Record<string, unknown>>): string {
   for (const [file, content] of Object.entries(files)) {
     const path = join(folder, name, file);

@@ -1,4 +1,4 @@
-/** Java 8 on all hosts, as CDH has it. */
+/** Tests moves with Java 8 on all hosts, as in CDH. */
 import { must } from "../lab/shell";
 import { checkout } from "../lab/layout";
 import { untilQuorum } from "../lab/old-zookeeper";
@@ -6,7 +6,7 @@ import { discover, preview } from "./direct/discovered";
 import { OLD_SERVER, Scene } from "./direct/scene";
 import { readTree, write } from "./direct/tree";
 
-/** $1 its folder on this machine. The lab's own flags are those of Java 17. */
+/** Installs Java 8 from the directory $1 on this machine, and removes the lab's JVM flags, which need Java 17. */
 const INSTALL = `set -e
 mkdir /opt/java-8; mount --bind "$1" /opt/java-8; ln -s /opt/java-8/bin/java /usr/local/bin/java
 sed -i /JAVA_TOOL_OPTIONS/d /root/.bashrc`;
@@ -23,7 +23,7 @@ beforeAll(async () => {
 }, 900_000);
 afterAll(() => scene?.close());
 
-test("a live move there, and a rollback by snapshot", async () => {
+test("a live migration and a rollback by snapshot work on Java 8", async () => {
   const { inventory } = scene.lab;
   const written = scene.arguments((args) => {
     Object.assign(args.target, { jvm: { initialHeap: "64m", maxHeap: "256m" }, startsWithData: true });

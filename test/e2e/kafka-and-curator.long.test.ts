@@ -34,7 +34,7 @@ const written = () =>
     args.target["startsWithData"] = true;
   });
 
-/** Each leader has to take the other broker into its in-sync replicas again. */
+/** Restarts each broker, and expects the partition leaders to take it back into their in-sync replicas. */
 async function expectBrokersWork(): Promise<void> {
   for (const name of ["app1", "app2"]) {
     await witness.untilInSync();
@@ -43,7 +43,7 @@ async function expectBrokersWork(): Promise<void> {
   await witness.untilInSync();
 }
 
-/** The witness makes the same 50 containers again and again. */
+/** Waits until the leader deletes an empty container znode. The witness keeps recreating the same 50 containers. */
 function expectContainersDeleted(side: "old" | "new"): Promise<void> {
   return withZooKeeper(scene.lab.inventory[side], async (session) => {
     const before = await session.children("/curator/once").catch((): string[] => []);
@@ -56,7 +56,7 @@ function expectContainersDeleted(side: "old" | "new"): Promise<void> {
 }
 
 test.each(["target", "source"] as const)(
-  "to the %s, with a broker that is restarted meanwhile",
+  "a move to the %s succeeds while a broker is restarted",
   async (active) => {
     const wanted = { ...written(), active };
     if (active === "target") expect((await preview(wanted)).refused).toBe("");

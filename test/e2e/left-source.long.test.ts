@@ -1,7 +1,7 @@
 /**
- * The ensemble that a move leaves, and the one that an undo leaves: each stays down, and no write of a client is replaced
- * or deleted. The tests share one lab, and each begins where the one before has ended. Where a message gives advice, the
- * test follows it.
+ * Tests the ensemble that a move or an undo abandons: it must stay down, and no client's write may be overwritten or
+ * deleted. The tests follow the advice in each message. They share one lab, and each continues from the state that the
+ * previous test left.
  */
 import { readDrift, ensureEnsemble } from "../../core/migration/operations/install";
 import type { MigrationArgs } from "../../core/migration/state/args";
@@ -32,15 +32,15 @@ const old = () => scene.lab.oldEnsemble;
 const onEach = (hosts: readonly HostSpec[], script: string) =>
   Promise.all(hosts.map(({ name }) => scene.on(name, script)));
 
-/** The migration with ClickHouse as its consumer. */
+/** Builds migration arguments with ClickHouse as the consumer. */
 function args(change: Readonly<Record<string, unknown>> = {}): MigrationArgs {
-  return scene.args((args) => {
-    args.consumers = args["lab consumers"] as typeof args.consumers;
-    Object.assign(args, { strategy: "auto", ...change });
+  return scene.args((input) => {
+    input.consumers = input["lab consumers"] as typeof input.consumers;
+    Object.assign(input, { strategy: "auto", ...change });
   });
 }
 
-/** The reasons against, or the summary. */
+/** Returns the reasons for the refusal, or "accepted" followed by the summary. */
 async function preview(wanted: MigrationArgs): Promise<string> {
   const { said, failed } = await tell(async (say) => {
     const shown = await previewMigration(wanted, { say });
@@ -54,13 +54,13 @@ async function expectKept(paths: readonly string[], side: "old" | "new"): Promis
   expect(Object.keys(await readTree(scene.lab.inventory[side]))).toEqual(expect.arrayContaining([...paths]));
 }
 
-/** Waits until no server runs there any more. One that has started would never end. */
+/** Waits until no server runs on the hosts. A server that started successfully would never exit, so this times out. */
 async function expectDown(hosts: readonly HostSpec[]): Promise<void> {
   const running = async () => (await onEach(hosts, "pgrep -x java || true")).join("") || undefined;
   await until("every server has exited", running, 30_000);
 }
 
-/** What an agent of configuration management does: it writes `myid`, and runs the start command. */
+/** Imitates a configuration management agent, which rewrites `myid` and runs the start command. */
 function agentRuns(): Promise<unknown> {
   return Promise.all(
     old().map(({ name }, at) =>
@@ -74,11 +74,11 @@ async function reboot(hosts: readonly HostSpec[]): Promise<void> {
   await Promise.all(hosts.map(({ name }) => scene.lab.host(name).start()));
 }
 
-/** Prepares the rollback, and then dies. */
+/** Runs `standby` until the source replicates, and then simulates a crash. */
 async function standByOnce(): Promise<void> {
   let isPrepared = false;
   const step: OnStep = (event) => (isPrepared ||= after("zk.replicate").isAt(event));
-  // The next line that is kept comes when the journal has all steps.
+  // Crashes on the next log line, by which time all steps are in the journal.
   const say = () => {
     if (isPrepared) throw new Error("the operator's process dies here");
   };
@@ -87,7 +87,7 @@ async function standByOnce(): Promise<void> {
 }
 
 describe("a target that clients have written to is not undone", () => {
-  test("auto does not change to snapshot by itself", async () => {
+  test("strategy auto does not fall back to a snapshot after a live move was reviewed", async () => {
     const told = await withoutFirewall(scene.lab.host("zk-new2"), () =>
       scene.forward({ ...args(), reviewed: "live" }),
     );
@@ -95,14 +95,14 @@ describe("a target that clients have written to is not undone", () => {
     expect(told.said).not.toContain("stop (leader)");
   });
 
-  test("a client writes as soon as the servers start, and the operator dies: the rollback copies that", async () => {
+  test("the rollback copies a write that reached the target just before the operator crashed", async () => {
     const bySnapshot = args({ strategy: "snapshot" });
     expect((await scene.forward(bySnapshot, diesAt(after("zk.awaitQuorum")))).failed).toContain("dies here");
     const written = await write(scene.lab.inventory.new, "/early", 10);
 
-    const back = await scene.up({ ...bySnapshot, active: "source" });
+    const rollback = await scene.up({ ...bySnapshot, active: "source" });
 
-    expect(back).toMatchObject({
+    expect(rollback).toMatchObject({
       failed: "",
       said: expect.stringContaining("clients have written there (create /early)"),
     });
@@ -110,7 +110,7 @@ describe("a target that clients have written to is not undone", () => {
     await untilWritable(scene.lab.clickhouse);
   });
 
-  test("a target that was left is not started by a refresh and an update", async () => {
+  test("an abandoned target is not started by a refresh or an update", async () => {
     const target = scene.target((one) => delete one["startsWithData"]);
     expect(await readDrift(target)).toEqual([]);
     const { said } = await tell((say) => ensureEnsemble(target, { say }));
@@ -118,10 +118,10 @@ describe("a target that clients have written to is not undone", () => {
     await expectDown(scene.newEnsemble);
   });
 
-  test("a client writes after the live move was found unused: the source is not started, and the rollback copies that", async () => {
-    // Without a consumer nobody writes to the target, so the move can be undone.
+  test("a write that arrives after the undo's first check keeps the source stopped, and the rollback copies it", async () => {
+    // With ClickHouse stopped, the target receives no writes, so the move can still be undone.
     await onEach(scene.lab.clickhouse, "clickhouse-service stop");
-    const alone = scene.args((args) => (args["strategy"] = "live"));
+    const alone = scene.args((input) => (input["strategy"] = "live"));
     expect(await scene.forward(alone)).toMatchObject({ failed: "" });
     let written: string[] = [];
     const { undo } = undoGuard.handler;
@@ -131,15 +131,15 @@ describe("a target that clients have written to is not undone", () => {
       return undo?.(context);
     });
 
-    const back = await scene.back(alone);
+    const rollback = await scene.back(alone);
 
-    expect(back).toMatchObject({ failed: "", said: expect.stringContaining("(create /late)") });
+    expect(rollback).toMatchObject({ failed: "", said: expect.stringContaining("(create /late)") });
     await expectKept(written, "old");
     await onEach(scene.lab.clickhouse, "clickhouse-service start");
     await untilWritable(scene.lab.clickhouse);
   });
 
-  test("it took writes and then lost its quorum, before a consumer was repointed: the rollback copies its files", async () => {
+  test("the rollback copies the files of a target that took writes and lost its quorum before any repointing", async () => {
     const bySnapshot = args({ strategy: "snapshot" });
     expect(await scene.forward(bySnapshot)).toMatchObject({ failed: "" });
     const written = await write(scene.lab.inventory.new, "/by-hand", 10);
@@ -152,12 +152,12 @@ describe("a target that clients have written to is not undone", () => {
   });
 });
 
-describe("a source that others share", () => {
+describe("a source that other clients share", () => {
   const shared = (change = {}) => args({ strategy: "snapshot", fence: "consumersOnly", ...change });
   const back = (change = {}) => shared({ active: "source", ...change });
   let written: string[];
 
-  test("is not stopped for a rollback while they are connected, whatever is accepted for the target", async () => {
+  test("is not stopped for a rollback while those clients are connected, even with acceptForeignClients", async () => {
     expect(await preview(shared({ onFailure: "rollBack" }))).toContain(
       "onFailure: rollBack stops the source",
     );
@@ -170,7 +170,7 @@ describe("a source that others share", () => {
     });
   });
 
-  test("serves them again if the rollback fails", async () => {
+  test("serves those clients again if the rollback fails", async () => {
     const before = await readTree(scene.lab.inventory.old);
     const full = `mkdir ${ZK_DATA_DIR}/.pulumi-zookeeper-staging && mount -t tmpfs -o ro full ${ZK_DATA_DIR}/.pulumi-zookeeper-staging`;
     await onEach(scene.newEnsemble, full);
@@ -181,7 +181,7 @@ describe("a source that others share", () => {
     expect(await readTree(scene.lab.inventory.old)).toEqual(before);
   });
 
-  test("is neither replaced nor deleted once they have written, although it is stopped and its former leader missed that", async () => {
+  test("is neither overwritten nor deleted after their writes, even if it is stopped and its former leader missed them", async () => {
     const leader = await scene.oldLeader();
     const others = old().filter(({ name }) => name !== leader);
     await scene.on(leader, `${OLD_SERVER} stop`);
@@ -201,7 +201,7 @@ describe("a source that others share", () => {
     await expectKept(written, "old");
   });
 
-  test("is rolled back to once the loss is accepted, and keeps their writes in a backup", async () => {
+  test("is overwritten by a rollback once the loss is accepted, and keeps their writes in a backup", async () => {
     expect(await scene.up(back({ acceptDataLoss: true }))).toMatchObject({ failed: "" });
     const backups = await onEach(old(), `grep -rl /others/n9 ${ZK_DATA_LOG_DIR}/version-2.aside-* || true`);
     expect(backups.filter(Boolean).length).toBeGreaterThanOrEqual(2);
@@ -209,7 +209,7 @@ describe("a source that others share", () => {
   });
 });
 
-describe("a source that was left stays down", () => {
+describe("an abandoned source stays down", () => {
   const insert = (at: number, id: number) =>
     query(scene.lab.clickhouse[at]!, `INSERT INTO lab.events VALUES (today(), 'agent', ${id}, '')`);
 
@@ -241,7 +241,7 @@ describe("a source that was left stays down", () => {
     await untilWritable(scene.lab.clickhouse);
   });
 
-  test("if somebody enables it all the same, the preview says so, and its advice works", async () => {
+  test("unless it is re-enabled by hand, which the preview reports with advice that works", async () => {
     await onEach(old(), `rm -r ${ZK_DATA_LOG_DIR}/version-2/log.7ffffffffffffff[ef]; ${OLD_SERVER} start`);
     await untilQuorum(old());
     const refusal = await preview(args());
@@ -254,7 +254,7 @@ describe("a source that was left stays down", () => {
     expect(await preview(args())).toMatch(/^accepted/);
   });
 
-  test("when its hosts reboot while it follows, and nobody puts the firewall rule back", async () => {
+  test("when its hosts reboot during standby and lose the firewall rule", async () => {
     await standByOnce();
     expect(await preview(args())).toMatch(/^accepted/);
     await reboot(old());
@@ -262,7 +262,7 @@ describe("a source that was left stays down", () => {
     await expectDown(old());
   });
 
-  test("a write that gets in while it follows is named, and is not deleted", async () => {
+  test("and a write that reaches it during standby is reported and not deleted", async () => {
     await standByOnce();
     await onEach(old(), "nft flush ruleset");
     await write(scene.lab.inventory.old, "/stray", 3);

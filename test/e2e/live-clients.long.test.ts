@@ -1,8 +1,8 @@
 /**
- * Clients that know both ensembles, while the new one follows live. They cannot connect to the new one before the
- * switch. A client's session, its ephemeral and everything that it wrote survive, there and back. The old ensemble is the
- * oldest that we support. It keeps the fewest transactions for a follower, and its servers can give out the same session
- * ids (ZOOKEEPER-1622).
+ * Tests clients whose connect string lists both ensembles during a live move. They must be unable to connect to the
+ * destination before the cutover, and must keep their session, ephemeral znodes and writes in both directions. The
+ * source is the oldest supported version, which keeps the fewest transactions for a follower and whose servers can
+ * issue duplicate session ids (ZOOKEEPER-1622).
  */
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -27,7 +27,7 @@ afterAll(() => scene?.close());
 
 const SILENT = { say: () => undefined };
 
-test("one session, from before the move until after destroy", async () => {
+test("one session survives from before the migration until after destroy", async () => {
   const { newEnsemble, lab } = scene;
   const { oldEnsemble } = lab;
   const args = scene.args((args) => {
@@ -53,7 +53,7 @@ test("one session, from before the move until after destroy", async () => {
 test.each([
   ["is undone", false],
   ["is followed by a rollback", true],
-])("the old servers have their own session ids after a move by snapshot that %s", async (_, isUsed) => {
+])("the source servers issue distinct session ids after a move by snapshot that %s", async (_, isUsed) => {
   const args = scene.args((args) => (args["strategy"] = "snapshot"));
   expect((await scene.forward(args)).failed).toBe("");
   if (isUsed) await write(scene.lab.inventory.new, "/used", 1);
@@ -74,7 +74,7 @@ function clientPortOf({ address }: HostSpec) {
   return { host: directlyTo(address), port: ZK_CLIENT_PORT };
 }
 
-/** Moves, and keeps trying to connect to the destination. It must accept nobody but the relay before the cutover. */
+/** Runs a move while probing the destination's client port, which must reject clients until the cutover. */
 async function move(
   destination: readonly HostSpec[],
   args: MigrationArgs,
@@ -94,7 +94,9 @@ function spanOf(timeline: readonly Span[], phase: Span["phase"]): Span {
   return span;
 }
 
-/** When the host first accepted a connection to its client port from outside. Infinity if it never did. */
+/**
+ * Returns the time at which the host's client port first accepted an outside connection, or Infinity if it never did.
+ */
 async function firstOpen({ address }: HostSpec, signal: AbortSignal): Promise<number> {
   while (!signal.aborted) {
     const isOpen = await new Promise<boolean>((resolve) => {

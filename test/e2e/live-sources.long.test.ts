@@ -1,4 +1,6 @@
-/** Sources that nobody can join, and znodes that a leader deletes by its own clock. All of them move live. */
+/**
+ * Tests live migrations from a standalone server, and of container and TTL znodes, which a leader deletes by itself.
+ */
 import { directlyTo } from "../../core/host/direct";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import type { Arguments } from "../lab/arguments";
@@ -40,7 +42,7 @@ async function expectLiveThereAndBackBySnapshot(written: Arguments, why: string)
   expect(await readTree(old)).toEqual(tree);
 }
 
-test("a standalone server", async () => {
+test("a standalone server migrates live and rolls back by snapshot", async () => {
   scene = await Scene.bare({ scenario: "standalone", metrics: false });
   await expectLiveThereAndBackBySnapshot(live(), "a single server");
 });
@@ -48,7 +50,7 @@ test("a standalone server", async () => {
 const connect = ({ address }: HostSpec) =>
   connectZooKeeper({ host: directlyTo(address), port: ZK_CLIENT_PORT });
 
-test("containers and TTL znodes that appear while it follows, and that the new leader would delete first", async () => {
+test("container and TTL znodes that are created during replication are not deleted early by the target's leader", async () => {
   scene = await Scene.bare({ scenario: "zookeeper", sourceVersion: "3.6.4", metrics: false });
   await scene.restartOld({
     flags: "-Dznode.container.checkIntervalMs=20000",

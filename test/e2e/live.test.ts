@@ -1,6 +1,7 @@
 /**
- * The default strategy: the target follows the source live if it can, in both directions, under load. After the move,
- * `npx pulumi-zookeeper standby` lets the old ensemble follow the new one, so the rollback begins at the fence.
+ * Tests the default strategy, which replicates live where possible, in both directions and under load. After the
+ * migration, `npx pulumi-zookeeper standby` replicates the target to the source, so that the rollback begins at the
+ * fence.
  */
 import { RESERVED_ADDRESS } from "../../core/zookeeper/protocol/srvr";
 import { spawn, type ChildProcess } from "node:child_process";
@@ -29,8 +30,8 @@ test("if a host has no firewall, the preview says that the data will move by sna
   expect(ended(preview)).toMatch(/Warning +by snapshot, with a longer pause than live, because of zk-old2: /);
 });
 
-test("forward: nothing acknowledged is missing", async () => {
-  // Without it, `up` would keep to the preview before, and move by snapshot.
+test("a live migration loses no acknowledged write", async () => {
+  // Without a new preview, `up` would stick to the previous test's preview and move by snapshot.
   expect(ended(await stage.pulumi.preview())).not.toContain("by snapshot");
   load = await stage.startLoad();
   await load.untilWriting();
@@ -42,7 +43,7 @@ test("forward: nothing acknowledged is missing", async () => {
   console.log(`writes were paused, in seconds: ${JSON.stringify(writePauseSeconds)}`);
 });
 
-test("standby: the rollback waits, also after a kill, and then begins at the fence", async () => {
+test("standby keeps the rollback ready, even after a kill, and the rollback then begins at the fence", async () => {
   const first = standby();
   await printed(first, READY);
   first.child.kill("SIGKILL");
@@ -67,7 +68,7 @@ test("standby: the rollback waits, also after a kill, and then begins at the fen
   expect([await last.done, last.output]).toEqual([0, expect.stringMatching(/the data is on the source/)]);
 });
 
-/** The command as a user starts it, and what it has printed so far. */
+/** Starts `pulumi-zookeeper standby` in a child process, and collects its output. */
 function standby() {
   const cli = join(checkout(), "dist/cli/pulumi-zookeeper.js");
   const env = { ...process.env, ...stage.pulumi.env };
@@ -84,7 +85,10 @@ function printed(run: { readonly output: string }, pattern: RegExp): Promise<voi
   return until(`standby prints ${pattern}`, observe, 180_000);
 }
 
-/** Without the service that starts ZooKeeper at boot. So only `standby` can start it, and close its port again. */
+/**
+ * Reboots a host with ZooKeeper's boot service disabled, so that `standby` has to restart the server and close its
+ * port.
+ */
 async function reboot(name: string): Promise<void> {
   const host = stage.lab.host(name);
   await host.exec(["touch", "/etc/lab/boot.d/zookeeper.disabled"]);

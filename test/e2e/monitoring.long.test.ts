@@ -1,7 +1,6 @@
 /**
- * A real Prometheus watches real servers through a switchover. In a healthy one, only announced alerts fire. Afterwards
- * each fault fires the alert that is meant for it. The tests depend on their order: each one continues where the
- * previous one left the lab.
+ * A real Prometheus monitors real servers through a migration, during which only announced alerts may fire. Afterwards
+ * each injected fault must fire its alert. Each test continues from the state that the previous test left.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -23,12 +22,12 @@ let files: string;
 beforeAll(async () => {
   files = mkdtempSync(join(tmpdir(), "monitoring-"));
   scene = await Scene.open("clickhouse", { metrics: true });
-  // Only the hosts are needed: Prometheus runs on one of them.
+  // ClickHouse itself is not needed; one of its hosts runs Prometheus.
   await Promise.all(scene.lab.clickhouse.map(({ name }) => scene.on(name, `${CLICKHOUSE_SERVICE} stop`)));
   await scene.install(scene.target());
   prometheus = new Prometheus(scene, files);
   prometheus.install();
-  // The product's files contain the script for hosts without a metrics port.
+  // The generated monitoring files include the textfile script for hosts without a metrics port.
   await prometheus.deliver("source");
   await Promise.all(scene.lab.oldEnsemble.map(({ name }) => prometheus.bringTextfileScript(name)));
   // The disk must exist, and be monitored, before it fills up.
@@ -50,13 +49,13 @@ async function untilCounts(wanted: Readonly<Record<string, number>>): Promise<vo
   }
 }
 
-/** Waits until Prometheus has scraped for that long from now on. Alerts that wait would have fired by then. */
+/** Waits for `seconds` of Prometheus's time, so that any pending alert can fire. */
 async function untilWatchedFor(seconds: number): Promise<void> {
   const began = Date.now() / 1000;
   await untilCounts({ [`vector(time()) > ${began + seconds}`]: 1 });
 }
 
-test("a healthy switchover: nothing fires but what is announced", async () => {
+test("a healthy migration fires only the announced alerts", async () => {
   await untilWatchedFor(5);
   expect([...(await prometheus.fired("1h"))]).toEqual([]);
 
@@ -64,14 +63,13 @@ test("a healthy switchover: nothing fires but what is announced", async () => {
   await prometheus.deliver("target");
   await write(scene.lab.inventory.new, "/after", 50);
 
-  // Longer than the longest `for` of the alerts about clients, writes and stopped servers, which is a tenth of five
-  // minutes.
+  // Outlasts the longest `for` of the alerts on clients, writes and stopped servers: five minutes, shortened to 30 s.
   await untilWatchedFor(35);
   expect([...(await prometheus.fired("1h", ',announced=""'))]).toEqual([]);
   expect([...(await prometheus.fired("3s"))]).toEqual([]);
 });
 
-test("every name in rules and dashboard is one that these servers answer", async () => {
+test("every metric in the rules and the dashboard is exported by the servers", async () => {
   const ports = [
     ...scene.newEnsemble.map(({ address }) => `http://${address}:7000/metrics`),
     ...[...scene.newEnsemble, ...scene.lab.oldEnsemble].map(
@@ -79,7 +77,7 @@ test("every name in rules and dashboard is one that these servers answer", async
     ),
   ];
   const answers = await Promise.all(ports.map(async (url) => (await fetch(url)).text()));
-  // Before the cutover, the text file had the numbers of a serving server. Prometheus keeps their names.
+  // The textfile metrics existed only while the source served, but Prometheus still knows their names.
   const kept = await prometheus.query(
     'count by (__name__) (last_over_time({__name__=~"zookeeper_srvr_.+"}[1h]))',
   );
@@ -108,7 +106,7 @@ test("every query of the dashboard answers with data", async () => {
   expect(silent).toEqual([]);
 });
 
-test("files that promtool refuses are not left on the host, and the ones before are still read", async () => {
+test("files that promtool rejects are replaced by the previous files, which stay in effect", async () => {
   const before = await scene.on(PROMETHEUS_HOST, "cat /etc/prometheus/zookeeper/prometheus.yml");
   const refused = prometheus.deliver("target", (args) => (args["scrapeInterval"] = "1 parsec"));
   await expect(refused).rejects.toThrow(/promtool refuses it: [^]*parsec[^]*previous files are restored/);
@@ -118,7 +116,7 @@ test("files that promtool refuses are not left on the host, and the ones before 
   expect(await prometheus.count("zookeeper:servers:count")).toBeGreaterThan(0);
 });
 
-test("an old server is started again, and a client is left on it", async () => {
+test("alerts fire if the source is started again and a client connects to it", async () => {
   const old = scene.lab.oldEnsemble;
   await Promise.all(old.map(({ name }) => scene.startAllTheSame(name, `${OLD_SERVER} start`)));
   await untilCounts({ "zookeeper_srvr_up == 1": 3 });
@@ -131,7 +129,7 @@ test("an old server is started again, and a client is left on it", async () => {
   await Promise.all(old.map(({ name }) => scene.on(name, `${OLD_SERVER} stop`)));
 });
 
-test("a disk of a server fills up", async () => {
+test("an alert fires if a server's disk fills up", async () => {
   const full = smallDiskHost();
   await scene.on(full, "dd if=/dev/zero of=/srv/disk/log bs=1M count=15 status=none");
   const alerts = await prometheus.untilFiring({ HostDiskAlmostFull: 1 });
@@ -139,7 +137,7 @@ test("a disk of a server fills up", async () => {
   await scene.on(full, "umount /srv/disk");
 });
 
-test("a server loses its power", async () => {
+test("alerts fire if a server loses power", async () => {
   const leader = await scene.newLeader();
   const killed = scene.newEnsemble.find(({ name }) => name !== leader)!.name;
   await scene.lab.host(killed).kill();

@@ -1,6 +1,6 @@
 /**
- * A migration as the business sees it: its checks and its writers at every outcome, and the report about it. The tests
- * call the resources' own functions, without Pulumi's CLI. All but the last share one lab, and end on the source.
+ * Tests the user's verification commands, the pausing of writers, and the report, for every outcome of a migration. The
+ * tests call the resources' functions without the Pulumi CLI. All but the last share one lab and end on the source.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -16,7 +16,7 @@ import type { Arguments } from "../lab/arguments";
 import { Scene, tell } from "./direct/scene";
 import { readTree, withZooKeeper, write } from "./direct/tree";
 
-const LOG = "/var/tmp/night.log";
+const LOG = "/var/tmp/commands.log";
 const METRIKA = "/etc/clickhouse-server/metrika.xml";
 
 let scene: Scene;
@@ -35,7 +35,7 @@ afterEach(() => rmSync(reports, { recursive: true, force: true }));
 const note = (text: string) => ({ run: `echo ${text} >> ${LOG}`, on: "ck1" });
 const noted = () => scene.on("ck1", `cat ${LOG} 2>/dev/null || true`);
 
-/** The lab's ClickHouse with two jobs that write, and one check; each leaves a line in the log. */
+/** Builds arguments for ClickHouse with two writers and one check, whose commands each append a line to the log. */
 function night(change: (args: Arguments) => void = () => undefined): Arguments {
   return scene.arguments((args) => {
     const lab = args["lab consumers"] as Arguments["consumers"];
@@ -55,7 +55,7 @@ function night(change: (args: Arguments) => void = () => undefined): Arguments {
   });
 }
 
-/** A check that fails while ClickHouse's configuration names a new server, until somebody has fixed it. */
+/** Builds a check that fails while ClickHouse is configured for the target, unless /var/tmp/fixed exists. */
 const failsOnTheTarget = () => ({
   run: `! grep -q '<host>${scene.newEnsemble[0]?.address ?? ""}</host>' ${METRIKA} || test -e /var/tmp/fixed`,
   on: "ck1",
@@ -98,7 +98,7 @@ function reportsWritten(): Report[] {
 
 const servesOld = async () => (await Promise.all(scene.lab.oldEnsemble.map(modeOf))).includes("standalone");
 
-test("checks pass: before the fence, after the repointing, after the rollback; writers pause in order and resume in reverse", async () => {
+test("checks run before the fence and after each repointing, and writers pause in order and resume in reverse", async () => {
   const args = night();
 
   expect(await up(args)).toMatchObject({ failed: "" });
@@ -141,7 +141,7 @@ test("checks pass: before the fence, after the repointing, after the rollback; w
   ]);
 });
 
-test("a check that fails already is a refusal: nobody is fenced, and the report says so", async () => {
+test("a check that fails before the fence stops the migration, and the report says so", async () => {
   const args = night((one) => (one["verify"] = { clickhouse: [{ run: "echo 0 rows; exit 3", on: "ck2" }] }));
 
   const { failed, said } = await up(args);
@@ -154,7 +154,7 @@ test("a check that fails already is a refusal: nobody is fenced, and the report 
   expect(reportsWritten()).toMatchObject([{ outcome: "undone", error: expect.stringContaining("0 rows") }]);
 });
 
-test("onFailure rollBack: data and consumer roll back by themselves, with what was written since", async () => {
+test("with onFailure: rollBack, a failed check rolls back the data and the consumer automatically", async () => {
   const args = night((one) => {
     one["verify"] = { clickhouse: [failsOnTheTarget()] };
     one["onFailure"] = "rollBack";
@@ -173,7 +173,7 @@ test("onFailure rollBack: data and consumer roll back by themselves, with what w
   expect(await revert(args)).toMatchObject({ failed: "" });
 });
 
-test("a pause that fails: what was paused is resumed, and the source was not touched", async () => {
+test("if a pause command fails, the writers are resumed and the source is untouched", async () => {
   const args = night((one) => {
     const { writers } = one.consumers["clickhouse"] as { writers: { pause: unknown[] } };
     writers.pause = [note("pause-offline"), { run: "echo no such job; exit 1", on: "ck1" }];
@@ -187,14 +187,14 @@ test("a pause that fails: what was paused is resumed, and the source was not tou
   expect((await noted()).split("\n").join(" ")).toBe("checked pause-offline resume-real-time resume-offline");
 });
 
-test("a pause without effect shows by the zxid that keeps changing: refused, and the writers go on", async () => {
+test("an ineffective pause is detected by the changing zxid, and the writers are resumed", async () => {
   const args = night((one) => (one["fence"] = "consumersOnly"));
   const writer = { stopped: false };
   const writing = withZooKeeper(scene.lab.inventory.old, async (session) => {
     await session.create("/busy", "");
     for (let count = 0; !writer.stopped; count++) {
       await session.create(`/busy/n${count}`, "still here");
-      // Ten writes a second keep the zxid changing, and leave the cores to the other journeys.
+      // Ten writes per second keep the zxid changing without starving other tests of CPU.
       await sleep(100);
     }
   });
@@ -207,7 +207,7 @@ test("a pause without effect shows by the zxid that keeps changing: refused, and
   await untilWritable(scene.lab.clickhouse);
 });
 
-test("18.16: a restart fails, and then a check: each time it stays there, says both commands, and goes on once fixed", async () => {
+test("after a failed restart or check, ClickHouse 18.16 stays fenced, both options are shown, and up resumes after the fix", async () => {
   await scene.close();
   scene = await Scene.open("clickhouse-single", { clickhouseVersion: "18.16" });
   const withCheck = (one: Arguments) =>

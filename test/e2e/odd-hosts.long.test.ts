@@ -1,4 +1,4 @@
-/** Hosts that their owners have hardened or tuned. Each is refused in the preview, or the move works. */
+/** Tests hardened or tuned hosts. Each must be refused in the preview, or be migrated successfully. */
 import { query } from "../lab/clickhouse";
 import { discover, preview } from "./direct/discovered";
 import { OLD_SERVER, Scene } from "./direct/scene";
@@ -31,13 +31,13 @@ test.each([
   ["/opt, which the servers' user may not enter", "chmod 700 /opt", "chmod 755 /opt"],
   ["ulimit -f", ...inLogin("ulimit -f 2048")],
   ["_JAVA_OPTIONS", ...inLogin("export _JAVA_OPTIONS=-Xmx64m")],
-])("the preview names it: %s", async (words, cause, cure) => {
+])("the preview reports a host that is unfit because of %s", async (words, cause, cure) => {
   await scene.on("zk-new2", cause);
   const { refused } = await preview(written()).finally(() => scene.on("zk-new2", cure));
   expect(refused).toMatch(new RegExp(`^zk-new2: found .*${words}.*\\[host-unfit\\]$`));
 });
 
-test("a strict umask, a watchdog, dropped large packets, ACLs, a quota and stopped fetches: there and back", async () => {
+test("a migration and a rollback survive a strict umask, a watchdog, dropped large packets, ACLs, a quota and stopped fetches", async () => {
   const { lab } = scene;
   const fromOld = lab.oldEnsemble.map(({ address }) => address).join();
   const drops = `table ip own { chain in { type filter hook input priority 0; ip saddr { ${fromOld} } ip length > 1400 drop; }; }`;

@@ -1,6 +1,6 @@
 /**
- * Programs in Python, Go and YAML move the lab's ensemble and ClickHouse, and roll back. They come from examples/, and
- * are installed as docs/other-languages.md says. They use the plugin, as all languages but TypeScript do.
+ * Programs in Python, Go and YAML migrate the lab's ensemble and ClickHouse, and roll back. They come from examples/
+ * and are installed as docs/other-languages.md describes. Like all languages but TypeScript, they use the plugin.
  */
 import {
   cpSync,
@@ -28,7 +28,10 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 const SDK = "sdks/zookeeper";
 
-/** Makes a program ready to run. `host` is what its language host needs on PATH. @returns more folders for PATH */
+/**
+ * Installs a program's dependencies. `host` is the language host's directory.
+ * @returns extra directories for PATH
+ */
 const INSTALL: Readonly<Record<string, (program: string, host: string) => Promise<string[]>>> = {
   async python(program) {
     await must(["python3", "-m", "venv", join(program, "venv")]);
@@ -42,7 +45,7 @@ const INSTALL: Readonly<Record<string, (program: string, host: string) => Promis
       requirements,
       join(program, SDK),
     ]);
-    // The language host that the set-up builds is too old for the option `virtualenv`, as today's Pulumi CLI passes it.
+    // The language host that the set-up builds is too old for the `virtualenv` option of the current Pulumi CLI.
     return [join(program, "venv/bin")];
   },
   async go(program, host) {
@@ -55,17 +58,20 @@ const INSTALL: Readonly<Record<string, (program: string, host: string) => Promis
 const languages = process.env.OTHER_LANGUAGES?.split(",") ?? ["python", "yaml", "go"];
 
 // Each language after the first finds the data that `destroy` has left on the new host.
-test.each(languages)("%s: there and back, and nothing acknowledged is missing", async (language) => {
-  const pulumi = await install(language);
+test.each(languages)(
+  "a %s program migrates and rolls back without losing an acknowledged write",
+  async (language) => {
+    const pulumi = await install(language);
 
-  expectDone(await pulumi("up", "--yes", "--skip-preview"));
-  const outputs = JSON.parse((await pulumi("stack", "output", "--json")).stdout) as Record<string, unknown>;
-  expect(outputs).toMatchObject({ activeSide: "target", connectString: stage.lab.inventory.new });
-  await stage.expectComplete("new");
+    expectDone(await pulumi("up", "--yes", "--skip-preview"));
+    const outputs = JSON.parse((await pulumi("stack", "output", "--json")).stdout) as Record<string, unknown>;
+    expect(outputs).toMatchObject({ activeSide: "target", connectString: stage.lab.inventory.new });
+    await stage.expectComplete("new");
 
-  expectDone(await pulumi("destroy", "--yes", "--skip-preview"));
-  await stage.expectComplete("old");
-});
+    expectDone(await pulumi("destroy", "--yes", "--skip-preview"));
+    await stage.expectComplete("old");
+  },
+);
 
 /** @returns a function that runs `pulumi` on the example, configured for the lab */
 async function install(language: string): Promise<(...args: string[]) => Promise<Output>> {
@@ -91,7 +97,7 @@ async function install(language: string): Promise<(...args: string[]) => Promise
   return pulumi;
 }
 
-/** What `pulumi package add` does: asks the plugin for its schema, and gives that to Pulumi's generator. */
+/** Imitates `pulumi package add`: fetches the plugin's schema and passes it to Pulumi's SDK generator. */
 async function generateSdk(program: string, language: string): Promise<void> {
   const generator = lastLine(
     await must([process.execPath, join(checkout(), "scripts/setup/sdk-generator.mjs")]),
@@ -106,7 +112,10 @@ async function generateSdk(program: string, language: string): Promise<void> {
   await must([generator, language, schema, join(program, SDK)]);
 }
 
-/** Installs the packed package. All programs share it. @returns the folder node_modules */
+/**
+ * Installs the packed package once for all programs.
+ * @returns the path of node_modules
+ */
 async function plugin(): Promise<string> {
   const shared = join(folder, "plugin");
   const modules = join(shared, "node_modules");

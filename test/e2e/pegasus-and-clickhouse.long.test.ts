@@ -1,7 +1,6 @@
 /**
- * ClickHouse and Pegasus use the same ensemble. One `pulumi up` moves both, with one fence, one switch and one timeline,
- * while both are written to. One `pulumi destroy` brings both back, with everything that was written since.
- * The stack has secrets, and none of them shows up anywhere.
+ * ClickHouse and Pegasus share an ensemble. One `pulumi up` migrates both under load, with a single fence, cutover and
+ * timeline, and one `pulumi destroy` rolls both back with all later writes. None of the stack's secrets may leak.
  */
 import { join } from "node:path";
 import { METRIKA_XML, untilWritable } from "../lab/clickhouse";
@@ -29,7 +28,7 @@ test("one up moves both, one destroy brings both back, and no secret is left or 
   const load = await stage.startLoad();
   await load.untilWriting();
 
-  // The plan says how large the tree is, rounded up. So the tree must not grow until the move has begun.
+  // The saved plan includes the tree's rounded size, so the tree must not grow until the move has begun.
   await load.give("pause");
   const planFile = join(stage.pulumi.folder, "plan.json");
   const review = ended(await stage.pulumi.preview(["--diff", "--save-plan", planFile]));

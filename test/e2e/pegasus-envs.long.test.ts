@@ -1,6 +1,7 @@
 /**
- * A recovery gives each table the envs with which its replicas were created. A move must keep the present ones, in both
- * directions, and must not stop on its own canary. The tests share one lab, and each begins where the last one ended.
+ * A Pegasus recovery resets each table's envs to the values with which its replicas were created. A move must preserve
+ * the current values in both directions, and must not be stopped by its own canary table. The tests share one lab, and
+ * each continues from the state that the previous test left.
  */
 import type { ActiveSide } from "../../core/engine/operation";
 import { betweenSteps, diesAt } from "./direct/faults";
@@ -23,12 +24,12 @@ function by(method: Method, active: ActiveSide, choices: Record<string, unknown>
 
 const configure = (command: string) => pegasus.shell(`use orders\n${command}`);
 
-/** The tables that are not dropped. So a canary must not be among them. */
+/** Lists the tables that have not been dropped, which must never include a canary table. */
 async function tables(): Promise<string[]> {
   return (await pegasus.observe()).tables.filter((line) => !line.includes(" DROPPED "));
 }
 
-test("recover, there: envs that were added, changed and deleted, the last one just before the metas stop", async () => {
+test("a migration by recovery keeps added, changed and deleted envs, including a change just before the metas stop", async () => {
   await configure(`set_app_envs replica.write_throttling 5000*delay*10 ${ALLOWED} alice`);
   await configure("del_app_envs business.info");
   let before: string[] = [];
@@ -52,7 +53,7 @@ test("recover, there: envs that were added, changed and deleted, the last one ju
   expect(journal + said).not.toContain("alice");
 });
 
-test("recover, back: refused for what it would lose; accepted, killed after recover, and continued", async () => {
+test("a rollback by recovery is refused for what it would lose, and once accepted resumes after a kill", async () => {
   await configure(`set_app_envs ${ALLOWED} bob`);
   await pegasus.shell("add_dup orders other_cluster");
   const before = await tables();
@@ -67,7 +68,7 @@ test("recover, back: refused for what it would lose; accepted, killed after reco
   expect(await tables()).toEqual(before);
 });
 
-test("recover, killed before the envs are restored, and rolled back: those of the half-recovered side do not count", async () => {
+test("a rollback ignores the envs of a recovery that was killed before it restored them", async () => {
   await configure(`set_app_envs ${ALLOWED} carol`);
   const before = await tables();
   const killed = await pegasus.scene.up(by("recover", "target"), diesAt(after("stop recovered meta")));
@@ -80,7 +81,7 @@ test("recover, killed before the envs are restored, and rolled back: those of th
   expect(await tables()).toEqual(before);
 });
 
-test("copy: an env with another value stops the repointing, until that is said to be wanted", async () => {
+test("with method copy, an env with another value stops the repointing until acceptLost is set", async () => {
   const { failed } = await betweenSteps(
     (onStep) => pegasus.scene.up(by("copy", "target"), onStep),
     after("pg.record"),

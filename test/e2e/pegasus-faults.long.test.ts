@@ -1,8 +1,8 @@
 /**
- * A host of Pegasus or of its ensembles loses its power, reboots, or cannot be reached by the operator, at every phase
- * of a switchover by either method. The switchover succeeds, or fails within a time limit with a message that names the
- * host. Once the host is back, the same command succeeds, and the cluster is as before. A meta server starts by itself
- * when its host boots, with whatever config.ini contains by then, or does not start at all.
+ * A Pegasus or ZooKeeper host loses power, reboots or becomes unreachable for the operator, in each phase of a move by
+ * either method. The move must succeed, or fail in bounded time with a message that names the host. Once the host is
+ * back, the same command must succeed and leave the cluster unchanged. After a reboot, a meta server either starts with
+ * whatever config.ini contains by then, or does not start at all.
  */
 import type { ActiveSide } from "../../core/engine/operation";
 import { expectSaid, happening, within } from "./direct/faults";
@@ -65,7 +65,7 @@ test.each<[Method, ActiveSide, string]>([
   ["recover", "target", "zk-old1"],
   ["recover", "source", "zk-old1 zk-new1"],
 ])(
-  "a quorum of each ensemble is enough: %s to the %s, %s dead all the while",
+  "a quorum of each ensemble is enough for %s to the %s, with %s down throughout",
   async (method, active, names) => {
     const { begin, end } = cut["loses its power"];
     const dead = names.split(" ");

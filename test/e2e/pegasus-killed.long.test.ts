@@ -1,7 +1,8 @@
 /**
- * The operator's machine is lost during a Pegasus `copy`: before and after every journal entry from the first stop of a meta
- * server to the end of the repointing, in both directions. Each time, a meta server serves again by itself, and only on one ensemble. Tables that
- * it makes are never lost. Prints each point, and how long it took until a meta server led.
+ * Kills the operator's process during a Pegasus `copy` in both directions, before and after every journal entry from
+ * the first stop of a meta server to the end of the repointing. Each time, a meta server must resume serving by itself,
+ * on one ensemble only, and the tables that it creates must never be lost. The test prints each kill point and the time
+ * until a meta server led again.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -19,7 +20,7 @@ import { after, PRIMARY_META_STOPPED, type Place } from "./direct/places";
 
 const FOLDER = join(checkout(), `.lab/killed-${LAB_NUMBER}`);
 const [ARGS, POINTS] = [join(FOLDER, "args.json"), join(FOLDER, "points.txt")];
-/** Its host waits 5 s. The rest is for a start on a busy machine. */
+/** The primary's host restarts the meta server after 5 s. The remainder allows for a slow start on a busy machine. */
 const LEADS_WITHIN_MS = 30_000;
 
 let pegasus: PegasusScene;
@@ -52,7 +53,7 @@ test.each(["target", "source"] as const)(
       known += points.length;
       const { side, seconds } = await untilOneLeads(points.join(", "));
       process.stdout.write(`${points.join(", ")}: a meta leads on the ${side} ensemble after ${seconds} s\n`);
-      // Once on each ensemble, before the move and the repointing have copied for the last time.
+      // Creates one table per operation and ensemble, before the final copy of the move and of the repointing.
       const place = `${points[0]?.split(":")[0]}_${side}`;
       if (madeOn.has(place) || !/after intent (prove the copy|copy again|start meta)/.test(points.join()))
         continue;
@@ -89,18 +90,21 @@ test.each<[string, ActiveSide, Place]>([
   ["the metas have stopped", "target", PRIMARY_META_STOPPED],
   ["only the backup's file is edited", "target", after("pg.edit")],
   ["the rollback has copied", "source", after("pg.ensureStopped")],
-])("lost when %s: the other direction keeps what the meta has written since", async (_, active, place) => {
-  const other = active === "target" ? "source" : "target";
-  expect(await pegasus.scene.up(to(other))).toMatchObject({ failed: "" });
-  expect((await pegasus.scene.up(to(active), diesAt(place))).failed).toContain("dies here");
-  await untilOneLeads(place.name);
-  await make(`reversed_${before.tables.length}`);
+])(
+  "after a crash when %s, a move in the other direction keeps what the meta has written since",
+  async (_, active, place) => {
+    const other = active === "target" ? "source" : "target";
+    expect(await pegasus.scene.up(to(other))).toMatchObject({ failed: "" });
+    expect((await pegasus.scene.up(to(active), diesAt(place))).failed).toContain("dies here");
+    await untilOneLeads(place.name);
+    await make(`reversed_${before.tables.length}`);
 
-  expect(await pegasus.scene.up(to(other))).toMatchObject({ failed: "" });
-  await expectOn(other);
-});
+    expect(await pegasus.scene.up(to(other))).toMatchObject({ failed: "" });
+    await expectOn(other);
+  },
+);
 
-test("lost when every file names the target: the meta comes back there, and rolling back keeps what it has written", async () => {
+test("after a crash once all files are edited, the meta restarts on the target and a rollback keeps its writes", async () => {
   expect(await pegasus.scene.up(to("source"))).toMatchObject({ failed: "" });
   const { primary } = await pegasus.leader();
   const dies = diesAt(after("pg.edit", { host: primary }));
@@ -112,7 +116,7 @@ test("lost when every file names the target: the meta comes back there, and roll
   await expectOn("source");
 });
 
-test("the primary is started after the last copy: no file of it is edited, and the same command copies what it wrote", async () => {
+test("if the primary is started after the last copy, its file is not edited and the same command copies its writes", async () => {
   expect(await pegasus.scene.up(to("source"))).toMatchObject({ failed: "" });
   const { primary } = await pegasus.leader();
   const told = await betweenSteps(
@@ -146,7 +150,7 @@ test("an env that is changed on a meta that has come back is kept, and the same 
   }
 });
 
-test("a meta that its host has started again writes and ends: the same command copies what it wrote", async () => {
+test("if a meta restarts by itself, writes and stops, the same command copies its writes", async () => {
   expect(await pegasus.scene.up(to("source"))).toMatchObject({ failed: "" });
   expect(await pegasus.scene.forward(to("target"))).toMatchObject({ failed: "" });
   await untilOneLeads("the move");
@@ -157,7 +161,10 @@ test("a meta that its host has started again writes and ends: the same command c
   await expectOn("target");
 });
 
-/** Runs until the next new point. @returns false if it has ended well instead */
+/**
+ * Runs `up` until it kills itself at the next untried point.
+ * @returns false if it finished instead
+ */
 async function isKilled(): Promise<boolean> {
   const child = spawn(process.execPath, [join(FOLDER, "killed.cjs"), ARGS, POINTS], {
     stdio: ["ignore", "pipe", "inherit"],
@@ -177,7 +184,7 @@ async function untilOneLeads(after: string): Promise<{ side: string; seconds: st
     LEADS_WITHIN_MS,
   );
   const seconds = ((performance.now() - began) / 1000).toFixed(1);
-  // The lab's look would try to create a table.
+  // `observe` would try to create a table, which the meta level `blind` does not allow.
   if ((await view(pegasus.metas)).view?.level !== "blind") await pegasus.observe();
   const each = await Promise.allSettled(pegasus.metas.map((meta) => listOf([meta])));
   const lists = each.flatMap((one) => (one.status === "fulfilled" && one.value ? [one.value] : []));

@@ -1,14 +1,16 @@
 /**
- * The business's checks of a Pegasus cluster at every outcome. The canary and the user's own commands run before the
- * fence, after the repointing and after rolling back, by both methods. The tests share one lab.
+ * Tests the verification of a Pegasus cluster for every outcome. With both methods, the canary and the user's commands
+ * run before the fence, after the repointing and after a rollback. The tests share one lab.
  */
 import type { MigrationArgs } from "../../core/migration/state/args";
 import { metaList, PEGASUS_CONFIG, PEGASUS_RUN } from "../lab/pegasus-hosts";
 import { PegasusScene, type ClusterLook, type Method } from "./direct/pegasus";
 
 const CANARY = "pulumi_zookeeper_canary_";
-const LOG = "/var/tmp/night.log";
-/** While /root/broken exists, no table can be created if this host's configuration names the new ensemble. */
+const LOG = "/var/tmp/commands.log";
+/**
+ * A shell wrapper that refuses to create tables while /root/broken exists and the host is configured for the target.
+ */
 const SHELL = `#!/bin/sh
 command=$(cat)
 case "$command" in
@@ -54,7 +56,7 @@ function night(method: Method, change: (args: Record<string, unknown>) => void =
 
 const up = (args: MigrationArgs) => pegasus.scene.up(args);
 
-/** Expects the same cluster as before, on that side. Only the records of dropped tables are left of the canaries. */
+/** Expects an unchanged cluster on the given ensemble, apart from the records of dropped canary tables. */
 async function expectOn(side: "old" | "new"): Promise<void> {
   const now = await pegasus.observe();
   const canaries = now.tables.filter((line) => line.includes(CANARY));
@@ -66,7 +68,7 @@ async function expectOn(side: "old" | "new"): Promise<void> {
 }
 
 test.each(["copy", "recover"] as const)(
-  "method %s: a table lives and dies before the fence, after the repointing and after the rollback",
+  "method %s creates and drops a canary table before the fence, after the repointing and after the rollback",
   async (method) => {
     const there = await up(night(method));
     expect(there.failed).toBe("");
@@ -82,7 +84,7 @@ test.each(["copy", "recover"] as const)(
   },
 );
 
-test("a cluster that makes no tables already: refused, and no meta was touched", async () => {
+test("a cluster that already cannot create tables is refused before any meta is touched", async () => {
   await pegasus.shell("set_meta_level freezed");
   const processes = await Promise.all(pegasus.metas.map(({ name }) => pegasus.processOn(name)));
 
@@ -96,7 +98,7 @@ test("a cluster that makes no tables already: refused, and no meta was touched",
   await expectOn("old");
 });
 
-test("a cluster that makes no tables on the target: it stays there, says both commands, and goes on once fixed", async () => {
+test("a cluster that cannot create tables on the target stays fenced, both options are shown, and up resumes after the fix", async () => {
   const args = night("copy");
   await onMetas("touch /root/broken");
 
@@ -111,7 +113,7 @@ test("a cluster that makes no tables on the target: it stays there, says both co
   await expectOn("old");
 });
 
-test("onFailure rollBack: it rolls back by itself", async () => {
+test("with onFailure: rollBack, a failed canary rolls back automatically", async () => {
   const args = night("copy", (args) => (args["onFailure"] = "rollBack"));
   await onMetas("touch /root/broken");
 

@@ -1,4 +1,4 @@
-/** Pegasus servers that do not tell over HTTP what they have loaded: 2.4, and any version with its HTTP server off. */
+/** Tests Pegasus servers that cannot report their loaded configuration over HTTP: 2.4, or any version with HTTP off. */
 import { PegasusScene } from "./direct/pegasus";
 
 let pegasus: PegasusScene;
@@ -8,18 +8,21 @@ afterAll(() => pegasus?.close());
 test.each([
   ["2.4", true],
   ["2.4", false],
-] as const)("Pegasus %s, HTTP server on: %s: there and back by both methods", async (release, http) => {
-  await pegasus.setRelease(release, { http });
-  const before = await pegasus.observe();
-  const originals = await pegasus.configs();
+] as const)(
+  "Pegasus %s (HTTP enabled: %s) migrates and rolls back by both methods",
+  async (release, http) => {
+    await pegasus.setRelease(release, { http });
+    const before = await pegasus.observe();
+    const originals = await pegasus.configs();
 
-  for (const method of ["copy", "recover"] as const) {
-    const args = pegasus.args(method);
-    expect(await pegasus.scene.up(args)).toMatchObject({ failed: "" });
-    await pegasus.expectOn("new", before);
+    for (const method of ["copy", "recover"] as const) {
+      const args = pegasus.args(method);
+      expect(await pegasus.scene.up(args)).toMatchObject({ failed: "" });
+      await pegasus.expectOn("new", before);
 
-    expect(await pegasus.scene.up({ ...args, active: "source" })).toMatchObject({ failed: "" });
-    await pegasus.expectOn("old", before);
-    expect(await pegasus.configs()).toEqual(originals);
-  }
-});
+      expect(await pegasus.scene.up({ ...args, active: "source" })).toMatchObject({ failed: "" });
+      await pegasus.expectOn("old", before);
+      expect(await pegasus.configs()).toEqual(originals);
+    }
+  },
+);

@@ -1,13 +1,13 @@
-/** Both methods through Pulumi: what the preview says, `up` forward, and each of the two rollbacks. */
+/** Tests both Pegasus methods through Pulumi: the preview's text, the migration, and both ways to roll back. */
 import { PegasusCluster } from "./direct/pegasus";
 import { ended } from "./harness/expect";
 import { useStage } from "./harness/stage";
 
 const stage = useStage({ znodes: 300, scenario: "pegasus" });
 
-test("method recover: refused for what it would lose; accepted, there by up and back by destroy", async () => {
+test("method recover is refused for what it would lose, and once accepted migrates with up and rolls back with destroy", async () => {
   const pegasus = new PegasusCluster(stage.lab);
-  // The replicas of t1 were created with another value, which is what a recovery finds.
+  // The replicas of t1 were created with a different value, which a plain recovery would restore.
   await pegasus.shell("use t1\nset_app_envs rocksdb.usage_scenario prefer_write");
   const before = await pegasus.observe();
   expect(before.tables.at(-1)).toContain("prefer_write");
@@ -48,7 +48,7 @@ test("method recover: refused for what it would lose; accepted, there by up and 
   expect(moved).toMatch(
     /reads and writes were stopped for 5 s at most, .* then for [\d.]+ s, until the replica servers/,
   );
-  // Only destroy would do this.
+  // This wait belongs only to the plan of `destroy`.
   expect(moved).not.toContain("wait 1 s");
 
   ended(await stage.pulumi.destroy());
@@ -56,7 +56,7 @@ test("method recover: refused for what it would lose; accepted, there by up and 
   expect(await pegasus.configs()).toEqual(originals);
 });
 
-test("method copy: a preview that shows it all, up, and back by active: source", async () => {
+test("method copy previews every step, migrates with up, and rolls back with active: source", async () => {
   const pegasus = new PegasusCluster(stage.lab);
   const before = await pegasus.observe();
   const originals = await pegasus.configs();
@@ -75,7 +75,7 @@ test("method copy: a preview that shows it all, up, and back by active: source",
     "/usr/local/bin/pegasus-service start, until it leads",
   ])
     expect(text).toContain(step);
-  // The lab's leases are shorter than the search for a meta may take.
+  // The budget is 0 s, because the lab's leases are shorter than the time that finding a meta server may take.
   expect(text).toMatch(/reads and writes continue if a meta server leads again within 0 s/);
   expect(text).toContain("the primary's host starts it again after 5 s");
 
@@ -96,7 +96,7 @@ function recover(choices: Record<string, unknown> = {}): void {
   });
 }
 
-/** Expects the nodes, the tables and the primary that are there. */
+/** Expects the text to list the lab's nodes, tables and primary meta server. */
 function expectClusterIn(text: string): void {
   expect(text).toMatch(/primary meta pg-meta[12], level steady, root \/pegasus\/lab/);
   expect(text).toContain("3 replica servers: pg-rep1:34801 ALIVE, pg-rep2:34801 ALIVE, pg-rep3:34801 ALIVE");

@@ -1,7 +1,7 @@
 /**
- * Somebody else works on a Pegasus cluster during its switchover. They start a meta server that was stopped, create or
- * drop a table, or write on the side that is left. None of it is lost. The same command succeeds, or says what you have
- * to decide.
+ * Another person changes a Pegasus cluster during its move, by starting a stopped meta server, creating or dropping a
+ * table, or writing to the abandoned ensemble. No such change may be lost. The same command must succeed, or say what
+ * the operator has to decide.
  */
 import type { ActiveSide } from "../../core/engine/operation";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
@@ -43,7 +43,7 @@ test.each<[Method, ActiveSide, Place]>([
   ["recover", "target", PRIMARY_META_STOPPED],
   ["recover", "source", after("pg.ensureStopped")],
 ])(
-  "a table that is made on a meta whose host boots after the fence comes along: %s to the %s",
+  "a table that is created on a meta which rebooted after the fence survives %s to the %s",
   async (method, active, place) => {
     const args = by(method, active);
     const table = `by_${method}_to_${active}`;
@@ -65,7 +65,7 @@ test.each<[Method, ActiveSide, Place]>([
   },
 );
 
-test("a run that starts over gives back the level of before, not the one that it has set", async () => {
+test("a run that starts over restores the original meta level, not the level that it set itself", async () => {
   expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
   const args = by("copy", "source");
   const { primary, backup } = await pegasus.leader();
@@ -84,7 +84,7 @@ test("a run that starts over gives back the level of before, not the one that it
   await pegasus.expectOn("old", before);
 });
 
-test("a meta is started when all were stopped: the run starts over, and keeps what it set aside at first", async () => {
+test("if a meta is started after all were stopped, the run starts over and keeps its first backup", async () => {
   expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
   const args = by("copy", "source");
   await make("after_the_move");
@@ -97,12 +97,12 @@ test("a meta is started when all were stopped: the run starts over, and keeps wh
   expect(again).toMatchObject({ failed: "", said: expect.stringContaining("starting over") });
   await pegasus.expectOn("old", before);
   const first = await dumpBefore("zk-old1", "set-aside-*-2.dump.gz");
-  // It has the state before the first try. That try had already copied the new table.
+  // The first dump predates the first attempt, which had already copied the new table.
   expect(first).toContain('"app_name":"stat"');
   expect(first).not.toContain("after_the_move");
 });
 
-test("somebody writes on the side that is left: once they are gone, the same command copies what they wrote", async () => {
+test("if a client writes to the abandoned ensemble, the same command copies its writes once it has stopped", async () => {
   expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
   const args = by("copy", "source");
   const writer = await writeOn(pegasus.scene.newEnsemble[0]);
@@ -112,13 +112,13 @@ test("somebody writes on the side that is left: once they are gone, the same com
 
   expect(await within(pegasus.scene.up(args))).toMatchObject({ failed: "" });
   await pegasus.expectOn("old", before);
-  // It came along, and a recovery would lose it.
+  // The foreign znode was copied too, and a recovery would lose it.
   expect((await within(pegasus.scene.up(by("recover", "target")))).failed).toContain(SOMEBODY_ELSES);
   const client = await connectZooKeeper({ host: dialDirectly(pegasus.lab.oldEnsemble[0]), port: 2181 });
   await client.delete(SOMEBODY_ELSES).finally(() => client.close());
 });
 
-test("a meta is started before it shall recover: the run starts over, and keeps the root as it was set aside at first", async () => {
+test("if a meta is started before the recovery, the run starts over and keeps its first backup of the root", async () => {
   const args = by("recover", "target");
   const dies = diesAt(after("pg.edit", { host: "pg-meta2" }));
   expect((await within(pegasus.scene.up(args, dies))).failed).toContain("dies here");
@@ -131,7 +131,7 @@ test("a meta is started before it shall recover: the run starts over, and keeps 
 
   const waits = diesAt(after("start for recovery"));
   expect((await within(pegasus.scene.up(by("recover", "source"), waits))).failed).toContain("dies here");
-  // The root is empty now. With it, a copy that is taken for done would be the loss of every table.
+  // The root is now empty, so treating a copy as complete would lose every table.
   for (const active of ["source", "target"] as const)
     expect((await within(pegasus.scene.up(by("copy", active)))).failed).toContain("a recovery is half done");
   expect(await within(pegasus.scene.up(by("recover", "source")))).toMatchObject({ failed: "" });
@@ -139,7 +139,7 @@ test("a meta is started before it shall recover: the run starts over, and keeps 
 });
 
 // A recovery would be refused from here on, because it would restore the dropped table.
-test("a table that somebody drops once it is recorded stops the repointing, until that is said to be wanted", async () => {
+test("a table that is dropped after it was recorded stops the repointing until acceptLost is set", async () => {
   await make("to_be_dropped");
   const told = await betweenSteps(
     (onStep) => pegasus.scene.up(by("copy", "target"), onStep),
@@ -154,7 +154,7 @@ test("a table that somebody drops once it is recorded stops the repointing, unti
   await pegasus.expectOn("new", before);
 });
 
-test("too few replica servers are ALIVE in a rollback: once they are fixed, the same command gives back the level of before", async () => {
+test("if too few replica servers are ALIVE in a rollback, the same command restores the meta level after the fix", async () => {
   const args = by("copy", "source");
   const dead = ["pg-rep1", "pg-rep2"];
   await Promise.all(dead.map(cut["loses its power"].begin));
@@ -172,7 +172,7 @@ test("too few replica servers are ALIVE in a rollback: once they are fixed, the 
   await pegasus.expectOn("old", before);
 });
 
-test("made by a meta after the rollback had copied: a move to its side finishes the rollback first, which keeps it", async () => {
+test("a table that is created after the rollback's copy survives, because the next migration finishes the rollback first", async () => {
   expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
   expect(await within(pegasus.scene.back(by("copy", "source")))).toMatchObject({ failed: "" });
   await pegasus.service("pg-meta2", "start");
@@ -183,7 +183,7 @@ test("made by a meta after the rollback had copied: a move to its side finishes 
   await pegasus.expectOn("new", before);
 });
 
-test("made by a meta that was started there after the cluster was recorded: nothing is copied over it either", async () => {
+test("a table that is created after the cluster was recorded is not overwritten by the copy", async () => {
   expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
   expect(await within(pegasus.scene.back(by("copy", "source")))).toMatchObject({ failed: "" });
   await keepMetasDown();
@@ -204,7 +204,7 @@ test("made by a meta that was started there after the cluster was recorded: noth
   await pegasus.expectOn("old", before);
 });
 
-test("made by a meta whose file was edited before a repointing failed: rolling back brings it along", async () => {
+test("a table that is created by an already edited meta after a failed repointing survives the rollback", async () => {
   const { primary, backup } = await pegasus.leader();
   const told = await betweenSteps(
     (onStep) => pegasus.scene.up(by("copy", "target"), onStep),
@@ -227,7 +227,7 @@ test("made by a meta whose file was edited before a repointing failed: rolling b
   expect(await pegasus.configs()).toEqual(originals);
 });
 
-/** Leaves the metas as if their hosts had rebooted without them, before the primary came back. */
+/** Stops the meta servers and cancels the primary's automatic restart, as if their hosts had rebooted without them. */
 async function keepMetasDown(): Promise<void> {
   const script = `for folder in /var/lib/pulumi-zookeeper/*/meta-34601; do
     [ ! -d "$folder" ] || { touch "$folder/cancel" && flock "$folder/runs" rm -r "$folder"; }
@@ -238,7 +238,10 @@ async function keepMetasDown(): Promise<void> {
   }
 }
 
-/** The first dump, in lines. The run that started over has made the `second` one. */
+/**
+ * Returns the znode data in the first attempt's dump.
+ * @param second a glob for the dump of the restarted run
+ */
 async function dumpBefore(host: string, second: string): Promise<string> {
   const script = `set -- $(ls -t /var/lib/pulumi-zookeeper/*/${second}) && zcat "\${1%-2.dump.gz}.dump.gz"`;
   const lines = (await pegasus.scene.on(host, script))
@@ -265,7 +268,7 @@ async function writeOn(server: HostSpec | undefined): Promise<{ stop: () => Prom
   };
 }
 
-/** Creates another table, through whichever meta server leads. From now on this table must not be lost. */
+/** Creates a table through the leading meta server, and adds it to the state that later checks expect. */
 async function make(table: string): Promise<void> {
   await pegasus.observe();
   expect(await pegasus.shell(`create ${table} -p 4`)).toContain("succeed");

@@ -1,14 +1,16 @@
 /**
- * A Pegasus cluster moves forward, back by `active: source`, forward again and back by `destroy`, by both methods.
+ * With both methods, a Pegasus cluster migrates, rolls back with `active: source`, migrates again, and rolls back with
+ * `destroy`.
  *
- * After each move, every meta server has loaded the list of the right ensemble, and one of them leads. The level, the
- * nodes, and the tables with their partitions and envs are as before. Every partition has all of its replicas, and no
- * replica server was restarted. A table that was created on the new side is still there after rolling back.
+ * After each move, every meta server must have loaded the right `hosts_list`, and one must lead. The meta level, the
+ * nodes, and the tables with their partitions and envs must be unchanged. Every partition must have all its replicas,
+ * and no replica server may have restarted. A table that was created on the target must survive the rollback.
  *
- * Clients read and write every partition all the time. With `copy` they notice nothing. With `recover` they wait for
- * the leases and for the replica servers, but lose nothing. `npm run bench -- pegasus` measures how long they wait.
+ * Clients read and write every partition throughout. With `copy` they notice nothing. With `recover` they wait for the
+ * leases and the replica servers, but lose nothing. `npm run bench -- pegasus` measures that wait.
  *
- * The user's own `hosts_list` goes by names, and leaves out a server. Each rollback restores it. The tests share one lab.
+ * The user's original `hosts_list` uses host names and omits a server, and each rollback must restore it. The tests
+ * share one lab.
  */
 import type { MigrationArgs } from "../../core/migration/state/args";
 import { PegasusClients } from "../lab/pegasus/clients";
@@ -34,13 +36,13 @@ beforeAll(async () => {
 });
 afterAll(() => pegasus?.close());
 
-// With 16 s, replica servers serve without a meta server for as long as real ones with the default leases were
-// seen to: 12 s. A recovery would have to wait longer than that.
+// With a lease of 16 s, the fake replica servers keep serving for 12 s without a meta server, as real servers with the
+// default leases were seen to do. `recover` uses a short lease, because it has to wait for the lease to expire.
 test.each([
   ["copy", 16, expectNothingFailed],
   ["recover", 3, expectNothingLost],
 ] as const)(
-  "method %s: there and back, twice, and a mistake in the new list is put right",
+  "method %s migrates and rolls back twice, and corrects a hosts_list that has drifted",
   async (method, lease, felt) => {
     await pegasus.setLease(lease);
     const args = pegasus.args(method);
@@ -78,7 +80,7 @@ test.each([
   },
 );
 
-test("there by copy, back by recovery, there by copy again: the metas' lock has counted on meanwhile", async () => {
+test("a copy succeeds after a rollback by recovery has advanced the sequence counter of the metas' lock", async () => {
   const before = await pegasus.observe();
   const originals = await pegasus.configs();
   await up(pegasus.args("copy"));
@@ -100,7 +102,7 @@ test("no move has requested /meta/* from a meta server that was starting, which 
   });
 });
 
-/** Expects this cluster on the old ensemble, with the user's own list and files. */
+/** Expects the given cluster state on the source, with the user's original `hosts_list` and files. */
 async function expectBack(observe: ClusterLook, originals: readonly string[]): Promise<void> {
   expect(await pegasus.observe()).toEqual(observe);
   expect(await pegasus.hostsLists()).toEqual([USERS_LIST, USERS_LIST]);

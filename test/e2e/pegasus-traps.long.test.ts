@@ -1,6 +1,6 @@
 /**
- * Traps in a Pegasus switchover. Each one ends with a message that says what to do. The commands in the message lead to
- * a cluster that works as before, so all traps can share one lab.
+ * Tests failures during a Pegasus move. Each must end with a message whose advice leads back to a healthy, unchanged
+ * cluster, which is also why all tests can share one lab.
  */
 import type { MigrationArgs } from "../../core/migration/state/args";
 import { handlers } from "../../core/migration/session/handlers";
@@ -64,7 +64,7 @@ const up = (args: MigrationArgs) => (onStep?: OnStep) => pegasus.scene.up(args, 
 const goBack = async (args: MigrationArgs) =>
   expect((await pegasus.scene.up({ ...args, active: "source" })).failed).toBe("");
 
-/** Makes the shell print this text, in the form of a recorded real answer, with exit code 0. */
+/** Makes the shell answer commands that begin with `word` with `text` and exit code 0, framed like real output. */
 const formatInstead = (word: string, text: string) =>
   onMetas(
     `printf '%s\\n' "Pegasus Shell 2.6.0-SNAPSHOT" "The config file is: config.ini" "The cluster name is: onebox" \\
@@ -81,7 +81,7 @@ async function untilNodeIs(state: "ALIVE" | "UNALIVE", node: string): Promise<vo
 }
 
 test.each(["copy", "recover"] as const)(
-  "an UNALIVE node: %s is refused before anything is touched",
+  "with an UNALIVE node, %s is refused before anything is touched",
   async (method) => {
     const { replicaServers } = before;
     const processes = await Promise.all(pegasus.metas.map(({ name }) => pegasus.processOn(name)));
@@ -99,7 +99,7 @@ test.each(["copy", "recover"] as const)(
   },
 );
 
-test("a shell that prints an error and ends with 0: refused before, or undone", async () => {
+test("a shell error with exit code 0 is detected, and the move is refused or undone", async () => {
   await formatInstead("cluster_info", "list nodes failed, error=ERR_NETWORK_FAILURE");
   expect((await pegasus.scene.up(wrapped("copy"))).failed).toContain(
     "list nodes failed, error=ERR_NETWORK_FAILURE",
@@ -113,7 +113,7 @@ test("a shell that prints an error and ends with 0: refused before, or undone", 
   await formatAgain("set_meta_level");
 });
 
-test("a primary that does not stop: undone, with the level that was there", async () => {
+test("if the primary does not stop, the move is undone and the meta level is restored", async () => {
   const { primary } = await pegasus.leader();
   await pegasus.shell("set_meta_level lively");
 
@@ -129,7 +129,7 @@ test("a primary that does not stop: undone, with the level that was there", asyn
   await pegasus.shell("set_meta_level steady");
 });
 
-test("recover with ERR_TRY_AGAIN: nothing was written, and the rollback needs no recovery", async () => {
+test("if recover fails with ERR_TRY_AGAIN, nothing was written and the rollback needs no recovery", async () => {
   const args = wrapped("recover");
   const { failed } = await betweenSteps(up(args), after("start for recovery"), () =>
     pegasus.service("pg-rep3", "stop"),
@@ -144,11 +144,11 @@ test("recover with ERR_TRY_AGAIN: nothing was written, and the rollback needs no
   expect(backFailed).toBe("");
   expect(said).not.toContain("recover -f");
   before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
-  // The root on the new ensemble was empty. So meta servers were only ever started there with the flag.
+  // The root on the target was empty, so meta servers may only have been started there in recovery mode.
   expect(await startsWith(pegasus.ensemble("new"))).toEqual(["true"]);
 });
 
-test("a lost partition: refused, and gone on with once its replica is back", async () => {
+test("a lost partition stops the recovery, which resumes once its replica is back", async () => {
   const args = wrapped("recover");
   const folder = "/pegasus/data/replica/reps/1.0.pegasus";
   const onReplicas = (script: string) =>
@@ -168,7 +168,7 @@ test("a lost partition: refused, and gone on with once its replica is back", asy
   await goBack(args);
 });
 
-test("recover on a root that somebody has filled meanwhile: the meta ends by itself, and the rollback is free", async () => {
+test("if the target's root was filled meanwhile, the meta exits and the rollback still works", async () => {
   const args = wrapped("recover");
   const { failed } = await betweenSteps(up(args), after("pg.awaitLeases"), () =>
     copyTree({ source: endpoint("old"), target: endpoint("new"), roots: [PEGASUS_ROOT] }),
@@ -180,7 +180,7 @@ test("recover on a root that somebody has filled meanwhile: the meta ends by its
 });
 
 test.each(["up with active: source", "destroy"])(
-  "the target cannot be reached when the metas start: %s brings the cluster back",
+  "if the target is unreachable when the metas start, %s brings the cluster back",
   async (command) => {
     const args = wrapped("recover");
     try {
@@ -214,7 +214,7 @@ test("a backup meta that cannot reach the target does not count as started", asy
   await goBack(args);
 });
 
-test("the wait for the leases, cut short by force: the cluster is broken, and nobody calls it done", async () => {
+test("skipping the wait for the leases breaks the cluster, and the move does not report success", async () => {
   const args = wrapped("recover", (consumer) => (consumer["healthTimeoutSeconds"] = 15));
   await pegasus.setLease(60);
   originals = await pegasus.configs();
@@ -238,7 +238,7 @@ test("the wait for the leases, cut short by force: the cluster is broken, and no
   before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
 });
 
-test("a meta is started while the leases run out: once it is stopped, the same command recovers", async () => {
+test("if a meta is started while the leases run out, the same command recovers once it is stopped", async () => {
   const args = wrapped("recover");
   const { failed } = await betweenSteps(up(args), after("pg.ensureStopped"), async () => {
     await pegasus.service("pg-meta2", "start");
@@ -250,14 +250,14 @@ test("a meta is started while the leases run out: once it is stopped, the same c
   await goOn(args);
 });
 
-test("a recovery finds two replicas of three: with acceptLost it goes on, and every table is whole again", async () => {
+test("if a recovery finds two replicas of three, acceptLost resumes it and every table becomes healthy", async () => {
   const { failed } = await recoverWithout(["pg-rep3"]);
 
   expect(failed).toMatch(/ERR_OK, but partition 1.0 had only 2 of 3 replicas.*set acceptLost: true/s);
   await goOn(wrapped("recover", (consumer) => (consumer["acceptLost"] = true)));
 });
 
-test("a partition is lost for good: with skipLostPartitions the recovery goes on, and names only that one", async () => {
+test("if a partition is lost permanently, skipLostPartitions resumes the recovery and reports only that partition", async () => {
   const { failed } = await recoverWithout(pegasus.replicaServers.map(({ name }) => name));
 
   expect(failed).toContain("skipLostPartitions: true (-l)");
@@ -267,20 +267,20 @@ test("a partition is lost for good: with skipLostPartitions the recovery goes on
   ]);
 });
 
-test("the tables were recovered already: with acceptLost they are recovered once more", async () => {
+test("acceptLost repeats a recovery that has already run", async () => {
   expect((await recoverTwice()).failed).toMatch(/ERR_SERVICE_ALREADY_RUNNING.*set acceptLost: true/s);
 
   const said = await goOn(wrapped("recover", (consumer) => (consumer["acceptLost"] = true)));
   expect(said).toContain("recover -f");
 });
 
-test("the tables were recovered already: with active: source the cluster is back as it was", async () => {
+test("active: source restores the cluster after a recovery that has already run", async () => {
   expect((await recoverTwice()).failed).toMatch(/ERR_SERVICE_ALREADY_RUNNING.*the other side active/s);
 
   await goBack(wrapped("recover"));
 });
 
-/** Moves by recovery, but the first answer to `recover` is lost, and the meta is asked again. */
+/** Migrates by recovery, but sends `recover` twice, as if the first reply had been lost. */
 async function recoverTwice(): Promise<Told> {
   const real = handlers["pg.recover"];
   if (!real) throw new Error("nobody recovers");
@@ -289,7 +289,7 @@ async function recoverTwice(): Promise<Told> {
   return pegasus.scene.up(wrapped("recover")).finally(() => replaced.restore());
 }
 
-/** Moves by recovery. Just before `recover`, these replica servers lose their replica of partition 1.0. */
+/** Migrates by recovery, after deleting the replica of partition 1.0 on the given servers just before `recover`. */
 async function recoverWithout(names: readonly string[]): Promise<Told> {
   const lose = `${PEGASUS_SERVICE} stop && rm -r /pegasus/data/replica/reps/1.0.pegasus && ${PEGASUS_SERVICE} start`;
   return betweenSteps(up(wrapped("recover")), after("start for recovery"), async () => {
@@ -303,8 +303,8 @@ async function recoverWithout(names: readonly string[]): Promise<Told> {
 }
 
 /**
- * Runs `pulumi up` as advised, expects the same cluster on the target, and rolls back.
- * @returns what it said on the way there
+ * Runs `pulumi up` with the advised arguments, expects an unchanged cluster on the target, and rolls back.
+ * @returns the output of the migration
  */
 async function goOn(advised: MigrationArgs): Promise<string> {
   const { said, failed } = await pegasus.scene.up(advised);
@@ -314,7 +314,9 @@ async function goOn(advised: MigrationArgs): Promise<string> {
   return said;
 }
 
-/** The flags with which meta servers were started on that list, from all hosts, sorted. `-` is a missing line. */
+/**
+ * Returns the sorted `recover_from_replica_server` values of all meta starts with that `hosts_list`; `-` means unset.
+ */
 async function startsWith(list: string): Promise<string[]> {
   const notes = (await onMetas("cat /root/starts 2>/dev/null || true")).flatMap((text) => text.split("\n"));
   const starts = notes.flatMap((note) => {
@@ -322,7 +324,7 @@ async function startsWith(list: string): Promise<string[]> {
     if (!words.includes(list)) return [];
     return [words.find((word) => word !== list) ?? "-"];
   });
-  // Any of the meta servers may be the first to lead.
+  // Sorted, because either meta server may be the first to lead.
   return starts.sort();
 }
 

@@ -1,4 +1,6 @@
-/** The preview changes nothing and says what matters. Afterwards `up` does exactly what was reviewed. */
+/**
+ * Tests that the preview changes nothing and reports what matters, and that `up` then does exactly what was reviewed.
+ */
 import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -15,9 +17,12 @@ const stage = useStage({ znodes: 1_000 });
 const planFile = join(tmpdir(), `journey-plan-${process.pid}.json`);
 beforeEach(() => stage.configure());
 afterAll(() => rm(planFile, { force: true }));
-/** ClickHouse cleans up its own znodes at any time. Each of these writes changes the old ensemble's logs. */
+/**
+ * Paths that change regardless of the preview. ClickHouse's background clean-up writes to the source's transaction
+ * logs.
+ */
 const LOGS_OF_OTHERS = [`${ZK_DATA_LOG_DIR}/version-2`];
-/** ClickHouse logs each query in a table. */
+/** ClickHouse logs each query in a table, so that table's directory is ignored too. */
 beforeAll(async () => {
   for (const host of stage.clickhouse) {
     await query(host, "SYSTEM FLUSH LOGS");
@@ -39,7 +44,7 @@ test("a preview says what will be done, and changes nothing on any host", async 
   const preview = await stage.pulumi.preview();
   const after = disksOf(stage.lab.specs, LOGS_OF_OTHERS);
   expect(changesOf(before, after)).toEqual([]);
-  // Others may write to the source meanwhile, but in sessions that they had before. The preview opened no session.
+  // Other clients may write in their existing sessions, but the preview must not have opened a session.
   for (const [at, since] of (await transactions()).entries()) {
     expect(since.slice(logged[at]?.length).filter(({ type }) => type === OpCode.createSession)).toEqual([]);
   }
@@ -66,22 +71,22 @@ test("a preview says what will be done, and changes nothing on any host", async 
   }
 });
 
-test("a client that nobody knows is named, and refused, before anything changes", async () => {
+test("an unknown client is reported and refused before anything changes", async () => {
   const stranger = await openZooKeeper(stage.lab.inventory.old);
   const preview = await stage.pulumi.preview();
   await stranger.close();
   const text = refused(preview);
   const refusal = `${BRIDGE_ADDRESS}: found 1 connection to the source, and no consumer that it belongs to`;
-  // Only one resource says it. The CLI prints it at once, and again at the end.
+  // Only one resource reports the problem. The CLI prints it twice: immediately, and in the summary.
   expect(text.split(refusal)).toHaveLength(1 + 2);
 });
 
-test("a reviewed plan is refused when metrika.xml, the leader's data, or a host is another by then", async () => {
+test("a reviewed plan is refused if metrika.xml, the leader's data directory or a host key has changed", async () => {
   ended(await stage.pulumi.preview(["--save-plan", planFile]));
   const installed = () => disksOf(stage.new, ["/root", "/etc/ssh"]);
   const before = installed();
   const refusedFor = async (pattern: RegExp) => {
-    // Runs with its own preview, because that compares the plan with the hosts before anything is done.
+    // No `--skip-preview`, because the preview of `up` compares the saved plan with the hosts before any change.
     const up = await stage.pulumi.run(["up", "--yes", "--plan", planFile]);
     expect(refused(up)).toMatch(pattern);
     expect(changesOf(before, installed())).toEqual([]);
@@ -118,7 +123,7 @@ test("a reviewed plan is refused when metrika.xml, the leader's data, or a host 
   await moveData("/opt/moved", ZK_DATA_DIR);
 });
 
-test("what was reviewed is carried out if nothing has changed since, and a second up at once touches no host", async () => {
+test("a reviewed plan runs if nothing has changed, and a second up touches no host", async () => {
   ended(await stage.pulumi.preview(["--save-plan", planFile]));
   ended(await stage.pulumi.up(["--plan", planFile]));
   const before = await settledDisks(stage.lab.specs, LOGS_OF_OTHERS);

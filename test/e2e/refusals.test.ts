@@ -1,6 +1,6 @@
 /**
- * What we refuse before anything changes, each with the message that the user reads. All tests share one lab that is
- * never reset, because nothing may change on it. The last test checks this for every host's files.
+ * Tests the preflight refusals and their messages. All tests share one lab that is never reset, because a refusal must
+ * not change anything. The last test verifies that for the files of every host.
  */
 import { formatProblem } from "../../core/engine/errors";
 import { readArguments } from "../../core/arguments/read";
@@ -29,7 +29,9 @@ beforeAll(async () => {
 });
 afterAll(() => scene?.close());
 
-/** Checksums of everything that the product could have changed on any host: its folders, its state, configurations. */
+/**
+ * Returns checksums of every file that the provider could change on any host: installation, state and configuration.
+ */
 async function fingerprints(): Promise<string> {
   const lines = await Promise.all(
     scene.lab.specs.map(async ({ name }) => {
@@ -40,7 +42,7 @@ async function fingerprints(): Promise<string> {
   return lines.join("\n");
 }
 
-/** What a preview says about the target. */
+/** Returns the problems that the preview of the target ensemble reports. */
 async function problemsOfTarget(change: (target: Ensemble) => void): Promise<string> {
   const { said, failed } = await tell(async (say) => {
     const { problems } = await reviewEnsemble(scene.target(change));
@@ -49,7 +51,7 @@ async function problemsOfTarget(change: (target: Ensemble) => void): Promise<str
   return `${said}${failed}`;
 }
 
-/** What a preview says about the migration. */
+/** Returns the problems that the preview of the migration reports. */
 async function problemsOfMove(change: (args: Arguments) => void): Promise<string> {
   const { said, failed } = await tell(async (say) => {
     const args = scene.args(change);
@@ -73,7 +75,7 @@ function withClickHouse(change: (consumer: Record<string, unknown>) => void = ()
   };
 }
 
-/** Waits until ClickHouse has loaded its files again. It checks every two seconds whether they have changed. */
+/** Waits until ClickHouse's loaded configuration satisfies the predicate. ClickHouse reloads every two seconds. */
 async function untilLoaded(isSo: (config: string) => boolean): Promise<void> {
   await until("ck1 has loaded its files again", async () => {
     const config = await scene.on("ck1", "cat /var/lib/clickhouse/preprocessed_configs/config.xml");
@@ -87,105 +89,105 @@ const hostOf = (ensemble: Ensemble, name: string) => {
   return host;
 };
 
-/** The code at the end of each line. */
-const codesIn = (said: string) => said.split("\n").map((line) => /\[([\w-]+)\]$/.exec(line)?.[1]);
+/** Extracts the error code from the end of each line. */
+const codesIn = (output: string) => output.split("\n").map((line) => /\[([\w-]+)\]$/.exec(line)?.[1]);
 
-test("nothing speaks against the lab as it is", async () => {
+test("the unmodified lab passes all checks", async () => {
   expect(await problemsOfTarget(() => undefined)).toBe("");
   expect(await problemsOfMove(withClickHouse())).toBe("");
 });
 
 describe("the target's hosts", () => {
-  test("a host key that is another", async () => {
+  test("a wrong host key is refused", async () => {
     const other = scene.lab.inventory.hosts["zk-new1"]?.hostKey;
-    const said = await problemsOfTarget((target) => {
+    const output = await problemsOfTarget((target) => {
       hostOf(target, "zk-new2").connection["hostKey"] = other;
     });
-    expect(said).toContain("hosts.zk-new2.connection.hostKey");
-    expect(said).toContain("[host-key-mismatch]");
+    expect(output).toContain("hosts.zk-new2.connection.hostKey");
+    expect(output).toContain("[host-key-mismatch]");
   });
 
-  test("no host key: refused with the line that fetches it", async () => {
-    const said = await problemsOfTarget((target) => {
+  test("a missing host key is refused with the command that fetches it", async () => {
+    const output = await problemsOfTarget((target) => {
       delete hostOf(target, "zk-new2").connection["hostKey"];
     });
-    expect(said).toContain("hosts.zk-new2.connection.hostKey");
-    expect(said).toContain(`ssh-keyscan`);
+    expect(output).toContain("hosts.zk-new2.connection.hostKey");
+    expect(output).toContain(`ssh-keyscan`);
   });
 
-  test("a port that is taken", async () => {
-    const said = await problemsOfTarget((target) => {
+  test("a port that is in use is refused", async () => {
+    const output = await problemsOfTarget((target) => {
       target["electionPort"] = 22;
     });
-    expect(said).toMatch(/zk-new1: found port 22 taken by .*sshd.*; expected electionPort free/);
-    expect(codesIn(said)).toContain("port-taken");
+    expect(output).toMatch(/zk-new1: found port 22 taken by .*sshd.*; expected electionPort free/);
+    expect(codesIn(output)).toContain("port-taken");
   });
 
-  test("no Java", async () => {
+  test("a host without Java is refused", async () => {
     await scene.on(
       "zk-new3",
       "which -a java > /run/javas; for java in $(cat /run/javas); do mount --bind /etc/hostname $java; done",
     );
-    const said = await problemsOfTarget(() => undefined);
-    // If one file has two names, we have mounted over it twice.
+    const output = await problemsOfTarget(() => undefined);
+    // A binary that has two names was mounted over twice, so every name is unmounted.
     await scene.on("zk-new3", "for java in $(cat /run/javas); do umount $java; done; java -version");
-    expect(codesIn(said)).toEqual(["java-missing"]);
-    expect(said).toMatch(/^zk-new3: /);
+    expect(codesIn(output)).toEqual(["java-missing"]);
+    expect(output).toMatch(/^zk-new3: /);
   });
 
-  test("too little disk", async () => {
+  test("a host with too little disk space is refused", async () => {
     await scene.on("zk-new2", "mkdir -p /alidata1/log && mount -t tmpfs -o size=20m tmpfs /alidata1/log");
-    const said = await problemsOfTarget(() => undefined);
+    const output = await problemsOfTarget(() => undefined);
     await scene.on("zk-new2", "umount /alidata1/log && rmdir -p /alidata1/log 2>/dev/null || true");
-    expect(codesIn(said)).toEqual(["install-disk-full"]);
-    expect(said).toContain("zk-new2:/alidata1/log/zookeeper: found 20 MiB free");
+    expect(codesIn(output)).toEqual(["install-disk-full"]);
+    expect(output).toContain("zk-new2:/alidata1/log/zookeeper: found 20 MiB free");
   });
 
-  test("a third host that nobody has, as in the procedure's host list", async () => {
-    const said = await problemsOfTarget((target) => {
+  test("a host that does not exist is refused", async () => {
+    const output = await problemsOfTarget((target) => {
       const host = hostOf(target, "zk-new3");
       host.connection["host"] = String(host.connection["host"]).replace(/\d+$/, "99");
     });
-    expect(said).toMatch(/^zk-new3: found no SSH connection: .*\.99:22 after 1 try/);
-    expect(codesIn(said)).toEqual(["install-host-unreachable"]);
+    expect(output).toMatch(/^zk-new3: found no SSH connection: .*\.99:22 after 1 try/);
+    expect(codesIn(output)).toEqual(["install-host-unreachable"]);
   });
 
-  test("a third host with the procedure's very typing mistake: 127 for 172", async () => {
-    const said = await problemsOfTarget((target) => {
+  test("a loopback address is refused, such as the published procedure's typo of 127 for 172", async () => {
+    const output = await problemsOfTarget((target) => {
       hostOf(target, "zk-new3").connection["host"] = "127.26.64.168";
     });
-    expect(codesIn(said)).toEqual(["address-is-loopback"]);
+    expect(codesIn(output)).toEqual(["address-is-loopback"]);
   });
 
-  test("two servers with one myid", async () => {
-    const said = await problemsOfTarget((target) => {
+  test("two servers with the same myid are refused", async () => {
+    const output = await problemsOfTarget((target) => {
       target["myIds"] = { "zk-new1": 1, "zk-new2": 2, "zk-new3": 2 };
     });
-    expect(codesIn(said)).toEqual(["myid-used-twice"]);
+    expect(codesIn(output)).toEqual(["myid-used-twice"]);
   });
 });
 
 describe("the source and its clients", () => {
-  test("the old ensemble names a server of the new one", async () => {
+  test("a source whose zoo.cfg lists a target server is refused", async () => {
     const config = "/opt/zookeeper-3.4.14/conf/zoo.cfg";
     const { address } = scene.lab.inventory.hosts["zk-new1"] ?? { address: "" };
     await scene.on(
       "zk-old2",
       `cp -p ${config} /run/zoo.cfg && echo server.4=${address}:2888:3888 >> ${config}`,
     );
-    const said = await problemsOfMove(() => undefined);
+    const output = await problemsOfMove(() => undefined);
     await scene.on("zk-old2", `cat /run/zoo.cfg > ${config}`);
-    expect(said).toContain(`zk-old2:`);
-    expect(said).toContain(`found server.4=${address}:2888:3888`);
-    expect(codesIn(said)).toContain("ensembles-know-each-other");
+    expect(output).toContain(`zk-old2:`);
+    expect(output).toContain(`found server.4=${address}:2888:3888`);
+    expect(codesIn(output)).toContain("ensembles-know-each-other");
   });
 
-  test("a client that is no consumer, unless it is accepted", async () => {
+  test("a client that is not a consumer is refused unless acceptForeignClients is set", async () => {
     await withZooKeeper(scene.lab.inventory.old, async () => {
-      const said = await problemsOfMove(withClickHouse());
-      expect(said).toContain(`${BRIDGE_ADDRESS}: found 1 connection`);
-      expect(codesIn(said)).toEqual(["foreign-clients"]);
-      expect(said).toContain("acceptForeignClients: true");
+      const output = await problemsOfMove(withClickHouse());
+      expect(output).toContain(`${BRIDGE_ADDRESS}: found 1 connection`);
+      expect(codesIn(output)).toEqual(["foreign-clients"]);
+      expect(output).toContain("acceptForeignClients: true");
       const accepted = await problemsOfMove((args) => {
         withClickHouse()(args);
         args["acceptForeignClients"] = true;
@@ -195,7 +197,7 @@ describe("the source and its clients", () => {
   });
 });
 
-test("a consumer that is declared by its host's name is known by the address that it is connected from", async () => {
+test("a consumer that is declared by host name is recognized by the address from which it connects", async () => {
   const byName = withClickHouse((consumer) => {
     for (const [name, host] of Object.entries((consumer as unknown as Ensemble).hosts)) host.address = name;
   });
@@ -203,16 +205,16 @@ test("a consumer that is declared by its host's name is known by the address tha
 });
 
 describe("ClickHouse", () => {
-  test("a table that is not well already: a replica is gone", async () => {
+  test("a table with an inactive replica is refused", async () => {
     const ck2 = scene.lab.host("ck2").spec;
     await query(ck2, "DETACH TABLE lab.events");
-    const said = await problemsOfMove(withClickHouse());
+    const output = await problemsOfMove(withClickHouse());
     await query(ck2, "ATTACH TABLE lab.events");
-    expect(said).toContain("ck1: found lab.events has 1 of 2 replicas active");
-    expect(codesIn(said)).toContain("clickhouse-replica-inactive");
+    expect(output).toContain("ck1: found lab.events has 1 of 2 replicas active");
+    expect(codesIn(output)).toContain("clickhouse-replica-inactive");
   });
 
-  test("a replica that is read-only already", async () => {
+  test("a read-only replica is refused", async () => {
     const routes = (verb: string) =>
       scene.lab.oldEnsemble.map(({ address }) => `ip route ${verb} blackhole ${address}`).join("; ");
     await scene.on("ck2", routes("add"));
@@ -223,24 +225,24 @@ describe("ClickHouse", () => {
       return (await query(ck2, sql)) === "1" ? undefined : "it is not";
     });
 
-    const said = await problemsOfMove(withClickHouse());
+    const output = await problemsOfMove(withClickHouse());
     await scene.on("ck2", routes("del"));
     await scene.lab.untilReady();
 
-    expect(said).toContain("ck2: found lab.audit is read-only, like 2 more tables");
-    expect(codesIn(said)).toContain("clickhouse-table-read-only");
+    expect(output).toContain("ck2: found lab.audit is read-only, like 2 more tables");
+    expect(codesIn(output)).toContain("clickhouse-table-read-only");
   });
 
-  test("a replica that is not among the consumer's hosts", async () => {
-    const said = await problemsOfMove((args) => {
+  test("a replica that is not among the consumer's hosts is refused", async () => {
+    const output = await problemsOfMove((args) => {
       args["acceptForeignClients"] = true;
       withClickHouse((consumer) => delete (consumer as unknown as Ensemble).hosts["ck2"])(args);
     });
-    expect(said).toMatch(/^ck2: found ck2, a replica of lab\.\w+/);
-    expect(codesIn(said)).toContain("clickhouse-replica-undeclared");
+    expect(output).toMatch(/^ck2: found ck2, a replica of lab\.\w+/);
+    expect(codesIn(output)).toContain("clickhouse-replica-undeclared");
   });
 
-  test("a part of the nodes comes from another file", async () => {
+  test("ZooKeeper nodes that partly come from another file are refused", async () => {
     const folder = "/etc/clickhouse-server/config.d";
     const put = (file: string, node: string) =>
       scene.on(
@@ -253,90 +255,92 @@ describe("ClickHouse", () => {
     await put("one.xml", '<node index="1"><host>10.9.9.1</host>');
     await put("two.xml", "<node><host>10.9.9.2</host>");
     await untilLoaded((config) => config.includes("10.9.9.2"));
-    const said = await problemsOfMove(withClickHouse());
+    const output = await problemsOfMove(withClickHouse());
     await scene.on("ck1", 'rm "$1"/one.xml "$1"/two.xml', folder);
     await untilLoaded((config) => !config.includes("10.9.9.2"));
-    expect(said).toContain(
+    expect(output).toContain(
       `ck1:${METRIKA}: found only some of the servers that ClickHouse uses; it has loaded 10.9.9.1:2181, 10.9.9.2:2181 from another file`,
     );
-    expect(codesIn(said)).toContain("clickhouse-nodes-not-editable");
-    expect(said).toContain(`${folder}/two.xml`);
+    expect(codesIn(output)).toContain("clickhouse-nodes-not-editable");
+    expect(output).toContain(`${folder}/two.xml`);
   });
 
-  test("a file that cannot be written", async () => {
+  test("a configuration file that cannot be written is refused", async () => {
     await scene.on("ck1", 'mount --bind "$1" "$1" && mount -o remount,bind,ro "$1"', METRIKA);
-    const said = await problemsOfMove(withClickHouse());
+    const output = await problemsOfMove(withClickHouse());
     await scene.on("ck1", 'umount "$1"', METRIKA);
-    expect(said).toContain(
+    expect(output).toContain(
       `ck1:${METRIKA}: found a file that cannot be opened for writing: Read-only file system`,
     );
-    expect(codesIn(said)).toContain("file-not-writable");
+    expect(codesIn(output)).toContain("file-not-writable");
   });
 
-  test("the new servers are out of reach for it", async () => {
+  test("a replica that cannot reach the target is refused", async () => {
     const { address = "" } = scene.lab.inventory.hosts["zk-new2"] ?? {};
     await scene.on("ck2", 'ip route add unreachable "$1"', address);
-    const said = await problemsOfMove(withClickHouse());
+    const output = await problemsOfMove(withClickHouse());
     await scene.on("ck2", 'ip route del unreachable "$1"', address);
-    expect(said).toContain(`ck2: found no connection to ${address}:2181: No route to host`);
-    expect(codesIn(said)).toContain("consumer-cannot-reach-target");
+    expect(output).toContain(`ck2: found no connection to ${address}:2181: No route to host`);
+    expect(codesIn(output)).toContain("consumer-cannot-reach-target");
   });
 
-  test("sshd forwards no connection", async () => {
+  test("a host whose sshd forbids TCP forwarding is refused", async () => {
     const allow = (value: string) => scene.on("ck1", ALLOW_FORWARDING, value);
     await allow("no");
-    const said = await problemsOfMove(withClickHouse());
+    const output = await problemsOfMove(withClickHouse());
     await allow("yes");
-    expect(said).toMatch(/^ck1: found cannot connect to .*:8123 from the host/);
-    expect(codesIn(said)).toEqual(["ssh-forwarding-forbidden"]);
+    expect(output).toMatch(/^ck1: found cannot connect to .*:8123 from the host/);
+    expect(codesIn(output)).toEqual(["ssh-forwarding-forbidden"]);
   });
 
-  test("another password", async () => {
-    const said = await problemsOfMove(
+  test("a wrong password is refused", async () => {
+    const output = await problemsOfMove(
       withClickHouse((consumer) => (consumer["query"] = { user: "default", password: "wrong" })),
     );
-    expect(said).toMatch(/^ck1: found ClickHouse refused the user default: Code: \d+.*Authentication failed/);
-    expect(said).toContain("clickhousePassword");
-    expect(codesIn(said)).toContain("clickhouse-user-refused");
+    expect(output).toMatch(
+      /^ck1: found ClickHouse refused the user default: Code: \d+.*Authentication failed/,
+    );
+    expect(output).toContain("clickhousePassword");
+    expect(codesIn(output)).toContain("clickhouse-user-refused");
   });
 
-  test("the element is not in the file", async () => {
-    const said = await problemsOfMove(
+  test("an element that is not in the file is refused", async () => {
+    const output = await problemsOfMove(
       withClickHouse((consumer) => {
         consumer["element"] = "zookeeper-server";
       }),
     );
-    expect(said).toContain(`ck1:${METRIKA}: found`);
-    expect(said).toContain("zookeeper-servers");
+    expect(output).toContain(`ck1:${METRIKA}: found`);
+    expect(output).toContain("zookeeper-servers");
   });
 
-  test("the element is there twice", async () => {
+  test("an element that occurs twice is refused", async () => {
     const twin = "<zookeeper-servers><node><host>a</host><port>2181</port></node></zookeeper-servers>";
     await scene.on(
       "ck2",
       `cp -p ${METRIKA} /run/m.xml && sed 's,</yandex>,${twin}</yandex>,' /run/m.xml > ${METRIKA}`,
     );
-    const said = await problemsOfMove(withClickHouse());
+    const output = await problemsOfMove(withClickHouse());
     await scene.on("ck2", `cat /run/m.xml > ${METRIKA}`);
-    expect(said).toContain(`ck2:${METRIKA}: found`);
-    expect(said).not.toContain("ck1:");
+    expect(output).toContain(`ck2:${METRIKA}: found`);
+    expect(output).not.toContain("ck1:");
   });
 });
 
 describe("the release", () => {
   const WRONG = "0".repeat(128);
 
-  test("a wrong SHA-512 of a file that the operator sends: told by the preview", async () => {
+  test("a wrong SHA-512 of an uploaded file is refused in the preview", async () => {
     const { path, sha512 } = scene.lab.inventory.distribution;
-    const said = await problemsOfTarget((target) => {
+    const output = await problemsOfTarget((target) => {
       target["distribution"] = { path, sha512: WRONG };
     });
-    expect(said).toContain(
+    expect(output).toContain(
       `distribution.path: found SHA-512 ${sha512} of ${path}; expected SHA-512 ${WRONG}`,
     );
   });
 
-  test("a wrong SHA-512 of a file that the hosts download", async () => {
+  test("a wrong SHA-512 of a downloaded file is refused before anything is installed", async () => {
     const { path, sha512 } = scene.lab.inventory.distribution;
     await withDownload(path, async (url) => {
       const args = scene.target((target) => (target["distribution"] = { url, sha512: WRONG }));
@@ -347,20 +351,20 @@ describe("the release", () => {
   });
 });
 
-test("arguments that do not exist are told with the one that was meant", () => {
+test("a misspelled argument is refused with a suggestion", () => {
   const read = readArguments(migrationSchema, { ...scene.arguments(), fense: "stopSource" });
   expect("problems" in read && read.problems.map(formatProblem).join()).toContain("Did you mean fence?");
 });
 
-test("after all of these, nothing on any host was changed, but for the journals of the two installations", async () => {
+test("the refusals have changed nothing on any host, except the journals of the two installations", async () => {
   const kept = (text: string) =>
     text.split("\n").filter((line) => line !== "" && !line.includes("/var/lib/pulumi-zookeeper/"));
   expect(kept(await fingerprints())).toEqual(kept(before));
 });
 
 /**
- * Changes the setting and reloads sshd. Waits until the earlier connections are gone, so that none is used again, and
- * until sshd listens again.
+ * Sets AllowTcpForwarding to $1 and reloads sshd. Ends the existing connections so that none is reused, and waits until
+ * sshd listens again.
  */
 const ALLOW_FORWARDING = `
 listener() { awk '$2 ~ /:0016$/ && $4 == "0A" { print $10 }' /proc/net/tcp; }

@@ -1,4 +1,4 @@
-/** A migration after `destroy`, with each order of strategies: what the earlier one left on the target is not in the way. */
+/** Tests that what a destroyed migration left on the target does not block the next, for each order of strategies. */
 import type { MigrationArgs } from "../../core/migration/state/args";
 import { removeEnsemble } from "../../core/migration/operations/install";
 import { previewMigration } from "../../core/migration/operations/preview";
@@ -24,7 +24,10 @@ function argsWith(strategy: "auto" | "tree"): MigrationArgs {
   });
 }
 
-/** `pulumi preview` and `pulumi up`. @returns the children of the target's root */
+/**
+ * Does what `pulumi preview` and `pulumi up` do.
+ * @returns the children of the target's root znode
+ */
 async function migrate(args: MigrationArgs): Promise<string[]> {
   expect(await previewMigration(args, caller)).not.toHaveProperty("problems");
   await scene.install(args.target);
@@ -39,18 +42,18 @@ async function destroy(args: MigrationArgs): Promise<void> {
   await removeEnsemble(args.target, caller);
 }
 
-test("a tree after a whole move starts the target without the outdated copy", async () => {
+test("a subtree migration after a full migration starts the target without the outdated copy", async () => {
   expect(await migrate(argsWith("auto"))).toContain("other-application");
   await destroy(argsWith("auto"));
   expect((await migrate(argsWith("tree"))).sort()).toEqual(["pegasus", "zookeeper"]);
 });
 
-test("a tree after a tree", async () => {
+test("a subtree migration succeeds after another subtree migration", async () => {
   await destroy(argsWith("tree"));
   await migrate(argsWith("tree"));
 });
 
-test("a whole move after a tree, unless somebody else has written there", async () => {
+test("a full migration succeeds after a subtree migration, unless another client has written to the target", async () => {
   await destroy(argsWith("tree"));
   await scene.install(argsWith("auto").target);
   await withZooKeeper(scene.lab.inventory.new, (client) => client.create("/pegasus/theirs", ""));

@@ -1,4 +1,4 @@
-/** Secured ensembles in other shapes, and files that are wrong. Each moves, or is refused before writes pause. */
+/** Tests unusual or misconfigured SASL and TLS set-ups. Each must migrate, or be refused before writes pause. */
 import { copyFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Arguments } from "../lab/arguments";
@@ -39,7 +39,10 @@ function written(
 const refusalOf = async (...args: Parameters<typeof written>) => (await preview(written(...args))).refused;
 const local = (name: string) => join(securityOf(scene.lab).folder, name);
 
-/** @param between runs while the target serves */
+/**
+ * Migrates and rolls back.
+ * @param between runs while the target is active
+ */
 async function expectThereAndBack(given: Arguments, between: () => Promise<unknown>): Promise<void> {
   expect((await preview(given)).refused).toBe("");
   const args = await discover(given);
@@ -49,7 +52,7 @@ async function expectThereAndBack(given: Arguments, between: () => Promise<unkno
   expect((await scene.destroy(args)).failed).toBe("");
 }
 
-/** @param edit a script for sed */
+/** @param edit a sed script that is applied to zoo.cfg */
 async function restartOldWith(edit: string): Promise<void> {
   const script = 'cd "$1" && sed -i "$2" conf/zoo.cfg && "$1/bin/zkServer.sh" restart';
   await Promise.all(
@@ -103,7 +106,7 @@ describe("DIGEST-MD5 to 3.9, which is in FIPS mode by default", () => {
     (key) => `quorum.auth.${key}`,
   );
   test.each([{ zooCfg: { "fips-mode": "false" } }, { notInherited: OF_QUORUM }])(
-    "it moves with %j",
+    "the ensemble migrates with %j",
     async (more) => {
       await scene.reset();
       client = await Witness.login(scene.lab, serversOf(scene.lab, "old", "new"));
@@ -148,7 +151,7 @@ describe("Kerberos", () => {
     expect(said).not.toContain("WRITES PAUSED");
   });
 
-  test("with the right keytab, it moves by snapshot too", async () => {
+  test("with the right keytab, the ensemble also migrates by snapshot", async () => {
     await expectThereAndBack(written({ strategy: "snapshot" }), async () => {
       client = await Witness.login(scene.lab, serversOf(scene.lab, "new"));
       await expectLoggedIn(scene.lab, client);
@@ -232,17 +235,20 @@ describe("TLS", () => {
   test.each([
     ["no plain port", "/^clientPort=/d; s/;2181$//", 2281],
     ["a plain port on loopback", "s/^clientPort=.*/&\\nclientPortAddress=127.0.0.1/; s/;2181$//", 2181],
-  ])("a source with %s moves live, and the target is no more open", async (_, edit, clientPort) => {
-    await scene.reset();
-    await restartOldWith(edit);
-    client = await Witness.login(scene.lab, serversOf(scene.lab, "old", "new"));
-    await expectThereAndBack(
-      written({}, (_files, { source }) => (source["clientPort"] = clientPort)),
-      async () => {
-        await expectLoggedIn(scene.lab, client!);
-        expect(await readWithoutLogin(scene.newEnsemble[0]!)).toMatch(/refused/i);
-      },
-    );
-    await expectLoggedIn(scene.lab, client);
-  });
+  ])(
+    "a source with %s migrates live, and the target exposes no additional port",
+    async (_, edit, clientPort) => {
+      await scene.reset();
+      await restartOldWith(edit);
+      client = await Witness.login(scene.lab, serversOf(scene.lab, "old", "new"));
+      await expectThereAndBack(
+        written({}, (_files, { source }) => (source["clientPort"] = clientPort)),
+        async () => {
+          await expectLoggedIn(scene.lab, client!);
+          expect(await readWithoutLogin(scene.newEnsemble[0]!)).toMatch(/refused/i);
+        },
+      );
+      await expectLoggedIn(scene.lab, client);
+    },
+  );
 });

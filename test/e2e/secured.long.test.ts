@@ -1,6 +1,6 @@
 /**
- * Each secured lab moves live and back with the real Pulumi CLI, under ZooKeeper's own client and an ACL that needs its
- * login. No secret is found anywhere afterwards.
+ * Migrates and rolls back each kind of secured lab live with the real Pulumi CLI, while a Java client writes znodes
+ * whose ACL requires its login. No secret may leak.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,14 +11,16 @@ import { ended } from "./harness/expect";
 import { foundBelow, foundOnDisks, setSecret, watchCommandLines } from "./harness/secrets";
 import { useStage } from "./harness/stage";
 
-/** The file of each kind that holds a secret. It goes through the stack's configuration, and so into the state. */
+/**
+ * For each kind of security, the secret file that passes through the stack's configuration and so into Pulumi's state.
+ */
 const SECRET_FILE = { digest: "jaas.conf", kerberos: "own.keytab", tls: "own.pem" };
 
 function base64Of({ kind, folder }: Security, host: string): string {
   return readFileSync(join(folder, FILES[kind][SECRET_FILE[kind]]!.replace("{host}", host)), "base64");
 }
 
-/** 3.9 has other defaults for TLS. Its DIGEST-MD5 is in `secured-traps`. */
+/** ZooKeeper 3.9 has different TLS defaults. DIGEST-MD5 on 3.9 is tested in secured-edge-cases.long.test.ts. */
 const LABS = [...SECURITIES.map((kind) => [kind, "3.7.1"] as const), ["tls", "3.9.4"] as const];
 
 describe.each(LABS)("%s, to %s", (kind, targetVersion) => {
@@ -27,7 +29,7 @@ describe.each(LABS)("%s, to %s", (kind, targetVersion) => {
   let watch: ReturnType<typeof watchCommandLines> | undefined;
   afterAll(() => [client?.kill(), watch?.end()]);
 
-  test("up and destroy keep the client's session, let nobody else in, and show no secret", async () => {
+  test("up and destroy keep the client's session, reject unauthenticated clients, and leak no secret", async () => {
     const { lab, pulumi } = stage;
     const security = securityOf(lab);
     const path = `${SECURITY_DIR}/${SECRET_FILE[kind]}`;

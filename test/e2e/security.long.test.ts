@@ -1,11 +1,10 @@
 /**
- * Installs, moves, repoints and rolls back as a user who is not root. This user has dash as the shell and only the
- * sudoers list of SECURITY.md, and reaches every host through another one. No host has curl, rsync or python. What is
- * left on the hosts has the right owners, and nobody else can read what is for root alone.
+ * Installs, migrates, repoints and rolls back as an unprivileged user, who has dash as the shell, has only the sudoers
+ * list of SECURITY.md, and reaches every host through a jump host. No host has curl, rsync or python. The files left on
+ * the hosts must have the right owners and modes.
  *
- * All the while, the arguments that are not the user's own commands contain shell metacharacters, blanks, quotes and
- * Unicode. They reach the host as data, or we refuse them before. Nor does anything run that root on
- * one host has written into the journal.
+ * All arguments except the user's own commands contain shell metacharacters, spaces, quotes and Unicode, which must
+ * reach the host as data or be refused. Commands that root on one host has forged in the journal must never run.
  */
 import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -66,7 +65,7 @@ test("the sudoers list of SECURITY.md is enough, modes and owners are right, and
   const elsewhere = argsTo("target", (args) =>
     Object.assign(args.source, { dataDir: DATA, dataLogDir: LOGS }),
   );
-  // The zoo.cfg of a running server names its folders, and the arguments must agree with it.
+  // The arguments must name the same directories as the zoo.cfg of the running servers.
   expect((await scene.forward(elsewhere)).failed).toContain(`expected dataDir=${DATA}, as the arguments say`);
 
   expect(await scene.up(args)).toMatchObject({ failed: "" });
@@ -76,7 +75,7 @@ test("the sudoers list of SECURITY.md is enough, modes and owners are right, and
   for (const { name } of scene.newEnsemble) {
     expect(await ownedBy(name, "/var/lib/pulumi-zookeeper")).toBe("700 root:root");
     expect(await ownedBy(name, "/opt/zookeeper/data/version-2")).toMatch(/^7[05][05] zookeeper:zookeeper$/);
-    // No files of the operator, and none that the group or everybody can write.
+    // No file may belong to the operator's user or be writable by group or others.
     expect(await scene.on(name, FOREIGN, PLAIN_USER)).toBe("");
   }
 
@@ -87,7 +86,7 @@ test("the sudoers list of SECURITY.md is enough, modes and owners are right, and
   expect(await findOn(scene.lab, "-name pwned")).toEqual([]);
 });
 
-test("a run that root on one old host has forged is refused and stays there; once it is removed, the move works", async () => {
+test("a run that root on one source host has forged is refused and not replicated, and the move works once it is removed", async () => {
   const args = argsTo("target");
   const journal = `${folderOf(migrationId(args))}/journal.jsonl`;
   const here = join(mkdtempSync(join(tmpdir(), "forged-")), "pwned");
@@ -132,7 +131,7 @@ test("a run that root on one old host has forged is refused and stays there; onc
   expect(await scene.up(args)).toMatchObject({ failed: "" });
 });
 
-test("every run so far passes that check, with all that it found on the hosts", async () => {
+test("every genuine run in the journal passes the check for forged runs", async () => {
   const args = argsTo("target");
   const entries = await withMigrationRuntime(args, (runtime) => readEntries(runtime, args));
   const begins = entries.filter((entry) => entry.event === "begin");
@@ -152,11 +151,11 @@ test.each(["installDir", "dataDir", "dataLogDir", "logDir", "runAs", "version"])
   },
 );
 
-/** Links the path that the arguments name to the real one. */
+/** Creates a symlink from the path in the arguments to the real path. */
 const link = (host: string, real: string, named: string) =>
   scene.on(host, 'mkdir -p "$(dirname "$2")" && ln -s "$1" "$2"', real, named);
 
-/** Hides programs of this machine from the host. */
+/** Shadows the given programs on a host with scripts that fail as if they were not installed. */
 const WITHOUT = `
 for name in "$@"; do
   printf '#!/bin/sh\\necho "%s: not found" >&2\\nexit 127\\n' "$name" > "/usr/local/sbin/$name"
@@ -183,7 +182,7 @@ function argsTo(active: "target" | "source", change?: (args: Arguments) => void)
   });
 }
 
-/** The sudoers list of SECURITY.md, for another user. */
+/** Reads the sudoers list from SECURITY.md and rewrites it for `user`. */
 function sudoersOf(user: string): string {
   const document = readFileSync(join(checkout(), "SECURITY.md"), "utf8");
   const [, list] = /^```\n\w+ (ALL=\(root\) NOPASSWD:[^`]*)```$/m.exec(document) ?? [];

@@ -1,4 +1,4 @@
-/** Hosts lose their power, or the operator cannot reach them, during moves by snapshot. */
+/** Hosts lose power or become unreachable for the operator during moves by snapshot. */
 import { testLostHosts } from "./faults/lost-host";
 
 testLostHosts("snapshot");

@@ -1,10 +1,10 @@
 /**
- * What a person sees on the screen: the review, ^C during the pause, the run that continues, the rollback and the end.
- * Each time the last screen says what the state is and what to type next. In between, a second operator meets the lock,
- * and a CLI is killed alone.
+ * Tests what the operator sees in a terminal: the review, ^C during the pause, the resumed run, the rollback and
+ * destroy. The last screen must always show the state and the next command. Also tests that a second operator is
+ * refused by the lock, and a kill of only the CLI.
  *
- * A command whose screen we check runs once, in a terminal of 100 columns. Pulumi records it, and shows it again in a
- * narrow and in a wide one.
+ * Each checked command runs once in a terminal of 100 columns. Pulumi records its events, and replays them at other
+ * widths.
  */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -26,7 +26,8 @@ const ROWS = 50;
 /** A provider checks once a second whether its engine is still there. */
 const PROVIDER_GONE_WITHIN_MS = 20_000;
 
-// With a snapshot, writes stay paused while the stop and resume commands run. So a test can hold the run in the pause.
+// In a move by snapshot, writes stay paused during the stop and resume commands, so a test can hold the run in the
+// pause.
 const stage = useStage({ scenario: "clickhouse-single", strategy: "snapshot", systemd: true });
 beforeAll(() =>
   stage.configure((config) => {
@@ -63,7 +64,7 @@ function record(args: readonly string[]): TerminalRun {
   return type([...args, "--event-log", events]);
 }
 
-/** The last screen of what was recorded, in each width. */
+/** Replays the recorded events at each terminal width, and returns the finished runs. */
 async function replay(command = ""): Promise<TerminalRun[]> {
   const kind = { preview: ["update", "--preview"], destroy: ["destroy"] }[command] ?? ["update"];
   const screens: TerminalRun[] = [];
@@ -71,7 +72,10 @@ async function replay(command = ""): Promise<TerminalRun[]> {
   return screens;
 }
 
-/** Runs a command to its end, and expects all patterns on the last screen of every width. @returns these screens */
+/**
+ * Runs a command, and expects all patterns on its last screen at every width.
+ * @returns the runs at all widths
+ */
 async function shows(args: readonly string[], ...patterns: readonly RegExp[]): Promise<TerminalRun[]> {
   const screens = [await succeeds(record(args)), ...(await replay(args[0]))];
   expectOn(screens, patterns);
@@ -93,7 +97,7 @@ test("the review fits on a screen, and its lines break between words", async () 
     /WRITES PAUSE +about \d+ s, from step \d+ to step \d+/,
     /Next +pulumi up \(with --plan=FILE/,
   ]);
-  // The lab's folder for reports has a path that is longer than a line.
+  // Drops the continuation of the report's path, which in the lab is longer than a line.
   const reviews = screens.map(({ screen }) =>
     screen
       .slice(screen.indexOf("Diagnostics:"), screen.indexOf("Outputs:"))
@@ -101,15 +105,15 @@ test("the review fits on a screen, and its lines break between words", async () 
       .trim(),
   );
   expect(reviews.filter((review) => review.split("\n").length > 25)).toEqual([]);
-  // The terminal continues a line at its left edge.
+  // A line that the terminal itself wraps would continue without indentation.
   for (const review of reviews) expect(review).not.toMatch(/\n\S/);
 });
 
-test("^C in the pause says that writes are paused; up goes on, and each way ends with where things stand", async () => {
+test("^C in the pause reports that writes are paused, up resumes, and each direction ends with a status summary", async () => {
   const hold = await holdOn(stage.lab, stage.old);
   const up = record(["up", "--yes", "--skip-preview"]);
   await hold.untilReached();
-  // The resource's row on the screen has no room for this.
+  // The notice is checked in the log, because the resource's row on the screen is too narrow for it.
   expect(readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8")).toContain("WRITES PAUSED");
   up.interrupt();
   await up.shows(/press \^C again/);
@@ -134,9 +138,9 @@ test("^C in the pause says that writes are paused; up goes on, and each way ends
   );
   await shows(["preview"], /nothing to do: the target is active/);
 
-  // Pulumi warns of the interrupted run until then.
+  // Pulumi keeps warning about the interrupted run until the pending operations are cleared.
   await ends(["refresh", "--clear-pending-creates", "--yes", "--non-interactive"]);
-  // This is what the last screen said.
+  // Follows the rollback instructions from the last screen.
   await ends(["config", "set", "active", "source"]);
   await shows(
     ["up", "--yes", "--skip-preview"],
@@ -145,7 +149,7 @@ test("^C in the pause says that writes are paused; up goes on, and each way ends
   );
 });
 
-test("a second operator is refused while a run goes on; its CLI is killed alone, and the next up continues", async () => {
+test("a second operator is refused during a run, and the next up resumes after only the CLI is killed", async () => {
   await ends(["config", "set", "active", "target"]);
   const hold = await holdOn(stage.lab, stage.old);
   const since = new Date();
@@ -174,7 +178,7 @@ test("a second operator is refused while a run goes on; its CLI is killed alone,
   expect(second).toContain("going on with: move to the target");
 });
 
-test("destroy goes on after the first ^C and ends with the second; the next destroy finishes it", async () => {
+test("destroy continues after the first ^C and stops at the second, and the next destroy finishes", async () => {
   const hold = await holdOn(stage.lab, stage.clickhouse);
   const since = new Date();
   const destroy = stage.pulumi.start(["destroy", "--yes", "--skip-preview"]);
@@ -193,7 +197,7 @@ test("destroy goes on after the first ^C and ends with the second; the next dest
   );
 });
 
-/** The provider of the dynamic resources, and the processes that started it. */
+/** Returns the pids of the dynamic provider and of the processes that launched it. */
 function providersOf(session: number): number[] {
   return sessionMembers(session).filter((pid) => commandLineOf(pid).includes("dynamic-provider"));
 }

@@ -1,4 +1,4 @@
-/** Faults of networks, disks and clocks, and dead hosts, during moves by snapshot. */
+/** Network, disk and clock faults and dead hosts during moves by snapshot. */
 import { testThereAndBack } from "./faults/there-and-back";
 
 testThereAndBack("snapshot");

@@ -1,6 +1,6 @@
 /**
- * Traps in an old ensemble's folders. We set each trap in the files of real servers. The move must bring along every
- * znode, or be refused with a message that names the place, while the source serves as before.
+ * Tests damaged or unusual data files on real source servers. The move must preserve every znode, or be refused with a
+ * message that names the file while the source keeps serving.
  */
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { dialDirectly } from "./direct/dial";
@@ -11,7 +11,7 @@ import { until } from "../lab/wait";
 
 const DATA = "/opt/zookeeper/data/version-2";
 const LOGS = "/opt/zookeeper/log/version-2";
-/** The most transactions between two snapshots of an old server. */
+/** The maximum number of transactions between two snapshots of a source server. */
 const SNAP_COUNT = 200;
 
 let scene: Scene;
@@ -32,7 +32,7 @@ const list = async (host: string, glob: string) =>
  * @returns the leader and its files, oldest first
  */
 async function busyLeader(): Promise<{ leader: string; logs: string[]; snapshots: string[] }> {
-  // In rounds, because a server skips a snapshot while it still writes the one before.
+  // Writes in rounds, because a server skips a snapshot while it is still writing the previous snapshot.
   for (let round = 0; round < 8; round++) await write(oldServers(), `/busy${round}`, SNAP_COUNT / 2);
   const leader = await scene.oldLeader();
   const byZxid = async (dir: string, kind: string) =>
@@ -43,8 +43,8 @@ async function busyLeader(): Promise<{ leader: string; logs: string[]; snapshots
 const zxidOf = (file: string) => parseInt(file.split(".").pop() ?? "", 16);
 
 /**
- * Makes a server the leader whose logs go back to the ensemble's first transaction. A server that joined late has a
- * snapshot instead. We empty the other servers and start them one by one, so they get everything from the leader.
+ * Elects a leader whose logs go back to the ensemble's first transaction; a server that joined late has a snapshot
+ * instead. The other servers are wiped and started one by one, so that they sync from that leader.
  * @returns the name of the leader
  */
 async function leadWithEveryLog(): Promise<string> {
@@ -71,7 +71,7 @@ async function expectSourceServes(before: Awaited<ReturnType<typeof readTree>>):
   await write(oldServers(), "/after", 1);
 }
 
-test("the leader has no snapshot: its logs are folded from the first on, and an empty start is trusted once only", async () => {
+test("a leader without a snapshot is compacted from its first log, and the target does not keep snapshot.trust.empty", async () => {
   const leader = await leadWithEveryLog();
   const before = await readTree(oldServers());
   await scene.on(leader, `rm -f ${DATA}/snapshot.*`);
@@ -88,12 +88,12 @@ test("the leader has no snapshot: its logs are folded from the first on, and an 
   }
 });
 
-test("the newest snapshot is truncated: that is said, and the oldest is taken with all logs since; strays are not", async () => {
+test("a truncated snapshot is reported and replaced by an older snapshot and its logs, and stray copies are ignored", async () => {
   const { leader, logs, snapshots } = await busyLeader();
   const before = await readTree(oldServers());
   const [oldest = "", ...between] = snapshots;
   const newest = between.pop() ?? "";
-  // Copies that a colleague may have left behind. A server that finds them would load them.
+  // Stray copies such as an administrator might leave behind, which a server would load if it found them.
   await scene.on(leader, `cp ${newest} ${DATA}/snapshot.ffffffffff.bak; cp ${newest} ${DATA}/snapshot.`);
   await scene.on(leader, `rm -f ${between.join(" ")}; truncate -s -100 ${newest}`);
   expect(logs.filter((log) => zxidOf(log) > zxidOf(oldest)).length).toBeGreaterThan(1);
@@ -105,7 +105,7 @@ test("the newest snapshot is truncated: that is said, and the oldest is taken wi
   expect(await readTree(newServers())).toEqual(before);
 });
 
-test("a log in the middle is truncated: refused before anybody is fenced, with the place and the gap", async () => {
+test("a truncated log in the middle is refused before the fence, with the file and the gap", async () => {
   const { leader, logs, snapshots } = await busyLeader();
   const before = await readTree(oldServers());
   const middle = logs.find((log) => zxidOf(log) > zxidOf(snapshots[0] ?? "")) ?? "";
@@ -122,7 +122,7 @@ test("a log in the middle is truncated: refused before anybody is fenced, with t
   await expectSourceServes(before);
 });
 
-test("the target's folders are not empty: set aside, not lost; a supervisor cannot start the old servers again", async () => {
+test("existing data on the target is backed up, and a supervisor cannot restart the source servers", async () => {
   const before = await readTree(oldServers());
   const supervise = `while :; do pgrep -x java >/dev/null || ${OLD_SERVER} start; sleep 0.2; done`;
   for (const { name } of scene.lab.oldEnsemble)
@@ -148,11 +148,11 @@ test("the target's folders are not empty: set aside, not lost; a supervisor cann
   expect(await readTree(oldServers())).toEqual(before);
 });
 
-test("the old ensemble has no leader: refused, with what each server answers", async () => {
+test("a source without a leader is refused, with the state of each server", async () => {
   const leader = await scene.oldLeader();
   const down = scene.lab.oldEnsemble.filter(({ name }) => name !== leader).map(({ name }) => name);
   await Promise.all(down.map((name) => scene.on(name, `${OLD_SERVER} stop`)));
-  // It still answers "leader" for some ticks without a follower. The unit tests cover that case.
+  // The leader reports "leader" for a few more ticks after losing its followers. Unit tests cover that window.
   await until(`${leader} has lost its lead`, async () => {
     const modes = await Promise.all(
       scene.lab.oldEnsemble.filter(({ name }) => name === leader).map((host) => modeOf(host)),
@@ -193,7 +193,7 @@ describe("a znode above the default jute.maxbuffer", () => {
     await client.close();
   });
 
-  test("is refused while the target could not load it, and moves once its servers may", async () => {
+  test("is refused until the target's limit is raised, and then migrates", async () => {
     const refused = await scene.forward();
     expect(refused.failed).toContain(`/big: found a znode of ${BIG} bytes`);
     expect(refused.failed).toContain("less than jute.maxbuffer of zk-new1,zk-new2,zk-new3");
@@ -211,9 +211,9 @@ describe("a znode above the default jute.maxbuffer", () => {
   });
 });
 
-test("TTL and container znodes, which 3.4 does not know: the rollback asks before it makes them persistent", async () => {
+test("a rollback to 3.4 needs acceptDataLoss to make TTL and container znodes persistent", async () => {
   const args = scene.args((args) => {
-    // A live move cannot take such znodes along.
+    // A live rollback cannot replicate TTL and container znodes to 3.4.
     args["strategy"] = "snapshot";
     args.target["zooCfg"] = { extendedTypesEnabled: "true" };
   });
@@ -239,8 +239,8 @@ test("TTL and container znodes, which 3.4 does not know: the rollback asks befor
   expect(await scene.back({ ...args, acceptDataLoss: true })).toMatchObject({ failed: "" });
   const tree = await readTree(oldServers());
   expect(tree).toMatchObject({ "/kept": expect.anything(), "/lease": expect.anything() });
-  // It must not be a container any more. 3.4 would take it for an ephemeral of a dead session and delete it, but not
-  // its child.
+  // /box must have become persistent. Otherwise 3.4 would delete it as an ephemeral of a dead session, orphaning its
+  // child.
   expect(tree).toHaveProperty(["/box/child"]);
   await withZooKeeper(oldServers(), (session) => session.remove("/kept"));
 });

@@ -1,6 +1,6 @@
 /**
- * The end-to-end test of `npm test`: the real Pulumi CLI moves an ensemble and ClickHouse with the default strategy,
- * under load. It is killed while writes are paused, the next `up` goes on, and `destroy` rolls back.
+ * The end-to-end test of `npm test`. The real Pulumi CLI migrates an ensemble and ClickHouse under load with the
+ * default strategy. The CLI is killed while writes are paused, the next `up` resumes, and `destroy` rolls back.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,7 +10,7 @@ import { useStage } from "./harness/stage";
 
 const stage = useStage();
 
-test("up is killed while writes are paused; the next up goes on, and nothing acknowledged is missing", async () => {
+test("if up is killed while writes are paused, the next up resumes and loses no acknowledged write", async () => {
   stage.configure(
     (config) => {
       const { clickhouse } = config["consumers"] as { clickhouse: { writers: { pause: object[] } } };

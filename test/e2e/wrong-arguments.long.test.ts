@@ -1,4 +1,4 @@
-/** Each claim of `direct/claims.ts` is made wrong in each of its ways. The preview must refuse, and name it. */
+/** Tries every wrong value in `direct/claims.ts`. The preview must refuse each value and name the argument. */
 import type { Arguments } from "../lab/arguments";
 import { preview } from "./direct/discovered";
 import { Scene } from "./direct/scene";
@@ -6,7 +6,7 @@ import { testWrongClaims } from "./direct/wrong-claims";
 
 const MEMBERS = ["pg-rep1", "pg-rep2"];
 
-/** A stand-in for a program: it holds a connection to the first server of its file, and makes a new one if that ends. */
+/** A fake consumer that keeps a connection open to the first server in its file, and reconnects when it closes. */
 const MEMBER = `#!/bin/bash
 case $1 in
   hold) server=$(sed -n 's/^connect=\\([^:]*\\).*/\\1/p' /etc/member.properties)

@@ -8,8 +8,9 @@ import org.apache.zookeeper.client.ZKClientConfig;
 import org.apache.zookeeper.data.Stat;
 
 /**
- * ZooKeeper's own client, with a login: Login SERVERS CLIENT_CFG. It never opens a second session. It creates znodes that
- * only its identity may read. For each line that it gets, it writes once more, looks for all of them, and answers in JSON.
+ * Usage: Login SERVERS CLIENT_CFG. An authenticated Java client that never opens a second session, and keeps creating
+ * znodes that only its identity may read. For each input line, it writes once more, checks that all its znodes exist,
+ * and reports in JSON.
  */
 public class Login {
   static final List<String> faults = new CopyOnWriteArrayList<>();
@@ -18,7 +19,7 @@ public class Login {
 
   interface Call<T> { T call() throws Exception; }
 
-  static <T> T again(Call<T> call) throws Exception {
+  static <T> T retryOnConnectionLoss(Call<T> call) throws Exception {
     for (;;) {
       try {
         return call.call();
@@ -28,8 +29,8 @@ public class Login {
     }
   }
 
-  static void write() throws Exception {
-    acknowledged.add(again(() -> zk.create("/private/", new byte[1], ZooDefs.Ids.CREATOR_ALL_ACL, CreateMode.PERSISTENT_SEQUENTIAL)));
+  static void createPrivateZnode() throws Exception {
+    acknowledged.add(retryOnConnectionLoss(() -> zk.create("/private/", new byte[1], ZooDefs.Ids.CREATOR_ALL_ACL, CreateMode.PERSISTENT_SEQUENTIAL)));
   }
 
   public static void main(String[] args) throws Exception {
@@ -37,11 +38,11 @@ public class Login {
       if (List.of("AuthFailed", "Expired").contains(event.getState().name())) faults.add(event.getState().name());
     };
     zk = new ZooKeeper(args[0], 40_000, watcher, new ZKClientConfig(args[1]));
-    if (again(() -> zk.exists("/private", false)) == null) zk.create("/private", null, ZooDefs.Ids.CREATOR_ALL_ACL, CreateMode.PERSISTENT);
+    if (retryOnConnectionLoss(() -> zk.exists("/private", false)) == null) zk.create("/private", null, ZooDefs.Ids.CREATOR_ALL_ACL, CreateMode.PERSISTENT);
     String held = zk.create("/private/held-", null, ZooDefs.Ids.CREATOR_ALL_ACL, CreateMode.EPHEMERAL_SEQUENTIAL);
     Thread writer = new Thread(() -> {
       try {
-        for (;; Thread.sleep(200)) write();
+        for (;; Thread.sleep(200)) createPrivateZnode();
       } catch (Exception failure) {
         faults.add(failure.getClass().getSimpleName());
       }
@@ -50,12 +51,12 @@ public class Login {
     writer.start();
     System.out.println("{}");
     for (BufferedReader in = new BufferedReader(new InputStreamReader(System.in)); in.readLine() != null;) {
-      write();
+      createPrivateZnode();
       List<String> wanted = List.copyOf(acknowledged);
-      List<String> there = again(() -> zk.getChildren("/private", false));
+      List<String> there = retryOnConnectionLoss(() -> zk.getChildren("/private", false));
       for (String path : wanted) if (!there.contains(path.substring("/private/".length()))) faults.add("lost " + path);
-      if (again(() -> zk.exists(held, false)) == null) faults.add("lost " + held);
-      String identity = again(() -> zk.getACL(wanted.get(wanted.size() - 1), new Stat())).get(0).getId().toString().trim();
+      if (retryOnConnectionLoss(() -> zk.exists(held, false)) == null) faults.add("lost " + held);
+      String identity = retryOnConnectionLoss(() -> zk.getACL(wanted.get(wanted.size() - 1), new Stat())).get(0).getId().toString().trim();
       String quoted = faults.stream().map(fault -> '"' + fault + '"').collect(Collectors.joining(","));
       System.out.printf("{\"done\":%d,\"faults\":[%s],\"identity\":\"%s\"}%n", wanted.size(), quoted, identity);
     }

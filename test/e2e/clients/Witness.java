@@ -16,8 +16,8 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.*;
 
 /**
- * Witness ZOOKEEPER KAFKA: uses Curator's recipes and produces to Kafka, until it is told to end. It answers each line of
- * its input with a line of JSON: `isr`, `end curator`, `end kafka`.
+ * Usage: Witness ZOOKEEPER KAFKA. Runs Curator's recipes and produces to Kafka until stopped. It answers each of the
+ * input lines `isr`, `end curator` and `end kafka` with a line of JSON.
  */
 public class Witness {
   static final String TOPIC = "witness";
@@ -30,11 +30,11 @@ public class Witness {
     System.out.println("\"ready\"");
     BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
     for (String line; (line = input.readLine()) != null; )
-      System.out.println(line.equals("isr") ? messages.inSync() : line.equals("end curator") ? recipes.end() : messages.end());
+      System.out.println(line.equals("isr") ? messages.countInSyncReplicas() : line.equals("end curator") ? recipes.end() : messages.end());
     System.exit(0);
   }
 
-  static String result(long done) {
+  static String formatReport(long done) {
     return "{\"done\":" + done + ",\"faults\":" + faults.stream().map(one -> '"' + one.replace('"', '\'') + '"').toList() + "}";
   }
 
@@ -85,7 +85,7 @@ public class Witness {
       }
       for (LeaderLatch latch : latches) latch.start();
       loops.add(new Loop(() -> latches.stream().allMatch(LeaderLatch::hasLeadership) && faults.add("two leaders")));
-      // Each of these leaves an empty container, which the leader deletes.
+      // Each lock leaves an empty container znode, which the leader deletes.
       loops.add(new Loop(() -> {
         InterProcessMutex once = new InterProcessMutex(second, "/curator/once/" + count.get() % 50);
         once.acquire();
@@ -96,16 +96,16 @@ public class Witness {
     }
 
     CuratorFramework connect(String servers) throws Exception {
-      // The tracker would replace the addresses by those of the ensemble that it is connected to.
+      // Curator's ensemble tracker would replace the connect string with the addresses of the current ensemble.
       CuratorFramework client = CuratorFrameworkFactory.builder().connectString(servers).ensembleTracker(false)
           .sessionTimeoutMs(30_000).retryPolicy(new RetryForever(100)).build();
       client.start();
       client.blockUntilConnected();
-      sessions.put(client, sessionOf(client));
+      sessions.put(client, getSessionId(client));
       return client;
     }
 
-    static long sessionOf(CuratorFramework client) throws Exception {
+    static long getSessionId(CuratorFramework client) throws Exception {
       return client.getZookeeperClient().getZooKeeper().getSessionId();
     }
 
@@ -125,10 +125,10 @@ public class Witness {
       if (held.acquire(1, TimeUnit.SECONDS)) faults.add("the lock that was held all the time is free");
       if (!new String(cache.get("/curator/count").get().getData()).equals("" + count.get())) faults.add("the cache is stale");
       for (var one : sessions.entrySet()) {
-        if (sessionOf(one.getKey()) != one.getValue()) faults.add("another session");
+        if (getSessionId(one.getKey()) != one.getValue()) faults.add("another session");
         one.getKey().close();
       }
-      return result(count.get());
+      return formatReport(count.get());
     }
   }
 
@@ -155,7 +155,7 @@ public class Witness {
     }
 
     /** The number of replicas in sync, for each partition. */
-    String inSync() throws Exception {
+    String countInSyncReplicas() throws Exception {
       var topic = admin.describeTopics(List.of(TOPIC)).allTopicNames().get().get(TOPIC);
       return topic.partitions().stream().map(one -> one.isr().size()).toList().toString();
     }
@@ -174,7 +174,7 @@ public class Witness {
             consumer.poll(Duration.ofMillis(200)).forEach(record -> missing.remove(record.value()));
       }
       if (!missing.isEmpty()) faults.add(missing.size() + " messages are lost");
-      return result(acknowledged.size());
+      return formatReport(acknowledged.size());
     }
   }
 }

@@ -1,10 +1,10 @@
-/** What the tests of `forwardClientPort` look at. */
+/** Helpers for the tests of `forwardClientPort`. */
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { observeStatus } from "../../../core/migration/operations/status";
 import type { Scene } from "../direct/scene";
 import { traces } from "../../lab/forwarding";
 
-/** Who comes through the old addresses now, as `status` says. */
+/** Returns the clients that `status` reports as currently connected through the forwarded addresses. */
 export async function forwardedNow(args: MigrationArgs) {
   return ((await observeStatus(args)).forwarded ?? []).filter(({ isCurrent }) => isCurrent);
 }

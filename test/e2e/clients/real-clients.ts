@@ -9,9 +9,9 @@ import type { Scene } from "../direct/scene";
 import type { Lab } from "../../lab/lab";
 import { flagsOf, SECURITY_DIR } from "../../lab/security";
 
-/** What a witness says at its end. */
+/** The final report of a {@link Witness}. */
 export interface Witnessed {
-  /** Writes or messages that were acknowledged. */
+  /** The number of acknowledged writes or messages. */
   readonly done: number;
   readonly faults: readonly string[];
 }
@@ -28,7 +28,7 @@ function home(): Promise<string> {
   return fetched;
 }
 
-/** $1 the jars $2 broker.id $3 zookeeper.connect $4 its address. */
+/** Arguments: $1 the directory of the jars, $2 broker.id, $3 zookeeper.connect, $4 the broker's address. */
 const INSTALL = `set -e
 mkdir -p /opt/kafka /etc/kafka /var/lib/kafka; mount --bind "$1" /opt/kafka; chown nobody /var/lib/kafka
 printf '%s\\n' "broker.id=$2" "zookeeper.connect=$3" "listeners=PLAINTEXT://$4:9092" log.dirs=/var/lib/kafka/data \\
@@ -39,7 +39,7 @@ printf '%s\\n' '[Service]' User=nobody SuccessExitStatus=143 \\
   'ExecStart=/usr/bin/java ${SMALL_JVM.join(" ")} -cp /etc/kafka:/opt/kafka/* kafka.Kafka ${KAFKA_CONFIG}' >/etc/systemd/system/kafka.service
 systemctl start kafka`;
 
-/** Broker 1 on app1, and 2 on app2. They need systemd. */
+/** Starts broker 1 on app1 and broker 2 on app2. The lab must run systemd. */
 export async function startKafka(scene: Scene, servers: string): Promise<void> {
   const jars = `${await home()}/lib`;
   const hosts = withRole(scene.lab.specs, "app");
@@ -63,7 +63,7 @@ function untilLogged(scene: Scene, name: string, text: string, from = 0): Promis
   return until(`${name} logs "${text}"`, look, 120_000);
 }
 
-/** It must shut down in order. */
+/** Restarts a broker, and expects its controlled shutdown to succeed. */
 export async function restartBroker(scene: Scene, name: string): Promise<void> {
   const from = kafkaLog(scene, name).length;
   await scene.on(name, "systemctl restart kafka");
@@ -82,7 +82,7 @@ export async function loginCommand({ inventory: { security } }: Lab, servers: st
   return ["java", ...SMALL_JVM, ...(security ? flagsOf(security) : []), ...program];
 }
 
-/** A program that answers each line with a line of JSON. */
+/** A real ZooKeeper client in a child process, which records faults and answers each input line with a line of JSON. */
 export class Witness {
   private readonly child: ChildProcessByStdio<Writable, Readable, Readable>;
   private readonly lines: AsyncIterator<string>;
@@ -97,19 +97,22 @@ export class Witness {
     this.lines = createInterface({ input: this.child.stdout })[Symbol.asyncIterator]();
   }
 
-  /** `Witness.java`, on this machine. */
+  /** Starts `Witness.java` on this machine. */
   static async java(scene: Scene, servers: string): Promise<Witness> {
     const brokers = withRole(scene.lab.specs, "app").map(({ address }) => `${address}:9092`);
     const program = ["-cp", `${await home()}/lib/*`, `${__dirname}/Witness.java`];
     return new Witness(["java", ...SMALL_JVM, ...program, servers, brokers.join()]).ready();
   }
 
-  /** `Login.java`, on app1 of a secured lab. */
+  /** Starts `Login.java` on app1 of a secured lab. */
   static async login(lab: Lab, servers: string): Promise<Witness> {
     return new Witness(lab.host("app1").enter(await loginCommand(lab, servers))).ready();
   }
 
-  /** `witness.py`. @param on a host of the lab. @default this machine */
+  /**
+   * Starts `witness.py`.
+   * @param on the lab host to run it on; by default this machine
+   */
   static async kazoo(scene: Scene, servers: string, on?: string): Promise<Witness> {
     const argv = [
       "env",
@@ -135,7 +138,7 @@ export class Witness {
     return until("both replicas of every partition are in sync", look, 90_000);
   }
 
-  /** Expects that it has done something, and seen no fault. */
+  /** Sends `line`, and expects a report of more than 100 acknowledged operations and no faults. */
   async expectWell(line: string): Promise<void> {
     const { done, faults } = await this.ask(line);
     console.log(`${line}: ${done} acknowledged`);

@@ -1,4 +1,4 @@
-/** What the tests of secured labs share. */
+/** Helpers for tests of labs that use SASL or TLS. */
 import { directlyTo } from "../../../core/host/direct";
 import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
 import type { Lab } from "../../lab/lab";
@@ -11,7 +11,7 @@ export function securityOf(lab: Lab): Security {
   return lab.inventory.security;
 }
 
-/** The connect string of those sides, for a client with the lab's login. */
+/** Builds the connect string for the given ensembles, with the TLS port if the lab uses TLS. */
 export function serversOf(lab: Lab, ...sides: readonly ("old" | "new")[]): string {
   const port = securityOf(lab).kind === "tls" ? ZK_SECURE_PORT : ZK_CLIENT_PORT;
   return sides
@@ -19,7 +19,9 @@ export function serversOf(lab: Lab, ...sides: readonly ("old" | "new")[]): strin
     .join();
 }
 
-/** Expects that the client writes in its first session and under its name, and that nothing acknowledged is missing. */
+/**
+ * Expects that the client still writes in its first session with its own identity, and has lost no acknowledged write.
+ */
 export async function expectLoggedIn(lab: Lab, client: Witness): Promise<void> {
   const { faults, identity } = await client.ask<Witnessed & { identity: string }>("report");
   expect({ faults, identity }).toEqual({
@@ -28,7 +30,7 @@ export async function expectLoggedIn(lab: Lab, client: Witness): Promise<void> {
   });
 }
 
-/** What a client without a login is told when it reads the znodes of `Login.java`. */
+/** Tries to read the znodes of `Login.java` without authenticating, and returns the error message. */
 export async function readWithoutLogin({ address }: HostSpec): Promise<string> {
   try {
     const client = await connectZooKeeper({ host: directlyTo(address), port: ZK_CLIENT_PORT });

@@ -1,4 +1,4 @@
-"""witness.py ZOOKEEPER: writes in one session of kazoo. After a line of input, it says in JSON what has happened."""
+"""witness.py ZOOKEEPER: writes in a single kazoo session until it reads a line, and then reports in JSON."""
 import json
 import select
 import sys
@@ -17,7 +17,7 @@ while not select.select([sys.stdin], [], [], 0.05)[0]:
     try:
         written.append(client.create(folder + "/n-", sequence=True))
     except KazooException:
-        pass  # It was not acknowledged.
+        pass  # An unacknowledged write may be lost, so it is not recorded.
 there = {folder + "/" + name for name in client.retry(client.get_children, folder)}
 faults = {"a write is lost": not there.issuperset(written), "another session": client.client_id[0] != session or held not in there}
 print(json.dumps({"done": len(written), "faults": [fault for fault, is_so in faults.items() if is_so]}), flush=True)

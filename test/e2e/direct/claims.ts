@@ -1,16 +1,17 @@
 /**
- * Every argument of a migration is a claim about something that exists, or a choice. This file says which, and how a claim
- * may be wrong. `unit/arguments/claims.test.ts` fails for an argument of the schema that is in neither list.
+ * Classifies every migration argument as a claim (a statement about the hosts, which can be wrong) or a choice (a
+ * preference of the user), and lists wrong values for each claim. `unit/arguments/claims.test.ts` fails if an argument
+ * of the schema is in neither list.
  */
 import type { Arguments, Ensemble } from "../../lab/arguments";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
 
-/** @returns the wrong value. Undefined leaves the argument out. */
+/** Derives a wrong value from the correct one. Returning undefined omits the argument. */
 export type Mistake = (right: unknown, all: Arguments) => unknown;
 
 export interface Claim {
   readonly mistakes: Readonly<Record<string, Mistake>>;
-  /** What a refusal may say instead of the argument's name. */
+  /** Text that the refusal may contain instead of the argument's name. */
   readonly alias?: RegExp;
   /** Changes the other arguments so that this one is used. */
   readonly given?: (all: Arguments) => void;
@@ -23,7 +24,7 @@ const values = (others: Readonly<Record<string, unknown>>, alias?: RegExp): Clai
   alias,
 });
 
-/** @param alias how a refusal names a host that is missing or too many */
+/** @param alias matches the name of the missing or extra host in the refusal */
 function hosts(alias: RegExp, { swapped = true, missing = true } = {}): Claim {
   const mistakes: Record<string, Mistake> = {
     "one too many": (right, all) => {
@@ -212,7 +213,7 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
     mistakes: { "that of another consumer": (_, all) => [hostOf(all, "ck1")] },
   },
 
-  // `forwarding.long.test.ts` tries these, since it has real brokers.
+  // The Kafka claims are tested in `forwarding.long.test.ts`, which has real brokers.
   "consumers.kafka.hosts": {
     mistakes: {
       "one too many": (right, all) => ({ ...(right as Hosts), "zk-old3": all.source.hosts["zk-old3"] }),
@@ -247,7 +248,7 @@ function hostOf(all: Arguments, name: string): unknown {
   return (all.consumers["clickhouse"]?.["hosts"] as Hosts | undefined)?.[name]?.connection["host"];
 }
 
-/** What the user wants. It describes nothing that exists, or nothing on which the move depends. */
+/** Arguments that express a preference, or that describe nothing on which the move depends. */
 export const CHOICES: readonly string[] = [
   ...[
     "active",
@@ -260,10 +261,10 @@ export const CHOICES: readonly string[] = [
     "forwardClientPort",
   ],
   ...["acceptDataLoss", "acceptForeignClients", "onFailure", "onCall.name", "onCall.contact", "reports"],
-  // A wrong one is like none: `unit/migration/tree-acls.test.ts`.
+  // A wrong digest has the same effect as a missing digest; see `unit/migration/tree-acls.test.ts`.
   "strategy.tree.digests",
   ...under("target", "myIds installDir runAs inheritFrom notInherited tickTime initLimit syncLimit zooCfg"),
-  // A store that does not open with them is refused: `secured-traps.long.test.ts`.
+  // A password that does not open its key store is refused; see `secured-edge-cases.long.test.ts`.
   "target.secretSettings",
   ...under("target", "metrics metrics.exportJvmInfo jvm.initialHeap startsWithData removeData"),
   "source.acceptEmptyMajority",

@@ -1,4 +1,4 @@
-/** Connects the product's wire client to a lab host without SSH, for znodes that the lab's own client cannot create. */
+/** Connects the provider's wire client to a lab host without SSH, to create znodes that the lab's client cannot. */
 import type { Dialler } from "../../../core/host/contract";
 import { directlyTo } from "../../../core/host/direct";
 import type { HostSpec } from "../../lab/layout";

@@ -1,4 +1,4 @@
-/** A migration as the resources run it: from the written arguments, with what is discovered on the hosts. */
+/** Discovers and previews a migration as the Pulumi resources do, starting from the arguments that the user wrote. */
 import { readArguments } from "../../../core/arguments/read";
 import { formatProblem, MigrationError, Refusal } from "../../../core/engine/errors";
 import type { MigrationArgs } from "../../../core/migration/state/args";
@@ -9,7 +9,10 @@ import { discoverMigration } from "../../../core/migration/session/discover";
 import { formatFacts } from "../../../core/report/plan-text";
 import type { Arguments } from "../../lab/arguments";
 
-/** The target inherits from the source, as in the component. @throws Refusal */
+/**
+ * Completes the arguments from the hosts. The target inherits from the source, as in the component.
+ * @throws Refusal
+ */
 export async function discover({ source, target, ...rest }: Arguments): Promise<MigrationArgs> {
   const inheritFrom = { hosts: source.hosts, clientPort: source["clientPort"] };
   const read = readArguments(migrationSchema, { ...rest, source, target: { inheritFrom, ...target } });
@@ -18,12 +21,12 @@ export async function discover({ source, target, ...rest }: Arguments): Promise<
 }
 
 export interface Previewed {
-  /** Empty if the preview is green. */
+  /** The reasons for the refusal, or an empty string if the preview passed. */
   readonly refused: string;
   readonly summary: string;
 }
 
-/** The checks of both resources, in Pulumi's order. */
+/** Runs the preflight checks of the ensemble and then of the migration, in the same order as Pulumi. */
 export async function preview(written: Arguments): Promise<Previewed> {
   try {
     const args = await discover(written);

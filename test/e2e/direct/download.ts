@@ -1,4 +1,4 @@
-/** A web server at the bridge, from which the lab's hosts download one file. */
+/** Serves one file over HTTP on the lab's bridge address, for the lab's hosts to download. */
 import { once } from "node:events";
 import { createReadStream } from "node:fs";
 import { createServer } from "node:http";

@@ -1,4 +1,4 @@
-/** Helpers for journeys with faults: something happens at a place of a run, and everything ends in time. */
+/** Helpers that inject a fault at a given point of a run, and that bound the run's duration. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { handlers } from "../../../core/migration/session/handlers";
 import type { LabHost } from "../../lab/host";
@@ -6,15 +6,15 @@ import { BRIDGE_ADDRESS } from "../../lab/layout";
 import type { Place } from "./places";
 import type { OnStep, Scene, Told } from "./scene";
 
-/** Every command must end within this many seconds, whatever happened. On a quiet machine it needs a tenth of that. */
+/** The time limit for a command, whatever the fault. On an idle machine a command needs a tenth of this. */
 const BOUND_S = 300;
 
 type Command = (onStep: OnStep) => Promise<Told>;
 type Fault = () => Promise<unknown>;
 
 /**
- * Runs a command, and calls `happen` once it is at that place. Both have ended when this returns. The command does not
- * wait, so the fault may hit any later step. If a test expects it at one place, use {@link betweenSteps}.
+ * Runs a command, starts `injectFault` when the command reaches `point`, and waits for both. The command keeps running
+ * meanwhile, so the fault may hit any later step. Use {@link runWithFaultBetweenSteps} to hit an exact point.
  */
 export async function happening(command: Command, place: Place, happen: Fault): Promise<Told> {
   let happened: Promise<unknown> | undefined;
@@ -22,7 +22,7 @@ export async function happening(command: Command, place: Place, happen: Fault): 
     command((event) => {
       if (happened || !place.isAt(event)) return;
       happened = happen();
-      happened.catch(() => undefined); // It is thrown below, once the command has ended.
+      happened.catch(() => undefined); // Rethrown below, after the command has ended.
     }),
   );
   if (!happened)
@@ -32,8 +32,8 @@ export async function happening(command: Command, place: Place, happen: Fault): 
 }
 
 /**
- * Runs a command, and calls `happen` after the step of that place and all steps that run beside it. The next steps
- * wait until `happen` has ended, so the fault hits the same place on a machine of any speed.
+ * Runs a command, and calls `injectFault` after the stage that contains `point`. The next stage waits for
+ * `injectFault`, so the fault hits the same point on a machine of any speed.
  */
 export async function betweenSteps(command: Command, place: Place, happen: Fault): Promise<Told> {
   let isDue = false;
@@ -41,7 +41,7 @@ export async function betweenSteps(command: Command, place: Place, happen: Fault
   const replaced = Object.entries(handlers).map(([kind, handler]) =>
     jest.replaceProperty(handlers, kind, {
       ...handler,
-      // Every step begins with a look.
+      // Every step begins by calling `observe`, so this hook delays the whole next stage.
       async observe(context) {
         if (isDue && !context.applied) await (happened ??= happen());
         return handler.observe(context);
@@ -59,7 +59,7 @@ export async function betweenSteps(command: Command, place: Place, happen: Fault
   }
 }
 
-/** Throws at that place, as if the operator's process died before it wrote that the step is done. */
+/** Simulates a crash of the operator's process at `point`, before the step is journaled as done. */
 export function diesAt(place: Place): OnStep {
   return (event) => {
     if (place.isAt(event)) throw new Error("the operator's process dies here");
@@ -75,7 +75,7 @@ export async function within<T>(act: Promise<T>): Promise<T> {
   return Promise.race([act, bound]).finally(() => late.abort());
 }
 
-/** The host can no longer send anything to the operator, but still reaches all other hosts. */
+/** Drops the host's packets to the operator. The host can still reach all other hosts. */
 export const cutOffFromOperator = (scene: Scene, name: string) =>
   scene.on(name, 'ip route add blackhole "$1/32"', BRIDGE_ADDRESS);
 
@@ -90,7 +90,7 @@ export async function withoutFirewall<T>(host: LabHost, act: () => Promise<T>): 
   return act().finally(() => host.exec(["rm", ...tools]));
 }
 
-/** Expects success, or a message that names the host and says what to do next. */
+/** Expects success, or an error without a stack trace that names the host and says what to do next. */
 export function expectSaid(told: Told, name: string): void {
   if (told.failed === "") return;
   expect(told.failed).toContain(name);

@@ -1,7 +1,8 @@
 /**
- * `killed.ts ARGS.json POINTS`: does what `pulumi up` does, and kills itself with SIGKILL before or after a write to
- * the journal. It takes the first such point that is not yet in the file POINTS, and adds it. So if it is run until it
- * ends by itself, it was killed before and after every entry. In the move, that begins with the first stop of a meta.
+ * Usage: `killed.ts ARGS.json POINTS`. Runs the equivalent of `pulumi up`, and kills itself with SIGKILL just before or
+ * after a journal write. It picks the first such point that the file POINTS does not list yet, and appends it to the
+ * file. Rerunning it until it exits normally therefore covers every journal entry, starting from the first stop of a
+ * meta server.
  */
 import { appendFileSync, readFileSync } from "node:fs";
 import type { Entry } from "../../../core/engine/journal";

@@ -1,4 +1,4 @@
-/** Faults for hosts of Pegasus, or of its ensembles, during a switchover. */
+/** Faults that hit Pegasus hosts, or the hosts of its ensembles, during a move. */
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { untilQuorum } from "../../lab/old-zookeeper";
@@ -7,7 +7,10 @@ import type { Method, PegasusScene } from "./pegasus";
 
 const META_AT_BOOT = "/etc/lab/boot.d/pegasus.disabled";
 
-/** `begin` starts a fault, and `end` repairs the host. @param scene must be open when a fault starts */
+/**
+ * For each fault, `begin` injects it and `end` repairs the host.
+ * @param getScene called when a fault is injected
+ */
 export function faultsOf(scene: () => PegasusScene) {
   const losePower = (name: string) => scene().lab.host(name).kill();
   const reboot = async (name: string) => {
@@ -20,7 +23,7 @@ export function faultsOf(scene: () => PegasusScene) {
       end: async (name: string) => {
         const { lab, scene: direct } = scene();
         await lab.host(name).start();
-        // The product itself waits for meta servers. A server of an ensemble is only back once it serves.
+        // The provider waits for meta servers by itself, but the test has to wait for a ZooKeeper server to rejoin.
         for (const ensemble of [lab.oldEnsemble, direct.newEnsemble])
           if (ensemble.some((server) => server.name === name)) await untilQuorum(ensemble);
       },
@@ -40,7 +43,7 @@ export function faultsOf(scene: () => PegasusScene) {
   };
 }
 
-/** Uses a shorter time limit than the default, because waiting for a dead host to become healthy tests nothing. */
+/** Builds arguments with a short health timeout, because waiting for a dead host to become healthy tests nothing. */
 export function impatient(pegasus: PegasusScene, method: Method, active: ActiveSide): MigrationArgs {
   return { ...pegasus.args(method, (consumer) => (consumer["healthTimeoutSeconds"] = 30)), active };
 }

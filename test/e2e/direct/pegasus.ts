@@ -1,8 +1,8 @@
 /**
- * The lab's Pegasus cluster. Tests move it without Pulumi, and look at it without the product's readers.
+ * Inspects and moves the lab's Pegasus cluster, without Pulumi and without the provider's own readers.
  *
- * The state of the cluster comes from the stand-in's own protocol, with one line for
- * each thing that must stay the same. The kernels of the hosts tell whether a replica server was restarted.
+ * The cluster's state is read through the fake servers' own protocol. Restarts of replica servers are detected from
+ * their process ids and start times.
  */
 import { get } from "node:http";
 import { text } from "node:stream/consumers";
@@ -25,7 +25,7 @@ import { Scene } from "./scene";
 export type Method = "copy" | "recover";
 type Consumer = Record<string, unknown>;
 
-/** The state of a cluster. It must be the same before and after a move. */
+/** The state of a cluster, which a move must not change. */
 export interface ClusterLook {
   /** `id name status partitions/replicas envs`. */
   readonly tables: readonly string[];
@@ -36,7 +36,7 @@ export interface ClusterLook {
   readonly replicaServers: readonly string[];
 }
 
-/** The cluster of a lab, whether Pulumi moves it or not. */
+/** Inspects and controls the Pegasus cluster of a lab. Used both with and without Pulumi. */
 export class PegasusCluster {
   constructor(readonly lab: Lab) {}
 
@@ -65,7 +65,7 @@ export class PegasusCluster {
     };
   }
 
-  /** The process of the host's Pegasus server, and when it was started. A restart changes both. */
+  /** Returns the pid and start time of the host's Pegasus server, both of which change on a restart. */
   processOn(host: string): Promise<string> {
     return this.on(
       host,
@@ -88,8 +88,8 @@ export class PegasusCluster {
   }
 
   /**
-   * Runs one shell command and returns everything that it printed. Names only the meta server that leads, because the
-   * shell may pick a stopped one.
+   * Runs a Pegasus shell command and returns its output. The shell is given only the leading meta server, because it
+   * might otherwise pick a stopped server.
    */
   async shell(command: string): Promise<string> {
     const { primary } = await this.leader();
@@ -99,7 +99,7 @@ export class PegasusCluster {
 
   /**
    * Sets how long replica servers serve without a meta server, and how long meta servers wait for a replica server.
-   * Restarts all of them.
+   * Restarts all servers.
    */
   async setLease(seconds: number): Promise<void> {
     const edit = `sed -i -E 's/fd_lease_seconds = .*/fd_lease_seconds = ${seconds}/; s/fd_grace_seconds = .*/fd_grace_seconds = ${seconds + 1}/' ${PEGASUS_CONFIG}`;
@@ -110,7 +110,7 @@ export class PegasusCluster {
     );
   }
 
-  /** Makes every server answer as that release does, with or without its HTTP server. Restarts all of them. */
+  /** Makes the fake servers behave like the given release, with HTTP enabled or not. Restarts all servers. */
   async setRelease(release: Release, { http }: { readonly http: boolean }): Promise<void> {
     const edit = `sed -i '/^release = /,$d' ${PEGASUS_CONFIG}; printf 'release = ${release}\\n[http]\\nenable_http_server = ${http}\\n' >>${PEGASUS_CONFIG}`;
     await Promise.all(
@@ -120,7 +120,7 @@ export class PegasusCluster {
     );
   }
 
-  /** Everything that the meta servers have printed since the lab's first boot, for example a crash. */
+  /** Returns the stdout of all meta servers since the lab's first boot, which includes any crash. */
   async printed(): Promise<string> {
     const logs = await Promise.all(
       this.metas.map(({ name }) => this.on(name, "cat /pegasus/bin/stdout.log")),
@@ -132,17 +132,17 @@ export class PegasusCluster {
     return this.on(host, `${PEGASUS_SERVICE} ${verb}`);
   }
 
-  /** Short name of the meta that leads, and of the one that does not. */
+  /** Returns the host names of the primary and the backup meta server. */
   async leader(): Promise<{ primary: string; backup: string }> {
     const { view: seen } = await view(this.metas);
     const [leads = ""] = (seen?.primaryMetaServer ?? "").split(":");
-    // Before 2.6, a meta goes by its address.
+    // Before Pegasus 2.6, meta servers are identified by address instead of by name.
     const primary = this.metas.find(({ address }) => address === leads)?.name ?? leads;
     const backup = this.metas.find(({ name }) => name !== primary)?.name ?? "";
     return { primary, backup };
   }
 
-  /** Expects a cluster that works on that side, is the same as `before`, and whose metas all use that side's list. */
+  /** Expects a healthy cluster whose state equals `before` and whose meta servers all use the given ensemble. */
   async expectOn(side: "old" | "new", before: ClusterLook): Promise<void> {
     expect(await this.observe()).toEqual(before);
     const wanted = this.ensemble(side);
@@ -162,7 +162,7 @@ export class PegasusScene extends PegasusCluster {
     super(scene.lab);
   }
 
-  /** A healthy lab with the target installed. */
+  /** Boots a healthy lab and installs the target. */
   static async open(scenario: Scenario = "pegasus"): Promise<PegasusScene> {
     return new PegasusScene(await Scene.open(scenario));
   }
@@ -175,22 +175,22 @@ export class PegasusScene extends PegasusCluster {
     return this.scene.close();
   }
 
-  /** A migration with the lab's cluster as its consumer, by that method and with the strategy that belongs to it. */
+  /** Builds migration arguments with Pegasus as the consumer, using `method` and the strategy that it requires. */
   args(
     method: Method,
-    change: (consumer: Consumer, args: Arguments) => void = () => undefined,
+    change: (consumer: Consumer, input: Arguments) => void = () => undefined,
   ): MigrationArgs {
-    return this.scene.args((args) => {
-      const consumer = (args["lab consumers"] as Arguments["consumers"])["pegasus"] ?? {};
+    return this.scene.args((input) => {
+      const consumer = (input["lab consumers"] as Arguments["consumers"])["pegasus"] ?? {};
       consumer["method"] = method;
-      if (method === "recover") args["strategy"] = { kind: "none" };
-      args.consumers["pegasus"] = consumer;
-      change(consumer, args);
+      if (method === "recover") input["strategy"] = { kind: "none" };
+      input.consumers["pegasus"] = consumer;
+      change(consumer, input);
     });
   }
 }
 
-/** How long a recovery stopped reads and writes, as it says itself. `undefined` if it says nothing about that. */
+/** Parses from a run's output how long the recovery stopped reads and writes. Undefined if the output does not say. */
 export function readStoppedMs(said: string): number | undefined {
   const seconds = /reads and writes were stopped for (\S+) s at most.* then for (\S+) s/.exec(said)?.slice(1);
   return seconds && seconds.reduce((sum, one) => sum + Number(one) * 1000, 0);
@@ -202,7 +202,6 @@ async function loadedBy(address: string): Promise<string> {
   return hostsList;
 }
 
-/** Sends a GET request to a meta server, and returns the answer. */
 export function ask(address: string, path: string): Promise<string> {
   return new Promise((resolve, reject) => {
     get(`http://${address}:${PEGASUS_META_PORT}${path}`, { agent: false, timeout: 3_000 }, (reply) => {

@@ -1,9 +1,9 @@
-/** Places in a run at which a test lets something happen. They name steps by kind or id, never by what is said of them. */
+/** Points in a run at which a test injects a fault. They identify steps by kind or id, never by description. */
 import type { StepEvent } from "../../../core/engine/progress";
 import { stepsOf, type Phase, type Step } from "../../../core/engine/step";
 
 export interface Place {
-  /** For messages. */
+  /** Describes the point in error messages. */
   readonly name: string;
   isAt(event: Omit<StepEvent, "seconds">): boolean;
 }
@@ -11,11 +11,14 @@ export interface Place {
 interface Narrowed {
   readonly host?: string;
   readonly phase?: Phase;
-  /** Only the last such step of its plan. */
+  /** Matches only the last such step of the plan. */
   readonly last?: boolean;
 }
 
-/** @param name a kind (`zk.stop`), an id (`still follows`), or the first words of an id (`stop meta`) */
+/**
+ * Returns the point just after a matching step.
+ * @param name a step kind (`zk.stop`), a step id, or the first words of an id (`stop meta`)
+ */
 export function after(name: string, { host, phase, last = false }: Narrowed = {}): Place {
   const fits = (step: Step) =>
     (step.kind === name || `${step.id} `.startsWith(`${name} `)) && (host ?? step.host) === step.host;
@@ -36,7 +39,7 @@ export const FIRST_STEP: Place = {
 /** The followers are stopped first, and the leader last. */
 export const FOLLOWER_STOPPED = after("zk.stop", { phase: "fence" });
 export const LEADER_STOPPED = after("zk.stop", { phase: "fence", last: true });
-/** The last writes are on the other ensemble, with either strategy. */
+/** The point at which the last writes have reached the destination, with either strategy. */
 export const LAST_WRITES = after("tail");
 /** The backup metas are stopped first, and the primary last. */
 export const BACKUP_META_STOPPED = after("stop meta");

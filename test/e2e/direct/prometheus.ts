@@ -1,7 +1,7 @@
 /**
- * A real Prometheus on a lab host, with the product's files delivered to it over SSH, and Debian's node exporter on
- * every ZooKeeper host. All waiting times in the product's files are reduced to a tenth: scrapes every second, and 12 s
- * for `for: 2m`.
+ * Runs a real Prometheus on a lab host with the provider's monitoring files, and Debian's node exporter on every
+ * ZooKeeper host. All intervals in those files are shortened tenfold: scrapes run every second, and `for: 2m` becomes
+ * 12 s.
  */
 import { copyFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -23,7 +23,7 @@ const BIN = "/usr/local/bin";
 
 export type Side = "source" | "target";
 
-/** Alerts by name, each with the hosts that it is about. */
+/** Maps each alert's name to the hosts for which it fires. */
 export type Alerts = ReadonlyMap<string, readonly string[]>;
 
 export class Prometheus {
@@ -32,7 +32,7 @@ export class Prometheus {
     private readonly files: string,
   ) {}
 
-  /** Copies the programs to the hosts. Hosts do not see set-up's cache if that is in /tmp or on another disk. */
+  /** Copies the binaries to the hosts, which cannot see the set-up cache if it is in /tmp or on another disk. */
   install(): void {
     const { lab, newEnsemble } = this.scene;
     const cached = join(findAssets().labPackages, "monitoring/usr/bin");
@@ -43,7 +43,7 @@ export class Prometheus {
   }
 
   /**
-   * Starts the node exporters. The old hosts have no metrics port, so we run the script for the text file there every
+   * Starts the node exporters. The source hosts have no metrics port, so a loop runs the textfile script on them every
    * second, in place of cron.
    */
   async startExporters(): Promise<void> {
@@ -60,7 +60,10 @@ export class Prometheus {
     );
   }
 
-  /** Delivers the files that are right while `active` serves. @throws Error with the product's problems */
+  /**
+   * Deploys the monitoring files for the given active side.
+   * @throws Error if the arguments are refused
+   */
   async deliver(
     active: Side,
     change: (args: Record<string, unknown>) => void = () => undefined,
@@ -96,7 +99,7 @@ export class Prometheus {
     });
   }
 
-  /** Copies the script from the written files to /usr/local/bin, as docs/runbook.md says. */
+  /** Copies the generated textfile script to /usr/local/bin, as docs/runbook.md instructs. */
   async bringTextfileScript(host: string): Promise<void> {
     const script = readFileSync(join(this.files, "textfile/zookeeper-srvr.sh"), "utf8");
     await this.scene.on(
@@ -106,7 +109,10 @@ export class Prometheus {
     );
   }
 
-  /** The number of series in the answer. @throws Prometheus's own error if it does not understand the query */
+  /**
+   * Returns the number of series that the query yields.
+   * @throws Error if Prometheus rejects the query
+   */
   async count(expr: string): Promise<number> {
     return (await this.query(expr)).length;
   }
@@ -124,7 +130,10 @@ export class Prometheus {
     return body.data?.result ?? [];
   }
 
-  /** Alerts that have fired `within` that time, by name. @param selector further labels, with a comma in front */
+  /**
+   * Returns the alerts that fired during the period `within`.
+   * @param selector extra label matchers, after a comma
+   */
   async fired(within: string, selector = ""): Promise<Alerts> {
     const series = await this.query(`max_over_time(ALERTS{alertstate="firing"${selector}}[${within}])`);
     const alerts = new Map<string, string[]>();
@@ -135,7 +144,7 @@ export class Prometheus {
     return alerts;
   }
 
-  /** Waits until each alert fires now, for at least that many hosts. It may begin later for one host than for another. */
+  /** Waits until each alert is firing for at least the given number of hosts, which may not all start at once. */
   async untilFiring(wanted: Readonly<Record<string, number>>): Promise<Alerts> {
     let alerts: Alerts = new Map();
     await until(`alerts ${JSON.stringify(wanted)}`, async () => {
@@ -161,8 +170,9 @@ export class Prometheus {
 }
 
 /**
- * Collects only what the rules and the dashboard read, because it is asked every second. Overlays count as disks here,
- * because the lab's hosts have no others. The root does not: it is this machine's.
+ * Enables only the collectors that the rules and the dashboard need, because the exporter is scraped every second.
+ * Overlay mounts count as disks, because lab hosts have no others. The root is excluded because it belongs to this
+ * machine.
  */
 const NODE_EXPORTER = `
 mkdir -p "$2"
@@ -176,7 +186,7 @@ const TEXTFILE_LOOP = `
 setsid sh -c 'while :; do /usr/local/bin/zookeeper-srvr.sh "$1" "$2" "$3"; sleep 1; done' \
   sh "$1" "$2" "$3" >/dev/null 2>&1 </dev/null &`;
 
-/** Reloads Prometheus, or starts it and waits until it listens. Only then can it handle the signal. */
+/** Reloads Prometheus, or starts it and waits until it listens, because it cannot handle SIGHUP before then. */
 const RELOAD = `
 pkill -HUP -x prometheus && exit
 setsid "$1/prometheus" --config.file="$2/prometheus.yml" --storage.tsdb.path=/var/lib/prometheus-data \

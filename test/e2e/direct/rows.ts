@@ -1,19 +1,19 @@
-/** Rows in the lab's ClickHouse. Each writer numbers its own rows. */
+/** Inserts and checks rows in the lab's ClickHouse. Each writer numbers its own rows. */
 import { randomUUID } from "node:crypto";
 import { query, untilWritable } from "../../lab/clickhouse";
 import type { HostSpec } from "../../lab/layout";
 import { until } from "../../lab/wait";
 
-/** Inserts on the first replica. */
+/** Inserts a row on the first of the given replicas. */
 export const insertRow = ([first]: readonly HostSpec[], writer: string, id: number) =>
   query(first!, `INSERT INTO lab.audit (writer, id, payload) VALUES ('${writer}', ${id}, '')`);
 
 /**
- * Expects that every replica works and has all rows of that writer.
+ * Expects that every replica is writable and has all rows of `writer`.
  *
- * After a restart, a replica may find its earlier session still alive in ZooKeeper. Then it begins to replicate up to
- * 20 s later (ClickHouse's ReplicatedMergeTreeRestartingThread). Until then, 18.16 calls its tables writable, and finds
- * nothing to synchronize. So we wait for the rows themselves.
+ * After a restart, a replica may find its previous session still alive in ZooKeeper, and then starts replicating up to
+ * 20 s late (see ClickHouse's ReplicatedMergeTreeRestartingThread). Meanwhile 18.16 reports its tables as writable and
+ * synchronized, so this function polls for the rows themselves.
  */
 export async function expectRowsOf(
   clickhouse: readonly HostSpec[],
@@ -30,7 +30,9 @@ export async function expectRowsOf(
   }
 }
 
-/** Expects that a new row on each replica reaches all of them. Then none relies on its earlier session any more. */
+/**
+ * Expects that a row inserted on each replica reaches all others, which shows that every replica has a live session.
+ */
 export async function expectReplication(clickhouse: readonly HostSpec[]): Promise<void> {
   const writer = randomUUID();
   await untilWritable(clickhouse);

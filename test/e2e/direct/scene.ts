@@ -1,6 +1,6 @@
 /**
- * A lab, and a migration that runs without Pulumi. It calls the same functions as the resources do, in this process.
- * That takes seconds, while a run of the Pulumi CLI takes half a minute. So every trap can have its own test.
+ * The fixture for tests that run a migration without Pulumi, by calling the resources' functions in this process. A run
+ * takes seconds instead of the CLI's half a minute, so every edge case can have its own test.
  */
 import type { EnsembleArgs } from "../../../core/zookeeper/config/args";
 import { ensembleSchema } from "../../../core/zookeeper/config/args";
@@ -21,26 +21,26 @@ import { modeOf, untilQuorum } from "../../lab/old-zookeeper";
 import { labArguments, type Arguments, type Ensemble } from "../../lab/arguments";
 import { completeEnsemble } from "../../../core/zookeeper/discovery/complete";
 
-/** How a run ended, and every line that it said. */
+/** The outcome of a run and the lines that it logged. */
 export interface Told {
   readonly said: string;
-  /** Message of the error that ended it; empty when it went well. */
+  /** The message of the error that ended the run, or an empty string on success. */
   readonly failed: string;
 }
 
 export type OnStep = (event: StepEvent) => void;
 
-/** `undefined` leaves it to the product's default, which is live where that is possible. */
+/** `undefined` selects the provider's default strategy, which is live where possible. */
 export type SceneStrategy = "snapshot" | undefined;
 
 interface SceneOptions extends LabOptions {
-  /** For a file that is about the steps of that strategy. */
+  /** Forces the strategy, for a file that tests its steps. */
   readonly strategy?: SceneStrategy;
-  /** Whether the new servers export metrics. Without the web server for that, they start faster. */
+  /** Whether the target servers export metrics. They start faster without the metrics server. */
   readonly metrics?: boolean;
 }
 
-/** The script that starts and stops an old server of the default version. */
+/** The script that starts and stops a source server of the default version. */
 export const OLD_SERVER = "/opt/zookeeper-3.4.14/bin/zkServer.sh";
 
 const INSTALLED = "direct-installed";
@@ -55,21 +55,21 @@ export class Scene {
   /** Boots a lab with some znodes and installs the target, so that each test begins with the move itself. */
   static async open(scenario: Scenario, options: Omit<SceneOptions, "scenario"> = {}): Promise<Scene> {
     const scene = await Scene.bare({ scenario, metrics: false, ...options });
-    // If only a part of the tree moves, the target serves already.
+    // Pegasus moves only a subtree, which requires a target that is already serving.
     const serves = scenario.startsWith("pegasus");
-    await scene.install(scene.target((target) => (target["startsWithData"] = !serves)));
+    await scene.install(scene.target((ensemble) => (ensemble["startsWithData"] = !serves)));
     if (serves) await scene.startTargetAtBoot();
     return scene;
   }
 
-  /** A freshly booted lab, with nothing installed on the new hosts. */
+  /** Boots a lab without installing anything on the target hosts. */
   static async bare({ metrics = true, strategy, ...options }: SceneOptions = {}): Promise<Scene> {
     return new Scene(await bootLab({ znodes: 300, replace: true, ...options }), metrics, strategy);
   }
 
   /**
-   * Every host as it was at the first call: the old ensemble serves, the new one is installed and stopped. Only tests
-   * that call it need a copy of the disks, so the first call makes it.
+   * Restores every host to its state at the first call: the source serves, and the target is installed but stopped. The
+   * first call takes the copy of the disks, so that tests that never reset do not pay for it.
    */
   reset(): Promise<void> {
     return this.lab.reset(INSTALLED);
@@ -79,63 +79,68 @@ export class Scene {
     return this.lab.down();
   }
 
-  /** The lab's arguments, without consumers unless the change adds them. */
-  arguments(change: (args: Arguments) => void = () => undefined): Arguments {
-    const args = labArguments(this.lab.inventory);
-    if (!this.metrics) args.target["metrics"] = false;
-    if (this.strategy) args["strategy"] = this.strategy;
-    const consumers = args.consumers;
-    args.consumers = {};
-    args["lab consumers"] = consumers;
-    change(args);
-    delete args["lab consumers"];
-    return args;
+  /**
+   * Builds the lab's unvalidated arguments. They have no consumers unless `change` copies some from "lab consumers".
+   */
+  arguments(change: (input: Arguments) => void = () => undefined): Arguments {
+    const input = labArguments(this.lab.inventory);
+    if (!this.metrics) input.target["metrics"] = false;
+    if (this.strategy) input["strategy"] = this.strategy;
+    const consumers = input.consumers;
+    input.consumers = {};
+    input["lab consumers"] = consumers;
+    change(input);
+    delete input["lab consumers"];
+    return input;
   }
 
-  /** @throws Error with the problems, if the arguments are refused */
-  args(change?: (args: Arguments) => void): MigrationArgs {
+  /**
+   * Builds validated migration arguments.
+   * @throws Error that lists the problems, if the arguments are refused
+   */
+  args(change?: (input: Arguments) => void): MigrationArgs {
     const read = readArguments(migrationSchema, this.arguments(change));
     if ("args" in read) return completeMigration(read.args);
     throw new Error(read.problems.map(formatProblem).join("\n"));
   }
 
-  target(change?: (args: Ensemble) => void): EnsembleArgs {
-    const read = readArguments(ensembleSchema, this.arguments((args) => change?.(args.target)).target);
+  target(change?: (input: Ensemble) => void): EnsembleArgs {
+    const read = readArguments(ensembleSchema, this.arguments((input) => change?.(input.target)).target);
     if ("args" in read) return completeEnsemble(read.args);
     throw new Error(read.problems.map(formatProblem).join("\n"));
   }
 
-  async install(args: EnsembleArgs): Promise<void> {
-    await ensureEnsemble(args, { say: () => undefined });
+  async install(input: EnsembleArgs): Promise<void> {
+    await ensureEnsemble(input, { say: () => undefined });
   }
 
-  forward(args = this.args(), onStep?: OnStep): Promise<Told> {
-    return this.move(args, "target", onStep);
+  forward(input = this.args(), onStep?: OnStep): Promise<Told> {
+    return this.move(input, "target", onStep);
   }
 
-  back(args = this.args(), onStep?: OnStep): Promise<Told> {
-    return this.move(args, "source", onStep);
+  back(input = this.args(), onStep?: OnStep): Promise<Told> {
+    return this.move(input, "source", onStep);
   }
 
-  /** What `pulumi up` does with the migration and its consumers: the move, and every repointing. */
-  up(args: MigrationArgs, onStep?: OnStep): Promise<Told> {
-    const { active } = args;
+  /** Does what `pulumi up` does: moves the data and repoints every consumer. */
+  up(input: MigrationArgs, onStep?: OnStep): Promise<Told> {
+    const { active } = input;
     return tell(async (say) => {
-      await moveData(args, active, { say, step: onStep });
-      for (const consumer of args.consumers)
+      await moveData(input, active, { say, step: onStep });
+      for (const consumer of input.consumers)
         await repointOrRollBack(
-          { consumer, migration: args, verify: args.verify[consumer.name] ?? [] },
+          { consumer, migration: input, verify: input.verify[consumer.name] ?? [] },
           { say, step: onStep },
         );
     });
   }
 
-  /** What `pulumi destroy` does with them. */
-  destroy(args: MigrationArgs, onStep?: OnStep): Promise<Told> {
-    return tell((say) => rollBack(args, { say, step: onStep }));
+  /** Does what `pulumi destroy` does: rolls back the data and the consumers. */
+  destroy(input: MigrationArgs, onStep?: OnStep): Promise<Told> {
+    return tell((say) => rollBack(input, { say, step: onStep }));
   }
 
-  /** Name of the old ensemble's leader. */
+  /** Returns the host name of the source's leader. */
   async oldLeader(): Promise<string> {
     return leaderOf(this.lab.oldEnsemble);
   }
@@ -148,14 +153,19 @@ export class Scene {
     return this.lab.specs.filter((spec) => spec.role === "new-zookeeper");
   }
 
-  /** Runs a script on a host as root, and returns what it printed. @throws Error if it fails */
-  async on(host: string, script: string, ...args: string[]): Promise<string> {
-    const { code, stdout, stderr } = await this.lab.host(host).exec(["sh", "-c", script, "sh", ...args]);
+  /**
+   * Runs a shell script on a host as root, and returns its trimmed stdout.
+   * @throws Error if the script fails
+   */
+  async on(host: string, script: string, ...scriptArgs: string[]): Promise<string> {
+    const { code, stdout, stderr } = await this.lab
+      .host(host)
+      .exec(["sh", "-c", script, "sh", ...scriptArgs]);
     if (code !== 0) throw new Error(`${host}: ${script}: exit code ${code}: ${stderr}`);
     return stdout.trim();
   }
 
-  /** Restarts the old servers with more flags of the JVM, and more lines in zoo.cfg. */
+  /** Restarts the source servers with extra JVM flags and extra zoo.cfg lines. */
   async restartOld({
     flags = "",
     settings = [],
@@ -173,7 +183,7 @@ export class Scene {
     await untilQuorum(oldEnsemble);
   }
 
-  /** Starts a server that a move has left stopped, as somebody might do by hand. */
+  /** Re-enables and starts a server that a move has disabled, as an administrator might do by hand. */
   startAllTheSame(name: string, start: string): Promise<string> {
     const alone = withRole(this.lab.specs, this.lab.host(name).spec.role).length === 1;
     const folders = { dataDir: ZK_DATA_DIR, dataLogDir: ZK_DATA_LOG_DIR, alone };
@@ -186,12 +196,12 @@ export class Scene {
     await Promise.all(this.newEnsemble.map(({ name }) => this.on(name, put, script)));
   }
 
-  protected move(args: MigrationArgs, to: ActiveSide, onStep?: OnStep): Promise<Told> {
-    return tell((say) => moveData(args, to, { say, step: onStep }));
+  protected move(input: MigrationArgs, to: ActiveSide, onStep?: OnStep): Promise<Told> {
+    return tell((say) => moveData(input, to, { say, step: onStep }));
   }
 }
 
-/** Runs `act`, and returns what it said and how it failed. */
+/** Runs `act`, and returns its log output and error message instead of throwing. */
 export async function tell(act: (say: (line: string) => void) => Promise<unknown>): Promise<Told> {
   const lines: string[] = [];
   const say = (line: string) => void lines.push(line);

@@ -1,10 +1,10 @@
-/** Reads a tree as clients see it, with the C client. What checks the product must not share its code. */
+/** Reads and writes znodes with the C client, so that the checks share no code with the provider under test. */
 import type { ZooKeeperSession } from "../../lab/zookeeper-session";
 import { openZooKeeper } from "../../lab/zookeeper-session";
 
 export type Tree = Readonly<Record<string, string>>;
 
-/** Every persistent znode outside /zookeeper: path → data and ACL. */
+/** Maps the path of every persistent znode outside /zookeeper to its data and ACL. */
 export async function readTree(connectString: string, root = "/"): Promise<Tree> {
   return withZooKeeper(connectString, async (session) => {
     await session.sync("/");

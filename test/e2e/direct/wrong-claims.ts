@@ -1,4 +1,4 @@
-/** Makes each claim of `claims.ts` wrong in each of its ways. The preview must refuse, and name it. */
+/** Tries every wrong value in `claims.ts`. The preview must refuse each value and name the argument. */
 import type { Arguments } from "../../lab/arguments";
 import { CLAIMS } from "./claims";
 import { preview } from "./discovered";
@@ -7,7 +7,11 @@ const ALL = Object.entries(CLAIMS).flatMap(([path, claim]) =>
   Object.entries(claim.mistakes).map(([name, mistake]) => ({ path, name, claim, mistake })),
 );
 
-/** @param right arguments that are accepted @param areOfKafka whether to try the claims about Kafka, or all others */
+/**
+ * Registers a test for each wrong value.
+ * @param buildValidArgs builds arguments that the preview accepts
+ * @param areOfKafka true to test only the Kafka claims, false to test all others
+ */
 export function testWrongClaims(right: () => Arguments, { areOfKafka = false } = {}): void {
   const some = ALL.filter(({ path }) => path.startsWith("consumers.kafka.") === areOfKafka);
   test.each(some)("$path: $name", async ({ path, claim, mistake }) => {
@@ -24,7 +28,7 @@ export function testWrongClaims(right: () => Arguments, { areOfKafka = false } =
 
 type Plain = Record<string, unknown>;
 
-/** Of a list, the first item is meant. */
+/** Returns the object and key that hold the argument at `path`. A list on the path stands for its first item. */
 function placeOf(args: Arguments, path: string): [Plain, string] {
   const keys = path.replace("strategy.tree", "strategy").split(".");
   const last = keys.pop() ?? "";

@@ -1,19 +1,20 @@
 /**
- * Rolls back while the new ensemble is broken. Every acknowledged write that is still on a disk comes back. If we cannot
- * tell whether that is everything, nothing moves until the user accepts the loss. The message says exactly what would
- * be lost.
+ * Rollbacks from a broken target. Every acknowledged write that is still on a disk must be recovered. If some writes
+ * may be missing, the rollback is refused until the user accepts the loss, and the message says what would be lost.
  */
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
 import type { FaultScene, Faults } from "./scene";
 
 export const BROKEN_TARGET: Faults = {
-  async "the leader's disk emptied under it: the files come from another server"(scene) {
+  async "the rollback copies from another server if the leader's data is deleted"(scene) {
     const leader = await scene.newLeader();
     await scene.on(leader, `rm -rf ${ZK_DATA_DIR}/version-2/* ${ZK_DATA_LOG_DIR}/version-2/*`);
     await scene.thenAgain("source");
   },
 
-  async "two power cuts: refused with what could be lost, and complete once one of them is back"(scene) {
+  async "after two power cuts the rollback is refused with the possible loss, and succeeds once one host is back"(
+    scene,
+  ) {
     const [alive, dead] = await scene.newFollowers();
     await scene.cutPower([dead, await scene.newLeader()]);
     const refused = await scene.back();
@@ -26,7 +27,7 @@ export const BROKEN_TARGET: Faults = {
     await scene.thenAgain("source");
   },
 
-  async "the newest log torn on two of three disks: the third has it all"(scene) {
+  async "the rollback loses nothing if the newest log is torn on two of three disks"(scene) {
     const [follower] = await scene.newFollowers();
     const torn = [follower, await scene.newLeader()];
     await killServers(scene);
@@ -34,7 +35,7 @@ export const BROKEN_TARGET: Faults = {
     await scene.thenAgain("source");
   },
 
-  async "only a torn log is left: accepted, everything before the tear comes back"(scene) {
+  async "with only a torn log left and the loss accepted, all writes before the tear are recovered"(scene) {
     const [alive, follower] = await scene.newFollowers();
     const dead = [follower, await scene.newLeader()];
     await killServers(scene);
@@ -47,7 +48,9 @@ export const BROKEN_TARGET: Faults = {
     expect(lost).toEqual(scene.writtenOnTarget.slice(-lost.length).sort());
   },
 
-  async "nothing of the target is left: the source goes on with its own files, once that is accepted"(scene) {
+  async "if nothing of the target is left and the loss is accepted, the source serves from its own files"(
+    scene,
+  ) {
     await scene.cutPower(scene.newEnsemble.map(({ name }) => name));
     const refused = await scene.back();
     expect(refused.failed).toContain("target: found no server with a complete set of data files");
@@ -59,13 +62,13 @@ export const BROKEN_TARGET: Faults = {
   },
 };
 
-/** Kills all new servers at once. Their disks and hosts stay intact. */
+/** Kills all target servers at once, leaving their hosts and disks intact. */
 async function killServers(scene: FaultScene): Promise<void> {
   const kill = "pkill -9 java; while pgrep java; do sleep 0.05; done";
   await Promise.all(scene.newEnsemble.map(({ name }) => scene.on(name, kill)));
 }
 
-/** Cuts into the last records of the newest log. The zeros behind these records are preallocated space. */
+/** Truncates the newest transaction log within its last records, ignoring the preallocated zeros that follow them. */
 async function tearNewestLog(scene: FaultScene, host: string): Promise<void> {
   const tear =
     'my $log = $ARGV[0]; open my $in, "<:raw", $log or die; local $/; my $text = <$in>; $text =~ s/\\0+\\z//; ' +

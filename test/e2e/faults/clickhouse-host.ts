@@ -1,4 +1,4 @@
-/** A ClickHouse host loses its power, or the operator cannot reach it, at every phase of a move. */
+/** Faults in which a ClickHouse host loses power or becomes unreachable for the operator, in each phase of a move. */
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { cutOffFromOperator, expectSaid, happening, reconnectToOperator, within } from "../direct/faults";
@@ -15,7 +15,9 @@ const FAULTS = {
 };
 type Fault = keyof typeof FAULTS;
 
-/** The host, its fault, where the move goes, and the place at which the fault happens. The directions take turns. */
+/**
+ * Each case is a host, its fault, the destination, and the point at which the fault is injected. Directions alternate.
+ */
 export const CLICKHOUSE_LOSSES: [string, Fault, ActiveSide, Place][] = [
   ["ck1", "loses its power", "target", after("zk.backUpData")],
   ["ck2", "loses its power", "source", LEADER_STOPPED],
@@ -26,8 +28,9 @@ export const CLICKHOUSE_LOSSES: [string, Fault, ActiveSide, Place][] = [
 ];
 
 /**
- * The move succeeds, or fails with a message that names the host. Once the host is back, the same command succeeds.
- * @returns what both runs said
+ * Runs a move during which a ClickHouse host is lost. The move must succeed or fail with a message that names the host,
+ * and must succeed when repeated after the host is back.
+ * @returns the output of both runs
  */
 export async function moveLosing(
   scene: Scene,

@@ -1,4 +1,6 @@
-/** A host dies and never comes back. The message names the way that is open. That way works and keeps every znode. */
+/**
+ * Faults in which a host dies permanently. The error must say how to proceed, and that advice must keep every znode.
+ */
 import { modeOf, untilQuorum } from "../../lab/old-zookeeper";
 import { until } from "../../lab/wait";
 import { diesAt, within } from "../direct/faults";
@@ -7,12 +9,13 @@ import { OLD_SERVER } from "../direct/scene";
 import { type FaultScene, type Faults } from "./scene";
 
 export const DEAD_ON_THE_WAY_FORWARD: Faults = {
-  async "an old server dies for good after the fence: the move is undone without it, and nothing is left to settle"(
+  async "if a source server dies after the fence, the move is undone without it and needs no further clean-up"(
     scene,
   ) {
     const leader = await scene.oldLeader();
     const follower = leader === "zk-old1" ? "zk-old2" : "zk-old1";
-    // The move must fail. A snapshot needs every new server to start. A live move needs the old leader's log.
+    // Kills a host that the move cannot do without: a move by snapshot needs every target server to start, and a live
+    // move needs the source leader's log.
     const { name, needed, place } = scene.strategy
       ? { name: follower, needed: "zk-new3", place: LAST_WRITES }
       : { name: leader, needed: leader, place: LEADER_STOPPED };
@@ -24,7 +27,7 @@ export const DEAD_ON_THE_WAY_FORWARD: Faults = {
     expect(told.said).toContain(`${name}  could not start; continuing without it`);
     await scene.thenAgain("source");
     await scene.lab.host(name).start();
-    // The host also tries to start its server when it boots, but that may have been too early.
+    // The host also starts its server at boot, but that attempt may have come before the server was re-enabled.
     await scene.startAllTheSame(name, "true");
     await until(`${name}: its server runs`, async () => {
       const mode = await modeOf(scene.lab.host(name).spec);
@@ -37,7 +40,7 @@ export const DEAD_ON_THE_WAY_FORWARD: Faults = {
 };
 
 export const DEAD_ON_THE_WAY_BACK: Faults = {
-  async "the leader dies for good before the fence: the rollback is planned without it"(scene) {
+  async "if the leader dies before the fence, the rollback is planned again without it"(scene) {
     const name = await scene.newLeader();
     const told = await scene.moveWaitingFor("source", after("zk.stage"), () => scene.lab.host(name).kill());
     expect(told.failed).toContain(name);
@@ -45,20 +48,20 @@ export const DEAD_ON_THE_WAY_BACK: Faults = {
     await scene.thenAgain("source");
   },
 
-  async "a follower dies for good in the fence: the target serves again without it, and then the rollback works"(
+  async "if a follower dies during the fence, the target serves again without it and the next rollback succeeds"(
     scene,
   ) {
     const [follower] = await scene.newFollowers();
     await diesInTheFence(scene, follower, scene.places.beforeFence);
   },
 
-  async "the leader dies for good in the fence: the target serves again without it, and then the rollback works"(
+  async "if the leader dies during the fence, the target serves again without it and the next rollback succeeds"(
     scene,
   ) {
     await diesInTheFence(scene, await scene.newLeader(), FOLLOWER_STOPPED);
   },
 
-  async "two of three die for good in the fence: the rollback is planned from what is left, for anyone who accepts that"(
+  async "if two of three servers die during the fence, the rollback uses the third once data loss is accepted"(
     scene,
   ) {
     const dead = await scene.newFollowers();
@@ -72,7 +75,7 @@ export const DEAD_ON_THE_WAY_BACK: Faults = {
     await scene.expectWhole("source");
   },
 
-  async "the server that everything was brought from dies for good: the source goes on with what it has, and does not start over"(
+  async "if the donor dies after the copy, the rollback continues with the copied data instead of starting over"(
     scene,
   ) {
     const leader = await scene.newLeader();
@@ -90,7 +93,7 @@ export const DEAD_ON_THE_WAY_BACK: Faults = {
     await scene.expectWhole("source");
   },
 
-  async "all of the target dies once everything was brought: that stays, and anyone who accepts that the target is lost goes on with it"(
+  async "if the whole target dies after the copy, the copy is kept and the rollback finishes once data loss is accepted"(
     scene,
   ) {
     await bringEverything(scene);
@@ -113,7 +116,7 @@ async function diesInTheFence(scene: FaultScene, name: string, place: Place): Pr
   await scene.thenAgain("source");
 }
 
-/** Rolls back until the source has all data. Then the operator's process dies. */
+/** Runs a rollback until all data is on the source, and then simulates a crash of the operator's process. */
 async function bringEverything(scene: FaultScene): Promise<void> {
   const dies = diesAt(scene.places.afterLastWrites);
   expect((await within(scene.back(scene.args(), dies))).failed).toContain("dies here");

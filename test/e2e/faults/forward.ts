@@ -1,6 +1,6 @@
 /**
- * Faults of networks, disks, clocks and the old leader on the way forward. The move succeeds, or fails with a message
- * that says what to do. Then the same command succeeds, with every znode.
+ * Network, disk, clock and leader faults during a migration. The migration must succeed or fail with a message that
+ * says what to do, and repeating the command must then succeed with every znode.
  */
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
 import { ZK_CLIENT_PORT } from "../../lab/layout";
@@ -19,11 +19,11 @@ const HOUR_MS = 3_600_000;
 const NEW_SERVER = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh";
 const SRVR = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT} && echo srvr >&3 && cat <&3`;
 
-/** `2026-12-09`, which is the Swedish format. */
+/** Formats a local date as `2026-12-09`, using the Swedish locale because it has that format. */
 const dayOf = (date: Date) => date.toLocaleDateString("sv");
 
 export const ON_THE_WAY_FORWARD: Faults = {
-  async "a new server is cut off from everybody"(scene) {
+  async "a target server is cut off from all other hosts"(scene) {
     const host = scene.lab.host("zk-new3");
     const told = await scene.moveWhile("target", after("zk.backUpData"), () => host.partition());
     expectSaid(told, "zk-new3");
@@ -31,7 +31,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
     await scene.thenAgain("target");
   },
 
-  async "a new server is cut off from its peers alone, until they serve without it"(scene) {
+  async "a target server is cut off from its peers until they have elected a leader without it"(scene) {
     const peers = scene.newEnsemble.filter(({ name }) => name !== "zk-new3");
     const route = (verb: string) =>
       Promise.all(
@@ -39,7 +39,8 @@ export const ON_THE_WAY_FORWARD: Faults = {
       );
     const told = await scene.moveWhile("target", scene.places.beforeStart, async () => {
       await route("add");
-      // Asked on their own hosts, because the servers of a live move refuse all others until the cutover.
+      // The servers are queried from their own hosts, because a live move keeps their client port closed until the
+      // cutover.
       await until("two of the new servers lead and follow", async () => {
         const answers = await Promise.all(peers.map(({ name }) => scene.on(name, 'bash -c "$1"', SRVR)));
         return answers.some((answer) => answer.includes("Mode: leader")) ? undefined : answers.join("\n");
@@ -81,7 +82,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
     await scene.thenAgain("target");
   },
 
-  async "the old leader loses its lead while it is staged"(scene) {
+  async "the source's leader loses leadership while its files are staged"(scene) {
     const leader = await scene.oldLeader();
     const told = await scene.moveWhile("target", after("zk.backUpData"), () =>
       scene.on(leader, `${OLD_SERVER} restart`),
@@ -108,7 +109,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
     await scene.thenAgain("target");
   },
 
-  async "a slow host: a megabit a second, either way"(scene) {
+  async "a target host is limited to one megabit per second in each direction"(scene) {
     const limit = "rate 1mbit burst 32kbit latency 400ms".split(" ");
     await must(["tc", "qdisc", "add", "dev", namespaceOf("zk-new2"), "root", "tbf", ...limit]);
     await scene.on("zk-new2", 'tc qdisc add dev eth0 root tbf "$@"', ...limit);
@@ -117,7 +118,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
     await must(["tc", "qdisc", "del", "dev", namespaceOf("zk-new2"), "root"]);
   },
 
-  async "the operator's clock jumps, an hour ahead when it waits and two back later"(scene) {
+  async "the operator's clock jumps one hour ahead and later two hours back"(scene) {
     try {
       const told = await happening(
         (onStep) =>
@@ -130,7 +131,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
       );
       expect(told).toMatchObject({ failed: "" });
       await scene.expectWhole("target");
-      // The clock was set back. So the operation with the latest start time is not the one that began last.
+      // Because the clock was set back, the latest operation is not the one with the latest start time.
       expect(await within(scene.back())).toMatchObject({ failed: "" });
     } finally {
       jest.useRealTimers();
@@ -138,7 +139,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
     await scene.thenAgain("target");
   },
 
-  async "the clock of a new server jumps ten days ahead and that of an old one ten back"(scene) {
+  async "a target server's clock jumps ten days ahead and a source server's clock ten days back"(scene) {
     const jumps = { "zk-new2": 10, "zk-old2": -10 };
     const begun = new Date();
     await giveClocks(scene, Object.keys(jumps));
@@ -150,7 +151,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
     // The rollback starts the old server with its changed clock.
     expect(await within(scene.back())).toMatchObject({ failed: "" });
     await scene.thenAgain("target");
-    // The clocks did jump: the servers' own logs show the other dates, in local time.
+    // Confirms that the clocks jumped: the servers' logs must contain the shifted dates, in local time.
     for (const [name, days] of Object.entries(jumps)) {
       const then = [begun, new Date()].map((at) => dayOf(new Date(at.getTime() + days * 24 * HOUR_MS)));
       const logs = "/alidata1/log /var/log/zookeeper";

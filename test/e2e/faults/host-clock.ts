@@ -1,7 +1,7 @@
 /**
- * Sets the clocks of single hosts. All hosts of the lab share this machine's kernel, and so its clock. Therefore a
- * host's ZooKeeper, and whatever the operator starts there, get the time from libfaketime. The monotonic clock and the
- * times of files do not change, as when a real clock is set.
+ * Shifts the clocks of individual hosts. All lab hosts share this machine's kernel clock, so a host's ZooKeeper and SSH
+ * sessions get their time from libfaketime. The monotonic clock and file times stay unchanged, as they do when a real
+ * clock is set.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { untilQuorum } from "../../lab/old-zookeeper";
@@ -13,14 +13,14 @@ const ENVIRONMENT = [
   `FAKETIME_TIMESTAMP_FILE=${OFFSET}`,
   "FAKETIME_NO_CACHE=1",
   "FAKETIME_DONT_FAKE_MONOTONIC=1",
-  // Otherwise libfaketime treats Java's waits on the monotonic clock as waits on the wall clock. They end at once, or
+  // Without this setting, libfaketime treats Java's monotonic waits as wall-clock waits, which then end immediately or
   // never.
   "FAKETIME_FORCE_MONOTONIC_FIX=0",
   "NO_FAKE_STAT=1",
 ];
 const EXPORTS = `export ${ENVIRONMENT.map((assignment) => `'${assignment}'`).join(" ")}`;
 
-/** Restarts the hosts. A new ZooKeeper server uses its host's clock from its next start on. */
+/** Enables libfaketime on the hosts and reboots them. A target server uses the fake clock from its next start. */
 export async function giveClocks(scene: Scene, hosts: readonly string[]): Promise<void> {
   for (const name of hosts) {
     await setHostClock(scene, name, 0);
@@ -33,7 +33,7 @@ export async function giveClocks(scene: Scene, hosts: readonly string[]): Promis
   await untilQuorum(scene.lab.oldEnsemble);
 }
 
-/** @param days from the true time */
+/** @param days offset from the real time */
 export async function setHostClock(scene: Scene, name: string, days: number): Promise<void> {
   await setClock(scene, name, `${days < 0 ? "-" : "+"}${Math.abs(days)}d`);
 }
@@ -43,9 +43,9 @@ const TICK_MS = 2000;
 const ONCE = "/etc/clock-once";
 
 /**
- * While `act` runs, each old server gets a clock that moves only every two seconds, for its next start only. So servers
- * that start together nearly always join "in the same millisecond". The clock must not stand still: then an election
- * that goes wrong would never time out.
+ * While `act` runs, gives each source server a clock that advances only every two seconds, for its next start only.
+ * Servers that start together then nearly always join "in the same millisecond". The clock must not stop altogether, or
+ * a failed election would never time out.
  */
 export async function withCoarseClocks<T>(scene: Scene, act: () => Promise<T>): Promise<T> {
   const names = scene.lab.oldEnsemble.map(({ name }) => name);

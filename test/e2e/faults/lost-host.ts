@@ -1,7 +1,7 @@
 /**
- * A host of either ensemble loses its power, or the operator cannot reach it, while a move runs. The move succeeds, or
- * fails within a time limit with a message that names the host and says which commands you can run. Afterwards the same
- * command succeeds, with every znode.
+ * Faults in which a ZooKeeper host loses power or becomes unreachable for the operator during a move. The move must
+ * succeed, or fail in bounded time with a message that names the host and the commands to run next. Repeating the
+ * command must then succeed with every znode.
  */
 import type { ActiveSide } from "../../../core/engine/operation";
 import { fourLetterWord, untilQuorum } from "../../lab/old-zookeeper";
@@ -11,10 +11,10 @@ import { after, FOLLOWER_STOPPED, LAST_WRITES, LEADER_STOPPED, type Place } from
 import type { SceneStrategy } from "../direct/scene";
 import { useFaultScene } from "./scene";
 
-/** The host, where the move goes, and the place at which the fault happens. The directions take turns. */
+/** A host, the destination of the move, and the point at which the fault is injected. Directions alternate. */
 type Loss = [string, ActiveSide, Place];
 
-/** At steps that only a live move has. */
+/** Faults at steps that exist only in a live move. */
 const LIVE_POWER_CUTS: Loss[] = [
   ["zk-new2", "target", after("replicate")],
   ["zk-old1", "source", LEADER_STOPPED],
@@ -35,13 +35,13 @@ export function testLostHosts(strategy: SceneStrategy): void {
     ["zk-old2", "target", after("zk.stage")],
     ["zk-new3", "source", after("zk.stage")],
     ...(strategy ? [] : LIVE_POWER_CUTS),
-  ])("power cut of %s on the way to the %s", async (name, to, place) => {
+  ])("a power cut of %s during a move to the %s is recoverable", async (name, to, place) => {
     const scene = sceneOf();
     const host = scene.lab.host(name);
     const told = await scene.moveWhile(to, place, () => host.kill());
     await host.start();
     expectSaid(told, name);
-    // An old server starts when its host boots, unless a move has stopped it. The move itself starts a new one.
+    // A source server starts at boot unless a move has disabled it. Target servers are started by the move.
     if (host.spec.role === "old-zookeeper" && to === "target") {
       await until(`${name}: its server runs`, () =>
         fourLetterWord(host.spec, "srvr").then(
@@ -50,7 +50,7 @@ export function testLostHosts(strategy: SceneStrategy): void {
         ),
       );
     }
-    // The host that has come back may have been the leader.
+    // The rebooted host may have been the leader, so wait for a new election.
     if (to === "target" && told.failed !== "") await untilQuorum(scene.lab.oldEnsemble);
     await scene.thenAgain(to);
     // The lost server must be back in service, too.
@@ -65,7 +65,7 @@ export function testLostHosts(strategy: SceneStrategy): void {
     ["zk-old3", "target", LAST_WRITES],
     ["zk-new3", "source", after("zk.backUpData")],
     ...(strategy ? [] : LIVE_CUT_OFFS),
-  ])("%s is cut off from the operator alone on the way to the %s", async (name, to, place) => {
+  ])("a move recovers if only the operator cannot reach %s on the way to the %s", async (name, to, place) => {
     const scene = sceneOf();
     const told = await scene.moveWhile(to, place, () => cutOffFromOperator(scene, name));
     await reconnectToOperator(scene, name);

@@ -1,6 +1,6 @@
 /**
- * Moves during which faults happen. All tests of a file share one lab, and nothing is reset in between. So the next
- * move starts with whatever a fault has left behind.
+ * The fixture for fault injection tests. All tests of a file share one lab that is never reset, so each move starts
+ * from whatever the previous fault left behind.
  */
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
@@ -10,10 +10,10 @@ import { after, LAST_WRITES, type Place } from "../direct/places";
 import { Scene, type OnStep, type SceneStrategy, type Told } from "../direct/scene";
 import { readTree, write, type Tree } from "../direct/tree";
 
-/** Tests by their names. */
+/** Fault scenarios, keyed by test title. */
 export type Faults = Readonly<Record<string, (scene: FaultScene) => Promise<void>>>;
 
-/** Places in a move that each strategy reaches after another step. */
+/** Equivalent points in a move, which each strategy reaches after a different step. */
 const PLACES = {
   snapshot: {
     beforeFence: after("zk.compact"),
@@ -27,7 +27,10 @@ const PLACES = {
   },
 };
 
-/** Call this at the top of a test file. @returns a function that gives each test the scene */
+/**
+ * Registers the fixture's hooks. Call it at the top level of a test file.
+ * @returns a getter for the scene
+ */
 export function useFaultScene(strategy: SceneStrategy): () => FaultScene {
   let scene: FaultScene;
   beforeAll(async () => {
@@ -40,12 +43,12 @@ export function useFaultScene(strategy: SceneStrategy): () => FaultScene {
 export class FaultScene extends Scene {
   /** The paths that {@link writeOnTarget} created last, oldest first. */
   writtenOnTarget: readonly string[] = [];
-  /** Where the last move ended. Undefined if it failed. */
+  /** The side on which the last move ended, or undefined if that move failed. */
   private active: ActiveSide | undefined = "source";
 
   private constructor(
     lab: Lab,
-    /** Every znode that a move must bring along. */
+    /** The znodes that every move must preserve. */
     private expected: Tree,
     strategy: SceneStrategy,
   ) {
@@ -59,34 +62,33 @@ export class FaultScene extends Scene {
     return new FaultScene(lab, await readTree(old), strategy);
   }
 
-  /** Where these places are in a move of this scene's strategy. */
   get places(): (typeof PLACES)["live"] {
     return PLACES[this.strategy ?? "live"];
   }
 
-  /** Moves to that side without a fault, unless the last move has ended there. */
+  /** Runs a fault-free move to `side`, unless that side is already active. */
   async beOn(side: ActiveSide): Promise<void> {
     if (this.active !== side) await this.thenAgain(side);
   }
 
-  /** Writes some more znodes on the target. */
+  /** Creates 20 znodes below `path` on the target, and adds them to the expected tree. */
   async writeOnTarget(path: string): Promise<void> {
     const { new: target } = this.lab.inventory;
     this.writtenOnTarget = [path, ...(await write(target, path, 20))];
     this.expected = await readTree(target);
   }
 
-  /** Starts a move, and calls `happen` at that place. */
+  /** Runs a move, and starts `injectFault` at `point` while the move continues. */
   moveWhile(to: ActiveSide, place: Place, happen: () => Promise<unknown>): Promise<Told> {
     return happening((onStep) => this.move(this.args(), to, onStep), place, happen);
   }
 
-  /** The same, but the next step waits for `happen`. */
+  /** Like {@link moveWithConcurrentFault}, but the next step waits until `injectFault` has finished. */
   moveWaitingFor(to: ActiveSide, place: Place, happen: () => Promise<unknown>): Promise<Told> {
     return betweenSteps((onStep) => this.move(this.args(), to, onStep), place, happen);
   }
 
-  /** Runs the same command again. It must succeed, and that side must have every znode. */
+  /** Runs a move without a fault, and expects that it succeeds and that the destination has every znode. */
   async thenAgain(to: ActiveSide): Promise<void> {
     const told = await within(this.move(this.args(), to));
     expect(told).toMatchObject({ failed: "" });
@@ -102,7 +104,9 @@ export class FaultScene extends Scene {
     return this.back({ ...this.args(), acceptDataLoss: true });
   }
 
-  /** The paths that are missing or different on the source, sorted. Later moves no longer have to bring them. */
+  /**
+   * Returns the sorted paths that are missing or different on the source, and no longer expects them in later moves.
+   */
   async takeLosses(): Promise<string[]> {
     const before = this.expected;
     this.expected = await readTree(this.lab.inventory.old);
@@ -120,7 +124,9 @@ export class FaultScene extends Scene {
     await Promise.all(names.map((name) => this.lab.host(name).kill()));
   }
 
-  /** Waits until no host is locked. A host that was cut off releases the lock after half a minute without its owner. */
+  /**
+   * Waits until no host lock is held. A host that was cut off releases its lock after 30 s without the lock's owner.
+   */
   async untilUnlocked(): Promise<void> {
     const wait = "flock --verbose --wait 60 /var/lib/pulumi-zookeeper/lock true";
     await Promise.all(this.lab.specs.map(({ name }) => this.on(name, wait)));
@@ -128,7 +134,7 @@ export class FaultScene extends Scene {
 
   protected override async move(args: MigrationArgs, to: ActiveSide, onStep?: OnStep): Promise<Told> {
     const told = await super.move(args, to, onStep);
-    // Otherwise the tests of the default strategy could pass by snapshot. A rollback needs it if the target is broken.
+    // Detects a silent fallback to a snapshot in a live migration. Only a rollback from a broken target may fall back.
     if (!this.strategy && to === "target") expect(told.said).not.toContain("bring the rest of");
     this.active = told.failed === "" ? to : undefined;
     return told;

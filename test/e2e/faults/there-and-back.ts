@@ -1,6 +1,6 @@
 /**
- * A fault on the way forward and a fault in a rollback take turns. So hardly any move is made only to get to the next
- * test, and each way has to cope with what the fault before has left.
+ * Alternates between a fault in a migration and a fault in a rollback. Few moves are then needed only to set up a test,
+ * and each direction has to cope with what the previous fault left behind.
  */
 import { untilQuorum } from "../../lab/old-zookeeper";
 import type { SceneStrategy } from "../direct/scene";
@@ -18,7 +18,7 @@ export function testThereAndBack(strategy: SceneStrategy): void {
 
   for (let round = 0; round < Math.max(forward.length, back.length); round++) {
     for (const [name, fault] of forward.slice(round, round + 1)) {
-      test(`forward: ${name}`, async () => {
+      test(`migration: ${name}`, async () => {
         const scene = sceneOf();
         await scene.beOn("source");
         await untilQuorum(scene.lab.oldEnsemble);
@@ -26,7 +26,7 @@ export function testThereAndBack(strategy: SceneStrategy): void {
       });
     }
     for (const [name, fault] of back.slice(round, round + 1)) {
-      test(`back: ${name}`, async () => {
+      test(`rollback: ${name}`, async () => {
         const scene = sceneOf();
         await scene.beOn("target");
         await scene.writeOnTarget(`/since-${round}`);

@@ -1,14 +1,14 @@
-/** Who is connected to which ZooKeeper, according to the kernel of each host. */
+/** Lists ZooKeeper client connections as the kernel of a lab host reports them. */
 import { ZK_CLIENT_PORT } from "../../lab/layout";
 import type { LabHost } from "../../lab/host";
 
-/** Addresses of the servers whose client port the host is connected to, each once. */
+/** Returns the distinct addresses of the ZooKeeper servers that the host is connected to. */
 export async function serversOf(host: LabHost): Promise<string[]> {
   const peers = await established(host, `dport = :${ZK_CLIENT_PORT}`);
   return [...new Set(peers.map(({ peer }) => peer))].sort();
 }
 
-/** Addresses connected to the host's own client port. */
+/** Returns the distinct addresses of the clients that are connected to the host's ZooKeeper server. */
 export async function clientsOf(host: LabHost): Promise<string[]> {
   const peers = await established(host, `sport = :${ZK_CLIENT_PORT}`);
   return [...new Set(peers.map(({ peer }) => peer))].sort();

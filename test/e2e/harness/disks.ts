@@ -1,4 +1,4 @@
-/** Reads a host's own disk from outside, in the upper layer of its overlay. So reading leaves no trace on the disk. */
+/** Inspects a lab host's disk from outside, through the upper layer of its overlay, so that reading changes nothing. */
 import { createHash } from "node:crypto";
 import { createReadStream, lstatSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
@@ -11,10 +11,10 @@ import { capture } from "../../lab/shell";
 import { until } from "../../lab/wait";
 import { parseFileName } from "../../../core/zookeeper/protocol/files/file-name";
 
-/** Folders to which a host logs by itself, and to which its sshd logs every login. */
+/** Ignored in comparisons, because the host's services write there constantly and sshd logs every login. */
 const LOGS = ["/var/log", "/alidata1/log"];
 
-/** `HOST:PATH` → type, mode, owner, and the content's SHA-256, of everything on the hosts' disks but logs. */
+/** Maps `HOST:PATH` to the type, mode, owner and SHA-256 of every file on the hosts' disks, except logs. */
 export function disksOf(hosts: readonly HostSpec[], besides: readonly string[] = []): Map<string, string> {
   const found = new Map<string, string>();
   const skipped = [...LOGS, ...besides];
@@ -42,7 +42,10 @@ export function disksOf(hosts: readonly HostSpec[], besides: readonly string[] =
   return found;
 }
 
-/** Like {@link disksOf}, once nothing changes any more. A follower may write its log after the client's answer. */
+/**
+ * Like {@link fingerprintDisks}, but waits until the disks stop changing. A follower may write its transaction log
+ * after the client has received its reply.
+ */
 export async function settledDisks(
   hosts: readonly HostSpec[],
   besides: readonly string[] = [],
@@ -57,13 +60,13 @@ export async function settledDisks(
 }
 
 /**
- * Finds files that were written on the hosts, also in their /tmp and /run. Does not search from the root, because below
- * a host's own disk lies the one of this machine.
- * @param which tests of `find`
+ * Finds files that were written on the hosts, including in /tmp and /run. It searches the overlay's upper layer instead
+ * of the host's root, which also shows all files of this machine.
+ * @param expression the tests to pass to `find`
  * @returns `HOST:PATH` of each file
  */
 export async function findOn(lab: Lab, which: string): Promise<string[]> {
-  // Files may come and go meanwhile, which is no failure of `find`. A wrong test from the caller is one.
+  // Files that disappear during the search are ignored, but an invalid expression still fails.
   const find = (folders: string) => `find ${folders} -ignore_readdir_race -xdev ${which}`;
   const found = await Promise.all(
     lab.specs.map(async ({ name }) => {
@@ -95,7 +98,7 @@ export async function transactionsOn(host: string): Promise<Omit<Txn, "body">[]>
   return found;
 }
 
-/** Paths that are new, gone or different, a line each. */
+/** Returns one line for each path that was added, removed or changed. */
 export function changesOf(before: ReadonlyMap<string, string>, after: ReadonlyMap<string, string>): string[] {
   const paths = [...new Set([...before.keys(), ...after.keys()])].sort();
   return paths

@@ -1,6 +1,7 @@
 /**
- * Jest's environment for end-to-end tests. When a test or a hook fails, it keeps the hosts' logs and journals at once:
- * the next hook may restore the lab, or take it down. A test also fails if ClickHouse has crashed during it.
+ * The Jest environment for end-to-end tests. When a test or a hook fails, it saves the hosts' logs and journals
+ * immediately, because the next hook may reset the lab or shut it down. It also fails a test during which ClickHouse
+ * crashed.
  */
 import { basename } from "node:path";
 import { inspect } from "node:util";
@@ -9,7 +10,7 @@ import { newCrashes } from "../../lab/clickhouse-log";
 import { keepEvidence } from "../../lab/evidence";
 import { clearGround, readRecord } from "../../lab/ground";
 
-/** What we use of the events of jest-circus. */
+/** The fields of a jest-circus event that this environment reads. */
 interface Event {
   readonly name: string;
   readonly error?: { readonly stack?: string };
@@ -17,7 +18,7 @@ interface Event {
   readonly hook?: { readonly type: string };
 }
 
-/** `error` is an exception or a rejection that nobody has caught. */
+/** The jest-circus events that report a failure. `error` is an uncaught exception or an unhandled rejection. */
 const FAILURES = ["test_fn_failure", "hook_failure", "error"];
 
 export default class LabEnvironment extends TestEnvironment {
@@ -41,7 +42,7 @@ export default class LabEnvironment extends TestEnvironment {
     process.stderr.write(`Failed: ${what}. ${keepEvidence(what, error?.stack ?? inspect(error))}\n`);
   }
 
-  /** A file whose `beforeAll` has failed has no lab object that it could take down. */
+  /** Shuts down a lab that is still running, which happens when `beforeAll` fails before it has returned the lab. */
   override async teardown(): Promise<void> {
     if (isOurLab()) await clearGround();
     await super.teardown();

@@ -1,13 +1,13 @@
-/** Checks how a run of the CLI ended. */
+/** Assertions and options for runs of the Pulumi CLI. */
 import type { PulumiResult } from "../../lab/pulumi";
 
-/** Returns what the CLI printed. Throws if it failed. */
+/** Returns the CLI's output, or throws if the command failed. */
 export function ended({ code, output }: PulumiResult): string {
   if (code !== 0) throw new Error(`pulumi ended with ${code}:\n${output}`);
   return output;
 }
 
-/** Returns what the CLI printed. Throws unless it refused by itself, with a message for people and no stack trace. */
+/** Returns the CLI's output. Throws if the command succeeded, timed out or printed a stack trace. */
 export function refused({ code, output }: PulumiResult): string {
   if (code === 0 || code === 124)
     throw new Error(`pulumi ended with ${code}, where it should have refused:\n${output}`);
@@ -15,7 +15,7 @@ export function refused({ code, output }: PulumiResult): string {
   return output;
 }
 
-/** `--target` options for only a part of the migration. */
+/** Builds the `--target` options that limit a Pulumi command to the given resource types. */
 export function only(...types: ("ZooKeeperEnsemble" | "ZkDataMigration")[]): string[] {
   return ["ZooKeeperMigration", ...types].flatMap((type) => ["--target", `**:${type}::**`]);
 }

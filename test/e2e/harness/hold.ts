@@ -1,15 +1,15 @@
-/** Holds a run of another process inside one of the user's commands. */
+/** Suspends a migration that runs in another process, by blocking one of the user-supplied commands. */
 import type { Lab } from "../../lab/lab";
 import { until } from "../../lab/wait";
 
 const HOLD = "/root/hold";
 const REACHED = "/root/reached";
 
-/** A command that does not return while its host has a {@link Hold}. */
+/** A shell command that blocks while a {@link Hold} is active on its host. */
 export const WAIT_WHILE_HELD = `while [ -e ${HOLD} ]; do : > ${REACHED}; sleep 0.05; done`;
 
 export interface Hold {
-  /** Waits until a run is in {@link WAIT_WHILE_HELD} on one of the hosts. */
+  /** Waits until a run is blocked in {@link WAIT_WHILE_HELD} on one of the hosts. */
   untilReached(): Promise<void>;
   release(): Promise<unknown>;
 }

@@ -1,4 +1,4 @@
-/** Follows a run of another process, such as Pulumi's provider, by its journal. */
+/** Tracks a run in another process, such as Pulumi's provider, by reading the journal. */
 import { runsOf } from "../../../core/engine/journal";
 import { stepsOf } from "../../../core/engine/step";
 import { parseJournals } from "../../../core/journal/remote-journal";
@@ -8,7 +8,7 @@ import type { Place } from "../direct/places";
 
 const READ = "cat /var/lib/pulumi-zookeeper/migration-*/journal.jsonl";
 
-/** Waits until a run that has begun or gone on since `since` is at that place. */
+/** Waits until the journal shows that a run has reached `point` after the time `since`. */
 export function untilAt(lab: Lab, place: Place, since: Date): Promise<void> {
   const observe = async () => {
     const { stdout } = await lab.host("zk-old1").exec(["sh", "-c", READ]);

@@ -1,6 +1,6 @@
 /**
- * Reads the old ensemble's files with a ZooKeeper of the same version: a standalone server that runs on a copy of one
- * server's folders and answers over the wire. This uses neither the product's file reader nor the stopped ensemble.
+ * Serves a copy of a source server's data files from a standalone ZooKeeper of the same version. Tests can then read
+ * the source's data without relying on the provider's file reader or restarting the stopped ensemble.
  */
 import { NO_LOG_PATTERN } from "../../../core/zookeeper/protocol/files/file-name";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
@@ -12,8 +12,8 @@ const PORT = 2199;
 const FOLDER = "/tmp/look";
 
 /**
- * Starts the server on a copy of the host's files, calls `act` with its `HOST:PORT`, and ends it.
- * @param home the folder with the old ensemble's release
+ * Starts a server on a copy of the host's files, calls `act` with the server's `HOST:PORT`, and stops the server.
+ * @param home the directory in which the source's ZooKeeper release is installed
  */
 export async function withOldFiles<T>(
   host: LabHost,

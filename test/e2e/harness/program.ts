@@ -4,8 +4,8 @@ import { pulumiEnvironment, pulumiFolders } from "../../lab/pulumi";
 import { capture, must, type Output } from "../../lab/shell";
 
 /**
- * Creates an empty stack of the program in `folder`.
- * @param path folders that come first on PATH
+ * Creates an empty stack for the Pulumi program in `directory`.
+ * @param path directories to prepend to PATH
  * @returns a function that runs `pulumi` with the given arguments
  */
 export async function programIn(

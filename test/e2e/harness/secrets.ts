@@ -1,7 +1,7 @@
 /**
- * Plants secrets: an SSH key with its passphrase, ClickHouse's password, and the digest with which ClickHouse logs in
- * to ZooKeeper. Then searches everything that Pulumi's commands leave behind: their output, Pulumi's state and plan,
- * the disks of every host with journals and logs, and the command lines of all processes meanwhile.
+ * Checks that secrets do not leak. It plants an SSH key with its passphrase, ClickHouse's password, and the digest with
+ * which ClickHouse logs in to ZooKeeper. It then searches for these secrets in Pulumi's output, state and plan, on the
+ * disks of all hosts (including journals and logs), and in the command lines of all processes.
  */
 import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
@@ -19,7 +19,7 @@ const IDENTITY = "planted:digest-93bd";
 const USERS_XML = "/etc/clickhouse-server/users.d/planted.xml";
 
 export interface Secrets {
-  /** Expects no secret in these outputs, on the hosts' disks, in Pulumi's folder, or in any command line so far. */
+  /** Expects no secret in `printed`, on the hosts' disks, in Pulumi's directory, or in any command line seen so far. */
   expectNowhere(printed: readonly string[]): void;
   end(): void;
 }
@@ -38,11 +38,11 @@ export async function plantSecrets(stage: Stage, options: StackOptions): Promise
     Object.assign(clickhouse!, { query: { user: "planted" } });
     config.ssh = { user: "root", privateKeyFile: keyFile };
   }, options);
-  // Set as the documentation says, because Pulumi copies the configuration from the file into its state as it is.
+  // Set with `--secret`, as documented, because Pulumi copies plain configuration values into its state unencrypted.
   setSecret(stage, "sshPrivateKeyPassword", PASSPHRASE);
   setSecret(stage, "clickhousePassword", PASSWORD);
 
-  // The files in which we planted them.
+  // The files in which the secrets were planted do not count as leaks.
   const planted = foundOnDisks(stage, plants);
   const watch = watchCommandLines(plants);
   return {
@@ -53,7 +53,8 @@ export async function plantSecrets(stage: Stage, options: StackOptions): Promise
         state: foundBelow(stage.pulumi.folder, plants),
         commandLines: [...watch.found],
       }).toEqual({ printed: [], disks: [], state: [], commandLines: [] });
-      // Makes sure that there was something to find: the secrets, a diff that could leak them, and command lines.
+      // Guards against a vacuous pass: the secrets were planted, a diff could have leaked them, and processes were
+      // scanned.
       expect(planted).toEqual(expect.arrayContaining([`ck1:${METRIKA_XML}`, `ck2:${USERS_XML}`]));
       const [plan = ""] = readdirSync(stage.pulumi.reports).filter((name) => /^plan-.*\.json$/.test(name));
       expect(readFileSync(join(stage.pulumi.reports, plan), "utf8")).toContain("<identity>");
@@ -81,11 +82,11 @@ async function letIn(stage: Stage, publicKey: string): Promise<void> {
   );
 }
 
-/** A user with a password, and a digest for ZooKeeper beside the nodes that will be edited. */
+/** Adds a ClickHouse user with a password, and a ZooKeeper digest next to the nodes that the migration edits. */
 async function guardClickHouse(stage: Stage): Promise<void> {
   const users = `<yandex><users><planted><password>${PASSWORD}</password><networks><ip>::/0</ip></networks>
 <profile>default</profile><quota>default</quota></planted></users></yandex>`;
-  // Written in place: on one of the replicas the file is a mount point.
+  // The file is rewritten in place, because it is a mount point on one of the replicas.
   const script = `set -e; mkdir -p "$(dirname "$1")"; printf "%s" "$2" > "$1"
 guarded=$(sed "s,<zookeeper-servers>,<zookeeper-servers><identity>$4</identity>," "$3")
 printf "%s\\n" "$guarded" > "$3"; ${CLICKHOUSE_SERVICE} restart`;
@@ -97,13 +98,13 @@ printf "%s\\n" "$guarded" > "$3"; ${CLICKHOUSE_SERVICE} restart`;
   await untilWritable(stage.clickhouse);
 }
 
-/** Where copies of edited files may be: our saved originals, which only root can read, and ClickHouse's own copies. */
+/** Legitimate copies of edited files: the provider's backups, which only root can read, and ClickHouse's own copies. */
 const COPIES = [
   /^\/var\/lib\/pulumi-zookeeper\/[^/]+\/originals\//,
   /^\/var\/lib\/clickhouse\/preprocessed_configs\//,
 ];
 
-/** Files on the hosts that contain a planted secret, except these copies. */
+/** Returns `HOST:PATH` of each file that contains a planted secret, except for {@link ALLOWED_COPIES}. */
 export function foundOnDisks(stage: Stage, plants: readonly string[]): string[] {
   return stage.lab.specs.flatMap(({ name }) =>
     foundBelow(join(hostDir(name), "upper"), plants)
@@ -122,7 +123,7 @@ export function foundBelow(root: string, plants: readonly string[]): string[] {
     .map((path) => path.slice(root.length));
 }
 
-/** Reads the arguments of every process on this machine again and again, including those of the hosts. */
+/** Polls the command lines of all processes on this machine, including those of the lab's hosts, for the secrets. */
 export function watchCommandLines(plants: readonly string[]) {
   const watch = { looks: 0, found: new Set<string>(), end: () => clearTimeout(timer) };
   const observe = () => {
@@ -131,7 +132,7 @@ export function watchCommandLines(plants: readonly string[]) {
       const line = commandLineOf(pid);
       if (plants.some((plant) => line.includes(plant))) watch.found.add(line);
     }
-    // Waits between two looks, because other journeys need the machine too.
+    // Pauses between scans, because other end-to-end tests share this machine.
     timer = setTimeout(observe, 50).unref();
   };
   let timer = setTimeout(observe).unref();

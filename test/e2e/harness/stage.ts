@@ -1,9 +1,10 @@
 /**
- * Every journey begins with a lab, and with an empty Pulumi stack of this checkout's program that is configured for the
- * lab. Both are made once for a file, and each test goes on where the one before has ended. So an installation or a
- * move is not repeated only to get to the next test. If several tests of a file fail, look at the first.
+ * The fixture for tests that use the Pulumi CLI: a lab, and an empty stack of this checkout's program that is
+ * configured for that lab. Both are created once per file, and each test continues from the state that the previous
+ * test left, which avoids repeating installations and migrations. If several tests of a file fail, start with the
+ * first.
  *
- * The number of the lab is `PULUMI_ZOOKEEPER_LAB`.
+ * `PULUMI_ZOOKEEPER_LAB` selects the lab's number.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -29,13 +30,13 @@ export interface StageOptions extends Versions, ClickHouseOptions, Pick<LabOptio
   readonly znodes?: number;
   /** @default "clickhouse" */
   readonly scenario?: Scenario;
-  /** Whether the new servers export metrics. Without the web server for that, they start faster. @default false */
+  /** Whether the target servers export metrics. They start faster without the metrics server. @default false */
   readonly metrics?: boolean;
-  /** For a file that is about the steps of that strategy. @default the product's default */
+  /** Forces the strategy, for a file that tests its steps. @default the provider's default */
   readonly strategy?: "snapshot";
 }
 
-/** Call this at the top of a test file. The stage is ready in each test. */
+/** Registers the hooks that boot and shut down the fixture. Call it at the top level of a test file. */
 export function useStage({ metrics = false, strategy, ...options }: StageOptions = {}): Stage {
   const stage = new Stage(metrics, strategy);
   process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ""} --require "${require.resolve("./code-cache.cjs")}"`;
@@ -79,23 +80,26 @@ export class Stage {
   }
 
   /** Replaces the stack's configuration with the lab's, after `change` has edited it. */
-  configure(change: (config: StackConfig) => void = () => undefined, options: StackOptions = {}): void {
-    const config = this.config(options);
-    change(config);
-    this.pulumi.configure(config);
+  configure(
+    change: (stackSettings: StackConfig) => void = () => undefined,
+    options: StackOptions = {},
+  ): void {
+    const stackSettings = this.config(options);
+    change(stackSettings);
+    this.pulumi.configure(stackSettings);
   }
 
   config(options: StackOptions = {}): StackConfig {
-    const config = structuredClone(stackConfig(this.lab.inventory, options));
-    if (!this.metrics) Object.assign(config["target"] as object, { metrics: false });
+    const stackSettings = structuredClone(stackConfig(this.lab.inventory, options));
+    if (!this.metrics) Object.assign(stackSettings["target"] as object, { metrics: false });
     const { strategy } = this;
     return {
-      ...config,
-      options: { ...(strategy && { strategy }), ...(config["options"] as object | undefined) },
+      ...stackSettings,
+      options: { ...(strategy && { strategy }), ...(stackSettings["options"] as object | undefined) },
     };
   }
 
-  /** The whole plan of the last preview, as a reviewer reads it in a terminal. */
+  /** Returns the full plan of the last preview, as `pulumi-zookeeper plan` prints it. */
   plan(): Promise<string> {
     return must([...CLI, "plan", "--reports", this.pulumi.reports]);
   }
@@ -107,15 +111,15 @@ export class Stage {
   }
 
   /**
-   * Starts a light load, because a machine with two cores runs several journeys at a time. The test's configuration
-   * should name it: `configure(…, { withLoad: true })`.
+   * Starts a write load, which is light because several tests share two cores. Declare the load's writers in the stack
+   * with `configure(…, { withLoad: true })`.
    */
   async startLoad(): Promise<Load> {
     this.load = await Load.start(this.folder, { inserts: 1, znodes: 8 });
     return this.load;
   }
 
-  /** Starts inserts and SELECTs on each replica. The test's configuration should not name them, so nothing pauses them. */
+  /** Starts inserts and SELECTs on each replica. Do not declare this load in the stack, so that it is never paused. */
   async startUnpausedLoad(): Promise<Load> {
     this.load = await Load.start(this.folder, { ...NEVER_PAUSED, inserts: 2, selects: 2 });
     this.startsAtLoad = this.starts();
@@ -123,9 +127,9 @@ export class Stage {
   }
 
   /**
-   * Expects that every replica uses that side and has every acknowledged row. Since {@link startUnpausedLoad}, no statement
-   * may have failed, and no server may have been restarted.
-   * @param secure whether the replicas dial the TLS port
+   * Expects that every replica uses the given ensemble and has every acknowledged row, and that no statement has failed
+   * and no server has restarted since {@link startUnpausedLoad}.
+   * @param secure whether the replicas connect to the TLS port
    */
   async expectUnnoticed(side: "old" | "new", { secure = false } = {}): Promise<void> {
     const load = this.load;
@@ -138,15 +142,15 @@ export class Stage {
     for (const host of this.clickhouse) expect(servers).toContain(await serverInUse(host));
     const { missing } = await load.verify(this.lab.inventory, ensemble);
     const { failures, selects } = load.statements();
-    expect({ missing, failures, starts: this.starts() }).toEqual({
+    expect({ missing, failures, startCounts: this.starts() }).toEqual({
       missing: [],
       failures: [],
-      starts: this.startsAtLoad,
+      startCounts: this.startsAtLoad,
     });
     expect(selects.sent).toBeGreaterThan(0);
   }
 
-  /** How often each ClickHouse server has started. */
+  /** Returns how many times each ClickHouse server has started. */
   starts(): number[] {
     return this.clickhouse.map(({ name }) => startsOf(name));
   }
@@ -157,7 +161,7 @@ export class Stage {
     this.running = await PulumiStack.create(join(this.folder, "pulumi"), this.config());
   }
 
-  /** Expects all acknowledged writes of the load on that side and on every replica. Pauses the load meanwhile. */
+  /** Expects every acknowledged write on the given ensemble and on every replica. Pauses the load while checking. */
   async expectComplete(side: "old" | "new"): Promise<void> {
     const load = this.load;
     if (!load) throw new Error("there is no load");

@@ -1,8 +1,8 @@
 /**
- * Reads a whole tree from a server, for comparison: data, ACL and the full stat of every znode outside /zookeeper.
+ * Reads a whole tree from a server for comparison: the data, ACL and full stat of every znode outside /zookeeper.
  *
- * It uses our own wire client, because the native one does not return the whole stat. The native client is used to
- * check the load's ledger.
+ * It uses the provider's wire client, because the native client does not return the whole stat. The load's acknowledged
+ * writes are checked with the native client.
  */
 import { createHash } from "node:crypto";
 import { directlyTo } from "../../../core/host/direct";
@@ -28,7 +28,7 @@ export type Tree = ReadonlyMap<string, Znode>;
 
 const IN_FLIGHT = 64;
 
-/** Connects directly to the server, from the operator's own address. Logs in as the load's user, to read its znodes. */
+/** Connects to the server without SSH, and authenticates as the load's user so that the load's znodes are readable. */
 export async function withClient<T>(
   server: string,
   act: (client: ZooKeeperClient) => Promise<T>,
@@ -58,7 +58,9 @@ export function readStats(server: string): Promise<ReadonlyMap<string, Stat>> {
 
 export const isEphemeral = ({ ephemeralOwner }: Stat): boolean => ephemeralOwner !== 0n;
 
-/** One line for each persistent znode of `before` that is missing or different in `after`, and for each new znode. */
+/**
+ * Returns one line for each difference in a persistent znode of `before`, and for each znode that is new in `after`.
+ */
 export function differences(before: Tree, after: Tree): string[] {
   const persistent = [...before.values()].filter(({ stat }) => !isEphemeral(stat));
   const lines = persistent.flatMap((was) => {
@@ -97,11 +99,11 @@ export function nextNumber(server: string, parent: string): Promise<number> {
 
 interface Read<T> {
   readonly found: T;
-  /** Their names. */
+  /** Names of the children, without the parent's path. */
   readonly children: readonly string[];
 }
 
-/** Reads all znodes except those that disappear meanwhile: sessions end, and consumers clean up. */
+/** Reads every znode, skipping any that is deleted during the walk because a session ends or a consumer cleans up. */
 function walk<T>(
   server: string,
   read: (client: ZooKeeperClient, path: string) => Promise<Read<T>>,
