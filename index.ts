@@ -9,15 +9,15 @@ const { ensemble, migration, repoints, report: filed } = migrationFromConfig();
 
 export const connectString = ensemble.connectString;
 export const activeSide = migration.activeSide;
-/** By consumer. */
+/** The length of each consumer's write pause. */
 export const writePauseSeconds = Object.fromEntries(
   Object.entries(repoints).map(([name, repoint]) => [name, repoint.writePauseSeconds]),
 );
-/** Pages on the machine that ran the preview, and the `up`. */
+/** The paths of the plan page and the report, on the machines that ran the preview and `up`. */
 export const planPage = orNull(migration.planPage);
 export const report = orNull(filed);
 
-/** Pulumi warns of an output that is undefined, as a page is that nobody has written yet. */
+/** Pulumi warns about undefined outputs, and a page's path is undefined until the page has been written. */
 function orNull<T>(output: Output<T | undefined>): Output<T | null> {
   return output.apply((value) => value ?? null);
 }

@@ -1,4 +1,4 @@
-/** `npx pulumi-zookeeper load`, in its own file: the ZooKeeper client takes longer to load than all the rest. */
+/** Implements `npx pulumi-zookeeper load`. A separate file, because the ZooKeeper client is slow to import. */
 import { createReadStream, existsSync } from "node:fs";
 import { MigrationError } from "../core/engine/errors";
 import { directlyTo } from "../core/host/direct";
@@ -6,8 +6,8 @@ import { serverAt } from "../core/zookeeper/protocol/client/connect";
 import { namespaceOn, loadTree } from "../core/zookeeper/tree";
 
 /**
- * @param server as `zk1:2181`
- * @returns what was loaded, for the user
+ * @param server the address and port, such as `zk1:2181`
+ * @returns a summary to print
  * @throws MigrationError if nothing could be loaded
  */
 export async function loadDump(dump: string, server: string): Promise<string> {

@@ -1,10 +1,9 @@
 #!/usr/bin/env node
 /**
- * `npx pulumi-zookeeper init`: writes a stack's file from what runs on the hosts.
- * `npx pulumi-zookeeper status`: looks at ensembles and consumers after a move.
- * `npx pulumi-zookeeper plan`: prints what the last preview would do, with every step and every diff.
- * `npx pulumi-zookeeper load`: loads znodes that a move has backed up as a dump.
- * `npx pulumi-zookeeper standby`: keeps the rollback prepared.
+ * `npx pulumi-zookeeper init`: writes a stack's file from what runs on the hosts. `npx pulumi-zookeeper status`: checks
+ * the ensembles and consumers after a move. `npx pulumi-zookeeper plan`: prints what the last preview would do, with
+ * every step and every diff. `npx pulumi-zookeeper load`: loads znodes that a move has backed up as a dump. `npx
+ * pulumi-zookeeper standby`: keeps the rollback prepared.
  */
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -18,9 +17,9 @@ import type { InitOptions } from "./init/init";
 const program = new Command("pulumi-zookeeper");
 program
   .command("init")
-  .description("write a stack's file from what one old server shows; changes nothing on any host")
+  .description("generate a stack file by inspecting the old ensemble; changes nothing on any host")
   .requiredOption("--source <host>", "a host of the old ensemble, as HOST or HOST:CLIENT_PORT")
-  .requiredOption("--target <hosts>", "the new hosts, with commas between them")
+  .requiredOption("--target <hosts>", "the new hosts, separated by commas")
   .requiredOption("--stack <name>", "the name of the stack; the file is Pulumi.NAME.yaml")
   .option(
     "--release <version>",
@@ -43,7 +42,9 @@ program
   });
 program
   .command("status")
-  .description("who serves, whether the source has come back, and whether a consumer's file has drifted")
+  .description(
+    "check which ensemble serves, whether the source has restarted, and consumers' files for drift",
+  )
   .option("--stack <name>", "the stack of the migration; otherwise the selected one")
   .option("--json", "print it as JSON")
   .addHelpText("after", "\nExit code: 0 ok, 1 warning, 2 critical, 3 unknown.")
@@ -54,13 +55,13 @@ program
 program
   .command("plan")
   .description("print the plan of the last preview: every step, and every diff")
-  .option("--reports <folder>", "the folder of plan pages, as in the stack's configuration", "reports")
+  .option("--reports <directory>", "the directory of plan pages, as in the stack's configuration", "reports")
   .action(({ reports }: { reports: string }) => {
     const folder = reportsFolder(reports);
     const newest = newestPlan(folder);
     if (newest === undefined) {
       return program.error(
-        `${folder}: found no plan, expected one of a preview. Run pulumi preview first, or name the folder by --reports.`,
+        `${folder}: found no plan, expected one of a preview. Run pulumi preview first, or name the directory with --reports.`,
       );
     }
     console.log(planText(JSON.parse(readFileSync(newest, "utf8")) as PlanReview));
@@ -76,7 +77,7 @@ program
   });
 program
   .command("standby")
-  .description("after a move: let the old ensemble follow the new one, so that rolling back takes seconds")
+  .description("after a move: replicate to the old ensemble, so that rolling back takes seconds")
   .option("--stack <name>", "the stack of the migration; otherwise the selected one")
   .action(async (options: { stack?: string }) => {
     const { standByForStack } = await import("./standby");

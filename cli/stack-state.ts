@@ -1,4 +1,6 @@
-/** Reads the arguments of a migration from the stack's state. So they need no second place, and secrets stay in memory. */
+/**
+ * Reads a migration's arguments from the stack's state, so that they are not stored twice and secrets stay in memory.
+ */
 import { MigrationError } from "../core/engine/errors";
 import type { MigrationArgs } from "../core/migration/state/args";
 import { migrationSchema } from "../core/migration/state/schema";
@@ -14,7 +16,7 @@ interface Resource {
   readonly inputs?: Readonly<Record<string, unknown>>;
 }
 
-/** @param stack its name. @default the stack that is selected */
+/** @param stack the stack's name; defaults to the selected stack */
 export function migrationOfStack(stack: string | undefined): Promise<MigrationArgs> {
   const written = readArgs(
     migrationSchema,
@@ -31,7 +33,7 @@ function exportStack(stack: string | undefined): string {
   if (error)
     throw new MigrationError(
       "pulumi-cli-missing",
-      `pulumi: ${error.message}. Install the Pulumi CLI, and run this in the project's folder.`,
+      `pulumi: ${error.message}. Install the Pulumi CLI, and run this in the project's directory.`,
     );
   if (status !== 0)
     throw new MigrationError("stack-export-failed", `pulumi ${args.join(" ")}: ${stderr.trim()}`);
@@ -54,7 +56,7 @@ export function migrationIn(state: string): Readonly<Record<string, unknown>> {
   );
 }
 
-/** Pulumi writes a secret as an object with this mark and the value as JSON. */
+/** Pulumi exports a secret as an object that has this key and holds the value as JSON. */
 const SECRET = "4dabf18193072939515e22adb298388d";
 
 function revealed(_key: string, value: unknown): unknown {

@@ -1,4 +1,4 @@
-/** `npx pulumi-zookeeper standby` */
+/** Implements `npx pulumi-zookeeper standby`, which keeps a rollback prepared. */
 import { standBy } from "../core/migration/operations/standby";
 import { callerOf, timeOfDay } from "../core/migration/session/progress";
 import { migrationOfStack } from "./stack-state";

@@ -1,4 +1,4 @@
-/** `npx pulumi-zookeeper status` */
+/** Implements `npx pulumi-zookeeper status`, which checks the ensembles and consumers after a move. */
 import { MigrationError } from "../core/engine/errors";
 import { closeSpares } from "../core/migration/session/runtime";
 import { observeStatus, rowsOfStatus, type MigrationStatus } from "../core/migration/operations/status";
@@ -6,7 +6,7 @@ import type { Level } from "../core/zookeeper/observation/verify-serving";
 import { formatFacts } from "../core/report/plan-text";
 import { migrationOfStack } from "./stack-state";
 
-/** As Nagios and Icinga read them. */
+/** The exit codes that Nagios and Icinga expect from a check. */
 const EXIT_CODES: Readonly<Record<Level, number>> = { ok: 0, warning: 1, critical: 2, unknown: 3 };
 
 /** @returns the exit code */

@@ -56,7 +56,7 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
   readonly repoints: Readonly<Record<string, ConsumerRepoint>>;
 
   readonly monitoring: ZooKeeperMonitoring | undefined;
-  /** Page of the report of the last `up`, on the machine that ran it. */
+  /** The path of the HTML report of the last `up`, on the machine that ran the command. */
   readonly report: pulumi.Output<string | undefined>;
 
   constructor(name: string, args: ZooKeeperMigrationArgs, options?: pulumi.ComponentResourceOptions) {
@@ -86,7 +86,7 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
       ]),
     );
     this.monitoring = monitoring && this.watch(name, monitoring);
-    // Each resource may have written a report. The latest one has everything in it.
+    // Each resource may have written a report, and the latest report includes all earlier results.
     this.report = pulumi
       .all([this.migration.report, ...Object.values(this.repoints).map(({ report }) => report)])
       .apply((pages) =>
@@ -104,7 +104,10 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
     });
   }
 
-  /** Created after the repointings: until then, clients are right to use the source and must not raise an alert. */
+  /**
+   * Depends on the repointings, because until they finish, clients legitimately use the source and must not raise an
+   * alert.
+   */
   private watch(name: string, chosen: Omit<ZooKeeperMonitoringArgs, "migration">): ZooKeeperMonitoring {
     return new ZooKeeperMonitoring(
       `${name}-monitoring`,
@@ -115,8 +118,8 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
 }
 
 /**
- * Uses the consumer's key in the map as its default name. A plain object stays a plain object. If it became an output,
- * Pulumi would hide all of it because of one secret.
+ * Uses the consumer's key as its default name. A plain object is not converted to an output, because Pulumi would then
+ * hide the whole object if it contained a secret.
  */
 function named(name: string, consumer: DeepInput<Consumer>): DeepInput<Consumer> {
   if (pulumi.Output.isInstance(consumer) || consumer instanceof Promise)

@@ -36,7 +36,7 @@ export class ConsumerRepoint extends OwnResource {
   /** From the fence until the last writer is resumed. */
   declare readonly writePauseSeconds: pulumi.Output<number | undefined>;
 
-  /** Page of the report of the last `up`. */
+  /** The path of the HTML report of the last `up`. */
   declare readonly report: pulumi.Output<string | undefined>;
 
   constructor(name: string, args: ConsumerRepointArgs, options?: pulumi.CustomResourceOptions) {

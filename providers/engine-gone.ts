@@ -1,20 +1,18 @@
 /**
- * Ends this process when Pulumi's engine has ended.
+ * Exits this process when Pulumi's engine has exited.
  *
- * When the Pulumi CLI is killed, this process would keep running. Nobody would read its output or save its result, and
- * it would keep the lock, so that nobody else could continue. It is safe to end in the middle of a step: the next run
- * continues from the journal.
+ * If the Pulumi CLI is killed, the provider would otherwise keep running and hold the lock, with nothing to read its
+ * output or save its result. Exiting in the middle of a step is safe, because the next run resumes from the journal.
  *
- * It connects to the engine's port to see whether the engine still runs. The engine is not the parent of this process,
- * because there is a shell in between.
+ * The engine is detected by connecting to its port. It is not the parent process, because a shell runs in between.
  */
 import { connect } from "node:net";
 
 const EVERY_MS = 1_000;
 
 /**
- * @param address the engine's, for example `127.0.0.1:40123`
- * @param end ends this process
+ * @param address the engine's address, for example `127.0.0.1:40123`
+ * @param onExit called once the engine no longer accepts connections
  */
 export function endWithEngine(address: string, end: () => void): void {
   const [host = "", port = ""] = address.split(/:(?=\d+$)/);

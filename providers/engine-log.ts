@@ -49,7 +49,7 @@ function requestOf({ text, urn, passing = false }: Line): LogRequestMessage {
   const request = new LogRequest();
   request.setSeverity(LogSeverity.INFO);
   request.setMessage(text);
-  // A passing line stays in the resource's row until the next one. It does not appear among the diagnostics.
+  // An ephemeral line stays in the resource's row until the next line, and does not appear among the diagnostics.
   request.setEphemeral(passing);
   if (urn !== undefined) request.setUrn(urn);
   return request;

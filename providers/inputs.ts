@@ -47,8 +47,8 @@ export function propertiesOf<T extends object>(
 }
 
 /**
- * A promise and not an output. With an output, the child would depend on its parent component, which in turn waits for
- * its children.
+ * Returns a promise, because an output would make the child depend on its parent component, which waits for its
+ * children.
  */
 function urnOf({ name, type, parent }: ResourceToCreate): Promise<string> {
   const urn = pulumi.createUrn(name, typeOf(type), parent);

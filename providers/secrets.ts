@@ -8,7 +8,9 @@
 import * as pulumi from "@pulumi/pulumi";
 import { aboutOf, isMap, schemaUnder } from "../core/arguments/place";
 
-/** The same value, with everything marked that is secret according to `schema`, also inside outputs. */
+/**
+ * Returns the value with every part that `schema` declares secret marked as a Pulumi secret, including inside outputs.
+ */
 export function hideSecrets(schema: unknown, value: unknown): unknown {
   if (value === undefined || value === null) return value;
   if (aboutOf(schema).secret) return pulumi.secret(value);

@@ -31,11 +31,13 @@ if (engine !== undefined) {
     process.once(signal, () => void endWithEngineTold(log, 130));
 }
 
-// When the engine has ended, every write to these fails. That error must not stop the run.
+// Once the engine has exited, writes to stdout and stderr fail, and those errors must not stop the run.
 process.stdout.on("error", () => undefined);
 process.stderr.on("error", () => undefined);
 
-/** The engine ends after the last answer. So each method answers only when the engine has received all lines. */
+/**
+ * The engine exits after the last response, so each method responds only once the engine has received all log lines.
+ */
 function toldWhole(lifecycle: Lifecycle): Lifecycle {
   const told = <Args extends unknown[], Answer>(method: (...args: Args) => Promise<Answer>) => {
     return (...args: Args) =>
@@ -62,7 +64,7 @@ function fitted(text: string): string {
   return columns === undefined ? text : wrap(text, columns - 5);
 }
 
-/** Pulumi's own words stand before a problem or an error. */
+/** Starts the text on a new line, because Pulumi prints its own prefix before a problem or an error. */
 function onOwnLines(text: string): string {
   return columns === undefined ? text : `\n${fitted(text)}`;
 }

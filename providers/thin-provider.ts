@@ -4,8 +4,8 @@
  * If the whole code were stored, `pulumi destroy` could run code that is years old. This text never changes, and always
  * runs the installed version.
  *
- * The text is evaluated without a file name. So the package is searched for from the folder of the Pulumi program: in
- * its node_modules, or by its own name in this repository.
+ * The text is evaluated without a file name. So the package is searched for from the directory of the Pulumi program:
+ * in its node_modules, or by its own name in this repository.
  */
 import type * as modules from "node:module";
 import type * as pulumi from "@pulumi/pulumi";
@@ -29,7 +29,8 @@ export function thinProvider(name: Name): Methods {
 }
 
 /**
- * Stored with the methods. pnpm keeps packages that the program uses only through another one in `node_modules/.pnpm`.
+ * Loads the installed package. Pulumi serializes this function along with the methods, so its name is part of the
+ * stored text. pnpm keeps transitive dependencies in `node_modules/.pnpm`.
  */
 function installed(): Readonly<Record<Name, Methods>> {
   const { createRequire } = require("module") as typeof modules;

@@ -51,14 +51,14 @@ export class ZkDataMigration extends OwnResource {
   declare readonly plan: pulumi.Output<unknown>;
   /** What destroy would do, step by step. */
   declare readonly rollbackPlan: pulumi.Output<string[]>;
-  /** Of the last move. */
+  /** The phases of the last move. */
   declare readonly timeline: pulumi.Output<TimelineSpan[]>;
   /**
-   * Page of the report of the last `up`. Undefined if a consumer was repointed after the move: then its resource has
-   * the report.
+   * The path of the HTML report of the last `up`. Undefined if a consumer was repointed after the move, in which case
+   * its `ConsumerRepoint` has the report.
    */
   declare readonly report: pulumi.Output<string | undefined>;
-  /** Page of the plan as it was last reviewed, on the machine that ran the preview. */
+  /** The path of the most recently reviewed plan page, on the machine that ran the preview. */
   declare readonly planPage: pulumi.Output<string | undefined>;
   /** The arguments. A {@link ConsumerRepoint} needs them, and they are known already in the first preview. */
   readonly args: Arguments<Migration>;

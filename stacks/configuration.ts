@@ -141,7 +141,7 @@ function withSecrets(consumer: Plain, stack: Plain): Plain {
     .reduce((written, { key, path }) => withDefault(written, path, stack[key]), consumer);
 }
 
-/** Adds the value at that path, unless there is one. Nothing is checked yet. */
+/** Sets the value at the path unless the user has set it. The input has not been validated yet. */
 export function withDefault(written: Plain, [key = "", ...rest]: readonly string[], value: unknown): Plain {
   if (rest.length === 0) return { [key]: value, ...written };
   return { ...written, [key]: withDefault({ ...(written[key] as Plain | undefined) }, rest, value) };
@@ -163,7 +163,7 @@ function mapValues(map: Plain, change: (value: unknown, key: string) => unknown)
   return Object.fromEntries(Object.entries(map).map(([key, value]) => [key, change(value, key)]));
 }
 
-/** The resources have their own defaults for missing values. */
+/** Drops undefined values, so that the resources apply their own defaults. */
 function withoutUndefined(values: Plain): Plain {
   return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined));
 }

@@ -22,11 +22,13 @@ interface Login {
   readonly jumps: number;
 }
 
-/** Nobody has more. Without a limit, a ProxyJump for all hosts would never end: it also applies to the jump host. */
+/**
+ * Without a limit, a ProxyJump for all hosts would recurse forever, because it also applies to the jump host itself.
+ */
 const MOST_JUMPS = 5;
 
 export class Connections {
-  /** About settings of OpenSSH that are not supported. */
+  /** Problems with OpenSSH settings that are not supported. */
   readonly problems: Problem[] = [];
 
   constructor(
@@ -92,7 +94,7 @@ function fromEntry(given: Plain, entry: SshEntry, otherwiseUser: unknown): Plain
 
 const LOGINS = ["privateKey", "privateKeyFile", "password", "agentSocketPath"];
 
-/** The default keys are left out: they are tried anyway. */
+/** Omits the default key files, which are tried anyway. */
 function loginBy({ keyFiles, agent }: SshEntry): Plain {
   const own = keyFiles.filter((file) => !/^~\/\.ssh\/id_(\w+)$/.test(file));
   const privateKeyFile = own.find((file) => existsSync(localPath(file)));

@@ -17,8 +17,9 @@ import { runPulumi } from "./run-pulumi";
 export type ResourceKind = "ensemble" | "migration" | "monitoring" | "repoint";
 
 /**
- * Returns the stored properties of a resource with the current operator's settings. A program of the user's own has no
- * configuration that we know. There, a stored key file that does not exist gives way to the SSH agent and the default keys.
+ * Returns the stored properties of a resource with the current operator's settings. A user's own program has no known
+ * configuration, so a stored key file that does not exist is only dropped, in favour of the SSH agent and the default
+ * keys.
  *
  * @throws MigrationError if OpenSSH's configuration cannot be read
  */

@@ -59,7 +59,7 @@ async function ask(place: string, { names, connection }: Asked) {
   }
 }
 
-/** Every address once, by its name in known_hosts. Jump hosts come before the hosts behind them. */
+/** Groups the connections by their name in known_hosts. Jump hosts come before the hosts behind them. */
 function placesIn(all: readonly Completed[]): Map<string, Asked> {
   const places = new Map<string, Asked>();
   const add = (name: string, connection: Connection) => {
@@ -88,7 +88,10 @@ function unknownJump(proxy: Connection | undefined): string | undefined {
   return unknownJump(proxy.proxy) ?? (isKnown ? undefined : proxy.host);
 }
 
-/** Nobody has vouched for it yet. @param name for errors */
+/**
+ * Fetches the key that the host presents, without verifying it.
+ * @param name the host's name in error messages
+ */
 export function askForKey(name: string, connection: Connection): Promise<string> {
   return shownKey(connection, {
     name,

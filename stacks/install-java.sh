@@ -6,12 +6,12 @@
 # arrived completely, and whose programs cannot consume the rest of it.
 
 fail() { echo "found $1; expected $2. $3" >&2; exit 1; }
-has() { command -v "$1" >/dev/null; }
+has_command() { command -v "$1" >/dev/null; }
 
-with_apt() {
+install_with_apt() {
   # needrestart would restart the host's services.
   export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 NEEDRESTART_MODE=l
-  apt-get -qq update || echo "apt-get update failed. Going on with the package lists of this host." >&2
+  apt-get -qq update || echo "apt-get update failed. Continuing with the package lists of this host." >&2
   for package in openjdk-17-jre-headless openjdk-11-jre-headless openjdk-8-jre-headless; do
     apt-cache policy "$package" | grep -q 'Candidate: [0-9]' || continue
     apt-get -qq -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout=300 install "$package" ||
@@ -21,7 +21,7 @@ with_apt() {
   fail "no OpenJDK 17, 11 or 8 in the sources of apt" "one of them" "Correct the sources, or install Java yourself."
 }
 
-with_rpm() {
+install_with_rpm() {
   for package in java-17-openjdk-headless java-17-amazon-corretto-headless java-11-openjdk-headless java-1.8.0-openjdk-headless; do
     "$1" -q -y list "$package" >/dev/null || continue
     "$1" -q -y install "$package" ||
@@ -33,11 +33,11 @@ with_rpm() {
 
 main() {
   export LC_ALL=C
-  if ! has java; then
+  if ! has_command java; then
     [ "$(id -u)" = 0 ] || fail "a login that is not root" "root, or a user with sudo" "Set ssh: { sudo: true }."
-    if has apt-get; then with_apt
-    elif has dnf; then with_rpm dnf
-    elif has yum; then with_rpm yum
+    if has_command apt-get; then install_with_apt
+    elif has_command dnf; then install_with_rpm dnf
+    elif has_command yum; then install_with_rpm yum
     else fail "no apt-get, dnf or yum" "one of them" "Install Java yourself."
     fi
   fi

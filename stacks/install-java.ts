@@ -29,7 +29,7 @@ export function installJava(hosts: Hosts): Record<string, Output<string>> {
         // sshd would refuse the variables, and each update would warn of that.
         addPreviousOutputInEnv: false,
       });
-      // The login shell may have printed something before.
+      // The login shell may print its own output first.
       return [name, stdout.apply((printed) => /java=(\S+)$/.exec(printed)?.[1] ?? "unknown")];
     }),
   );

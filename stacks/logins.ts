@@ -9,7 +9,7 @@ import { checkConnection } from "../core/host/ssh/login";
 import type { Plain } from "./connections";
 
 export interface Completed {
-  /** Its path in the arguments. */
+  /** The connection's path in the arguments. */
   readonly where: string;
   readonly written: Plain;
   readonly connection: unknown;
@@ -28,7 +28,9 @@ export function checkLogins(all: readonly Completed[], shared: Plain): Problem[]
   return [...checkKeys(all.map(({ connection }) => connection)), ...once(problems)];
 }
 
-/** The argument that is wrong: the host's own, or the one for all hosts. */
+/**
+ * Returns the path of the faulty argument, which is either the host's own setting or the setting shared by all hosts.
+ */
 function madeAt(where: string, written: Plain, shared: Plain): string {
   const field = where.split(".").at(-1) ?? "";
   // There is no login method at all.

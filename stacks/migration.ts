@@ -7,6 +7,6 @@ import { checkedConfiguration } from "./stack-configuration";
 /** @throws RunError with all mistakes in the configuration */
 export function migrationFromConfig(): ZooKeeperMigration {
   const { name, args } = checkedConfiguration(pulumi.getProject());
-  // The schema has checked them.
+  // The cast is safe because the schema has validated the arguments.
   return new ZooKeeperMigration(name, args as unknown as ZooKeeperMigrationArgs);
 }

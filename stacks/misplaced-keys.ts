@@ -8,11 +8,11 @@ import { parse } from "yaml";
 import { isMap } from "../core/arguments/place";
 import type { Problem } from "../core/engine/errors";
 
-/** @param folder that of Pulumi.yaml. If the stack's file is elsewhere, nothing is found. */
+/** @param directory the directory of Pulumi.yaml. A stack file that is kept elsewhere is not checked. */
 export function checkMisplaced(folder: string, stack: string, project: string): Problem[] {
   const file = `Pulumi.${stack}.yaml`;
   const path = join(folder, file);
-  // Pulumi has read it already, so it is YAML.
+  // Pulumi has already parsed the file, so it is valid YAML.
   const settings: unknown = existsSync(path) ? parse(readFileSync(path, "utf8")) : undefined;
   if (!isMap(settings)) return [];
   return Object.keys(settings)

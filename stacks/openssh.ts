@@ -15,7 +15,7 @@ export interface SshEntry {
   /** The address to connect to: HostName, or the host as it was written. */
   readonly host: string;
   readonly port: number;
-  /** undefined when the configuration names none */
+  /** Undefined if the configuration names no user. */
   readonly user?: string;
   /** Files of private keys, in the order in which they are tried. They may not exist. */
   readonly keyFiles: readonly string[];
@@ -56,13 +56,13 @@ export function openSsh(configFile?: string): AskSsh {
 }
 
 /**
- * We set this user at the end of the configuration. If `ssh -G` prints it, no file names a user. Without it, `ssh -G`
+ * A sentinel user, appended to the configuration to detect that no file names a user. Without the sentinel, `ssh -G`
  * would print the current user.
  */
 const NO_USER = "nobody-is-named";
 
 function lookUp(asked: AskedHost, includes: string): SshEntry | undefined {
-  // The first value counts, so this one is used only when no file has set another.
+  // ssh uses the first value that it finds, so the sentinel applies only if no file sets a user.
   const settings = settingsOf(asked, `${includes}Host *\n  User ${NO_USER}\n`);
   if (!settings) return undefined;
   const value = (key: string) => settings(key).find((one) => one !== "none");

@@ -1,4 +1,4 @@
-/** `npx pulumi-zookeeper init`: writes a stack's file from what runs on the hosts. It changes nothing on any of them. */
+/** `npx pulumi-zookeeper init`: writes a stack's file from what runs on the hosts. No host is changed. */
 import { Refusal } from "../../core/engine/errors";
 import { closeSpares } from "../../core/migration/session/runtime";
 import { toPortablePath } from "../../core/host/local-path";
@@ -16,7 +16,7 @@ import { findSource, type Source } from "./source";
 import { openStackFile, writeStackFile } from "./stack-file";
 import { runPulumi } from "../../stacks/run-pulumi";
 
-/** As `cli/pulumi-zookeeper.ts` describes them. */
+/** The command-line options, which are documented in `cli/pulumi-zookeeper.ts`. */
 export interface InitOptions {
   readonly source: string;
   readonly target: string;
@@ -29,7 +29,7 @@ export interface InitOptions {
   readonly set?: readonly string[];
 }
 
-/** @throws MigrationError, and then has written nothing */
+/** @throws MigrationError before any file is written */
 export async function init(options: InitOptions): Promise<void> {
   const operator = new Operator(options.set ?? [], options.acceptHostKeys === true);
   await writeStack(options, operator).finally(closeSpares);
@@ -82,7 +82,7 @@ const OTHERS =
   "Other clients. Set options.forwardClientPort: true for them, or add each as a consumer of kind: generic:";
 
 function written(machines: readonly Machine[]): Plain {
-  return Object.fromEntries(machines.map(({ name, written }) => [name, written]));
+  return Object.fromEntries(machines.map((machine) => [machine.name, machine.written]));
 }
 
 function describe({ version, found: { dataDir, dataLogDir, supervisors = {} } }: Source): string[] {
@@ -104,7 +104,7 @@ const readMemoryKibibytes = defineScript(__dirname, "read-memory.sh").returning(
   Number(output.first("memory")),
 );
 
-/** Hosts with less memory than the default heap needs get half of theirs. */
+/** If the smallest host has too little memory for the default heap, sets the heap to half of that host's memory. */
 async function heapFor(machines: readonly Machine[]): Promise<Plain> {
   const each = await withHosts(machines, (host) =>
     Promise.all(machines.map(({ name }) => host(name).query(readMemoryKibibytes, {}))),

@@ -13,9 +13,9 @@ import type { Operator } from "./operator";
 
 export interface Machine {
   readonly name: string;
-  /** Those of its interfaces. */
+  /** The addresses of the machine's network interfaces. */
   readonly addresses: ReadonlySet<string>;
-  /** As the stack's file has it. */
+  /** The host's entry in the stack file. */
   readonly written: Plain;
   readonly host: Hosts[string];
 }
@@ -25,7 +25,7 @@ export class Machines {
   private readonly connections: Connections;
   private readonly sudo: unknown;
 
-  /** @param ssh as in the stack's file */
+  /** @param ssh the `ssh` section of the stack file */
   constructor(
     { sudo, ...login }: Plain,
     private readonly operator: Operator,
@@ -35,13 +35,13 @@ export class Machines {
   }
 
   /**
-   * Logs in to a host, once its key is known or accepted. One that is known under another address is not added again.
-   * @param address as for `ssh`
-   * @throws MigrationError if that fails
+   * Logs in to a host once its key is known or accepted. A host already known under another address is not added again.
+   * @param address a destination as `ssh` accepts it
+   * @throws MigrationError if the login fails
    */
   async add(address: string): Promise<Machine> {
     const earlier = this.known.find(
-      (one) => one.addresses.has(address) || one.host.connection.host === address,
+      (machine) => machine.addresses.has(address) || machine.host.connection.host === address,
     );
     if (earlier) return earlier;
     const given = this.complete(address, {});
@@ -51,7 +51,7 @@ export class Machines {
       const opened = hostOf(address);
       return Promise.all([opened.run(["uname", "-n"]), readOwnAddresses(opened)]);
     });
-    const own = new Set([...addresses].filter((one) => !isLoopback(one)));
+    const own = new Set([...addresses].filter((ip) => !isLoopback(ip)));
     const machine = {
       name: this.nameFor(hostname.stdout),
       addresses: own,
@@ -62,7 +62,7 @@ export class Machines {
     return machine;
   }
 
-  /** The same machine, which its peers and clients dial at that address. */
+  /** Returns the machine with the address at which its peers and clients reach it. */
   dialledAt(machine: Machine, address: string): Machine {
     const { host } = machine.host.connection;
     if (isIP(host) === 0 || machine.addresses.has(host)) return machine;
@@ -92,7 +92,7 @@ export class Machines {
   }
 }
 
-/** Opens the machines for the time of `act`. */
+/** Connects to the machines for the duration of `action`. */
 export function withHosts<T>(
   machines: readonly Pick<Machine, "name" | "host">[],
   act: (hostOf: (name: string) => Host) => Promise<T>,

@@ -1,9 +1,9 @@
-/** What `init` asks the user. Without a terminal, the answers come from the command line. */
+/** Asks the operator the questions of `init`. Without a terminal, the answers come from the command line. */
 import { createInterface } from "node:readline/promises";
 import { defineProblem, type Problem } from "../../core/engine/errors";
 
 export class Operator {
-  /** About questions without an answer, and answers without a question. */
+  /** A problem for each question that got no answer. */
   private readonly unanswered: Problem[] = [];
   private readonly answers: Map<string, string>;
   private readonly asked = new Set<string>();
@@ -20,7 +20,7 @@ export class Operator {
     console.log(line);
   }
 
-  /** @param what `192.0.2.11 shows the host key SHA256:…` */
+  /** @param what the start of the question, such as `192.0.2.11 shows the host key SHA256:…` */
   async acceptsKey(what: string): Promise<boolean> {
     if (!this.acceptsKeys) return /^y(es)?$/i.test(await prompt(`${what}. Accept it? [y/N] `));
     this.say(`${what}: accepted`);
@@ -41,7 +41,7 @@ export class Operator {
   }
 }
 
-/** Empty if nobody can answer. */
+/** Returns an empty string if stdin is not a terminal or is closed. */
 async function prompt(question: string): Promise<string> {
   if (!process.stdin.isTTY) return "";
   const lines = createInterface({ input: process.stdin, output: process.stdout });
@@ -55,14 +55,14 @@ async function prompt(question: string): Promise<string> {
 
 const unanswered = defineProblem("init-answer-missing", (where: string, question: string) => ({
   where,
-  found: "nothing on the hosts that shows it",
+  found: "no way to detect it on the hosts",
   expected: question,
   fix: `Run init again in a terminal, or with --set '${where}=…'.`,
 }));
 
 const notAsked = defineProblem("init-answer-unused", (key: string, asked: readonly string[]) => ({
   where: `--set ${key}`,
-  found: "an answer to nothing that init asks",
+  found: "an answer to a question that init did not ask",
   expected: asked.length > 0 ? `one of ${asked.join(", ")}` : "none: it has found everything",
   fix: "Leave it out. You can add any setting to the file afterwards.",
 }));

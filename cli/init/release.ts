@@ -1,4 +1,4 @@
-/** The release for the new hosts, and its checksum. */
+/** Chooses the ZooKeeper release for the new hosts and determines its checksum. */
 import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { basename } from "node:path";
@@ -10,7 +10,7 @@ import { ensembleSchema } from "../../core/zookeeper/config/args";
 
 interface Asked {
   readonly release?: string;
-  /** A file on this machine. */
+  /** The path of a release archive on this machine. */
   readonly distribution?: string;
 }
 

@@ -27,14 +27,14 @@ export interface Source {
   readonly machines: readonly Machine[];
   readonly found: FoundExisting;
   readonly version?: string;
-  /** Those of zkServer.sh, if that has started the first server. */
+  /** The zkServer.sh commands, if that script started the first server. */
   readonly commands?: Commands;
   readonly consumers: readonly { readonly machine: Machine; readonly recognized: Recognized }[];
-  /** A line for each client that no driver knows. */
+  /** One line for each client that no consumer driver recognizes. */
   readonly others: readonly string[];
 }
 
-/** Beyond these, clients are only listed. Nobody wants to be asked for a thousand host keys. */
+/** Further clients are only listed, so that the operator is not asked to confirm a thousand host keys. */
 const MOST_CLIENTS = 50;
 
 /** @param where `HOST` or `HOST:CLIENT_PORT` */
@@ -55,15 +55,17 @@ export async function findSource(where: string, all: Machines): Promise<Source> 
   if (!peers.some(({ isOwn }) => isOwn)) machines.unshift(first);
   const seen = await observe(machines, server.clientPort, []);
   const logins = await logInTo(seen.named, all);
-  const reached = [...logins.values()].filter((one) => typeof one !== "string");
+  const reached = [...logins.values()].filter((login) => typeof login !== "string");
   const { found, version, named, recognized, uncounted } = await observe(
     machines,
     server.clientPort,
     reached,
   );
   const consumers = [...machines, ...reached].flatMap((machine) => {
-    const own = named.flatMap((one, at) => (one.program?.host === machine.name && recognized[at]) || []);
-    return own.map((one) => ({ machine, recognized: one }));
+    const own = named.flatMap(
+      (client, at) => (client.program?.host === machine.name && recognized[at]) || [],
+    );
+    return own.map((consumer) => ({ machine, recognized: consumer }));
   });
   const others = named.flatMap((client, at) => {
     const login = logins.get(client.peer.address);
@@ -72,7 +74,10 @@ export async function findSource(where: string, all: Machines): Promise<Source> 
   return { machines, found, version, commands, consumers, others: [...new Set(others), ...uncounted].sort() };
 }
 
-/** The members, each by its name if that resolves here too, or else by its address. None for a standalone server. */
+/**
+ * Lists the members by name if the name also resolves on this machine, otherwise by address. Empty for a standalone
+ * server.
+ */
 async function peersOf(host: Host, { config, myid }: RunningServer) {
   const members = membersIn(config.entries).sort((a, b) => Number(a.id) - Number(b.id));
   const names = members.map(({ hosts: [name = ""] }) => name);
@@ -91,7 +96,10 @@ const checkStartedBy = defineScript<{ pid: number; script: string; dataDir: stri
   "check-started-by.sh",
 ).returning((output) => output.has("started"));
 
-/** zkServer.sh leaves its own folder in the class path, and the pid in `dataDir`. */
+/**
+ * Recognizes a server started by zkServer.sh, which puts its own directory on the class path and a pid file in
+ * `dataDir`.
+ */
 async function scriptOf(host: Host, { process, config }: RunningServer): Promise<Commands | undefined> {
   const bin = /(?:^|:)(\/[^:\n]+\/bin)\/\.\.\//m.exec(process.args.join("\n"))?.[1];
   if (bin === undefined || !config.path?.startsWith("/") || config.container) return undefined;
@@ -138,7 +146,7 @@ function observe(servers: readonly Machine[], clientPort: number, clients: reado
   });
 }
 
-/** @returns by address: the client's machine, or why we are not on it */
+/** @returns for each client address, the machine or the reason why the login failed */
 async function logInTo(clients: readonly Client[], all: Machines): Promise<Map<string, Machine | string>> {
   const addresses = clients.flatMap(({ program, peer: { address } }) =>
     program || isLoopback(address) ? [] : address,

@@ -8,7 +8,7 @@ export interface StackFile {
   readonly path: string;
   /** The name of the Pulumi project. */
   readonly project: string;
-  /** What `pulumi stack init` has written: the salt, or the provider of secrets. */
+  /** The keys to preserve from `pulumi stack init`: the encryption salt or the secrets provider. */
   readonly kept: Plain;
 }
 
@@ -41,7 +41,7 @@ export function writeStackFile(
       if (!isScalar(key)) return;
       if (key.value === "connection" && isMap(value)) value.flow = true;
       const lines = Object.entries(comments).find(([name]) => key.value === `${project}:${name}`)?.[1] ?? [];
-      // Parts of them were read from hosts.
+      // The comments contain text read from hosts, so control characters are replaced.
       if (lines.length > 0)
         key.commentBefore = lines.map((line) => ` ${line.replace(/\p{C}/gu, "?")}`).join("\n");
     },
@@ -52,7 +52,7 @@ export function writeStackFile(
 const noProject = defineProblem("init-outside-project", (where: string) => ({
   where,
   found: "no Pulumi.yaml",
-  expected: "the folder of the Pulumi project",
+  expected: "the directory of the Pulumi project",
   fix: "Run init in your clone of pulumi-zookeeper.",
 }));
 

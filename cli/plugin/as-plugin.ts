@@ -1,6 +1,6 @@
 /**
- * Marks this process as the plugin. It must be imported first: then our resources are the plugin's own, see
- * providers/own-resource.ts.
+ * Marks this process as the plugin. Import this file first, so that the resource classes register as plugin resources
+ * rather than dynamic resources (see providers/own-resource.ts).
  */
 import { PLUGIN } from "../../providers/plugin-mark";
 

@@ -6,7 +6,7 @@ import { ZooKeeperMigration } from "../../components/zookeeper-migration";
 import { isMap } from "../../core/arguments/place";
 import { COMPONENT_TYPE } from "../../core/migration/session/component-type";
 
-/** The component reads these arguments itself. For example, it creates a resource for each consumer. */
+/** The arguments whose keys the component must read, for example to create a resource for each consumer. */
 const LOOKED_INTO = ["target", "consumers", "monitoring", "verify"];
 
 export async function construct(

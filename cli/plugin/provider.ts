@@ -14,7 +14,7 @@ import type { Wrapped } from "./secrets";
 import { unwrap, wrap } from "./secrets";
 
 const NO_IMPORT =
-  "import: found no arguments, and nobody can read from the hosts how to log in to them. Nothing was changed. Write the resource " +
+  "import: found no arguments, and the SSH logins cannot be read from the hosts. Nothing was changed. Write the resource " +
   "into your program, with the arguments that it was made with, and run pulumi up: it takes over what is there.";
 
 interface Served {
@@ -35,7 +35,7 @@ export interface Package {
   readonly schema: string;
 }
 
-/** @returns what Pulumi's SDK serves to the engine */
+/** @returns the provider that Pulumi's SDK serves to the engine */
 export function providerOf(lifecycles: Lifecycles, { version, schema }: Package): Provider {
   const served: Readonly<Record<string, Served>> = {
     ZooKeeperEnsemble: { lifecycle: lifecycles.ensemble, schema: ensembleSchema },
@@ -90,16 +90,14 @@ function plain(properties: Properties): Properties {
 }
 
 /**
- * The component tells its resources whether this is a preview. A resource outside a component does not know that, so it
- * always shows what a reviewer must know.
+ * The component tells its resources whether this is a preview. A standalone resource cannot know, so it always shows
+ * the review information.
  */
 function reviewed(news: Properties): Properties {
   return "selfUrn" in news ? plain(news) : { ...plain(news), [REVIEWING]: true };
 }
 
-/**
- * The answer of a create or update, with its secrets wrapped. If the work failed halfway, the error has the properties.
- */
+/** Wraps the secrets in the result of a create or update, or in the partial state that a failure carries. */
 async function answered<T extends { readonly outs: Properties }>(
   work: Promise<T>,
   wrapped: Wrapped,

@@ -7,7 +7,6 @@
 import { runtime } from "@pulumi/pulumi";
 import { aboutOf, isMap, schemaUnder } from "../../core/arguments/place";
 
-/** The same value without wrappings. */
 export function unwrap(value: unknown): unknown {
   if (runtime.isRpcSecret(value)) return unwrap(runtime.unwrapRpcSecret(value));
   if (Array.isArray(value)) return value.map(unwrap);
@@ -22,7 +21,7 @@ export interface Wrapped {
   readonly came: unknown;
 }
 
-/** The value of an answer, with its secrets wrapped. */
+/** Wraps every part of the value that arrived as a secret or that the schema marks as secret. */
 export function wrap(value: unknown, { schema, came }: Wrapped): unknown {
   if (value === undefined || value === null) return value;
   if (runtime.isRpcSecret(came) || aboutOf(schema).secret === true)

@@ -1,11 +1,11 @@
-/** Describes values and schemas in a few words, for problems. */
+/** Describes values and schemas briefly, for the `found` and `expected` parts of a problem. */
 import { z } from "zod";
 import type { About } from "./place";
 import { isMap } from "./place";
 
 const LONGEST_SHOWN = 80;
 
-/** The value in the arguments. Secrets and long texts are never shown. */
+/** Describes an argument's value without revealing secrets or quoting long strings. */
 export function formatFound(value: unknown, { secret = false }: About): string {
   if (value === undefined || value === null) return "nothing";
   if (Array.isArray(value)) return value.length === 0 ? "an empty list" : "a list";
@@ -20,7 +20,7 @@ export function formatFound(value: unknown, { secret = false }: About): string {
 }
 
 /**
- * What the value must be.
+ * Describes the value that the schema expects, with an example if there is one.
  * @param rule the schema's own description, which says more than its type
  */
 export function formatExpected(schema: unknown, about: About, rule: string | undefined): string {

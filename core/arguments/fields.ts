@@ -1,4 +1,4 @@
-/** Types of fields that many arguments use. */
+/** Schemas of fields that many arguments share. */
 import { z } from "zod";
 
 export const port = z.int().min(1).max(65535);
@@ -22,6 +22,6 @@ export const command = z.string().min(1);
 export const serviceCommand = command.meta({ mark: "command" });
 
 /**
- * Never shown, and always encrypted in Pulumi's state, even if the user did not mark it as a secret. See `secrets.ts`.
+ * A string that is never shown and is always encrypted in Pulumi's state, even if the user did not mark it as a secret.
  */
 export const secretText = z.string().meta({ secret: true });

@@ -85,7 +85,9 @@ export const hostsSchema = z
   .describe("the hosts, each by a short name of your choice")
   .meta({ mark: "hosts", examples: ["{ zk1: { connection: { host: 192.0.2.11 } } }"] });
 
-/** Short names in natural order: zk2 before zk10. Pulumi does not keep the order of a map. */
+/**
+ * Lists the hosts' short names in natural order (zk2 before zk10), because Pulumi does not preserve the order of a map.
+ */
 export function namesOf(hosts: Readonly<Record<string, unknown>>): string[] {
   return Object.keys(hosts).sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
 }
@@ -109,7 +111,7 @@ export const userCommandSchema = z
   .describe("a command of your own")
   .meta({ examples: ["{ run: systemctl stop datax, on: ck1 }"] });
 
-/** A command that each of the hosts runs. */
+/** Expands a shell command into one user command for each host. */
 export function onEach(hosts: Readonly<Record<string, unknown>>, run: string): { run: string; on: string }[] {
   return Object.keys(hosts).map((on) => ({ run, on }));
 }

@@ -1,42 +1,45 @@
 /**
- * Finds the schema that a value is meant for, and its description.
+ * Finds the schema and the metadata that apply to a value.
  *
- * A schema can be wrapped in defaults, optional fields, conversions and choices. Messages and secrets need the schema
- * inside, the one for the value that the user wrote.
+ * A schema can be wrapped in defaults, optionals, transforms and unions. Error messages and secret detection need the
+ * inner schema that matches the value that the user wrote.
  */
 import { z } from "zod";
 
 export interface About {
-  /** A noun phrase in plain words: "the folder that holds the snapshots". */
+  /** A noun phrase, such as "the directory that holds the snapshots". */
   readonly description?: string;
   /** As the user would write it in the configuration. */
   readonly examples?: readonly string[];
   /** Whether the value must never be shown, and is encrypted wherever Pulumi keeps it. */
   readonly secret?: boolean;
-  /** The name of its type in the languages that have types. */
+  /** The name of the field's type in the generated SDKs. */
   readonly title?: string;
   /**
-   * What a consumer's field is:
-   * - `hosts`: the hosts of its servers.
-   * - `command`: tried before the move. A text runs on each of those hosts; in a list, each command names its own.
+   * The role of a consumer's field:
+   * - `hosts`: the hosts of the consumer's servers.
+   * - `command`: a command that is checked before the move. A string runs on each of those hosts; in a list, each
+   *   command names its own host.
    * - `acceptsLoss`: a flag that reports list among the accepted risks.
-   * - `correctable`: says only how something is done. Like a command, it may change while a run is unfinished.
+   * - `correctable`: affects only how something is done, so, like a command, it may change while a run is unfinished.
    */
   readonly mark?: "hosts" | "command" | "acceptsLoss" | "correctable";
-  /** Whether it names files of a consumer that are edited. A repointing is undone only while it names the same. */
+  /**
+   * Whether the field names consumer files that are edited. A repointing is undone only while the field is unchanged.
+   */
   readonly namesFiles?: boolean;
-  /** The stack's configuration may have this secret once for all consumers: `pulumi config set --secret KEY`. */
+  /** Lets the stack set this secret once for all consumers, with `pulumi config set --secret KEY`. */
   readonly stackSecret?: { readonly key: string; readonly description: string };
 }
 
-/** The description of a field. When a wrapper has one too, the wrapper's counts. */
+/** Returns a field's metadata. A wrapper's metadata overrides that of the schema that it wraps. */
 export function aboutOf(schema: unknown): About {
   if (!(schema instanceof z.ZodType)) return {};
   const inner = unwrapped(schema);
   return { ...(inner === schema ? {} : aboutOf(inner)), ...(z.globalRegistry.get(schema) as About) };
 }
 
-/** The schema that a value is meant for: without wrappers, and for a choice the option that fits the value best. */
+/** Strips the wrappers from a schema and, for a union, selects the option that best matches the value. */
 export function meantFor(schema: unknown, value: unknown): unknown {
   const inner = unwrapped(schema);
   if (inner instanceof z.ZodUnion) return meantFor(inner.options[nearestIn(inner, value)], value);

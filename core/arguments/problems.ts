@@ -1,6 +1,6 @@
 /**
- * Writes the problem about a wrong argument: where it is, what was found, what was expected (with an example), and
- * what to do. The schema library's own messages are made for programmers, so they are never shown.
+ * Converts zod issues into problems that give the argument's path, the value found, the value expected (with an
+ * example) and a fix. Zod's own messages are written for programmers and are never shown.
  */
 import { z } from "zod";
 import { defineProblem, type Problem } from "../engine/errors";
@@ -10,18 +10,17 @@ import { nearestName } from "./suggest";
 
 type Issue = z.core.$ZodIssue;
 
-/** A place in the arguments. */
 interface Place {
   readonly schema: unknown;
   readonly value: unknown;
-  /** Its path in the arguments: `source.hosts.zk1`. */
+  /** The path in the arguments, such as `source.hosts.zk1`. */
   readonly where: string;
 }
 
-/** The problem that one of our own rules gives, see {@link problemIn}. */
+/** A problem reported by a custom refinement. See {@link createCustomIssue}. */
 export type OwnWords = Omit<Problem, "where">;
 
-/** For `addIssue`, when a rule writes its own problem. */
+/** Builds the argument of zod's `addIssue` for a refinement that words its own problem. */
 export function problemIn(path: readonly PropertyKey[], words: OwnWords) {
   return { code: "custom" as const, path: [...path], message: words.expected, params: { ...words } };
 }
@@ -47,7 +46,7 @@ export function checkIssue(schema: z.ZodType, value: unknown, issue: Issue): Pro
 }
 
 function under({ schema, value, where }: Place, key: PropertyKey): Place {
-  // Some lists may be written as a map. Then the place is named by the key, and not by the number in the list.
+  // Some lists may be written as maps, in which case the path uses the key instead of the index.
   const isListed = typeof key === "number" && isMap(value);
   const name = isListed ? (Object.keys(value)[key] ?? String(key)) : String(key);
   return {
@@ -75,7 +74,7 @@ function isNothing(value: unknown): boolean {
   return value === undefined || value === null;
 }
 
-/** What to do about a value of the wrong type. Often YAML has read it differently than the user meant. */
+/** Suggests a fix for a value of the wrong type. Often YAML parsed the value differently than the user intended. */
 function adviceFor({ value, where }: Place, wanted: unknown): string {
   const key = where.split(".").at(-1) ?? "it";
   const wantsMap = wanted instanceof z.ZodRecord || wanted instanceof z.ZodObject;
@@ -110,13 +109,13 @@ const checkKey = defineProblem("argument-unknown", (place: Place, key: string) =
   };
 });
 
-/** Checks only about the option that the user most likely meant, not about all options. */
+/** Reports only the issues of the union option that the user most likely meant. */
 function checkChoice(
   place: Place,
   issue: z.core.$ZodIssueInvalidUnion,
   checkDeeper: (issue: Issue) => Problem[],
 ): Problem[] {
-  // `kind` is missing, or none of the known ones.
+  // The discriminator `kind` is missing or has an unknown value.
   if (issue.errors.length === 0) return [checkWord(place, wordsIn(issue))];
   const errors = issue.errors[nearestOption(place.schema, place.value)] ?? [];
   const isAllWrong = errors.some(({ path, code }) => path.length === 0 && code.startsWith("invalid"));
@@ -130,14 +129,14 @@ function wordsIn(issue: object): string[] {
   return Array.isArray(words) ? words.map(String) : [];
 }
 
-/** The value must be one of these words. */
+/** Describes a value that is not among the allowed words, and suggests the closest word. */
 function checkWord(place: Place, words: readonly string[], rule = formatList(words)): Problem {
   const meant = typeof place.value === "string" ? nearestName(place.value, words) : undefined;
   const problem = check(place, rule);
   return meant === undefined ? problem : { ...problem, fix: `Did you mean ${meant}?` };
 }
 
-/** The user chooses this key, but this name has characters that are not allowed. */
+/** A key that the user chooses, such as a host's short name, contains forbidden characters. */
 const checkName = defineProblem(
   "argument-name-invalid",
   (place: Place, issue: z.core.$ZodIssueInvalidKey) => ({

@@ -1,7 +1,7 @@
 /** For "Did you mean …?": finds the known name that is most like the one that was written. */
 import { distance } from "fastest-levenshtein";
 
-/** undefined when no name is similar enough */
+/** @returns undefined if no name is similar enough */
 export function nearestName(written: string, known: readonly string[]): string | undefined {
   const far = (name: string) => distance(written.toLowerCase(), name.toLowerCase());
   const [nearest] = [...known].sort((a, b) => far(a) - far(b));

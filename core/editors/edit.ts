@@ -1,8 +1,8 @@
 /**
- * Edits as data, and their diff for the reviewer.
+ * Text edits as data, and their diff for review.
  *
- * An editor never writes a file. It returns edits. The preview shows them and the run applies the same ones. Edits that
- * overlap are refused, because the result would depend on their order.
+ * Editors return edits instead of writing files, so the run applies exactly the edits that the preview showed.
+ * Overlapping edits are refused, because the result would depend on their order.
  */
 import { structuredPatch } from "diff";
 import { editsCollide } from "./errors";
@@ -22,13 +22,12 @@ export interface TextChange {
   readonly context?: number;
 }
 
-/** A part of a text. */
 export interface TextSpan {
   readonly offset: number;
   readonly length: number;
 }
 
-/** Finds what must not be shown. See `secrets.ts`. */
+/** Finds the spans of a text that must be masked. See `secrets.ts`. */
 export type FindSecrets = (text: string) => readonly TextSpan[];
 
 /** Shown in place of a secret. It has the same length for every secret. */
@@ -58,11 +57,11 @@ export function applyEdits(text: string, edits: readonly Edit[]): string {
 }
 
 /**
- * The lines of a unified diff; none when the texts are equal. It is a list because Pulumi
- * shows a list in full, but cuts off a long text.
+ * Returns the lines of a unified diff, or no lines if the texts are equal. The result is a list because Pulumi shows
+ * lists in full but truncates long strings.
  *
- * The real lines are compared and the masked ones are shown. So the reviewer sees that a secret has changed, but not
- * what it is.
+ * The real lines are compared and the masked lines are shown, so the reviewer sees that a secret changed but not its
+ * value.
  */
 export function unifiedDiff(path: string, change: TextChange, findSecrets: FindSecrets): string[] {
   const { before, after, context = 3 } = change;
@@ -93,7 +92,7 @@ function range(start: number, lines: number): string {
   return `${lines === 0 ? start - 1 : start},${lines}`;
 }
 
-/** The lines of the text, with every secret masked. Their number stays the same. */
+/** Splits the text into lines and masks every secret, without changing the number of lines. */
 export function maskSecrets(text: string, findSecrets: FindSecrets): string[] {
   const parts: string[] = [];
   let done = 0;

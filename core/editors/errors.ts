@@ -1,12 +1,12 @@
 /**
- * What an editor refuses: one code for each reason.
+ * The errors that editors throw, with one code for each reason.
  *
- * Editors do not know which host and path the text is from. So these errors hold a problem without its place, and the
- * caller adds it: `new Refusal([{ where: "ck1:/etc/…", ...error.problem }])`. No error quotes a value from the file,
- * because a line that does not parse may hold a password.
+ * Editors do not know the host or path of the text, so the caller adds the location: `new Refusal([{ where:
+ * "ck1:/etc/…", ...error.problem }])`. No error quotes a value from the file, because a line that does not parse may
+ * contain a password.
  */
 
-/** As in `engine/errors.ts`, which editors do not import. */
+/** Duplicates the type in `engine/errors.ts`, because editors do not import the engine. */
 type ErrorCode = `${string}-${string}`;
 
 interface Words {
@@ -17,7 +17,7 @@ interface Words {
 
 /** All errors that editors throw on purpose. Any other error is a bug in our code. */
 export class EditError extends Error {
-  /** A problem without its place. */
+  /** The problem without `where`, which the caller adds. */
   readonly problem: Words & { readonly code: ErrorCode };
 
   constructor(
@@ -48,12 +48,12 @@ export function notEncodable(codePoint: number): EditError {
   });
 }
 
-/** The format cannot hold this value: the program would read another one. */
+/** The file format cannot represent this value, so the program would read a different value. */
 export function notExpressible(what: string, expected: string): EditError {
   return new EditError("value-not-expressible", { found: what, expected, fix: "Correct the argument." });
 }
 
-/** The edited text was read back, and holds something else than was asked for. It must not be written. */
+/** Parsing the edited text did not give the requested result, so the text must not be written. */
 export function editNotVerified(reader: string, found: string): EditError {
   return new EditError("edit-not-verified", {
     found: `${found}, when the edited text was read back by ${reader}`,
@@ -62,7 +62,6 @@ export function editNotVerified(reader: string, found: string): EditError {
   });
 }
 
-/** The text is not well-formed XML. */
 export function malformedXml(line: number, found: string): EditError {
   return new EditError("xml-malformed", {
     found: `line ${line}: ${found}`,
@@ -71,7 +70,6 @@ export function malformedXml(line: number, found: string): EditError {
   });
 }
 
-/** The text is not well-formed YAML. */
 export function malformedYaml(line: number, found: string): EditError {
   return new EditError("yaml-malformed", {
     found: `line ${line}: ${found}`,
@@ -80,7 +78,6 @@ export function malformedYaml(line: number, found: string): EditError {
   });
 }
 
-/** No element of that name. */
 export function elementNotFound(element: string, ensembles: readonly string[]): EditError {
   return new EditError("element-not-found", {
     found: `no element <${element}>`,
@@ -92,7 +89,7 @@ export function elementNotFound(element: string, ensembles: readonly string[]): 
   });
 }
 
-/** There is more than one element of that name, so it is not clear which one ClickHouse uses. */
+/** With several elements of the same name, it is unclear which element ClickHouse uses. */
 export function elementFoundTwice(element: string, lines: readonly number[]): EditError {
   return new EditError("element-found-twice", {
     found: `<${element}> on lines ${lines.join(" and ")}`,
@@ -101,7 +98,6 @@ export function elementFoundTwice(element: string, lines: readonly number[]): Ed
   });
 }
 
-/** The element has no nodes. */
 export function noNodes(element: string, line: number): EditError {
   return new EditError("element-without-nodes", {
     found: `<${element}> on line ${line} without a <node>`,
@@ -146,7 +142,6 @@ export function malformedIni(line: number, found: string): EditError {
   });
 }
 
-/** There is no such section, and the caller did not ask to add it. */
 export function sectionNotFound(section: string): EditError {
   return new EditError("section-not-found", {
     found: `no section [${section}]`,

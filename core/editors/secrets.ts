@@ -1,8 +1,8 @@
 /**
- * Finds the secrets in a configuration file, so that a diff can hide them.
+ * Finds the secrets in a configuration file, so that a diff can mask them.
  *
- * It looks only at names and does not parse the file. So a secret is also found in a comment, and in a file that does
- * not parse. When in doubt, it hides too much.
+ * Secrets are recognized by name, without parsing, so they are also found in comments and in malformed files. The
+ * matching errs on the side of masking too much.
  */
 import type { TextSpan } from "./edit";
 

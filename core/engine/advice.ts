@@ -1,13 +1,13 @@
 /**
- * Keeps the advice of nested errors from contradicting each other. Usually a step says what is wrong, and the ending
- * around it says which command to run. docs/advice.md lists the advice, with the tests that follow it.
+ * Keeps the advice of nested errors consistent. Usually a step's error describes the problem, and the enclosing {@link
+ * RunFailedError} names the command to run. docs/advice.md lists each piece of advice with the test that follows it.
  */
 import { MigrationError, type ErrorCode } from "./errors";
 import type { ActiveSide } from "./operation";
 
-/** The last error of a run that has failed: the cause, how things stand now, and what to do next. */
+/** The outermost error of a failed run. Its message gives the cause, the current state and what to do next. */
 export class Ending extends MigrationError {
-  /** The message without the advice, for an ending that is wrapped in another one. */
+  /** The message without the advice, for use when this error is wrapped in another {@link RunFailedError}. */
   readonly facts: string;
 
   constructor(code: ErrorCode, { facts, advice, cause }: { facts: string; advice: string; cause: Error }) {
@@ -16,10 +16,15 @@ export class Ending extends MigrationError {
   }
 }
 
-/** Running the same command again is not enough, or gives something up. The message names the ways out itself. */
+/**
+ * An error after which a retry is not enough, or would lose something. Its own message lists the operator's options.
+ */
 export class NeedsDecision extends MigrationError {}
 
-/** Whether this error or one of its causes is a {@link NeedsDecision}. Then no general advice may be added. */
+/**
+ * Whether the error or any of its causes is a {@link DecisionRequiredError}, in which case no general advice may be
+ * added.
+ */
 export function needsDecision(error: unknown): boolean {
   return error instanceof NeedsDecision || (error instanceof Error && needsDecision(error.cause));
 }
@@ -28,12 +33,12 @@ export function otherSide(side: ActiveSide): ActiveSide {
   return side === "target" ? "source" : "target";
 }
 
-/** The command that makes that side active, whatever the last command was. */
+/** Returns the shell command that makes `side` active, regardless of the current configuration. */
 export function commandFor(side: ActiveSide): string {
   return `pulumi config set active ${side} && pulumi up`;
 }
 
-/** How to undo a move to `to`, although clients may have written there. */
+/** Explains how to force the undo of a move to `to` when clients may already have written to that side. */
 export function adviseDataLoss(to: ActiveSide): string {
   return (
     `set acceptDataLoss: true and active: ${otherSide(to)}, and run pulumi up. What clients have written on the ${to} ` +

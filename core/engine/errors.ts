@@ -1,15 +1,15 @@
 /**
- * Errors for the user to read. Each names the place, what was found, what was expected and what to do next, and ends
- * with its code. They are printed without a stack trace. Any other error is a bug in our code and keeps its trace.
+ * User-facing errors. Each message gives the location, what was found, what was expected and what to do next, and ends
+ * with an error code. These errors are printed without a stack trace; any other error is a bug and keeps its trace.
  */
 
 /**
- * Names one kind of problem or error, for searching and for tests: `source-member-undeclared`. Write it as a literal, in
- * one place only. `npm run reference` lists them in docs/codes.md; scripts/reference/codes.ts says which forms it finds.
+ * A stable identifier for a kind of error, such as `source-member-undeclared`. Write each code as a literal, in one
+ * place only: `npm run reference` collects the literals into docs/codes.md (see scripts/reference/codes.ts).
  */
 export type ErrorCode = `${string}-${string}`;
 
-/** A reason to refuse. */
+/** A failed check of the arguments or the hosts, reported to the user in a {@link Refusal}. */
 export interface Problem {
   readonly code: ErrorCode;
   /** Host, file or argument: `zk-new3`, `ck1:/etc/clickhouse-server/metrika.xml`, `hosts.zk3.connection.host`. */
@@ -21,9 +21,10 @@ export interface Problem {
 }
 
 /**
- * Defines a problem beside its check. One that a check makes in a single expression may be a literal with a `code`.
+ * Creates a factory for one kind of problem. Define the factory next to the check that uses it. A check that builds its
+ * problem in a single expression may use an object literal with a `code` instead.
  * @example
- * const noJava = defineProblem("java-missing", (host: string) => ({
+ * const javaMissingProblem = defineProblem("java-missing", (host: string) => ({
  *   where: host, found: "no java", expected: "Java 8 or newer", fix: "Install it.",
  * }));
  */
@@ -42,8 +43,8 @@ interface Details {
 }
 
 /**
- * Base of all errors that are for the user to read. A code follows the sentences that it stands for. So an error that
- * adds lines to its cause shows both codes, and one that only adds a place in front passes on the code of its cause.
+ * The base class of user-facing errors. A code is printed after the sentences that it identifies, so an error that adds
+ * lines to its cause shows both codes, while an error that only prefixes a location reuses the code of its cause.
  */
 export class MigrationError extends Error {
   /** Empty, unless this is a {@link Refusal} or a step that was refused. */
@@ -76,13 +77,13 @@ export function textOf(error: unknown): string {
 
 function withCode(text: string, code: ErrorCode): string {
   if (text.endsWith(`[${code}]`)) return text;
-  // An indented line is a command to copy, so nothing is added to it.
+  // An indented last line is a command for the user to copy, so the code goes on a new line.
   return `${text}${/\n .*$/.test(text) ? "\n" : " "}[${code}]`;
 }
 
 /**
- * Nothing was changed, because the hosts or the arguments are not as the plan needs them. Holds all problems, one on each
- * line, and has the code of the last.
+ * Thrown before anything is changed, when the hosts or the arguments fail a check. The message lists one problem per
+ * line, and the error has the code of the last problem.
  */
 export class Refusal extends MigrationError {
   constructor(problems: readonly Problem[]) {
@@ -113,7 +114,7 @@ export class HostUnreachable extends MigrationError {
   }
 }
 
-/** A host that is not, or no longer, in the arguments. We do nothing more there. */
+/** Thrown on an attempt to use a host that is not, or is no longer, declared in the arguments. */
 export class UnknownHost extends Refusal {
   constructor(
     readonly host: string,
@@ -131,10 +132,10 @@ export class UnknownHost extends Refusal {
   }
 }
 
-/** What a command printed: one text, or one text for each stream. */
+/** A command's output, either as one string or as one string per stream. */
 type CommandOutput = string | readonly string[];
 
-/** A program on a host ended with a code that was not expected. */
+/** A command on a host exited with an unexpected code. */
 export class CommandFailed extends MigrationError {
   readonly exitCode: number;
   readonly output: string;
@@ -154,7 +155,7 @@ export function formatProblem({ code, where, found, expected, fix }: Problem): s
   return withCode(`${where}: found ${found}; expected ${expected}. ${fix}`, code);
 }
 
-/** `a, b and 3 more` */
+/** Lists at most `limit` items and counts the rest: `a, b and 3 more`. */
 export function formatSome(items: readonly string[], limit: number): string {
   const more = items.length > limit ? ` and ${items.length - limit} more` : "";
   return items.slice(0, limit).join(", ") + more;
@@ -162,13 +163,15 @@ export function formatSome(items: readonly string[], limit: number): string {
 
 const SHOWN_OUTPUT_LINES = 6;
 
-/** Returns the end of each stream for an error message, so that warnings on one cannot hide the cause on the other. */
+/**
+ * Returns the last lines of each stream separately, so that warnings on one stream cannot hide the cause on the other.
+ */
 export function formatOutput(output: CommandOutput): string {
   const ends = [output].flat().map((text) => text.trim().split("\n").slice(-SHOWN_OUTPUT_LINES).join("\n"));
   return ends.filter(Boolean).join("\n") || "(no output)";
 }
 
-/** Waits for all and returns their results. If some are refused, throws one refusal with all their problems. */
+/** Like `Promise.all`, but waits for every promise and merges all refusals into a single {@link Refusal}. */
 export async function gather<T>(asked: readonly Promise<T>[]): Promise<T[]> {
   const settled = await Promise.allSettled(asked);
   const failures = settled.flatMap((one) => (one.status === "rejected" ? [one.reason as unknown] : []));
@@ -178,7 +181,7 @@ export async function gather<T>(asked: readonly Promise<T>[]): Promise<T[]> {
   return settled.flatMap((one) => (one.status === "fulfilled" ? [one.value] : []));
 }
 
-/** The host's answer; undefined when the host cannot be reached. */
+/** Resolves to the result of the request, or to undefined if the host is unreachable. */
 export async function ifReachable<T>(asked: Promise<T>): Promise<T | undefined> {
   try {
     return await asked;
@@ -188,7 +191,7 @@ export async function ifReachable<T>(asked: Promise<T>): Promise<T | undefined> 
   }
 }
 
-/** The host's answer; undefined when the host is no longer in the arguments. */
+/** Resolves to the result of the request, or to undefined if the host is no longer declared in the arguments. */
 export async function ifDeclared<T>(ask: () => Promise<T>): Promise<T | undefined> {
   try {
     return await ask();
@@ -199,15 +202,18 @@ export async function ifDeclared<T>(ask: () => Promise<T>): Promise<T | undefine
 }
 
 /**
- * Whether something failed on a consumer's host only because the user has removed that host from the arguments. The run
- * then goes on without it. A server of an ensemble cannot be removed: an ensemble with other addresses is another
- * migration.
+ * Whether the failure only means that the user has removed this consumer's host from the arguments, in which case the
+ * run continues without the host. ZooKeeper servers cannot be removed this way, because an ensemble with different
+ * addresses belongs to a different migration.
  */
 export function isTakenOut(failure: Error, host: string): boolean {
   return failure instanceof UnknownHost && failure.host === host;
 }
 
-/** Like {@link ifReachable}, and also undefined if the login is refused. For a look before the check that reports both. */
+/**
+ * Like {@link ifReachable}, but also ignores a refused login. For queries that run before the check that reports both
+ * failures.
+ */
 export async function ifLoggedIn<T>(asked: Promise<T>): Promise<T | undefined> {
   try {
     return await ifReachable(asked);

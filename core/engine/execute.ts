@@ -1,16 +1,16 @@
 /**
- * Carries out every plan. `undo.ts` undoes a run.
+ * Executes plans. `undo.ts` undoes a run.
  *
- * For each step: write to the journal that it begins, look whether it is done already, apply it, look again, write that
- * it is done. The journal says which step comes next. The hosts say whether earlier steps still hold.
+ * Each step is journaled as intended, observed in case it is already done, applied, observed again and journaled as
+ * done. The journal determines which step comes next, and the hosts determine whether earlier steps are still in
+ * effect.
  *
- * Before a run is resumed, somebody may have undone a step that had to last, for example started a stopped server
- * again. Later steps relied on it, so the run starts over from its first step. Files that it left on the hosts earlier
- * no longer count as done. If a server that the run started has stopped since, the run does not start over. It
- * continues from the step that starts this server.
+ * Before a run is resumed, a lasting step may have been reverted by hand, for example by restarting a stopped server.
+ * Later steps relied on that step, so the run starts over, and files from the earlier attempt no longer count as done.
+ * If instead a server that the run started has since stopped, the run resumes from the step that starts the server.
  *
- * A step on an unreachable host fails. If its stage has a quorum and reaches it without that host, the step is journaled
- * as deferred instead, and so are the host's steps in later stages with a quorum, which keeps them in order.
+ * A step on an unreachable host fails, unless its stage has a quorum that can be met without the host. The step is then
+ * journaled as deferred, as are the host's steps in later stages with a quorum, which keeps them in order.
  */
 import { HostUnreachable, MigrationError } from "./errors";
 import type { Execution } from "./execution";
@@ -21,7 +21,7 @@ import type { JsonObject, Phase, Observation, Stage, StageQuorum, Step } from ".
 import { stepsOf } from "./step";
 import { passGuards } from "./undo";
 
-/** A step that failed, or that did not have the expected effect. It has the code of its cause. */
+/** A step that failed, or that did not have the expected effect. The error takes the code of its cause. */
 export class StepFailed extends MigrationError {
   constructor(
     readonly failed: Step,
@@ -34,21 +34,19 @@ export class StepFailed extends MigrationError {
 
 /** One pass through the stages of a plan. */
 interface Pass<Runtime> extends Execution<Runtime> {
-  /** The results of the steps that are done. Grows with each step. */
+  /** The results of the completed steps, by step id. Updated as the pass proceeds. */
   readonly results: Map<string, JsonObject>;
-  /** The run has started over: what looks done on a host may be left from before. */
+  /** The run has started over, so a step that appears done may be a leftover of the earlier attempt. */
   readonly startedOver: boolean;
   /** Hosts on which an earlier stage has deferred a step. Grows with each stage. */
   readonly deferredHosts: Set<string>;
 }
 
 /**
- * Carries out the plan, starting where `earlier` ended.
+ * Executes the plan, resuming where `earlier` stopped.
  *
- * Order: find the stage to begin at → for each stage: write intents → look, apply, look → write done → write end.
- * The last "done" of a stage is written together with the intents of the next one. That saves a write to all hosts of
- * the journal, and nothing happens between the two.
- *
+ * The last "done" entry of a stage is written together with the intents of the next stage. Nothing happens between the
+ * two, and combining them saves a write to every journal host.
  * @throws StepFailed for the first step that failed, when all other steps of its stage have ended.
  */
 export async function execute<Runtime>(execution: Execution<Runtime>): Promise<Map<string, JsonObject>> {
@@ -79,22 +77,22 @@ export async function execute<Runtime>(execution: Execution<Runtime>): Promise<M
   return results;
 }
 
-/** Whether the run can no longer be undone step by step: the rollback then needs its own plan. */
+/** Whether the run can no longer be undone step by step, so that going back requires a rollback with its own plan. */
 export function isPastReturn(run: Run): boolean {
   return run.kept === true || run.begunSteps.some((step) => step.pointOfNoReturn === true);
 }
 
-/** Every step that may be looked at or applied if the run is resumed. */
+/** Lists every step that may be observed or applied if the run is resumed. */
 export function stepsAhead(run: Run): Step[] {
   return stepsOf({ stages: run.plan.stages.slice(repeatsNothing(run) ? stageReached(run) : 0) });
 }
 
-/** Clients already write to the new side, so no earlier step may be repeated. */
+/** Past a move's point of no return, clients write to the destination, so no earlier step may be repeated. */
 function repeatsNothing(run: Run): boolean {
   return run.plan.operation.kind === "move" && isPastReturn(run);
 }
 
-/** Index of the first stage that is not done. */
+/** @returns the index of the stage, or the number of stages if all are done */
 function stageReached({ plan: { stages }, results, deferred }: Run): number {
   const isPassed = ({ id }: Step) => results.has(id) || deferred.has(id);
   const unfinished = stages.findIndex((stage) => !stage.steps.every(isPassed));
@@ -102,8 +100,8 @@ function stageReached({ plan: { stages }, results, deferred }: Run): number {
 }
 
 /**
- * The first stage that is not done, or an earlier one if what it started has stopped. If somebody has undone a step
- * that had to last, it is stage 0.
+ * Finds the stage to resume at: normally the first unfinished stage, an earlier stage if a process that it started has
+ * stopped, or stage 0 if a lasting step has been reverted.
  */
 async function whereToResume<Runtime>(
   execution: Execution<Runtime>,
@@ -135,9 +133,7 @@ async function whereToResume<Runtime>(
   return { from, startedOver: earlier.restarted };
 }
 
-/**
- * If the run started over, it would remove what it has copied. It could then not repeat its steps on the missing host.
- */
+/** Starting over would delete the copied data, and the steps could then not be repeated on the unreachable host. */
 function cannotStartOver(because: string, unreachable: readonly CheckedStep[]): MigrationError {
   const hosts = unreachable.map(({ step }) => step.host).join(", ");
   return new MigrationError(
@@ -246,14 +242,14 @@ function checkQuorum(
   );
 }
 
-/** @returns the entry that says it was done */
+/** @returns the step's "done" event, for the caller to journal */
 async function runStep<Runtime>(pass: Pass<Runtime>, step: Step): Promise<Event> {
   const { journal, progress, results, startedOver } = pass;
   const began = performance.now();
   const handler = handlerOf(pass, step);
   const context = contextOf(pass, step, results);
   try {
-    // A step that has to last looks at the present state (a server is stopped), not at files that may be left over.
+    // A lasting step observes live state, such as a stopped server, so leftover files cannot mislead it.
     const looksAtPresent = step.lasting ?? step.holdsUntil !== undefined;
     const before = startedOver && !looksAtPresent ? LEFT_OVER : await handler.observe(context);
     const applied = before.done ? undefined : await handler.apply(context);
@@ -276,5 +272,5 @@ async function runStep<Runtime>(pass: Pass<Runtime>, step: Step): Promise<Event>
   }
 }
 
-/** Used instead of a look after the run has started over, so that the step is applied again. */
+/** Replaces the first observation after the run has started over, which forces the step to be applied again. */
 const LEFT_OVER: Observation = { done: false, found: "left from before the run started over" };

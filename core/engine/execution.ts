@@ -1,4 +1,4 @@
-/** What carrying out a plan (`execute.ts`) and undoing a run (`undo.ts`) both work with. */
+/** The state and helpers shared by executing a plan (`execute.ts`) and undoing a run (`undo.ts`). */
 import type { Journal, Run } from "./journal";
 import type { Progress } from "./progress";
 import { show } from "./progress";
@@ -7,14 +7,16 @@ import type { Handlers, JsonObject, Phase, Plan, Step, HandlerContext } from "./
 export interface Execution<Runtime> {
   readonly plan: Plan;
   readonly journal: Journal;
-  /** The same run, as an earlier process has left it. */
+  /** The run to resume, as an earlier process left it in the journal. */
   readonly earlier?: Run;
   readonly handlers: Handlers<Runtime>;
   readonly runtime: Runtime;
   readonly progress: Progress;
-  /** Stops before the first step of this phase. The run stays unfinished. @default carries out the whole plan */
+  /**
+   * Stops before the first step of this phase and leaves the run unfinished. By default, the whole plan is executed.
+   */
   readonly before?: Phase;
-  /** Whether an undo goes on although its guard has failed. @default false */
+  /** Whether an undo continues even if a guard objects. @default false */
   readonly acceptDataLoss?: boolean;
 }
 

@@ -1,11 +1,13 @@
-/** What was found out about a running system. Something that could not be seen is never the same as "there is none". */
+/**
+ * An observation of a running system. A value that could not be observed is distinct from a value that does not exist.
+ */
 import { HostUnreachable, MigrationError } from "./errors";
 
 export type Fact<T> =
   | { readonly state: "known"; readonly value: T }
-  /** We looked, and there is none. */
+  /** The query succeeded and showed that the value does not exist. */
   | { readonly state: "absent" }
-  /** `reason` fits after "found": `a configuration file that cannot be read`. */
+  /** `reason` completes a sentence after "found", as in `a configuration file that cannot be read`. */
   | { readonly state: "unknown"; readonly reason: string };
 
 export const ABSENT: Fact<never> = { state: "absent" };
@@ -18,7 +20,10 @@ export function unknown(reason: string): Fact<never> {
   return { state: "unknown", reason };
 }
 
-/** Undefined for an unknown fact, too. So use it only where another check refuses that, or where nothing depends on it. */
+/**
+ * Returns undefined for both absent and unknown facts. Use only where the difference is irrelevant or checked
+ * elsewhere.
+ */
 export function ifKnown<T>(fact: Fact<T> | undefined): T | undefined {
   return fact?.state === "known" ? fact.value : undefined;
 }
@@ -28,8 +33,8 @@ export function whyUnknown(fact: Fact<unknown> | undefined): string | undefined 
 }
 
 /**
- * The fact, or an unknown one if a command or a file of the host has failed.
- * @param what `the supervisor of pid 7`
+ * Awaits an observation, and converts a failed command or an unreadable file into an unknown fact.
+ * @param subject what is being observed, such as `the supervisor of pid 7`
  * @throws HostUnreachable
  */
 export async function attempt<T>(what: string, observed: Promise<Fact<T>>): Promise<Fact<T>> {

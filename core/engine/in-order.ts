@@ -1,6 +1,6 @@
 /**
- * Makes a queue. It carries out each action once all earlier ones have ended, also if one of them has failed, and returns
- * the action's own result.
+ * Creates a queue that runs actions one at a time. Enqueuing returns the action's own result, and a failed action does
+ * not block later actions.
  */
 export function inOrder(): <T>(act: () => Promise<T>) => Promise<T> {
   let last: Promise<unknown> = Promise.resolve();

@@ -1,11 +1,11 @@
 /**
- * The journal of what was done, written on the hosts that are changed.
+ * The write-ahead journal, stored on the hosts that are changed.
  *
- * Pulumi saves its state only when a resource is finished, so a killed run would leave no record there. Every entry is
- * written and synced before the action that it announces. Entries are only appended. Together, the entries on any
- * majority of the hosts are the whole journal, so some hosts may be down.
+ * Pulumi saves its state only when a resource finishes, so a killed run would leave no record in that state. The
+ * journal is append-only, and every entry is synced before the action that it announces. Any majority of the hosts
+ * holds the complete journal between them, so a minority may be down.
  *
- * This file defines the entries, and reads runs from them. A {@link JournalStore} stores them.
+ * This file defines the entries and reconstructs runs from them. A {@link JournalStore} persists them.
  */
 import { inOrder } from "./in-order";
 import { formatOperation } from "./operation";
@@ -15,7 +15,7 @@ import type { Describe, StoredPlan } from "./stored-plan";
 import { FORMAT, fromStored, toStored } from "./stored-plan";
 
 export type Entry = {
-  /** Which run this belongs to; every run begins with a `begin` entry. */
+  /** The id of the run that the entry belongs to. Every run starts with a `begin` entry. */
   readonly run: string;
   /** Position in the run, from 0; (run, seq) is unique. */
   readonly seq: number;
@@ -27,38 +27,38 @@ export type Entry = {
       readonly format: typeof FORMAT;
       readonly owner: string;
       readonly plan: StoredPlan;
-      /** How many runs were begun before it. Runs are put in order by this, because clocks may be wrong. */
+      /** The number of earlier runs. Runs are ordered by this number because clocks may be wrong. */
       readonly number?: number;
     }
   | { readonly event: "intent"; readonly step: string }
   | { readonly event: "done"; readonly step: string; readonly result?: JsonObject; readonly found: string }
   | { readonly event: "failed"; readonly step: string; readonly reason: string }
-  /** The step's host was unreachable, and the run went on without it. During an undo, it is the undo that is deferred. */
-  | { readonly event: "deferred"; readonly step: string; readonly reason: string }
   /**
-   * Somebody has undone a step that had to last. The run starts over, and what it left on the hosts no longer counts.
+   * The run continued without the step because its host was unreachable. During an undo, the step's undo was deferred.
    */
+  | { readonly event: "deferred"; readonly step: string; readonly reason: string }
+  /** A lasting step was reverted, so the run starts over and ignores what it had left on the hosts. */
   | { readonly event: "restarted"; readonly because: string }
   | { readonly event: "undoing"; readonly step: string }
   /** `lossAccepted`: the step is a guard that objected, and was overridden by `acceptDataLoss`. */
   | { readonly event: "undone"; readonly step: string; readonly lossAccepted?: true }
-  /** The undo that had just begun would have lost data. The run is as it was before, and cannot be undone any more. */
+  /** An undo was cancelled because it would have lost data. The run is unchanged and can no longer be undone. */
   | { readonly event: "kept"; readonly because: string }
   | { readonly event: "end"; readonly outcome: Outcome }
-  /** Belongs to no run: says which resource manages `what` from now on. `by` holds all names of that resource. */
+  /** Records which resource manages `what` from now on; `by` lists all names of the resource. Not part of any run. */
   | { readonly event: "owned"; readonly what: string; readonly by: readonly string[] }
 );
 
 export type Begin = Extract<Entry, { readonly event: "begin" }>;
 
-/** Used instead of a run's name for entries that belong to no run. */
+/** The placeholder run id of ownership entries, which belong to no run. */
 const OWNERS = "owners";
 
 /** How a run ended: all steps done, or all undone. */
 export type Outcome = "done" | "undone";
 
 type WithoutPlace<T> = T extends unknown ? Omit<T, "run" | "seq" | "at"> : never;
-/** An entry without run, number and time. The {@link Journal} adds these. */
+/** An entry without its run id, sequence number and timestamp, which the {@link Journal} adds. */
 export type Event = WithoutPlace<Entry>;
 
 export interface JournalStore {
@@ -78,7 +78,7 @@ export interface Run {
   readonly entries: readonly Entry[];
   /** Absent while the run is unfinished. */
   readonly outcome?: Outcome;
-  /** Steps that were begun, finished or not, in that order. */
+  /** The steps that have begun, whether or not they finished, in the order in which they began. */
   readonly begunSteps: readonly Step[];
   /** Results of the steps that are done and not undone, since the run last started over. */
   readonly results: ReadonlyMap<string, JsonObject>;
@@ -88,15 +88,15 @@ export interface Run {
   readonly deferredUndo: ReadonlySet<string>;
   /** The last result of each step, also of steps that were undone since. */
   readonly found: ReadonlyMap<string, JsonObject>;
-  /** The run has started over: what looks done on the hosts may be left from before. */
+  /** The run has started over, so a step that appears done may be a leftover of the earlier attempt. */
   readonly restarted: boolean;
-  /** Somebody has begun to undo it, and that is not finished. */
+  /** An undo of the run has begun and has not finished. */
   readonly isUndoing: boolean;
-  /** An undo was given up, because it would have lost data. @default false */
+  /** An undo was cancelled because it would have lost data. @default false */
   readonly kept?: boolean;
 }
 
-/** The same run with each of its steps replaced. */
+/** Returns a copy of the run in which `replace` has been applied to every step. */
 export function withSteps(run: Run, replace: (step: Step) => Step): Run {
   const steps = new Map(stepsOf(run.plan).map((step) => [step, replace(step)]));
   const now = (step: Step) => steps.get(step) ?? replace(step);
@@ -104,7 +104,7 @@ export function withSteps(run: Run, replace: (step: Step) => Step): Run {
   return { ...run, plan: { ...run.plan, stages }, begunSteps: run.begunSteps.map(now) };
 }
 
-/** The person in the owner of a run: `ops@laptop`. The owner also names the process. */
+/** Extracts the operator, such as `ops@laptop`, from a run's owner, which also identifies the process. */
 export function personOf(owner: string): string {
   return owner.split(",")[0] ?? owner;
 }
@@ -114,7 +114,7 @@ export function formatRun({ plan, begun, owner }: Pick<Run, "plan" | "begun" | "
   return `${formatOperation(plan.operation)}, begun ${begun.replace(/\.\d+/, "")} by ${personOf(owner)}`;
 }
 
-/** The names of the resource that manages `what`. */
+/** Returns the names of the resource that manages `what`, according to the latest ownership entry. */
 export function ownerOf(entries: readonly Entry[], what: string): readonly string[] | undefined {
   return ownings(entries).findLast((entry) => entry.what === what)?.by;
 }
@@ -132,8 +132,9 @@ function ownings(entries: readonly Entry[]) {
 }
 
 /**
- * Reads the runs from the entries, the oldest first. They are sorted by number, or by time if they have none.
- * @param describe needed only to show their steps
+ * Reconstructs the runs from journal entries, oldest first. Runs are sorted by number, or by time if they have no
+ * number.
+ * @param describe supplies the steps' texts; needed only if the steps will be displayed
  */
 export function runsOf(entries: readonly Entry[], describe?: Describe): Run[] {
   const byRun = new Map<string, Entry[]>();
@@ -190,7 +191,7 @@ function readRun(entries: readonly Entry[], describe?: Describe): Run | undefine
       found.set(entry.step, entry.result ?? {});
     }
     if (entry.event === "restarted" || entry.event === "undoing") {
-      // A run that is half undone counts as unfinished. Continuing it means starting over.
+      // A partly undone run counts as unfinished, and resuming it starts over.
       outcome = undefined;
       restarted = true;
       results.clear();
@@ -220,7 +221,10 @@ function readRun(entries: readonly Entry[], describe?: Describe): Run | undefine
   };
 }
 
-/** Only guards begin an undo that is given up, so nothing but their `undoing` entries directly precedes `kept`. */
+/**
+ * Drops the `undoing` entries of cancelled undos. Only guards have run by then, so these entries directly precede
+ * `kept`.
+ */
 function withoutUndosGivenUp(entries: readonly Entry[]): Entry[] {
   const valid: Entry[] = [];
   for (const entry of entries) {
@@ -230,11 +234,11 @@ function withoutUndosGivenUp(entries: readonly Entry[]): Entry[] {
   return valid;
 }
 
-/** Writes the entries of one run, one append after the other. So on disk they are in the order of their numbers. */
+/** Writes the entries of one run. Appends are serialized, so entries reach the disks in sequence order. */
 export class Journal {
   private readonly queue = inOrder();
   private waiting: Entry[] = [];
-  /** Number of the next entry. */
+  /** The sequence number of the next entry. */
   private seq = 0;
 
   private constructor(
@@ -261,15 +265,15 @@ export class Journal {
   }
 
   /**
-   * Keeps entries for the next {@link write}, which writes them together with its own. That is safe for steps that are
-   * done: the next step begins only after its intent is written.
+   * Buffers events until the next {@link write}. This is safe for "done" events, because the next step begins only
+   * after its intent has been written.
    */
   note(events: readonly Event[]): void {
     const at = this.clock().toISOString();
     for (const event of events) this.waiting.push({ ...event, run: this.run, seq: this.seq++, at });
   }
 
-  /** Resolves when these entries, and all that were noted before, are on the disks. */
+  /** Resolves once these events and all buffered events are synced to disk. */
   write(events: readonly Event[]): Promise<void> {
     this.note(events);
     const entries = this.waiting.splice(0);

@@ -1,4 +1,4 @@
-/** What a run does. This is part of the plan. The plan is stored in the journal, where later runs read it. */
+/** The operation that a run performs. It is stored in the journal as part of the plan, and later runs read it. */
 
 /** Which ensemble has the current data: the old one (source) or the new one (target). */
 export type ActiveSide = "source" | "target";
@@ -6,7 +6,7 @@ export type ActiveSide = "source" | "target";
 export interface Move {
   readonly kind: "move";
   readonly to: ActiveSide;
-  /** It was prepared in case that somebody wants to roll back. Until then, it waits before the fence. */
+  /** Marks a rollback that was prepared in advance. The run waits before the fence until the operator rolls back. */
   readonly standby?: true;
 }
 
@@ -19,7 +19,7 @@ export interface Repointing {
 export type Operation =
   | Move
   | Repointing
-  /** What is left to do on the hosts after a move and its repointings. */
+  /** Completes the work that remains on the hosts after a move and its repointings. */
   | { readonly kind: "maintenance" }
   | { readonly kind: "finalize" }
   | { readonly kind: "install" }

@@ -1,13 +1,13 @@
 /**
- * Writes a plan as text for the reviewer, and computes the fingerprint that tells whether a plan is the reviewed one.
- * The same step on several hosts is one line: `ck1, ck2  restart`.
+ * Formats a plan for review, and computes the fingerprint that identifies the reviewed plan. The same step on several
+ * hosts takes one line: `ck1, ck2  restart`.
  */
 import { createHash } from "node:crypto";
 import type { Run } from "./journal";
 import type { Json, Phase, Plan, Stage } from "./step";
 
 /**
- * `02 zk-old1, zk-old3   stop (follower)   undo: start`
+ * Formats the steps as numbered lines, such as `02 zk-old1, zk-old3   stop (follower)   undo: start`.
  * @param noReturn a line that is put before the first step that cannot be undone
  */
 export function describeSteps(plan: Plan, noReturn = NO_RETURN): string[] {
@@ -23,7 +23,7 @@ export function describeSteps(plan: Plan, noReturn = NO_RETURN): string[] {
   });
 }
 
-/** The steps that undo a run, in order: `zk-old1, zk-old3   start` */
+/** Formats the actions that would undo a run, in order, as lines such as `zk-old1, zk-old3   start` */
 export function describeUndo({ plan, begunSteps }: Pick<Run, "plan" | "begunSteps">): string[] {
   const stages = plan.stages.map(({ phase, steps }): Stage => {
     const undone = steps.filter((step) => step.undo !== undefined && begunSteps.includes(step));
@@ -78,7 +78,7 @@ function rowsOf(stage: Stage): PlanRow[] {
   }));
 }
 
-/** SHA-256 over the canonical JSON (keys sorted), hex. */
+/** Returns the hex SHA-256 of the value's canonical JSON, in which keys are sorted. */
 export function fingerprint(value: unknown): string {
   return createHash("sha256")
     .update(JSON.stringify(canonical(value as Json)))

@@ -1,7 +1,7 @@
-/** How a run tells what it does: events for programs, and lines for people. */
+/** Progress reporting for a run: events for programs and lines for people. */
 import type { Phase, Plan, Step } from "./step";
 
-/** A step has ended well. A step that fails throws instead. */
+/** Emitted when a step succeeds. A failed step throws instead. */
 export interface StepEvent {
   readonly step: Step;
   readonly state: "done" | "already done" | "undone";
@@ -10,15 +10,15 @@ export interface StepEvent {
   readonly seconds: number;
 }
 
-/** Tells the user what is done. A line is a whole sentence, or `host  what  1.2 s`. */
+/** Reports progress to the user. Each line is either a sentence or `host  action  1.2 s`. */
 export interface Progress {
-  /** A line that is kept, and shown again at the end. */
+  /** Logs a permanent line, which is shown again at the end of the run. */
   say(line: string): void;
-  /** What is being done right now. The next line replaces it. @default say */
+  /** Shows a transient status line that the next line replaces. Defaults to `log`. */
   show?(line: string): void;
-  /** The steps of another phase begin. @default nothing */
+  /** Called when a new phase begins. */
   begin?(phase: Phase): void;
-  /** Called after the step's line is shown. A step that is done is not yet in the journal. @default nothing */
+  /** Called after the step's line is shown, and before its "done" entry is journaled. */
   step?(event: StepEvent): void;
 }
 
@@ -36,8 +36,8 @@ export function emit(progress: Progress, event: StepEvent): void {
 const SAY_EVERY_MS = 1_000;
 
 /**
- * Passes the bytes on, and says once a second: `snapshot.1a: 120 of 480 MB, 40 MB/s, about 9 s left`.
- * @param total undefined if it is not known
+ * Passes the bytes through and logs progress once a second: `snapshot.1a: 120 of 480 MB, 40 MB/s, about 9 s left`.
+ * @param total the expected number of bytes, if known
  */
 export async function* metered(
   bytes: AsyncIterable<Buffer>,

@@ -1,6 +1,6 @@
 /**
- * Reads one line of a journal. Root on any host can write such lines, so each is checked against a schema. That settles
- * its shape only: each kind of step checks its own params and results.
+ * Parses one line of a journal. Root on any host can forge lines, so each line is validated against a schema. The
+ * schema covers only the shape; each step kind validates its own params and results.
  */
 import { z } from "zod";
 import { Refusal } from "./errors";
@@ -11,9 +11,9 @@ import type { StoredStep } from "./stored-plan";
 import { FORMAT } from "./stored-plan";
 import { unsupportedFormat } from "./unsupported-format";
 
-/** Becomes part of file names on the hosts. */
+/** Names become part of file names on the hosts, so their characters are restricted. */
 const name = z.string().regex(/^[A-Za-z0-9][\w.-]*$/);
-/** Shown in a terminal, where a control character could hide what follows. */
+/** Excludes control characters, which could hide the text that follows them in a terminal. */
 const line = z.string().regex(/^\P{Cc}*$/u);
 const side = z.enum(["source", "target"]);
 const object = z.record(z.string(), z.json());
@@ -87,9 +87,9 @@ const entry = z.discriminatedUnion("event", [
 ]) satisfies z.ZodType<Entry>;
 
 /**
- * Fields that the schema does not know are left out.
+ * Parses a journal line, dropping fields that the schema does not define.
  * @param journalDirectory where the journal is on the hosts, for the refusal
- * @returns undefined for a line that counts as not written: a power failure has cut it off, or it is not ours
+ * @returns undefined for a line to ignore, because a power failure truncated it or this tool did not write it
  * @throws Refusal for a run in another format. Skipping the run would make a migration look as if it had never begun.
  */
 export function readEntry(text: string, journalDirectory: string): Entry | undefined {
@@ -110,7 +110,7 @@ function parse<Value>(schema: z.ZodType<Value>, text: string): Value | undefined
   try {
     return schema.safeParse(JSON.parse(text)).data;
   } catch {
-    // No JSON, or nested too deeply to be checked.
+    // The line is not JSON, or is nested too deeply to validate.
     return undefined;
   }
 }

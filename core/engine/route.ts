@@ -1,33 +1,35 @@
-/** From where to where the data goes, and how. `state/route.ts` decides it, and the journal keeps it with the plan. */
+/**
+ * The direction and strategy of a move. `state/route.ts` chooses the route, and the journal stores it with the plan.
+ */
 import type { ActiveSide } from "./operation";
 
 export const STRATEGY_NAMES = ["live", "snapshot", "tree", "none"] as const;
 
-/** Never `auto`: that has chosen by the time there is a route. */
+/** Excludes `auto`, which has been resolved to a concrete strategy by the time a route exists. */
 export type StrategyName = (typeof STRATEGY_NAMES)[number];
 
 export interface Route {
   readonly to: ActiveSide;
   readonly strategy: StrategyName;
-  /** The znodes that `tree` copies with all below them. Absent for the other strategies. */
+  /** The roots of the subtrees that the `tree` strategy copies. Absent for the other strategies. */
   readonly roots?: readonly string[];
-  /** The ensemble that is left is not stopped, because others use it. */
+  /** The `from` ensemble is not stopped, because other clients use it. */
   readonly fromKeepsServing: boolean;
-  /** The ensemble that is joined has other clients already. A rollback of the whole ensemble stops it all the same. */
+  /** The destination already has other clients. A rollback of the whole ensemble still stops the destination. */
   readonly toServesOthers: boolean;
-  /** The hosts of the ensemble that is left forward their client port to the other one. Only with `live`. */
+  /** The hosts of `from` forward their client port to the destination. Only with the `live` strategy. */
   readonly forwards?: true;
 }
 
 /**
- * Whether the whole ensemble is copied. Then the side that is joined gets the data before it starts. Otherwise both
- * sides serve all the time.
+ * Whether the whole ensemble is copied, in which case the destination is seeded before it starts. With the other
+ * strategies, both ensembles serve throughout.
  */
 export function movesAll({ strategy }: Pick<Route, "strategy">): boolean {
   return strategy === "live" || strategy === "snapshot";
 }
 
-/** Whether other clients use one of the two ensembles. Then stopping the side that is left does not fence a consumer. */
+/** Whether other clients use either ensemble, in which case a consumer cannot be fenced by stopping `from`. */
 export function isShared({ fromKeepsServing, toServesOthers }: Route): boolean {
   return fromKeepsServing || toServesOthers;
 }

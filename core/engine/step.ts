@@ -1,9 +1,8 @@
 /**
- * The types of a plan: what is done, where, and in which order.
+ * The types that make up a plan.
  *
- * A plan has stages, which run one after the other. The steps of one stage run at the same time. A step names what it is
- * about in plain JSON. So a plan can be written to the journal before its first step, and resumed from there by another
- * process (`stored-plan.ts`).
+ * A plan is a sequence of stages, and the steps of a stage run concurrently. Steps are plain JSON, so a plan can be
+ * journaled before its first step and resumed by another process (`stored-plan.ts`).
  */
 
 import type { Operation } from "./operation";
@@ -30,12 +29,12 @@ export const PHASE_NAMES = [
   "clean up",
 ] as const;
 
-/** Whether a phase comes after all the work and its verification: the writers resume in it, or have resumed. */
+/** Whether the phase comes after all the work has been verified, when writers are resuming or have resumed. */
 export function isClosing(phase: Phase): boolean {
   return PHASE_NAMES.indexOf(phase) >= PHASE_NAMES.indexOf("release");
 }
 
-/** What a kind of step is for. Summaries and reports select steps by it. */
+/** The purpose of a step kind. Summaries and reports select steps by role. */
 export type Role = (typeof ROLE_NAMES)[number];
 
 export const ROLE_NAMES = [
@@ -51,46 +50,49 @@ export const ROLE_NAMES = [
 ] as const;
 
 export interface Step {
-  /** Unique in its plan, and the same each time the plan is made: `stop zk-old1`. */
+  /** Unique within the plan and stable across replanning, such as `stop zk-old1`. */
   readonly id: string;
   /** Short name of the host that is changed; `ops` for the machine that runs Pulumi. */
   readonly host: string;
-  /** Which {@link Handler} carries it out. */
+  /** Selects the {@link Handler} that runs the step. */
   readonly kind: string;
-  /** That of its kind. */
+  /** Taken from the definition of the step's kind. */
   readonly role?: Role;
-  /** Names of what it is about, and facts that were found when planning. Never a command, a folder or a secret. */
+  /**
+   * Names of the things that the step acts on, and facts found during planning. Never a command, a directory or a
+   * secret.
+   */
   readonly params: JsonObject;
-  /** For the reviewer, without the host: `stop (follower)`. */
+  /** The step's text in the plan, without the host: `stop (follower)`. */
   readonly description: string;
-  /** Its few words in the preview's summary, if it edits a file, restarts a server or proves something. @default description */
+  /** A short label for the preview's summary, for steps that edit, restart or verify. Defaults to `description`. */
   readonly brief?: string;
-  /** What it proves when it is done, for the report: `the business's own check`. Absent when it proves nothing. */
+  /** What the step verifies, for the report: `the business's own check`. Absent if the step verifies nothing. */
   readonly verifies?: string;
-  /** What is done to undo it. Absent when there is nothing to undo. */
+  /** Describes the step's undo action. Absent if there is nothing to undo. */
   readonly undo?: string;
-  /** Its effect must last until the plan ends. A run that is resumed checks it again. */
+  /** The step's effect must last until the plan ends, so a resumed run checks the step again. */
   readonly lasting?: true;
   /**
    * Like {@link lasting}, but only until the step with that id begins. For example, a server stays stopped until it is
-   * filled and started again.
+   * seeded and started again.
    */
   readonly holdsUntil?: string;
   /**
-   * It starts something that may stop again, for example when the host restarts. A resumed run then continues from this
+   * The step starts a process that may stop again, for example on a reboot. A resumed run then continues from this
    * step.
    */
   readonly startsAgain?: true;
   /** Once this step has begun, the run can no longer be undone step by step. The rollback is a new plan. */
   readonly pointOfNoReturn?: true;
   /**
-   * Its undo comes before all others, and before the run starts over. If that undo fails, nothing else is touched,
-   * unless the user has accepted a loss of data.
+   * The step's undo runs before all other undos, and before the run starts over. If that undo fails, nothing else is
+   * touched unless the user has accepted data loss.
    */
   readonly guardsUndo?: true;
 }
 
-/** What follows from a step's kind, its params and the arguments. A journal does not have it. */
+/** The fields that are derived from a step's kind, params and the arguments, and are therefore not journaled. */
 export type Texts = Pick<Step, "role" | "description" | "undo" | "brief" | "verifies">;
 
 export interface Stage {
@@ -117,11 +119,14 @@ export interface Plan {
   /** One line: `move 3.4.14 zk-old1..3 to 3.7.1 zk-new1..3`. */
   readonly title: string;
   readonly operation: Operation;
-  /** Only a move has one. */
+  /** Present only for a move. */
   readonly route?: Route;
   /** Fingerprint of the user's arguments. A run is resumed only with the same arguments. */
   readonly choices?: string;
-  /** The folders, ports and files that it works on, by the argument that names each. They are only compared. */
+  /**
+   * The directories, ports and files that the plan works on, keyed by argument name. Used only to detect changed
+   * arguments.
+   */
   readonly places?: Readonly<Record<string, string>>;
   /** What was found on the hosts when the plan was made, in words, for the report. */
   readonly found?: Readonly<Record<string, string>>;
@@ -129,7 +134,7 @@ export interface Plan {
 }
 
 /**
- * What was found on the host.
+ * The result of checking on the host whether a step is done.
  * @typeParam Result what the step returns
  */
 export interface Observation<Result = JsonObject> {
@@ -137,41 +142,41 @@ export interface Observation<Result = JsonObject> {
   readonly done: boolean;
   /** What was found, for messages: `pid 4711 listens on 2181`. */
   readonly found: string;
-  /** The file that it is about, as `host:path`, if the step has found that file on the host. */
+  /** The file that the step acts on, as `host:path`, if the step located the file on the host. */
   readonly where?: string;
-  /** What `apply` would have returned, read from the host. For a step that was already done. */
+  /** For a step that was already done, the result that `apply` would have returned, read from the host. */
   readonly result?: Result;
 }
 
-/** What a handler gets: its step, the results of earlier steps, and a way to tell the user something. */
+/** The input of a handler: its step, the results of earlier steps and a progress logger. */
 export interface HandlerContext<Runtime> {
   readonly step: Step;
   readonly runtime: Runtime;
-  /** Name of the run. It is part of the names of temporary files, and of files that are put aside. */
+  /** The run's id, which is part of the names of temporary files and backups. */
   readonly run: string;
-  /** Whether this process has just applied the step. True in the look after `apply`. */
+  /** True in the `observe` call that directly follows `apply` in the same process. */
   readonly applied: boolean;
   /** Limits how long a check waits for its condition. @default the step's own timeout */
   readonly maxWaitMs?: number;
-  /** The result of an earlier step of this run. Throws when it has none. */
+  /** Returns the result of an earlier step of this run, and throws if that step has no result. */
   result(stepId: string): JsonObject;
   /** Whether that step has a result. */
   has(stepId: string): boolean;
-  /** Shows a line of progress to the user. It is not stored. */
+  /** Shows a transient progress line to the user. */
   say(line: string): void;
 }
 
-/** Carries out one kind of step. */
+/** Implements one kind of step. */
 export interface Handler<Runtime> {
-  /** Looks at the host, never at the journal. */
+  /** Checks whether the step is done by inspecting the host, never the journal. */
   observe(context: HandlerContext<Runtime>): Promise<Observation>;
-  /** Does the step. What it returns is written to the journal, for later steps and for the report. */
+  /** Performs the step. The return value is journaled for later steps and for the report. */
   apply(context: HandlerContext<Runtime>): Promise<JsonObject | void>;
-  /** Undoes the step. It must also work when the step was half done, or somebody else did it. */
+  /** Undoes the step. Must also work if the step was only partly applied, or was performed by hand. */
   undo?(context: HandlerContext<Runtime>): Promise<void>;
   /**
-   * Whether the step may stay as it is when `undo` has failed, for example because the host is gone for good. Asked
-   * after all other steps were undone, so that the handler can check whether the service works without this host.
+   * Whether a failed `undo` may be ignored, for example because the host is permanently gone. Called after all other
+   * steps have been undone, so that the handler can check whether the service works without this host.
    * @default never
    */
   canSkipUndo?(context: HandlerContext<Runtime>, failure: Error): Promise<boolean>;
@@ -184,7 +189,7 @@ export interface Handler<Runtime> {
 
 export type Handlers<Runtime> = Readonly<Record<string, Handler<Runtime>>>;
 
-/** Makes a stage of each list that has steps. The steps of one list run at the same time. */
+/** Builds one stage from each non-empty list of steps. */
 export function stagesOf(phase: Phase, ...lists: readonly (readonly Step[])[]): Stage[] {
   return lists.filter((steps) => steps.length > 0).map((steps) => ({ phase, steps }));
 }

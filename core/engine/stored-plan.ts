@@ -1,6 +1,6 @@
 /**
- * A plan as the journal has it. Its steps only name things, and have no texts: whoever reads them describes them again,
- * from the arguments of that day. So a journal holds no command, and cannot pass off one step as another.
+ * The form in which a plan is journaled. Stored steps contain only names, and the reader regenerates their texts from
+ * the current arguments. A journal therefore holds no commands and cannot disguise one step as another.
  */
 import type { Operation } from "./operation";
 import type { Plan, Stage, Step, Texts } from "./step";
@@ -9,7 +9,7 @@ import type { Plan, Stage, Step, Texts } from "./step";
 export const FORMAT = 3;
 
 export interface StoredStep extends Omit<Step, keyof Texts> {
-  /** Whether it was planned with an undo. */
+  /** Whether the step was planned with an undo. */
   readonly hasUndo?: true;
 }
 
@@ -32,7 +32,7 @@ export function toStored(plan: Plan): StoredPlan {
   return { ...plan, stages: plan.stages.map((stage) => ({ ...stage, steps: stage.steps.map(store) })) };
 }
 
-/** For a text from a journal. In a terminal, a control character could hide what follows. */
+/** Sanitizes text from a journal, because a control character could hide what follows it in a terminal. */
 export function printable(text: string): string {
   return text.replace(/\p{C}/gu, " ");
 }

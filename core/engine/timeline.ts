@@ -28,7 +28,10 @@ export function timelineOf(run: Run): Span[] {
   return [...spans].map(([phase, { from, to }]) => ({ phase, ...interval(from, to) }));
 }
 
-/** When writes resumed in that run: at the end of `release`, or else of all but `clean up`. Undefined before the first step. */
+/**
+ * Returns when writes resumed: at the end of the `release` phase if the run has one, otherwise at the end of the last
+ * phase other than `clean up`. Undefined before the first step.
+ */
 export function writesResumedAt(run: Run): string | undefined {
   const spans = timelineOf(run).filter(({ phase }) => phase !== "clean up");
   const release = spans.find(({ phase }) => phase === "release");
@@ -42,8 +45,8 @@ export function writesResumedAt(run: Run): string | undefined {
 }
 
 /**
- * Whether a consumer went on working through the old addresses after that move. This holds for every consumer that the move
- * did not fence, including one that was declared later. Its writes paused only for the cutover.
+ * Whether the consumer kept working through the forwarded old addresses after the move, so that its writes paused only
+ * for the cutover. True for every consumer that the move did not fence, including consumers declared later.
  */
 export function isForwardedBy({ plan }: Pick<Run, "plan">, consumer: string): boolean {
   const fence = plan.stages.flatMap(({ phase, steps }) => (phase === "fence" ? steps : []));

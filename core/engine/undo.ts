@@ -6,16 +6,18 @@ import type { Event, Run } from "./journal";
 import { emit } from "./progress";
 import type { Stage, Step } from "./step";
 
-/** Thrown by the undo of a guard ({@link Step.guardsUndo}), once it has left everything as it was before. */
+/**
+ * Thrown by the undo of a guard ({@link Step.guardsUndo}) that objects. The guard must first revert its own changes.
+ */
 export class CannotUndo extends MigrationError {}
 
 /**
- * Undoes every step that the run has begun, the latest first.
+ * Undoes every step that the run has begun, in reverse order.
  *
- * Steps of one stage are undone at the same time: servers that are started one by one would wait for each other.
- * After a failure it goes on, so that one dead host does not keep the others fenced. At the end it throws all failures,
- * except those that can stay as they are (see {@link Handler.canSkipUndo}). Every step gets the results that were
- * written when the steps were done, even if the run has started over since, or was already half undone.
+ * The steps of a stage are undone concurrently, because servers started one by one would wait for each other. The undo
+ * continues after a failure, so that one dead host does not keep the others fenced, and finally throws all failures
+ * that cannot be skipped (see {@link Handler.canSkipUndo}). Handlers see the steps' original results, even if the run
+ * has since started over or been partly undone.
  *
  * @throws CannotUndo, or another error of a guard, before any other step is undone
  */
@@ -49,7 +51,9 @@ export async function undoRun<Runtime>(
   await execution.journal.write([{ event: "end", outcome: "undone" }]);
 }
 
-/** See {@link Step.guardsUndo}. */
+/**
+ * Runs the undo of every guard step ({@link Step.guardsUndo}), and throws if one objects, unless data loss is accepted.
+ */
 export async function passGuards<Runtime>(
   run: Run,
   execution: Omit<Execution<Runtime>, "plan">,
@@ -69,7 +73,7 @@ export async function passGuards<Runtime>(
         if (error instanceof CannotUndo) await journal.write([{ event: "kept", because: error.message }]);
         throw error;
       }
-      progress.say(`${step.host}  going on, since acceptDataLoss is set, in spite of this: ${error.message}`);
+      progress.say(`${step.host}  continuing because acceptDataLoss is set, despite: ${error.message}`);
       passed.push({ event: "undone", step: step.id, lossAccepted: true });
     }
   }
@@ -100,7 +104,7 @@ async function withoutSkippable<Runtime>(
   return judged.filter(({ stays }) => !stays);
 }
 
-/** If we cannot find out, the answer is no. */
+/** Asks the handler whether its failed undo may be skipped. Returns false if that check fails too. */
 async function canSkipUndo<Runtime>(
   run: Run,
   execution: Omit<Execution<Runtime>, "plan" | "earlier">,
@@ -128,7 +132,7 @@ function begunTogether({ plan, begunSteps }: Run): Step[][] {
 const WITHOUT_IT =
   "Bring the host back and run the same command again. If it is a consumer's host that is gone for good, remove it from the consumer's arguments first.";
 
-/** Some steps could not be undone. All others were. */
+/** Thrown when some steps could not be undone, after all other steps have been undone. */
 export class UndoFailed extends MigrationError {
   constructor(readonly failures: readonly Failure[]) {
     const each = failures.map(({ step, error }) => `${step.undo ?? step.description}: ${error.message}`);

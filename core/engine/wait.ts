@@ -1,4 +1,4 @@
-/** Waits for a condition on a host: checks it again and again, until it is true or the time is up. */
+/** Polls a condition on a host until it holds or the timeout expires. */
 import { setTimeout as pause } from "node:timers/promises";
 import { MigrationError, textOf } from "./errors";
 import type { Observation } from "./step";
@@ -9,7 +9,7 @@ export interface WaitOptions {
   readonly everyMs?: number;
 }
 
-/** Looks until the finding is done or the time is up. Returns the last finding in both cases. */
+/** Polls until the observation is done or the timeout expires, and returns the last observation in either case. */
 export async function waitFor<S extends Observation>(
   observe: () => Promise<S>,
   options: WaitOptions,
@@ -22,7 +22,10 @@ export async function waitFor<S extends Observation>(
   }
 }
 
-/** For a look that may fail for a while. An `expected` error means "not done yet". Any other error is thrown. */
+/**
+ * Runs an observation that may fail temporarily. An error of the `expected` class means "not done yet"; others are
+ * thrown.
+ */
 export async function orNotYet(
   observe: () => Promise<Observation<never>>,
   expected: abstract new (...args: never[]) => Error = MigrationError,

@@ -7,17 +7,19 @@
 import type { Monitoring } from "./args";
 
 export interface Alert {
-  /** Also its heading in the runbook. */
+  /** The alert's name, which is also its heading in the runbook. */
   readonly name: string;
-  /** `critical` wakes somebody; `warning` waits for the morning. */
+  /** `critical` pages the on-call engineer, while `warning` can wait until morning. */
   readonly severity: "critical" | "warning";
   /** PromQL. The alert fires for every series in the answer. */
   readonly expr: string;
-  /** How long it must be true before the alert fires, for example "2m". */
+  /** How long `expr` must hold before the alert fires, for example "2m". */
   readonly for: string;
   /** One line. It may contain `{{ $labels.host }}` and `{{ $value }}`. */
   readonly summary: string;
-  /** The cutover itself sets it off, if the pause is longer than {@link for}. Silence it before the cutover. */
+  /**
+   * Whether a write pause longer than {@link for} triggers the alert, which should then be silenced before the cutover.
+   */
   readonly announced?: boolean;
 }
 

@@ -2,8 +2,8 @@
  * What is watched: two ensembles, their hosts, who is on call, and the thresholds of the alerts.
  *
  * Each side has a role, because the same number can be good or bad: no client at all is a problem on the ensemble that
- * serves, and correct on the other one. The role is a label of the scraped targets. So a switchover changes only the
- * file with the targets, and no rule.
+ * serves, and correct on the other one. The role is a label of the scraped targets. A cutover therefore changes only
+ * the file with the targets, and no rule.
  */
 import { Refusal, type Problem } from "../engine/errors";
 
@@ -27,7 +27,7 @@ export type MetricsSource =
    * exporter.
    */
   | { readonly kind: "textfile" }
-  /** Nothing watches its clients and writes. {@link unwatched} tells the user. */
+  /** The ensemble's clients and writes are not monitored. {@link listMonitoringGaps} warns the user. */
   | { readonly kind: "none" };
 
 export interface MonitoredSide {
@@ -58,9 +58,9 @@ export interface Thresholds {
   readonly diskAvailable: number;
   /** Requests queued on one server. @default 100, a tenth of ZooKeeper's own globalOutstandingLimit */
   readonly outstandingRequests: number;
-  /** 99th percentile in milliseconds. @default 500 */
+  /** The 99th percentile of request latency in milliseconds. @default 500 */
   readonly requestLatencyMs: number;
-  /** Mean in milliseconds; ZooKeeper itself warns of single ones above 1000. @default 100 */
+  /** The mean fsync time in milliseconds. ZooKeeper itself warns about any fsync above 1000. @default 100 */
   readonly fsyncMs: number;
   /** Growth within an hour, as a share. @default 0.2 */
   readonly growthPerHour: number;
@@ -80,9 +80,9 @@ export interface MonitoringArgs {
   readonly old?: MonitoredSide;
   readonly new: MonitoredSide;
   readonly onCall: readonly OnCall[];
-  /** Where docs/runbook.md can be read at night; alerts link to its sections. @default "docs/runbook.md" */
+  /** The URL of docs/runbook.md for on-call engineers. Alerts link to its sections. @default "docs/runbook.md" */
   readonly runbook?: string;
-  /** Folder of the delivered files on the Prometheus host. @default "/etc/prometheus/zookeeper" */
+  /** The directory of the delivered files on the Prometheus host. @default "/etc/prometheus/zookeeper" */
   readonly directory?: string;
   /** @default "15s" */
   readonly scrapeInterval?: string;
@@ -131,7 +131,7 @@ export function completeMonitoring(args: MonitoringArgs): Monitoring {
   };
 }
 
-/** Without the arguments that are `undefined`, so that they do not replace a default. */
+/** Drops undefined properties, so that they do not override a default. */
 function defined<T extends object>(value: T): T {
   return Object.fromEntries(Object.entries(value).filter(([, one]) => one !== undefined)) as T;
 }
@@ -149,7 +149,7 @@ export function unwatched(args: MonitoringArgs): string[] {
   return sidesOf(args).flatMap((side) => [
     ...(side.metrics.kind === "none"
       ? [
-          `${side.ensemble}: has no metrics, so no alert sees its clients and writes. Set metrics to { kind: "textfile" }, or look with srvr and cons.`,
+          `${side.ensemble}: has no metrics, so no alert sees its clients and writes. Set metrics to { kind: "textfile" }, or check with srvr and cons.`,
         ]
       : []),
     ...(side.nodeExporter === false

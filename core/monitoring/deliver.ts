@@ -14,7 +14,7 @@ import { makeDirectories, removePath } from "../host/safe-paths";
 
 export interface PrometheusHost {
   /**
-   * Folder of the files. It must be the same as in the arguments of {@link monitoringFiles}.
+   * The directory of the files, which must be the same as in the arguments of {@link buildMonitoringFiles}.
    * @default "/etc/prometheus/zookeeper"
    */
   readonly directory?: string;
@@ -47,13 +47,13 @@ function deliveryLeftBehind(
     "monitoring-files-mixed",
     `${host}: the new monitoring files failed: ${textOf(reason)}. ` +
       `The previous files could not be restored: ${textOf(cause)}. ` +
-      `Look at ${paths.join(", ")} before you restart Prometheus.`,
+      `Check ${paths.join(", ")} before you restart Prometheus.`,
     { cause },
   );
 }
 
 /**
- * Delivers {@link monitoringFiles}, except for those under `textfile/`, which are for the ZooKeeper hosts.
+ * Delivers the monitoring files, except for the files under `textfile/`, which are for the ZooKeeper hosts.
  * @throws {@link Refusal} when promtool refuses the files, or the configuration does not name our rules. Nothing has
  * changed.
  * @throws {@link CommandFailed} when the reload fails. The previous files are restored and reloaded.

@@ -1,5 +1,5 @@
 /**
- * Makes all files for the Prometheus and Grafana hosts, as paths and texts below one folder.
+ * Generates the files for the Prometheus and Grafana hosts, with paths relative to one directory.
  *
  * The same arguments always give the same bytes, so a file changes only when the arguments do. `prometheus.yml` is a
  * complete configuration. A Prometheus that has its own configuration includes `scrape/zookeeper.yml` and
@@ -45,7 +45,7 @@ export function monitoringFiles(args: MonitoringArgs): MonitoringFile[] {
   ];
 }
 
-/** The alerts of {@link monitoringFiles}, by their group of rules. Alerts that can never fire are left out. */
+/** Returns the alerts by rule group, omitting alerts that could never fire with these arguments. */
 export function alertGroups(monitoring: Monitoring): Readonly<Record<string, readonly Alert[]>> {
   const sources = sidesOf(monitoring).map((side) => side.metrics);
   const hasPort = sources.some(({ kind }) => kind === "prometheus");
@@ -66,7 +66,7 @@ function ruleGroups(monitoring: Monitoring): unknown[] {
   return [{ name: "zookeeper-recordings", rules: RECORDINGS }, ...alerts];
 }
 
-/** For the ZooKeeper hosts, not for Prometheus. See textfile.ts. */
+/** These files are installed on the ZooKeeper hosts rather than on the Prometheus host. See textfile.ts. */
 function textfiles(monitoring: Monitoring): MonitoringFile[] {
   const sides = sidesOf(monitoring).filter((side) => side.metrics.kind === "textfile");
   if (sides.length === 0) return [];

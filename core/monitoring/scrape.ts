@@ -1,7 +1,7 @@
 /**
  * What Prometheus scrapes: two jobs, with their targets in separate files (`file_sd_configs`).
  *
- * A switchover changes only the roles, which are in the target files. Prometheus reads these again by itself, so its
+ * A cutover changes only the roles, which are in the target files. Prometheus reads these again by itself, so its
  * configuration does not change.
  */
 import { sidesOf, type Monitoring } from "./args";
@@ -17,7 +17,7 @@ export interface TargetGroup {
   readonly labels: Readonly<Record<string, string>>;
 }
 
-/** Files with the targets, below the delivered folder. */
+/** The paths of the target files, relative to the monitoring directory. */
 export const SERVER_TARGETS = "targets/zookeeper-servers.yml";
 export const HOST_TARGETS = "targets/zookeeper-hosts.yml";
 
@@ -33,18 +33,18 @@ export function scrapeJobs({ directory, scrapeInterval }: Monitoring): ScrapeJob
 /** One group per server with a metrics port. */
 export function serverTargets(monitoring: Monitoring): TargetGroup[] {
   return sidesOf(monitoring).flatMap((side) =>
-    side.metrics.kind === "prometheus" ? targets(side, side.metrics.port ?? 7000) : [],
+    side.metrics.kind === "prometheus" ? buildTargetGroups(side, side.metrics.port ?? 7000) : [],
   );
 }
 
 /** One group per host with a node exporter. */
 export function hostTargets(monitoring: Monitoring): TargetGroup[] {
   return sidesOf(monitoring).flatMap((side) =>
-    side.nodeExporter === false ? [] : targets(side, side.nodeExporter ?? 9100),
+    side.nodeExporter === false ? [] : buildTargetGroups(side, side.nodeExporter ?? 9100),
   );
 }
 
-function targets(side: ReturnType<typeof sidesOf>[number], port: number): TargetGroup[] {
+function buildTargetGroups(side: ReturnType<typeof sidesOf>[number], port: number): TargetGroup[] {
   return Object.entries(side.servers).map(([host, address]) => ({
     targets: [`${address.includes(":") ? `[${address}]` : address}:${port}`],
     labels: { ensemble: side.ensemble, host, side: side.side, role: side.role },

@@ -12,10 +12,13 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { readShellText } from "../host/script";
 
-/** Folder that Debian's node exporter reads. */
+/** The directory that Debian's node exporter reads. */
 export const TEXTFILE_FOLDER = "/var/lib/prometheus/node-exporter";
 
-/** Written in Bash, which can open a connection without another package. Arguments: address, port, folder. */
+/**
+ * The script uses Bash, which can open a TCP connection without extra packages. It takes an address, a port and a
+ * directory.
+ */
 export function textfileScript(): string {
   // Users read and install this script, so its own comments are kept.
   const text = readFileSync(join(__dirname, "zookeeper-srvr.sh"), "utf8");

@@ -25,7 +25,7 @@ export function listPrintedForms(secret: string): string[] {
   return [...new Set([secret, ...lines, ...quoted])].filter((form) => form.trim().length >= MIN_SECRET_CHARS);
 }
 
-/** The same value, with all secrets replaced in all texts. */
+/** Returns a deep copy of the value in which every secret is replaced. */
 export function conceal<T>(value: T, secrets: readonly string[]): T {
   const longestFirst = [...new Set(secrets)].sort((a, b) => b.length - a.length);
   return concealWith(value, longestFirst) as T;

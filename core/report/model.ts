@@ -57,12 +57,12 @@ export interface ReportedRun {
 /** A named value, for a list of facts. */
 export type Row = readonly [name: string, value: string];
 
-/** Name of the fact that says how long writes pause, and during which steps. */
+/** The label of the row that says how long writes pause, and during which steps. */
 export const WRITES_PAUSE = "WRITES PAUSE";
 
 export interface Diff {
   readonly where: string;
-  /** Unified, secrets masked. */
+  /** The lines of a unified diff, with secrets masked. */
   readonly lines: readonly string[];
 }
 
@@ -98,7 +98,10 @@ export interface Report extends ReportContext {
   readonly before: readonly string[];
 }
 
-/** @param switchover the runs to report. @param earlier the runs before them */
+/**
+ * @param runGroup the runs to report on
+ * @param earlier the runs that preceded them
+ */
 export function reportOf(
   switchover: readonly Run[],
   earlier: readonly Run[],
@@ -150,7 +153,7 @@ function undoOf(run: Run): NamedInterval[] {
   return times.length === 0 ? [] : [{ ...spanning(times), name: "undo" }];
 }
 
-/** How a step has ended, from its entries. If it was done twice, the second time counts. */
+/** Derives a step's final state from its journal entries. If the step ran twice, the last attempt counts. */
 function lastOf(run: Run, id: string): Pick<ReportedStep, "state" | "found" | "took"> {
   let begun: string | undefined;
   let last: Pick<ReportedStep, "state" | "found" | "took"> = { state: "not begun" };
@@ -219,7 +222,7 @@ function pauseOf(switchover: readonly Run[]): Interval | undefined {
   return spanning([first, ...ends.filter((at) => at >= first)]);
 }
 
-/** Nobody waits for the repointing of a consumer that is forwarded, or for a later repair of its files. */
+/** The write pause excludes the repointing of a forwarded consumer and any later repair of a consumer's files. */
 function mayEndPause(run: Run, switchover: readonly Run[]): boolean {
   const { operation } = run.plan;
   if (operation.kind !== "repoint") return true;

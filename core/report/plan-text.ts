@@ -34,12 +34,12 @@ export function planText(review: PlanReview): string {
     .join("\n");
 }
 
-/** Empty if there are no lines. */
+/** Returns an empty string if there are no lines. */
 function section(title: string, lines: readonly string[]): string {
   return lines.length === 0 ? "" : `${title}\n${lines.map((line) => `  ${line}\n`).join("")}`;
 }
 
-/** Names in one column, values in the next. */
+/** Formats the rows as two aligned columns, name and value. */
 export function formatFacts(facts: readonly Row[]): string {
   const width = Math.max(0, ...facts.map(([name]) => name.length));
   const indent = `\n${" ".repeat(width + 2)}`;

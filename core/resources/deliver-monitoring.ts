@@ -1,6 +1,6 @@
 /**
- * The operations of `ZooKeeperMonitoring`: writes the monitoring files for both sides of a migration to a local folder,
- * and delivers them to the Prometheus host if there is one.
+ * The operations of `ZooKeeperMonitoring`: writes the monitoring files for both sides of a migration to a local
+ * directory, and delivers them to the Prometheus host if there is one.
  *
  * The files say which side is active, so they are delivered after the move.
  */

@@ -1,4 +1,4 @@
-/** Pulumi's calls for a `ZooKeeperEnsemble`. The work is done in `operations/install.ts`. */
+/** The Pulumi lifecycle of `ZooKeeperEnsemble`, which delegates to `operations/install.ts`. */
 import { namesOf } from "../arguments/hosts";
 import type { Problem } from "../engine/errors";
 import { Refusal } from "../engine/errors";
@@ -88,7 +88,8 @@ export const ensemble: Lifecycle = withSchemaCheck({
   async update(id, olds, news) {
     const { neverRan } = olds;
     try {
-      // Only the state takes the new login. That must work with a broken ensemble, since a rollback may follow.
+      // Only the login changed, so only the state is updated. This must work with a broken ensemble, as a rollback may
+      // follow.
       if (!areSame(argumentsOf(olds), argumentsOf(news)) && !(await hasWork(olds, news))) {
         const { connectString, servers, rollbackPlan, timeline, drift } = olds;
         return { outs: outputs({ ...news, connectString, servers, rollbackPlan, timeline, drift }) };
@@ -121,7 +122,9 @@ function argsOf(properties: Properties): Promise<EnsembleArgs> {
   return discoverEnsemble(readArgs(ensembleSchema, properties)).catch(rethrowPlain);
 }
 
-/** Returns whether the arguments differ at most in the operator's own settings. Other local `files` may have other content. */
+/**
+ * Whether the arguments differ only in the operator's own settings. `files` is compared, since its content may differ.
+ */
 function isSameOnHosts(olds: Properties, news: Properties): boolean {
   const [old, wanted] = [{ ...replaceOperatorSettings(olds, news), files: olds["files"] }, news].map(
     (properties) => readArguments(ensembleSchema, argumentsOf(properties)),
@@ -201,7 +204,7 @@ async function ensure(args: EnsembleArgs, inputs: Properties, olds: Properties =
   });
 }
 
-/** Checks about changes that are not possible on an installed ensemble. */
+/** Refuses changes to arguments that cannot change once the ensemble is installed. */
 function checkFixed(old: EnsembleArgs, wanted: EnsembleArgs): Problem[] {
   const problems: Problem[] = [];
   const hosts = (args: EnsembleArgs) =>

@@ -61,14 +61,11 @@ const NOT_ARGUMENTS = new Set([
   "changed",
 ]);
 
-/** The user's arguments among the properties. */
 export function argumentsOf(properties: Properties): Properties {
   return Object.fromEntries(Object.entries(properties).filter(([key]) => !NOT_ARGUMENTS.has(key)));
 }
 
-/**
- * Whether nothing has changed for the hosts. The ensemble to inherit from counts only while one is installed.
- */
+/** Compares two sets of arguments, ignoring `inheritFrom`, which matters only during installation. */
 export function areSame(old: object, wanted: object): boolean {
   const counts = (key: string, value: unknown) => (key === "inheritFrom" && value ? undefined : value);
   const [before, after] = [old, wanted].map((args): unknown => JSON.parse(JSON.stringify(args, counts)));
@@ -87,7 +84,10 @@ export function readArgs<T extends z.ZodType>(schema: T, properties: Properties)
   throw new Refusal(result.problems);
 }
 
-/** The first part of every `check`. If the arguments are wrong or not known yet, it returns the answer of `check`. */
+/**
+ * Parses the arguments at the start of `check`. If they are invalid or still unknown, returns the result for `check`
+ * instead.
+ */
 export function readForCheck<T extends z.ZodType>(
   schema: T,
   news: Properties,
@@ -135,13 +135,13 @@ function hasUnknown(value: unknown): boolean {
   return Object.entries(value).some(([key, inner]) => key !== "__provider" && hasUnknown(inner));
 }
 
-/** Says what somebody has changed on the hosts. Not every version of the Pulumi CLI shows that outputs differ. */
+/** Logs the drift found on the hosts, because not every version of the Pulumi CLI shows changed outputs. */
 export function logDrift(props: Properties, drift: readonly string[]): void {
   const { say } = callerOf(urnOf(props));
   for (const line of drift) say(line);
 }
 
-/** Without values that are `undefined`. With them, Pulumi would fail and lose the resource, though its work is done. */
+/** Adds the schema version and drops undefined values, which would make Pulumi fail and lose the finished resource. */
 export function outputs(values: Record<string, unknown>): Properties {
   return withoutUndefined({ ...values, schemaVersion: SCHEMA_VERSION });
 }
@@ -161,7 +161,7 @@ export function plainError(error: unknown): unknown {
   return error;
 }
 
-/** Adds to the error whether writes are paused. The indented commands are left out if the error names its own. */
+/** Appends to the error whether writes are paused. The suggested commands are omitted if the error suggests its own. */
 export function formatEnding(error: unknown): unknown {
   const standing = error instanceof MigrationError ? formatStatus() : undefined;
   if (!(error instanceof MigrationError) || standing === undefined) return error;
@@ -169,7 +169,10 @@ export function formatEnding(error: unknown): unknown {
   return error;
 }
 
-/** An error that leaves the resource existing, but unfinished: the next `up` updates it, and `destroy` deletes it. */
+/**
+ * Builds an error that makes Pulumi record the resource as incomplete: the next `up` updates it, and `destroy` deletes
+ * it.
+ */
 export function initError(error: unknown, id: string, inputs: Properties): unknown {
   if (!(error instanceof MigrationError)) return error;
   const properties = outputs({ ...inputs, incomplete: true });

@@ -1,4 +1,4 @@
-/** Pulumi's calls for a `ZkDataMigration`. The work is done in `operations/move.ts`. */
+/** The Pulumi lifecycle of `ZkDataMigration`, which delegates to `operations/move.ts`. */
 import { defineProblem, Refusal, MigrationError, type Problem } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
 import { checkNames } from "../migration/preflight/check-consumers";
@@ -142,7 +142,7 @@ export const migration: Lifecycle = withSchemaCheck({
   },
 });
 
-/** Pulumi gives `delete` the arguments in its state. So advice to change one would lead to the same error again. */
+/** Pulumi passes the stored arguments to `delete`, so advice to change an argument would not help without this hint. */
 function withStoredArguments(error: unknown): never {
   if (error instanceof MigrationError) {
     error.message +=
@@ -159,7 +159,7 @@ async function move(written: WrittenMigration, inputs: Properties, by: Caller): 
     const { value: moved, report } = await reported(
       { args, progress: caller },
       async () => moveData(await asReviewed(args), args.active, caller),
-      // Fenced consumers are waiting for their repointing. That writes the report.
+      // Fenced consumers are still waiting to be repointed, and the repointing writes the report.
       ({ timeline }) => timeline.length > 0 && args.consumers.length > 0,
     );
     await writeReviewed(args, undefined);
@@ -179,7 +179,7 @@ async function move(written: WrittenMigration, inputs: Properties, by: Caller): 
   }
 }
 
-/** The arguments, with what `auto` has chosen in the preview. */
+/** Adds the strategy that `auto` chose in the preview to the arguments. */
 async function asReviewed(args: MigrationArgs): Promise<MigrationArgs> {
   const chooses = args.active === "target" && isChosen(args);
   return chooses ? { ...args, reviewed: await readReviewed(args) } : args;

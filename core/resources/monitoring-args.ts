@@ -84,10 +84,10 @@ const choices = {
     .string()
     .min(1)
     .default("monitoring")
-    .describe("the folder of the files on the machine that runs Pulumi"),
+    .describe("the directory of the files on the machine that runs Pulumi"),
   directory: absolutePath
     .default("/etc/prometheus/zookeeper")
-    .describe("the folder of the files on the Prometheus host"),
+    .describe("the directory of the files on the Prometheus host"),
   host: hostsSchema
     .refine((hosts) => Object.keys(hosts).length === 1, "exactly one host")
     .optional()

@@ -1,4 +1,4 @@
-/** Pulumi's calls for a `ZooKeeperMonitoring`. The work is done in `deliver-monitoring.ts`. */
+/** The Pulumi lifecycle of `ZooKeeperMonitoring`, which delegates to `deliver-monitoring.ts`. */
 import { Refusal } from "../engine/errors";
 import { monitoringSchema } from "./monitoring-args";
 import type { Caller } from "../migration/session/progress";
@@ -17,7 +17,7 @@ import {
   withSchemaCheck,
 } from "./lifecycle";
 
-/** Grafana's library is a fifth of all files of a provider, and most programs have no monitoring. */
+/** Imported lazily, because Grafana's SDK is a fifth of the provider's files and most programs have no monitoring. */
 const run = () => import("./deliver-monitoring");
 
 export const monitoring: Lifecycle = withSchemaCheck({

@@ -1,11 +1,11 @@
 /**
  * The arguments that belong to whoever runs Pulumi: SSH logins and paths on that machine. Pulumi stores them with all
- * other inputs, but they say nothing about the hosts, and another operator's are of no use. Pure.
+ * other inputs, but they do not describe the hosts, and one operator cannot use another operator's values. Pure.
  */
 import { isMap } from "../arguments/place";
 import type { Properties } from "./lifecycle";
 
-/** By the key, or by its parent's key and its own. */
+/** The arguments that are local paths, as `key` or `parent.key`. */
 const LOCAL_PATHS = new Set(["reports", "localPath", "caFile", "distribution.path"]);
 const SECRET_LOGINS = ["privateKey", "privateKeyPassword", "password"];
 
@@ -35,7 +35,7 @@ export function replaceOperatorSettings(
   return replace(stored, current, "");
 }
 
-/** Returns `stored` without the key files that `exists` denies. The SSH agent and the default keys are then tried. */
+/** Returns `stored` without the key files that do not exist. The SSH agent and the default keys are then tried. */
 export function dropMissingKeyFiles(stored: Properties, exists: (path: string) => boolean): Properties {
   const { privateKeyFile, ...others } = stored;
   const kept = typeof privateKeyFile === "string" && !exists(privateKeyFile) ? others : stored;

@@ -1,4 +1,4 @@
-/** Pulumi's calls for a `ConsumerRepoint`. The work is done in `operations/repoint.ts`. */
+/** The Pulumi lifecycle of `ConsumerRepoint`, which delegates to `operations/repoint.ts`. */
 import { Refusal, MigrationError } from "../engine/errors";
 import { readArguments } from "../arguments/read";
 import { checkNames, checkUnknown } from "../migration/preflight/check-consumers";

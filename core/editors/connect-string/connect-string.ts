@@ -15,7 +15,7 @@ export interface Place {
 const SERVER = /^(?:[\w.-]+|\[[\da-f:.]+\])(?::\d{1,5})?$/i;
 
 /**
- * The servers as they are written, with or without a port.
+ * Returns the servers as written, with or without ports.
  * @throws EditError unless the key is set exactly once, to a connect string
  */
 export function readServers(text: string, place: Place): string[] {
@@ -27,7 +27,7 @@ export function setServers(text: string, place: Place, servers: readonly string[
   const { start, end, chroot, servers: before } = find(text, place);
   if (before.join() === servers.join()) return [];
   const [list = ""] = text.slice(start, end).split("/");
-  // As `Properties.store` writes it.
+  // Keep the escaped colons if the file was written by `Properties.store`.
   const content = list.includes("\\:") ? servers.join().replaceAll(":", "\\:") : servers.join();
   const edits = [{ offset: start, length: list.length, content }];
   const after = find(applyEdits(text, edits), place);
@@ -36,7 +36,7 @@ export function setServers(text: string, place: Place, servers: readonly string[
   return edits;
 }
 
-/** Everything but these settings. Nobody knows which other settings of an unknown program are secret. */
+/** Returns all text outside these settings, for masking: any other setting of an unknown program could be a secret. */
 export function allBut(text: string, places: readonly Place[]): TextSpan[] {
   const shown = places.map((place) => find(text, place).whole).sort((a, b) => a.start - b.start);
   return [...shown, { start: text.length }].map(({ start }, at) => {

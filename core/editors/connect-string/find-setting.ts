@@ -1,4 +1,4 @@
-/** Finds where one setting stands in a configuration file of any program. */
+/** Locates a setting in the configuration file of an arbitrary program. */
 import { Pair, parseLines } from "dot-properties";
 import { isNode, isPair, isScalar, LineCounter, parseDocument, visit } from "yaml";
 import { malformedYaml } from "../errors";
@@ -9,16 +9,16 @@ import { attribute, children, descendants, parseXml, type Element, type TextRang
 export const FORMATS = ["properties", "xml", "yaml", "env"] as const;
 export type Format = (typeof FORMATS)[number];
 
-/** The range is that of the value as it is written, without quotes. */
+/** A setting in a file. The range covers the value as written, without quotes. */
 export interface Setting extends TextRange {
-  /** As the program reads it. Absent if it is not one text of its own: a list, for example. */
+  /** The value as the program reads it. Absent if the value is not a single string, for example a list. */
   readonly value?: string;
-  /** The setting with its name. */
+  /** The range of the whole setting, including its name. */
   readonly whole: TextRange;
 }
 
 /**
- * Every place that sets `key`. Comments do not count.
+ * Finds every assignment to `key`, ignoring comments.
  * @throws EditError if the text does not parse
  */
 export function findSetting(text: string, format: Format, key: string): Setting[] {
@@ -84,7 +84,7 @@ function inEnv(text: string, key: string): Setting[] {
     if (/(^|\s)#/.test(before.replace(/"[^"]*"|'[^']*'/g, ""))) return [];
     const start = index + left.length + quote.length;
     const end = start + value.length;
-    // In `KEY="a"$MORE` and in `KEY="a b"`, the value goes on.
+    // In `KEY="a"$MORE` and in `KEY="a b"`, the value continues past the match.
     const isAll = new RegExp(`^${quote}["']?(?:[\\s;]|$)`).test(text.slice(end, end + 3));
     return [
       { value: isAll ? value : undefined, start, end, whole: { start: index, end: end + quote.length } },

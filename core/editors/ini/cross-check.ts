@@ -1,7 +1,7 @@
 /**
- * Compares an edited config.ini with its original, using a reader that is not ours: `ini` from npm.
+ * Compares an edited config.ini with its original, using an independent parser: `ini` from npm.
  *
- * That reader differs from Pegasus in some points:
+ * That parser differs from Pegasus in these ways:
  *
  * - Of two equal keys, the last one counts.
  * - Quotes and backslashes have a meaning, and `^#` has none.
@@ -9,8 +9,8 @@
  * - `[a.b]` lies below `[a]`, so it can hide the key `b` of `[a]`.
  * - `key[]` is an array.
  *
- * So it is not asked for a value, but whether the two texts differ in any key that was not to be changed. The new value
- * is compared only where `ini` has read the old one as Pegasus does.
+ * The parser is therefore used mainly to confirm that no other key has changed. A new value is compared only if `ini`
+ * read the old value the same way as Pegasus.
  */
 import { decode } from "ini";
 import { editNotVerified } from "../errors";
@@ -39,7 +39,9 @@ export function crossCheckWithIni(before: string, after: string, changes: readon
 /** `ini` reads values with these characters differently: as quotes, escapes or comments. */
 const DIALECT = /["'\\#;]/;
 
-/** Every value by its path with dots, as text, since Pegasus has only text. A key without a value is `true`. */
+/**
+ * Maps each dotted path to its value as a string, since Pegasus has only strings. A key without a value maps to `true`.
+ */
 function flatten(value: unknown, path = "", found = new Map<string, string>()): Map<string, string> {
   if (typeof value !== "object" || value === null) return found.set(path, String(value));
   for (const [key, child] of Object.entries(value))

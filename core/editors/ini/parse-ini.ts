@@ -13,31 +13,31 @@ import { malformedIni } from "../errors";
 
 export interface IniEntry {
   readonly key: string;
-  /** As the server sees it. */
+  /** The value as Pegasus reads it, trimmed and unescaped. */
   readonly value: string;
   readonly line: number;
   /** An earlier line of the section has the same key, so the server skips this one. */
   readonly shadowed: boolean;
   readonly keyStart: number;
   readonly keyEnd: number;
-  /** Where `=` is. Undefined for a key without `=`, whose value is empty. */
+  /** The offset of `=`. Undefined for a key without `=`, whose value is empty. */
   readonly equals: number | undefined;
-  /** The value as written, without the space around it. When it is empty, this is the place after `=`. */
+  /** The offset of the raw value, excluding surrounding whitespace. For an empty value, the offset after `=`. */
   readonly valueStart: number;
   readonly valueEnd: number;
-  /** After the line feed, or the end of the text. */
+  /** The offset after the line feed, or the end of the text. */
   readonly lineEnd: number;
 }
 
 export interface IniSection {
   readonly name: string;
   readonly line: number;
-  /** After the line feed of the header, or the end of the text. */
+  /** The offset after the header's line feed, or the end of the text. */
   readonly headerEnd: number;
   readonly entries: readonly IniEntry[];
 }
 
-/** The value that a key gets. */
+/** A request to set a key to a value. */
 export interface IniChange {
   readonly section: string;
   readonly key: string;
@@ -73,7 +73,7 @@ export function parseIni(text: string): IniSection[] {
 }
 
 /**
- * The value that the server reads; undefined when section or key is not there.
+ * Returns the value as Pegasus reads it, or undefined if the section or the key is missing.
  * @throws `ini-malformed`
  */
 export function getIniValue(text: string, section: string, key: string): string | undefined {
@@ -81,7 +81,7 @@ export function getIniValue(text: string, section: string, key: string): string 
   return found?.entries.find((entry) => entry.key === key && !entry.shadowed)?.value;
 }
 
-/** The value that the server reads, from the value as written. */
+/** Converts a raw value into the value that Pegasus reads. */
 export function evaluateIni(raw: string): string {
   const value = trimIni(unescape(raw));
   return value.length > 2 && value.startsWith("%") && value.endsWith("%") ? "" : value;
@@ -100,14 +100,13 @@ interface Growing extends IniSection {
 interface Line {
   /** Counted from 1. */
   readonly number: number;
-  /** Where its content begins and ends, without comment and space around it. */
+  /** The start and end offsets of the line's content, excluding the comment and surrounding whitespace. */
   readonly from: number;
   readonly to: number;
-  /** After the line feed, or the end of the text. */
+  /** The offset after the line feed, or the end of the text. */
   readonly end: number;
 }
 
-/** The lines that have content. */
 function* linesOf(text: string): Generator<Line> {
   for (let start = 0, number = 1; start < text.length; number++) {
     const feed = text.indexOf("\n", start);

@@ -14,14 +14,13 @@ import { type IniChange, type IniEntry, type IniSection, evaluateIni, parseIni, 
 
 export interface IniEdits {
   readonly edits: readonly Edit[];
-  /** For the reviewer: keys that come twice, and placeholders that are replaced. Holds no values. */
+  /** Warnings about duplicate keys and replaced placeholders. They never quote a value. */
   readonly warnings: readonly string[];
 }
 
 /**
- * The edits after which the server reads the wanted values; none when it already does.
- *
- * The result has been read back by our own reader and by npm's `ini`.
+ * Returns the edits that apply the changes, or no edits if the file already has those values. The result is verified
+ * with both `parseIni` and npm's `ini`.
  * @throws `ini-malformed`, `section-not-found`, `value-not-expressible`, `edit-not-verified`
  */
 export function setIniValues(text: string, changes: readonly IniChange[]): IniEdits {

@@ -32,7 +32,7 @@ export function readProperties(text: string): Map<string, string> {
 /** Lines with only a backslash, before a comment or nothing. The library reads them as the beginning of a key. */
 const NO_ENTRY = /^(?:\\(?:\n[ \t\f]*|$))+(?:[#!]|$)/;
 
-/** The library accepts these. */
+/** Detects a malformed `\u` escape, which Java rejects but `dot-properties` accepts. */
 function hasBrokenEscape(written: string): boolean {
   return /\\u(?![0-9a-fA-F]{4})/.test(written.replaceAll("\\\\", "  "));
 }

@@ -23,7 +23,6 @@ export function readText(text: string, element: Element): string {
 
 const OTHER_ENTITY = /&(?!#|(?:amp|lt|gt|quot|apos);)/;
 
-/** Replaces the value of an element that has one. */
 export function replaceText(text: string, element: Element, value: string): Edit {
   const values = pieces(text, element).filter(
     (piece) => piece.kind === "cdata" || trimSpace(text.slice(piece.start, piece.end)) !== "",
@@ -58,7 +57,7 @@ export function spaceBefore(text: string, offset: number): number {
   return at;
 }
 
-/** Keeps the white space at both ends of the place. */
+/** Replaces the text in the range, preserving its leading and trailing whitespace. */
 function replaceInside(text: string, { start, end }: TextRange, content: string): Edit {
   const raw = text.slice(start, end);
   const value = trimSpace(raw);

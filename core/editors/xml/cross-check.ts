@@ -1,8 +1,8 @@
 /**
- * Checks an edit of nodes with a second reader: `xml2js`.
+ * Verifies an edit of nodes with a second parser, `xml2js`.
  *
- * It reads the text before and after the edit, and shares no code with the reader in tree.ts. If a mistake in our code edited
- * the wrong place, the two readers disagree and nothing is written. `xml2js` never writes here, since it would lose
+ * `xml2js` parses the text before and after the edit, and shares no code with tree.ts. If a bug made the editor change
+ * the wrong place, the two parsers disagree and nothing is written. `xml2js` is never used to write, since it drops
  * comments.
  */
 import { isDeepStrictEqual } from "node:util";
@@ -40,11 +40,10 @@ export function crossCheckNodes(
 
 interface PathPart {
   readonly name: string;
-  /** Its number among the siblings of that name, from 0. */
+  /** The zero-based index among siblings of the same name. */
   readonly at: number;
 }
 
-/** From the root down to the element. */
 function pathTo(element: Element): PathPart[] {
   const { parent, name } = element;
   if (!parent) return [{ name, at: 0 }];
@@ -66,13 +65,13 @@ function read(text: string): Reading {
     failed ||= error !== null;
     result = parsed;
   });
-  // Its message is left out: it may quote the file.
+  // The parser's error message is omitted because it may quote the file.
   if (failed || !isReading(result)) throw editNotVerified("xml2js", "text that it cannot read");
   return result;
 }
 
 /**
- * Removes the nodes from what was read, and returns the rest and the nodes (host and port of each).
+ * Removes the ZooKeeper nodes from the parsed document, and returns the remainder and each node's host and port.
  * @param keepShape leaves the nodes in place, without host and port: for an edit that adds and removes none
  */
 function split(

@@ -1,9 +1,9 @@
 /**
  * Finds one ZooKeeper ensemble in a ClickHouse configuration file and reads its nodes.
  *
- * ClickHouse reads `<zookeeper>` and the substitutions of metrika.xml as children of the root. So the path is looked
- * for there first: one file may have both `zookeeper` and `auxiliary_zookeepers/zookeeper`. If it is not there, it is
- * looked for everywhere below. Every child whose name starts with `node` is a node (ZooKeeperArgs: `node`, but also
+ * ClickHouse reads `<zookeeper>` and the substitutions of metrika.xml as children of the root. The path is therefore
+ * resolved from the root first, since a file may have both `zookeeper` and `auxiliary_zookeepers/zookeeper`, and only
+ * then searched for at any depth. Every child whose name starts with `node` is a node (ZooKeeperArgs: `node`, but also
  * `node1`, `node2`). By default its port is 2181 and its `secure` is false.
  */
 import { elementFoundTwice, elementNotFound, MalformedNode, noNodes, nodesElsewhere } from "../errors";
@@ -28,7 +28,7 @@ export interface FoundNode {
 export interface WantedNode {
   readonly host: string;
   readonly port: number;
-  /** If left out, the node at this position keeps its own value. An added node takes it from the last one. */
+  /** If omitted, an existing node keeps its value, and an added node copies the value of the last node. */
   readonly secure?: boolean;
 }
 
@@ -82,7 +82,7 @@ function endsWith(element: Element, names: readonly string[]): boolean {
   return true;
 }
 
-/** Names of everything that looks like an ensemble. The message suggests them. */
+/** Lists the elements that look like ensembles, as suggestions for an error message. */
 function ensembles(root: Element): string[] {
   const found = [...descendants(root)].filter((element) =>
     children(element).some((child) => isNode(child) && children(child).some(({ name }) => name === "host")),
@@ -94,7 +94,7 @@ function ensembles(root: Element): string[] {
 
 const ELSEWHERE = ["incl", "from_zk", "from_env", "remove"];
 
-/** ClickHouse replaces the content of an element that has `incl`, or adds to it. That may also be a parent. */
+/** ClickHouse replaces or extends the content of an element that has `incl`, so the ancestors are checked too. */
 function refuseElsewhere(text: string, element: Element): void {
   for (let at: Element | undefined = element; at; at = at.parent) refuseSubstitution(text, at);
   for (const child of children(element)) {

@@ -5,8 +5,8 @@ import { isNode, readNode } from "./find-ensemble";
 import { children, descendants, parseXml, type Element } from "./tree";
 
 /**
- * The servers of each ensemble, by the path of its element below the root. Nodes that cannot be read are left out:
- * `findEnsemble` says what is wrong with them.
+ * Returns the servers of each ensemble, keyed by the element's path below the root. Malformed nodes are skipped here
+ * and reported by `findEnsemble`.
  * @throws `xml-malformed`
  */
 export function listEnsembles(text: string): Map<string, { host: string; port: number }[]> {

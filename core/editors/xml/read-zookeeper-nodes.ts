@@ -1,6 +1,4 @@
-/**
- * What a ClickHouse configuration file says about one ZooKeeper ensemble.
- */
+/** Reads the settings of one ZooKeeper ensemble from a ClickHouse configuration file. */
 import { type FoundEnsemble, findEnsemble } from "./find-ensemble";
 import { readText } from "./character-data";
 import { children } from "./tree";
@@ -8,9 +6,9 @@ import { children } from "./tree";
 export interface ZooKeeperNode {
   readonly host: string;
   readonly port: number;
-  /** TLS to ZooKeeper. */
+  /** Whether ClickHouse connects to this node over TLS. */
   readonly secure: boolean;
-  /** The `index` attribute. ClickHouse ignores it; people use it. */
+  /** The `index` attribute, which ClickHouse ignores but administrators use to number the nodes. */
   readonly index?: string;
 }
 
@@ -28,8 +26,9 @@ export interface ZooKeeperEnsembleConfig {
 
 /**
  * Reads the nodes of `element`, in file order, and the settings beside them.
- * @param element name or path of the ensemble's element; see {@link findEnsemble} for how it is looked for.
- * @throws `element-not-found`, `element-found-twice`, `element-without-nodes`, `nodes-elsewhere`, MalformedNode, `xml-malformed`
+ * @param element name or path of the ensemble's element; see {@link findEnsemble} for the lookup rules.
+ * @throws `element-not-found`, `element-found-twice`, `element-without-nodes`, `nodes-elsewhere`, MalformedNode,
+ * `xml-malformed`
  */
 export function readZooKeeperNodes(text: string, element: string): ZooKeeperEnsembleConfig {
   const ensemble = findEnsemble(text, element);

@@ -1,12 +1,12 @@
 /**
  * Points one ZooKeeper ensemble of a ClickHouse configuration file at other servers.
  *
- * It edits the text, because every XML writer loses comments or changes white space. Nodes are matched by position. In
- * a node that stays, only host, port and `secure` change. Nodes that are too many are removed, with the white space
- * before them. Nodes that are missing are added as copies of the last one. Nothing outside the named element changes.
+ * The text is edited in place, because XML serializers lose comments or change whitespace. Nodes are matched by
+ * position, and only their host, port and `secure` change. Surplus nodes are removed with their leading whitespace, and
+ * missing nodes are added as copies of the last node. Nothing outside the named element changes.
  *
- * Setting other nodes and then the old ones again gives the old bytes again, if there were not fewer nodes in between,
- * and the old values were plain: no character references, no missing `<port>`, no `<secure>` that was removed.
+ * Setting the original nodes again restores the original bytes, provided that no node was removed in between and that
+ * the original values were plain: no character references, no missing `<port>`, no `<secure>` that was removed.
  */
 import { type Edit, applyEdits } from "../edit";
 import { notExpressible } from "../errors";
@@ -16,10 +16,8 @@ import { DEFAULT_PORT, type FoundNode, type WantedNode, findEnsemble } from "./f
 import { attributeRange, isElement } from "./tree";
 
 /**
- * The edits that make `wanted` the nodes of `element`; none when they already are.
- *
- * The result has been read back by our own reader and by `xml2js`. It has exactly the wanted nodes, and nothing else
- * has changed.
+ * Returns the edits that set the nodes of `element` to `wanted`, or no edits if the nodes already match. Both
+ * `parseXml` and `xml2js` verify that the result has exactly the wanted nodes and no other change.
  * @param element as for `readZooKeeperNodes`.
  * @throws what `readZooKeeperNodes` throws; `value-not-expressible` for an invalid host or port; `edit-not-verified`.
  */

@@ -2,8 +2,8 @@
  * Reads XML with `@rgrove/parse-xml`, into a tree of elements that know their place in the text.
  *
  * A search for `<zookeeper>` would not do: most metrika.xml files have an old ensemble in a comment. Messages name the
- * line but no tag: what looks like a tag may be a part of a password that somebody forgot to escape. The library's own
- * messages quote the file, so they are never passed on.
+ * line but never a tag, because an apparent tag may be part of an unescaped password. The library's own messages quote
+ * the file, so they are never passed on.
  *
  * One kind of well-formed file is refused: the library ends a `<!DOCTYPE` at its first `]>`, even in a comment.
  */
@@ -13,20 +13,20 @@ import { lineAt } from "../text";
 
 export interface TextRange {
   readonly start: number;
-  /** After the last character. */
+  /** The exclusive end offset. */
   readonly end: number;
 }
 
 export interface Attribute {
   readonly name: string;
-  /** With its character references resolved. */
+  /** The value with character references resolved. */
   readonly value: string;
 }
 
 export interface Piece extends TextRange {
   /** `other` is a comment or a processing instruction. */
   readonly kind: "text" | "cdata" | "other";
-  /** With its character references resolved; empty for `other`. An entity that is not predefined stays as it is. */
+  /** The text with character references resolved, or empty for `other`. Custom entities are left unresolved. */
   readonly value: string;
 }
 
@@ -35,16 +35,16 @@ export interface Element extends TextRange {
   readonly attributes: readonly Attribute[];
   readonly parent: Element | undefined;
   readonly content: readonly (Element | Piece)[];
-  /** After the opening tag. */
+  /** The offset after the opening tag. */
   readonly contentStart: number;
   /** Where the closing tag begins; equal to `contentStart` for `<element/>`. */
   readonly contentEnd: number;
 }
 
-/** Code that walks the tree calls itself for each level. */
+/** Limits the nesting depth, because the tree is walked recursively. */
 const DEPTH_LIMIT = 100;
 const TOO_DEEP = `more than ${DEPTH_LIMIT} levels`;
-/** The library knows a byte order mark, but not the three characters that it is when read as Latin-1. */
+/** A UTF-8 byte order mark decoded as Latin-1, which the library does not recognize. */
 const LATIN1_MARK = "\u00ef\u00bb\u00bf";
 
 /** @throws `xml-malformed` with the line of the first mistake. */
@@ -87,7 +87,7 @@ export function attribute(element: Element, name: string): Attribute | undefined
   return element.attributes.find((candidate) => candidate.name === name);
 }
 
-/** Where an attribute's value stands, between its quotes. The library has no offsets for attributes. */
+/** Returns the range of an attribute's value, without the quotes. The library provides no offsets for attributes. */
 export function attributeRange(text: string, element: Element, name: string): TextRange | undefined {
   const tag = text.slice(element.start, element.contentStart);
   const next = /[ \t\r\n]+([^ \t\r\n=]+)[ \t\r\n]*=[ \t\r\n]*(?:"([^"]*)"|'([^']*)')/y;
@@ -119,20 +119,20 @@ function parseRoot(text: string): XmlElement {
       includeOffsets: true,
       preserveCdata: true,
       preserveComments: true,
-      // A DTD may define them. `readText` refuses them in the values that we need.
+      // A DTD may define more entities. `readElementText` refuses them in the values that matter.
       ignoreUndefinedEntities: true,
     });
     if (!root) throw malformedXml(1, "no root element");
     return root;
   } catch (error) {
     if (error instanceof XmlError) throw malformed(text, error);
-    // The library calls itself for each level. The error may come from another realm, so `instanceof` would miss it.
+    // Deep nesting overflows the library's stack. The error may come from another realm, so `instanceof` would miss it.
     if ((error as Error).name === "RangeError") throw malformedXml(1, TOO_DEEP);
     throw error;
   }
 }
 
-/** How the library's message begins, and what we say in its place. */
+/** Maps the start of each library error message to a description that does not quote the file. */
 const MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/^Missing end tag/, "an element that is not closed, or a < that does not start a tag"],
   [/^Unclosed (?:start|end) tag/, "a tag that is not closed"],

@@ -31,7 +31,7 @@ const ELSEWHERE = ["@incl", "@from_zk", "@from_env", "@remove"];
 
 export interface FoundYamlNode {
   readonly map: YAMLMap;
-  /** Whether it is an item of a list. Only an item can be copied or removed. */
+  /** Whether the node is a list item. Only list items can be copied or removed. */
   readonly inList: boolean;
   readonly host: string;
   readonly port: number;
@@ -57,8 +57,8 @@ export function findYamlEnsemble(text: string, path: string): readonly FoundYaml
 }
 
 /**
- * The servers of each ensemble, by the path of its element. Nodes that cannot be read are left out:
- * {@link findYamlEnsemble} says what is wrong with them.
+ * Returns the servers of each ensemble, keyed by the element's path. Malformed nodes are skipped here and reported by
+ * {@link findYamlEnsemble}.
  * @throws `yaml-malformed`
  */
 export function listYamlEnsembles(text: string): Map<string, { host: string; port: number }[]> {
@@ -93,7 +93,7 @@ export function readYaml(text: string): YAMLMap {
   const lines = new LineCounter();
   const document = parseDocument(text, { lineCounter: lines });
   const [error] = document.errors;
-  // Its message is left out: it may quote the file.
+  // The parser's error message is omitted because it may quote the file.
   if (error)
     throw malformedYaml(lines.linePos(error.pos[0]).line, error.code.toLowerCase().replaceAll("_", " "));
   if (!isMap(document.contents)) throw malformedYaml(1, "no mapping at the top");
@@ -136,7 +136,7 @@ function refuseElsewhere(element: string, map: YAMLMap, line: number): void {
   }
 }
 
-/** @param near a line near the node, for the message when it has none of its own */
+/** @param near the line to report if the node has no position of its own */
 function readNode(text: string, value: unknown, near: number): Omit<FoundYamlNode, "inList"> {
   if (!isMap(value)) throw new MalformedNode(near, "a node that is not a mapping of host and port");
   const line = lineAt(text, value.range?.[0] ?? 0);

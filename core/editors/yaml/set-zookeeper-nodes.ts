@@ -1,8 +1,8 @@
 /**
  * Points one ZooKeeper ensemble in a YAML file of ClickHouse at other servers.
  *
- * As in XML, only the characters of hosts and ports are replaced, so that comments, quotes and indentation stay. Nodes
- * that are too many are removed from the list. Nodes that are missing are added as copies of the last one.
+ * As in XML, only the characters of hosts and ports are replaced, so that comments, quotes and indentation stay.
+ * Surplus nodes are removed from the list, and missing nodes are added as copies of the last node.
  */
 import { isDeepStrictEqual } from "node:util";
 import { isMap, type Scalar } from "yaml";
@@ -16,8 +16,8 @@ interface Node {
 }
 
 /**
- * The edits that make `wanted` the nodes of `element`; none when they already are. The result has been read back: it
- * has exactly the wanted nodes, and nothing else has changed.
+ * Returns the edits that set the nodes of `element` to `wanted`, or no edits if the nodes already match. The result is
+ * parsed again to verify that it has exactly the wanted nodes and no other change.
  * @throws what {@link findYamlEnsemble} throws; `value-not-expressible`, `edit-not-verified`
  */
 export function setYamlNodes(text: string, element: string, wanted: readonly Node[]): Edit[] {

@@ -1,7 +1,7 @@
 /**
  * Alerts for an ensemble that does not work: process, quorum, leader, followers, equal data.
  *
- * Each waits longer than a switchover's usual pause. Those that a longer pause would set off are marked `announced`.
+ * Each alert waits longer than a typical write pause. Alerts that a longer pause would trigger are marked `announced`.
  */
 import { RUNNING, type Alert } from "../alert";
 

@@ -41,7 +41,7 @@ export function hostAlerts({ thresholds }: Monitoring): Alert[] {
     {
       // - The trend of six hours, so that one new log file does not count.
       // - Only disks that are half full already, so that a fresh disk does not count.
-      // - Only after three hours in one role, so that the files that a switchover copies do not count.
+      // - Only after three hours in one role, so that the files that a migration copies do not count.
       name: "HostDiskFullWithinADay",
       severity: "warning",
       expr:

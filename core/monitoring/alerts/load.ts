@@ -82,7 +82,7 @@ export function loadAlerts(monitoring: Monitoring): Alert[] {
   ];
 }
 
-/** Needs `metricsProvider.exportJvmInfo`. */
+/** These alerts require `metricsProvider.exportJvmInfo`. */
 export function jvmAlerts({ thresholds }: Monitoring): Alert[] {
   return [
     {
@@ -107,8 +107,8 @@ export function jvmAlerts({ thresholds }: Monitoring): Alert[] {
 }
 
 /**
- * Only on the side that serves, since the cutover itself fills the other one.
- * @param grown.atLeast smaller trees and data do not count: from three znodes to four is a lot, but does not matter
+ * Alerts on growth of the serving side only, since the migration itself fills the other side.
+ * @param options.atLeast the minimum size, because a small tree can grow by a large percentage harmlessly
  */
 function growth(
   name: string,

@@ -42,13 +42,13 @@ export function migrationAlerts(monitoring: Monitoring): Alert[] {
       expr: either('up{job="zookeeper",role="stopped"} == 1', 'zookeeper_srvr_up{role="stopped"} == 1'),
       for: "2m",
       summary:
-        "{{ $labels.host }}: a server of {{ $labels.ensemble }} is running, although it was stopped for the switchover",
+        "{{ $labels.host }}: a server of {{ $labels.ensemble }} is running, although it was stopped for the cutover",
     },
     ...(byText ? textfileAlerts() : []),
   ];
 }
 
-/** With an old text file, the rules above would not fire. */
+/** Watches the textfile itself, because a stale file would keep the other migration alerts from firing. */
 function textfileAlerts(): Alert[] {
   return [
     {

@@ -2,7 +2,7 @@
  * Builds the dashboard in Grafana's format, with Grafana's own SDK.
  *
  * The data source is a variable and the id is empty. So the same file can be imported by hand or provisioned from a
- * folder. The uid is fixed, so that a new export replaces the old dashboard and keeps its address.
+ * directory. The uid is fixed, so that a new export replaces the old dashboard and keeps its address.
  */
 import type { Builder } from "@grafana/grafana-foundation-sdk/cog";
 import { BigValueColorMode } from "@grafana/grafana-foundation-sdk/common";
@@ -31,7 +31,7 @@ export function dashboard(): Dashboard {
   const builder = new DashboardBuilder("ZooKeeper and its migration")
     .uid(DASHBOARD_UID)
     .description(
-      "Health of the ensembles on both sides of a switchover. Written by pulumi-zookeeper: changes made by hand are lost with the next export.",
+      "Health of the ensembles on both sides of a migration. Written by pulumi-zookeeper: changes made by hand are lost with the next export.",
     )
     .tags(["zookeeper", "pulumi-zookeeper"])
     .timezone("browser")
@@ -62,7 +62,7 @@ export function dashboardJson(): string {
   return `${JSON.stringify(dashboard(), undefined, 2)}\n`;
 }
 
-/** Grafana's provisioning file that points at the folder of {@link dashboardJson}. */
+/** Grafana's provisioning file that points at the directory of {@link dashboardJson}. */
 export function dashboardProvider(folder: string): unknown {
   return {
     apiVersion: 1,

@@ -142,7 +142,7 @@ export const ROWS: readonly DashboardRow[] = [
         unit: "wps",
         expr: `zookeeper:writes:rate2m{${S}}`,
         legend: "{{ensemble}}",
-        description: "As on the same weekday before the switchover.",
+        description: "As on the same weekday before the cutover.",
       }),
       line({
         title: "Packets received",

@@ -1,4 +1,4 @@
-/** Makes an HTML page without scripts that loads nothing. Its policy also forbids the browser to do so. */
+/** Renders a self-contained HTML page. Its content security policy forbids scripts and external resources. */
 import type { ComponentChildren } from "preact";
 import { renderToString } from "preact-render-to-string";
 import { STYLE } from "./style";

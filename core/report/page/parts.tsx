@@ -60,7 +60,7 @@ export function Rollback({ until, steps }: { until: string; steps: readonly stri
   );
 }
 
-/** Empty when nobody is named. */
+/** Renders nothing if no on-call contacts are configured. */
 export function OnCall({ people }: { people: readonly Row[] }) {
   return people.length > 0 ? (
     <Section title="On call">

@@ -1,11 +1,11 @@
-/** A plan as an HTML page for reviewers: first the reasons why it cannot be carried out, then its steps. */
+/** Renders a plan as an HTML page for reviewers: first any problems that block it, then its steps. */
 import type { Problem } from "../../engine/errors";
 import type { PlanRow } from "../../engine/plan-text";
 import { WRITES_PAUSE, type Diff, type Row } from "../model";
 import { documentOf } from "./document";
 import { Diffs, Facts, Lines, OnCall, formatTime, Section, Rollback } from "./parts";
 
-/** Also written as JSON next to the page. */
+/** The content of the plan page, which is also written as JSON next to the page. */
 export interface PlanReview {
   /** Name of the migration on the hosts. */
   readonly migration: string;
@@ -14,7 +14,7 @@ export interface PlanReview {
   readonly summary: readonly Row[];
   /** The source, the target, the strategy, and what was found on the hosts. */
   readonly facts: readonly Row[];
-  /** Reasons against the plan. While there is one, nothing is carried out. */
+  /** The problems that block the plan. Nothing runs until the list is empty. */
   readonly refused: readonly Problem[];
   readonly accepted: readonly string[];
   /** The steps, grouped by resource, in their order. */
@@ -42,7 +42,7 @@ export function planPage(review: PlanReview): string {
         {review.refused.length > 0 ? (
           <span class="badge bad">refused</span>
         ) : (
-          <span class="badge good">can be carried out</span>
+          <span class="badge good">checks passed</span>
         )}{" "}
         <span class="soft">Nothing was changed. pulumi up checks the hosts again before it begins.</span>
       </p>

@@ -32,7 +32,7 @@ export function Timeline({ report }: { report: Report }) {
 
 type Scale = (at: string) => number;
 
-/** Where a moment is, in percent of the width. */
+/** Returns a function that maps a timestamp to a percentage of the chart's width. */
 function scaleOf({ from, seconds }: Interval): Scale {
   const length = Math.max(seconds, 0.001) * 1000;
   return (at) => ((Date.parse(at) - Date.parse(from)) / length) * 100;
@@ -69,7 +69,7 @@ function Pause({ pause, scale, height }: { pause: Interval; scale: Scale; height
   );
 }
 
-/** Text that stays inside the picture: on the right side it ends at its place, and does not begin there. */
+/** A label that stays inside the chart, by being right-aligned when it is near the right edge. */
 function Label(props: { at: number; y: number; text: string; className?: string; middle?: boolean }) {
   const { at, y, text, className, middle } = props;
   const anchor = at > 70 ? "end" : middle && at > 30 ? "middle" : "start";

@@ -73,7 +73,7 @@ export const MIGRATION_CASES = [
       description: "somebody started the old server again",
       input: { [series("zookeeper_srvr_up", old1)]: "0x8 1x40" },
       labels: old1,
-      summary: "old1: a server of zk-old is running, although it was stopped for the switchover",
+      summary: "old1: a server of zk-old is running, although it was stopped for the cutover",
     },
     { description: "it stays down", input: { [series("zookeeper_srvr_up", old1)]: "0x40" } },
   ),

@@ -1,4 +1,4 @@
-/** No argument without a test of what happens if it is wrong: see `e2e/wrong-arguments.long.test.ts`. */
+/** Checks that every argument has a test of what happens if it is wrong, in `e2e/wrong-arguments.long.test.ts`. */
 import { z } from "zod";
 import { migrationSchema } from "../../../core/migration/state/schema";
 import { existingEnsembleSchema } from "../../../core/zookeeper/config/args";
@@ -23,7 +23,7 @@ function pathsIn(node: Node, path: readonly string[]): string[] {
   return items ? pathsIn(items, path) : [path.join(".")];
 }
 
-test("every argument is a claim with its mistakes, or a choice", () => {
+test("every argument is listed either as a claim about the hosts, with its mistakes, or as a free choice", () => {
   // A source that we have installed has the arguments of a target.
   const schema = z.object({ ...migrationSchema.shape, source: existingEnsembleSchema });
   const paths = new Set(pathsIn(z.toJSONSchema(schema, { io: "input", unrepresentable: "any" }) as Node, []));

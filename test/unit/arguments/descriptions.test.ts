@@ -19,7 +19,7 @@ function fieldsOf(schema: unknown, path = ""): [string, unknown][] {
 test.each([
   ["a consumer's repointing", repointSchema],
   ["monitoring", monitoringSchema],
-])("the arguments of %s", (_, schema) => {
+])("every argument of %s has a description", (_, schema) => {
   const fields = fieldsOf(schema);
   expect(fields.length).toBeGreaterThan(40);
   const odd = fields.filter(

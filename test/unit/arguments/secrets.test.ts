@@ -1,4 +1,6 @@
-/** Arguments that are always secret are marked as such: plain text, outputs, and those in a map of outputs. */
+/**
+ * Secret arguments are marked as secrets, whether they are passed as plain text, as outputs or inside a map of outputs.
+ */
 import * as pulumi from "@pulumi/pulumi";
 import { migrationSchema } from "../../../core/migration/state/schema";
 import { hideSecrets } from "../../../providers/secrets";

@@ -16,7 +16,7 @@ test("the published checksum is fetched over HTTPS, for a release that is not ol
   expect((await findRelease({}, "3.4.14", get)).version).toBe("3.7.1");
 });
 
-test("a release that is not published, a page without a checksum, and a file that is missing", async () => {
+test("an unpublished release, a page without a checksum and a missing file are refused", async () => {
   await expect(findRelease({ release: "9.9.9" }, undefined, answers(SHA512, 404))).rejects.toThrow(
     "the status 404",
   );

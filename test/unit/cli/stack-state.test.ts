@@ -18,7 +18,7 @@ function state(...names: string[]): string {
   return JSON.stringify({ version: 3, deployment: { resources: [stack, ...migrations] } });
 }
 
-test("the inputs of the migration, with their secrets", () => {
+test("returns the inputs of the migration with their secrets revealed", () => {
   expect(migrationIn(state("zookeeper-data"))).toEqual({
     active: "target",
     consumers: [{ password: "hunter2" }],

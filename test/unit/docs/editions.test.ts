@@ -1,6 +1,7 @@
 /**
  * A Chinese page has the sections of its English page, in the same order, and each section names the same commands,
- * configuration keys, messages and links. So nobody follows an outdated translation. All other words are free.
+ * configuration keys, messages and links. This keeps the translation from going out of date. The remaining prose is not
+ * compared.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

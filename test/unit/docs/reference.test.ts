@@ -9,7 +9,7 @@ test.each(Object.entries(generate()))("%s is as `npm run reference` writes it", 
   expect(readFileSync(join(__dirname, "../../..", file), "utf8")).toBe(text);
 });
 
-test("what an editor accepts, the schemas accept", () => {
+test("the generated TypeScript types are assignable to the schemas' input types", () => {
   // The compiler checks this: `npm run types`.
   const accepted: readonly [
     (written: Ensemble) => EnsembleInput,

@@ -1,4 +1,4 @@
-/** Edits as data, bytes as text, and diffs that show no secret. */
+/** Tests applying edits, decoding bytes, and masking secrets in diffs. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { applyEdits, maskSecrets, unifiedDiff } from "../../../core/editors/edit";
@@ -38,7 +38,7 @@ test.each([
   expect(() => applyEdits("abc", edits)).toThrow("[edits-collide]");
 });
 
-test("bytes that are no UTF-8 take no character above U+00FF", () => {
+test("a file that is not UTF-8 refuses characters above U+00FF", () => {
   const bytes = Buffer.from("k=\xd6\xd0", "latin1");
   expect(decodeText(bytes).encoding).toBe("latin1");
   expect(encodeText(decodeText(bytes)).equals(bytes)).toBe(true);
@@ -47,7 +47,7 @@ test("bytes that are no UTF-8 take no character above U+00FF", () => {
   );
 });
 
-test("a diff as diff -u gives it", () => {
+test("formats a diff like diff -u", () => {
   const before = "1\n2\n3\n4\n5\n6\n7\n8\n9\n10\n11\n12";
   expect(
     unifiedDiff(

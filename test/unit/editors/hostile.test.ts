@@ -1,4 +1,4 @@
-/** Files that are mangled, or made to be slow to read. We refuse them quickly. The typed error contains no secret. */
+/** Mangled files, and files crafted to parse slowly, are refused quickly with a typed error that contains no secret. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
@@ -9,7 +9,7 @@ import { readProperties } from "../../../core/editors/properties/parse-propertie
 import { lineSecrets, xmlSecrets } from "../../../core/editors/secrets";
 import { setZooKeeperNodes } from "../../../core/editors/xml/set-zookeeper-nodes";
 
-test("10 000 mangled files: a typed refusal or a proven edit, within seconds", () => {
+test("10 000 mangled files are each refused with a typed error or edited correctly", () => {
   const xml = readFileSync(join(__dirname, "samples/metrika.xml"), "utf8");
   const ini = readFileSync(join(__dirname, "recorded/pegasus-config.min.ini"), "utf8").slice(1000, 2500);
   const scraps = [

@@ -1,4 +1,4 @@
-/** Pegasus' config.ini by the rules of its own parser, on the real files and on the odd ones. */
+/** Edits Pegasus' config.ini by the rules of its own parser, using the shipped files and unusual variants. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { applyEdits } from "../../../core/editors/edit";
@@ -23,7 +23,7 @@ test.each([
   ["shipped", shipped],
   ["with carriage returns", shipped.replaceAll("\n", "\r\n")],
   ["without a last line feed", shipped.trimEnd()],
-])("hosts_list forward and back, %s: one line differs, then none", (_, text) => {
+])("setting hosts_list and setting it back restores the file: %s", (_, text) => {
   const moved = set(text, "zookeeper", "hosts_list", "zk1:2181,zk2:2181/chroot");
   expect(moved).toBe(text.replace("%{zk.server.list}", "zk1:2181,zk2:2181/chroot"));
   expect(set(moved, "zookeeper", "hosts_list", "%{zk.server.list}")).toBe(text);
@@ -33,14 +33,14 @@ test.each([
   ).toEqual([]);
 });
 
-test("a placeholder that is replaced is worth a warning", () => {
+test("warns when a placeholder is replaced", () => {
   const { warnings } = setIniValues(shipped, [
     { section: "zookeeper", key: "hosts_list", value: "zk1:2181" },
   ]);
   expect(warnings).toEqual([expect.stringContaining("[zookeeper] hosts_list: line 412 held a placeholder")]);
 });
 
-test("missing keys follow the last one of their section, in one place", () => {
+test("missing keys are inserted together after the last key of their section", () => {
   const { edits } = setIniValues(minimal, [
     { section: "meta_server", key: "recover_from_replica_server", value: "true" },
     { section: "meta_server", key: "meta_function_level_on_start", value: "blind" },
@@ -75,13 +75,13 @@ test.each<[string, string, string, string, string, string]>([
     "w",
     "[a]\n__proto__ = w\nk = 2\n",
   ],
-])("sets, with %s", (_, before, section, key, value, after) => {
+])("sets a value in a file with %s", (_, before, section, key, value, after) => {
   const edited = set(before, section, key, value);
   expect(edited).toBe(after);
   expect(getIniValue(edited, section, key)).toBe(value);
 });
 
-test("warns of a double, by lines and without values", () => {
+test("warns about a duplicate key with line numbers and without values", () => {
   const { warnings } = setIniValues("[a]\nk = 1\nk = hidden\n", [{ section: "a", key: "k", value: "3" }]);
   expect(warnings).toEqual(["[a] k: line 2 counts, Pegasus skips line 3"]);
 });
@@ -118,7 +118,7 @@ test("refuses a missing section, and two values for one key", () => {
   expect(() => setIniValues("[a]\n", [change, change])).toThrow("[value-not-expressible]");
 });
 
-test("the other reader sees a change that was not asked for", () => {
+test("the cross-check detects a change that was not requested", () => {
   const change = { section: "a", key: "k", value: "2" };
   expect(() => crossCheckWithIni("[a]\nk=1\nj=1\n", "[a]\nk=2\nj=1\n", [change])).not.toThrow();
   expect(() => crossCheckWithIni("[a]\nk=1\nj=1\n", "[a]\nk=2\nj=3\n", [change])).toThrow(

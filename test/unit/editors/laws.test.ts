@@ -1,6 +1,6 @@
 /**
- * Rules that hold for every file, tested with generated ones: nothing outside the edit changes, the reverse edit
- * restores the file, and every error is a typed refusal.
+ * Property tests on generated files: nothing outside the edit changes, the reverse edit restores the file, and every
+ * error is an `EditError`.
  */
 import fc from "fast-check";
 import { applyEdits } from "../../../core/editors/edit";
@@ -68,7 +68,7 @@ const document = fc
     return { text: before + region + after, before, after, nodes };
   });
 
-test("nodes: only their region changes, they are the wanted ones, and the rollback leads back", () => {
+test("setting XML nodes changes only their region, yields the wanted nodes, and can be reversed", () => {
   fc.assert(
     fc.property(
       document,
@@ -109,7 +109,7 @@ const iniValue = fc.oneof(
   ),
 );
 
-test("ini: the asked key has the asked value, all others keep theirs, and every other line its bytes", () => {
+test("setting an ini key changes only that key's line, and can be reversed", () => {
   const line = fc
     .tuple(
       fc.constantFrom("", "  ", "\t"),

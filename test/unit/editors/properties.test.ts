@@ -1,4 +1,4 @@
-/** zoo.cfg, read as Java does. */
+/** Parses zoo.cfg the same way as `java.util.Properties`. */
 import { readProperties } from "../../../core/editors/properties/parse-properties";
 
 const zooCfg = `# The number of milliseconds of each tick
@@ -16,7 +16,7 @@ tickTime=3000
 
 const read = (text: string) => Object.fromEntries(readProperties(text));
 
-test("reads in file order, the last of two equal keys", () => {
+test("reads entries in file order, and the last duplicate key wins", () => {
   expect([...readProperties(zooCfg)]).toEqual([
     ["tickTime", "3000"],
     ["initLimit", "10"],

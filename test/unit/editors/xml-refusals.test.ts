@@ -1,4 +1,4 @@
-/** What we refuse in ClickHouse's XML, and with which type of error. No refusal contains a secret. */
+/** The ClickHouse XML that the editor refuses, and the code of each error. No error contains a secret. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { applyEdits } from "../../../core/editors/edit";
@@ -56,7 +56,7 @@ test.each<[string, string, string]>([
   expect(() => setZooKeeperNodes(text, "zookeeper", [{ host: "b", port: 2181 }])).toThrow(`[${code}]`);
 });
 
-test("refuses what xml2js cannot read, though we could", () => {
+test("refuses a file that only the cross-check parser cannot read", () => {
   const text = wrap("<node><host>a</host></node><root>&zk;</root>");
   expect(() => setZooKeeperNodes(text, "zookeeper", [{ host: "b", port: 2181 }])).toThrow(
     "[edit-not-verified]",
@@ -92,7 +92,7 @@ test.each<[string, string]>([
   expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow(`line 2: ${found}`);
 });
 
-test("the other reader sees an edit that went elsewhere", () => {
+test("the cross-check detects an edit in the wrong place", () => {
   const edited = applyEdits(metrika, setZooKeeperNodes(metrika, "zookeeper-servers", fresh));
   expect(() => crossCheckNodes({ before: metrika, after: edited }, "zookeeper-servers", fresh)).not.toThrow();
   const wrong = [
@@ -110,7 +110,7 @@ test("the other reader sees an edit that went elsewhere", () => {
     );
 });
 
-test("a password that breaks the file is not told", () => {
+test("a password that breaks the XML is not quoted in the error", () => {
   const broken = ["x<Passw0rd!", "x<Passw0rd>", 'x<Passw0rd a="1" a="2">', "</Passw0rd>", "&Passw0rd"];
   for (const password of broken) {
     const text = metrika.replace("ck:s3cret", password);

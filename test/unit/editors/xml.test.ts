@@ -34,7 +34,7 @@ test("reads nodes in order, and the settings beside them without the identity", 
   });
 });
 
-test("three for three: only host and port change, the same hosts elsewhere in the file do not", () => {
+test("replacing three nodes changes only their hosts and ports, not the same hosts elsewhere in the file", () => {
   const expected = metrika
     .replace("<host>172.26.25.109</host><!-- 机架", "<host>172.26.53.28</host><!-- 机架")
     .replace("172.26.25.110", "172.26.64.167")
@@ -51,7 +51,7 @@ test.each([
   ["a byte order mark", Buffer.concat([Buffer.from([0xef, 0xbb, 0xbf]), sample])],
   ["bytes that are not UTF-8", Buffer.concat([sample, Buffer.from("<!-- \xd6\xd0\xce\xc4 -->", "latin1")])],
   ["both", Buffer.concat([Buffer.from([0xef, 0xbb, 0xbf]), sample, Buffer.from("<!-- \xd6 -->", "latin1")])],
-])("forward, back, forward with %s gives the same bytes", (_, bytes) => {
+])("repointing and reverting a file with %s restores its bytes", (_, bytes) => {
   const to = (nodes: readonly { host: string; port: number }[]) => (from: Buffer) =>
     editBytes(from, (text) => setZooKeeperNodes(text, "zookeeper-servers", nodes));
   const moved = to(fresh)(bytes);
@@ -61,7 +61,7 @@ test.each([
   expect(to(old)(bytes)).toBe(bytes);
 });
 
-test("three to five and back gives the same bytes; new nodes look like the last", () => {
+test("growing from three nodes to five copies the last node, and shrinking again restores the bytes", () => {
   const grown = set(metrika, "zookeeper-servers", five);
   expect(grown).toContain(
     '        <node index="4">\n            <host> zk4 </host>\n            <port>2181</port>\n        </node>\n' +
@@ -71,7 +71,7 @@ test("three to five and back gives the same bytes; new nodes look like the last"
   expect(set(grown, "zookeeper-servers", old)).toBe(metrika);
 });
 
-test("five to three and back keeps comments and gives the same nodes", () => {
+test("shrinking and growing again keeps comments and yields the same nodes", () => {
   const grown = set(metrika, "zookeeper-servers", five);
   const shrunk = set(set(grown, "zookeeper-servers", [fresh[0]!]), "zookeeper-servers", five);
   expect(hosts(shrunk, "zookeeper-servers")).toEqual(five.map(({ host }) => host));
@@ -79,7 +79,7 @@ test("five to three and back keeps comments and gives the same nodes", () => {
   expect(shrunk).toContain("<!-- 机架 A -->");
 });
 
-test("an added node takes neither comments nor settings that are one server's own", () => {
+test("an added node copies neither comments nor server-specific settings", () => {
   const text = wrap(
     "\n  <node><host>a</host> <!-- rack 1 -->\n  <availability_zone>z1</availability_zone></node>\n",
   );
@@ -119,11 +119,11 @@ test("an added node gets the next index, whatever other attributes hold", () => 
   expect(set(wrap(node(9, "a")), "zookeeper", wanted)).toBe(wrap(node(9, "a") + node(10, "b")));
 });
 
-test("secure is added where asked, and taken away again to the same bytes", () => {
+test("secure is added on request, and removing it restores the bytes", () => {
   const secured = set(
     metrika,
     "zookeeper-servers",
-    old.map((node) => ({ ...node, secure: true })),
+    old.map((oldNode) => ({ ...oldNode, secure: true })),
   );
   expect(secured).toContain("<port>2181</port>\n\t    <secure>1</secure>\n\t</node>");
   expect(readZooKeeperNodes(secured, "zookeeper-servers").nodes.every(({ secure }) => secure)).toBe(true);
@@ -158,7 +158,7 @@ test.each([0, 65536, 1.5, NaN])("port %p is refused", (port) => {
   );
 });
 
-test("the recorded config.xml says where its nodes are", () => {
+test("the recorded config.xml is refused with the name of the element that holds its nodes", () => {
   const text = readFileSync(join(__dirname, "recorded/clickhouse-config-18.16.xml"), "utf8");
   expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow("[nodes-elsewhere]");
   expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow(/element "zookeeper-servers"/);
@@ -171,7 +171,7 @@ test("the recorded config.xml says where its nodes are", () => {
   expect(set(moved, "zookeeper", [{ host: "a", port: 2181 }])).toBe(filled);
 });
 
-test("passes over a document type with brackets in quotes and comments", () => {
+test("skips a document type with brackets in quotes and comments", () => {
   const text = `<?xml version="1.0"?>\n<!DOCTYPE clickhouse [<!-- [x], > --><!ELEMENT a (#PCDATA)>]>\n${wrap("<node><host>a</host></node>")}`;
   expect(set(text, "zookeeper", [{ host: "b", port: 2181 }])).toBe(text.replace("<host>a", "<host>b"));
 });

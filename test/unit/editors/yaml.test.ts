@@ -38,7 +38,7 @@ test.each([
   ["items in braces", "zookeeper:\n  node:\n  - {host: a, port: 2181}\n  - {host: b, port: 2181}\nnext: 1\n"],
   ["a file without a last line feed", "zookeeper:\n  node:\n    - host: a\n      port: 2181"],
   ["line feeds of Windows", "zookeeper:\r\n  node:\r\n    - host: a\r\n      port: 2181\r\nnext: 1\r\n"],
-])("%s takes more servers, and fewer", (_, text) => {
+])("nodes can be added to and removed from %s", (_, text) => {
   for (const wanted of [[node("n1"), node("n2", 2182), node("n3"), node("n4")], [node("n1")]])
     expect(findYamlEnsemble(set(text, wanted), "zookeeper")).toMatchObject(wanted);
 });

@@ -19,7 +19,7 @@ test("each problem of a refusal ends with its code, once", () => {
   });
 });
 
-test("a step that fails adds its place and its id, and keeps the code and the problems of the cause", () => {
+test("a failed step adds its host, description and id, and keeps the code and problems of the cause", () => {
   const step = { id: "start zk1", host: "zk1", description: "start" } as Step;
   expect(new StepFailed(step, new Refusal([noJava("zk1")]))).toMatchObject({
     code: "java-missing",
@@ -37,6 +37,6 @@ test.each([
   expect([error.message, error.text]).toEqual([message, text]);
 });
 
-test("a long list is cut", () => {
+test("a long list is truncated", () => {
   expect([2, 3].map((limit) => formatSome(["a", "b", "c"], limit))).toEqual(["a, b and 1 more", "a, b, c"]);
 });

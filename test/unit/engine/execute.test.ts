@@ -1,11 +1,11 @@
-/** The loop that carries out plans: its order, what it trusts, and that a kill at any moment does no harm. */
+/** Tests plan execution: the order of actions, what a resumed run trusts, and that a kill at any moment is harmless. */
 import { MigrationError } from "../../../core/engine/errors";
 import { execute, StepFailed } from "../../../core/engine/execute";
 import { another, begin, handlers, MemoryStore, planOf, Settings, step } from "./scene";
 
 const THREE = planOf([step("a")], [step("b1"), step("b2")], [step("c")]);
 
-test("each step is looked at, applied, looked at again, and every act is announced before", async () => {
+test("each step is journaled, observed, applied and observed again", async () => {
   const [runtime, store] = [new Settings(), new MemoryStore()];
   const execution = await begin(planOf([step("a")]), runtime, store);
   const results = await execute(execution);
@@ -17,7 +17,7 @@ test("each step is looked at, applied, looked at again, and every act is announc
   expect(store.runs[0]).toMatchObject({ outcome: "done", owner: "ana" });
 });
 
-test("the intents of a stage are written before any of its acts, and no stage begins before the last ended", async () => {
+test("a stage's intents are journaled before its steps run, and stages do not overlap", async () => {
   const [runtime, store] = [new Settings(), new MemoryStore()];
   await execute(await begin(THREE, runtime, store));
   const steps = store.entries.map((entry) =>
@@ -29,7 +29,7 @@ test("the intents of a stage are written before any of its acts, and no stage be
   expect(runtime.only("apply").at(-1)).toBe("c");
 });
 
-test("what is already so is not done, and its result is what the look found", async () => {
+test("a step that is already done is not applied, and takes its result from the observation", async () => {
   const [runtime, store] = [new Settings(), new MemoryStore()];
   runtime.values.set("a", "set");
   const execution = await begin(planOf([step("a")]), runtime, store);
@@ -39,7 +39,7 @@ test("what is already so is not done, and its result is what the look found", as
   expect(execution.said).toEqual(["zk1  set a  already done"]);
 });
 
-test("a failure waits for the other steps of its stage, stops what follows, and stands in the journal", async () => {
+test("a failure waits for the other steps of its stage, stops later stages, and is journaled", async () => {
   const [runtime, store] = [new Settings(), new MemoryStore()];
   runtime.failing.add("apply b1");
   await expect(execute(await begin(THREE, runtime, store))).rejects.toThrow("apply b1 failed");
@@ -52,7 +52,7 @@ test("a failure waits for the other steps of its stage, stops what follows, and 
   expect(store.runs[0]?.outcome).toBeUndefined();
 });
 
-test("a step that changes nothing fails with what was seen, an error for users keeps its place and cause", async () => {
+test("a step without effect fails with its observation, and a step's error keeps its host and cause", async () => {
   const idle = { ...handlers, set: { ...handlers["set"]!, apply: async () => undefined } };
   const execution = await begin(planOf([step("a")]), new Settings(), new MemoryStore());
   const error = await execute({ ...execution, handlers: idle }).catch((reason: unknown) => reason);
@@ -70,7 +70,7 @@ test("a step that changes nothing fails with what was seen, an error for users k
   });
 });
 
-test("a step may use what an earlier one left, and nothing that is not there", async () => {
+test("a step can read an earlier step's result, and a missing result or handler throws", async () => {
   const reading = {
     ...handlers,
     read: {
@@ -89,12 +89,12 @@ test("a step may use what an earlier one left, and nothing that is not there", a
   await expect(execute(unknown)).rejects.toThrow('no handler for steps of kind "nobody\'s"');
 });
 
-describe("going on after a kill", () => {
+describe("resuming after a kill", () => {
   // Appends of the plan below: begin; intent a; done a, intents b1 b2; done b1 b2, intent c; done c, end.
   const whole = 5;
 
   test.each(Array.from({ length: whole }, (_, index) => index))(
-    "killed before append %i: everything is done once it was gone on with, and nothing finished is done again",
+    "after a kill before append %i, resuming completes the plan without repeating finished steps",
     async (left) => {
       const [runtime, store] = [new Settings(), new MemoryStore()];
       const execution = await begin(THREE, runtime, store);
@@ -126,13 +126,13 @@ describe("going on after a kill", () => {
     return { runtime, store };
   }
 
-  test("what had to last and does is only looked at", async () => {
+  test("a lasting step that is still in effect is observed but not applied again", async () => {
     const { runtime, store } = await stoppedAfterCopy();
     await execute(another(runtime, store));
     expect(runtime.only("apply")).toEqual(["start"]);
   });
 
-  test("without a host that is out of reach it does not start over: nothing is done, and what to bring about is told", async () => {
+  test("the run refuses to start over while a host is unreachable, changes nothing, and explains what to do", async () => {
     const [runtime, store] = [new Settings(), new MemoryStore()];
     const stops = [step("stop", { lasting: true }), step("stop zk2", { host: "zk2", lasting: true })];
     const plan = planOf(stops, [step("copy")], [step("start")]);
@@ -157,7 +157,7 @@ describe("going on after a kill", () => {
     expect(store.runs[0]?.restarted).toBe(false);
   });
 
-  test("what had to last and no longer does: the run starts over and does not trust its own marks", async () => {
+  test("when a lasting step was reverted, the run starts over and applies every step again", async () => {
     const { runtime, store } = await stoppedAfterCopy();
     runtime.values.delete("stop");
     const execution = another(runtime, store);
@@ -170,23 +170,26 @@ describe("going on after a kill", () => {
   test.each([
     ["before", "apply copy", ["stop", "copy", "start"]],
     ["after", "apply start", ["start"]],
-  ])("what holds until a later step is looked at %s that step began", async (_, failing, applied) => {
-    const plan = planOf([step("stop", { holdsUntil: "start" })], [step("copy")], [step("start")]);
-    const [runtime, store] = [new Settings(), new MemoryStore()];
-    runtime.failing.add(failing);
-    await expect(execute(await begin(plan, runtime, store))).rejects.toThrow(`${failing} failed`);
-    runtime.failing.clear();
-    runtime.notes.length = 0;
-    runtime.values.delete("stop");
-    await execute(another(runtime, store));
-    expect(runtime.only("apply")).toEqual(applied);
-  });
+  ])(
+    "a step that holds until a later step is rechecked only until that step begins (resumed %s it began)",
+    async (_, failing, applied) => {
+      const plan = planOf([step("stop", { holdsUntil: "start" })], [step("copy")], [step("start")]);
+      const [runtime, store] = [new Settings(), new MemoryStore()];
+      runtime.failing.add(failing);
+      await expect(execute(await begin(plan, runtime, store))).rejects.toThrow(`${failing} failed`);
+      runtime.failing.clear();
+      runtime.notes.length = 0;
+      runtime.values.delete("stop");
+      await execute(another(runtime, store));
+      expect(runtime.only("apply")).toEqual(applied);
+    },
+  );
 
   test.each([
     ["has ended", "start", ["start", "ask"]],
     ["still serves", "copy", ["ask"]],
   ])(
-    "a server that was started before and %s: the run goes on from where it must",
+    "if a server that was started earlier %s, the run resumes from the right step",
     async (_, gone, applied) => {
       const plan = planOf(
         [step("copy")],
@@ -206,7 +209,7 @@ describe("going on after a kill", () => {
     },
   );
 
-  test("killed once more after it started over: still nothing from before is trusted", async () => {
+  test("a run that is killed again after starting over still distrusts the first attempt", async () => {
     const { runtime, store } = await stoppedAfterCopy();
     runtime.values.delete("stop");
     store.left = 3; // restarted; intent stop; done stop, intent copy

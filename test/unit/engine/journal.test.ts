@@ -17,7 +17,7 @@ const undoing = (step: string): Event => ({ event: "undoing", step });
 const undone = (step: string): Event => ({ event: "undone", step });
 const finished: Event = { event: "end", outcome: "done" };
 
-test("entries come in any order; runs come oldest first", () => {
+test("runs are returned oldest first, whatever the order of the entries", () => {
   const late = entries("late", [begin, intent("a")], "2026-01-02T04:00:00.000Z");
   const early = entries("early", [begin, intent("a"), done("a"), intent("b"), done("b"), finished]);
   const runs = runsOf([...late, ...early].reverse());
@@ -34,7 +34,7 @@ test("entries come in any order; runs come oldest first", () => {
   );
 });
 
-test("runs are told apart by their numbers, not by clocks: an operator's may be hours ahead", () => {
+test("runs are ordered by number rather than by time, because an operator's clock may be wrong", () => {
   const numbered = (number: number): Event => ({
     event: "begin",
     format: FORMAT,
@@ -50,7 +50,7 @@ test("runs are told apart by their numbers, not by clocks: an operator's may be 
   expect(runs.map(({ id }) => id)).toEqual(["without a number", "second", "third"]);
 });
 
-test("a run whose beginning nobody holds is no run: nothing was done before it was written", () => {
+test("a run without a begin entry is ignored, because nothing happens before that entry is written", () => {
   expect(runsOf(entries("x", [begin, intent("a")]).slice(1))).toEqual([]);
 });
 
@@ -61,7 +61,7 @@ test("a run without an end is unfinished", () => {
   expect([...run!.results.keys()]).toEqual(["a"]);
 });
 
-test("half undone counts as unfinished, with nothing to trust", () => {
+test("a partly undone run is unfinished and has no results", () => {
   const forward = [begin, intent("a"), done("a"), intent("b"), done("b"), finished];
   const [run] = runsOf(entries("x", [...forward, undoing("b"), undone("b"), undoing("a")]));
   expect(run).toMatchObject({ outcome: undefined, restarted: true });
@@ -69,7 +69,7 @@ test("half undone counts as unfinished, with nothing to trust", () => {
   expect(run?.results.size).toBe(0);
 });
 
-test("undone whole", () => {
+test("a fully undone run has no begun steps", () => {
   const all = [begin, intent("a"), done("a"), undoing("a"), undone("a")];
   const [run] = runsOf(entries("x", [...all, { event: "end", outcome: "undone" }]));
   expect(run).toMatchObject({ outcome: "undone", begunSteps: [] });

@@ -8,7 +8,7 @@ import type { Plan } from "../../../core/engine/step";
 import { formatTimeline, timelineOf } from "../../../core/engine/timeline";
 import { planOf, step } from "./scene";
 
-test("numbered; what is the same on several hosts of a stage is one line; hosts are one column", () => {
+test("steps are numbered, hosts form one column, and the same step on several hosts is one line", () => {
   const stop = { description: "stop (follower)", undo: "start" };
   const plan = planOf(
     [step("1", { ...stop, host: "zk1" }), step("2", { ...stop, host: "zk3" })],
@@ -35,19 +35,19 @@ test("the point of no return is a line before its step", () => {
   expect(describeSteps(plan, "-- no rollback --")[1]).toBe("-- no rollback --");
 });
 
-test("the line stands once, however many hosts and stages come after it", () => {
+test("the point of no return is shown only once", () => {
   const past = { pointOfNoReturn: true } as const;
   const plan = planOf([step("1", past), step("2", past)], [step("3", past)]);
   expect(describeSteps(plan).filter((line) => line.startsWith("--"))).toHaveLength(1);
 });
 
-test("more than 99 lines have three digits, none has none", () => {
+test("more than 99 lines are numbered with three digits, and an empty plan has no lines", () => {
   const many = planOf(...Array.from({ length: 100 }, (_, index) => [step(String(index))]));
   expect(describeSteps(many)[0]).toMatch(/^001 /);
   expect(describeSteps(planOf())).toEqual([]);
 });
 
-test("a fingerprint does not know the order of keys, nor keys without a value", () => {
+test("a fingerprint ignores the order of keys and undefined values", () => {
   const object = fc.dictionary(fc.string(), fc.jsonValue({ maxDepth: 2 }));
   fc.assert(
     fc.property(object, (value) => {

@@ -1,6 +1,6 @@
 /**
- * Settings and a journal in memory, for tests of only the loop. They replace the hosts, but cannot show a host that
- * answers late or wrongly.
+ * An in-memory runtime and journal store for testing the engine alone. They stand in for the hosts, but cannot simulate
+ * slow or wrong answers.
  */
 import { HostUnreachable } from "../../../core/engine/errors";
 import type { Execution } from "../../../core/engine/execution";
@@ -32,11 +32,11 @@ export class MemoryStore implements JournalStore {
   }
 }
 
-/** Settings by name. Every touch is noted: `look a`, `apply a`, `undo a`. */
+/** Stores a value for each step, and records every handler call: `observe a`, `apply a`, `undo a`. */
 export class Settings {
   readonly values = new Map<string, string>();
   readonly notes: string[] = [];
-  /** Steps whose apply, or undo, fails. */
+  /** The calls that should fail, such as `apply a` or `undo a`. */
   readonly failing = new Set<string>();
 
   readonly unreachable = new Set<string>();
@@ -50,13 +50,13 @@ export class Settings {
       });
   }
 
-  note(what: "observe" | "apply" | "undo", step: string): void {
-    this.notes.push(`${what} ${step}`);
-    if (this.failing.has(`${what} ${step}`)) throw new Error(`${what} ${step} failed`);
+  note(what: "observe" | "apply" | "undo", stepId: string): void {
+    this.notes.push(`${what} ${stepId}`);
+    if (this.failing.has(`${what} ${stepId}`)) throw new Error(`${what} ${stepId} failed`);
   }
 
   only(what: "observe" | "apply" | "undo"): string[] {
-    return this.notes.filter((note) => note.startsWith(what)).map((note) => note.slice(what.length + 1));
+    return this.notes.filter((call) => call.startsWith(what)).map((call) => call.slice(what.length + 1));
   }
 }
 
@@ -96,7 +96,7 @@ export function planOf(...stages: readonly (readonly Step[])[]): Plan {
   };
 }
 
-/** A run as we read it from a journal. Nothing has begun yet, except what `told` says. */
+/** Builds a run in which no step has begun, unless `overrides` says otherwise. */
 export function runWith(told: Partial<Run> = {}): Run {
   return {
     id: "run-1",
@@ -134,7 +134,7 @@ export async function begin(
   return { plan, runtime, handlers, journal, said, progress: { say: (line) => said.push(line) } };
 }
 
-/** Another process that continues the run in the journal. */
+/** Prepares to resume the journaled run, as a new process would. */
 export function another(
   runtime: Settings,
   store: MemoryStore,

@@ -1,4 +1,4 @@
-/** A step whose undo decides whether anything may be undone. */
+/** Tests guard steps, whose undo decides whether the rest of the run may be undone. */
 import { MigrationError } from "../../../core/engine/errors";
 import { execute, isPastReturn } from "../../../core/engine/execute";
 import { CannotUndo, undoRun } from "../../../core/engine/undo";
@@ -36,14 +36,14 @@ beforeEach(() => {
   [runtime, store, verdict] = [new Settings(), new MemoryStore(), undefined];
 });
 
-test("is undone first, as the preview says", async () => {
+test("a guard is undone first, as the preview shows", async () => {
   await run();
   expect(describeUndo(store.runs[0]!).map((line) => line.split(" ").at(-1))).toEqual(["guard", "b", "a"]);
   await undo();
   expect(runtime.only("undo")).toEqual(["guard", "b", "a"]);
 });
 
-test("that finds something to lose leaves the run as it was, and past its point of no return", async () => {
+test("a guard that detects data loss leaves the run unchanged and past its point of no return", async () => {
   await run();
   const { results } = store.runs[0]!;
   verdict = new MigrationError("fake-failure", "cannot tell");
@@ -58,7 +58,7 @@ test("that finds something to lose leaves the run as it was, and past its point 
   expect(isPastReturn(store.runs[0]!)).toBe(true);
 });
 
-test("that objects after another guard has passed leaves both guards as they were", async () => {
+test("a guard that objects after another guard has passed leaves both guards unchanged", async () => {
   const twoGuards = planOf(
     [step("first guard", { guardsUndo: true })],
     ...plan.stages.map(({ steps }) => steps),
@@ -72,7 +72,7 @@ test("that objects after another guard has passed leaves both guards as they wer
   expect(store.runs[0]).toMatchObject({ isUndoing: false, kept: true, results });
 });
 
-test("keeps a run from starting over, which then goes on where it was", async () => {
+test("a guard prevents a run from starting over, and the run then resumes where it stopped", async () => {
   runtime.failing.add("apply b");
   await expect(run()).rejects.toThrow();
   runtime.failing.clear();
@@ -85,7 +85,7 @@ test("keeps a run from starting over, which then goes on where it was", async ()
   expect(runtime.only("apply")).toEqual(["a", "guard", "b", "b"]);
 });
 
-test("gives way if the loss is accepted, and says what it has found", async () => {
+test("a guard is overridden if data loss is accepted, and its objection is logged", async () => {
   await run();
   verdict = new CannotUndo("fake-failure", "written");
   const execution = next({ acceptDataLoss: true });

@@ -1,4 +1,4 @@
-/** Undoes a run along its journal: the latest step first, past every failure, and again until nothing is left. */
+/** Tests undoing a run from its journal: in reverse order, continuing past failures, and repeatable until complete. */
 import fc from "fast-check";
 import { HostUnreachable, isTakenOut, UnknownHost, MigrationError } from "../../../core/engine/errors";
 import { execute, isPastReturn } from "../../../core/engine/execute";
@@ -13,7 +13,7 @@ async function done() {
   return { runtime, store };
 }
 
-test("undoes what was begun, latest first, and leaves what has no rollback", async () => {
+test("undoes the begun steps in reverse order, and skips steps without an undo", async () => {
   const { runtime, store } = await done();
   const execution = another(runtime, store);
   await undoRun(execution.earlier, execution);
@@ -23,7 +23,7 @@ test("undoes what was begun, latest first, and leaves what has no rollback", asy
   expect(execution.said[0]).toMatch(/^zk1 {2}unset c {2}\d/);
 });
 
-test("what was done side by side is undone side by side: servers that only start together would wait for ever", async () => {
+test("concurrent steps are undone concurrently, because servers that need a quorum would wait forever", async () => {
   const { runtime, store } = await done();
   const { earlier, ...execution } = another(runtime, store);
   const set = execution.handlers["set"]!;
@@ -50,7 +50,7 @@ test("a step that was only intended is undone too: it may have been half done", 
   expect(runtime.only("undo")).toEqual(["b1", "b2", "a"]);
 });
 
-test("goes on after a failure, tells all of them, and does the rest the next time", async () => {
+test("continues after a failure, reports every failure, and undoes the rest on the next attempt", async () => {
   const { runtime, store } = await done();
   runtime.failing.add("undo b2").add("undo a");
   const execution = another(runtime, store);
@@ -70,7 +70,7 @@ test("goes on after a failure, tells all of them, and does the rest the next tim
   expect(store.runs[0]?.outcome).toBe("undone");
 });
 
-describe("what a host that never comes back cannot undo", () => {
+describe("an undo that fails because its host is permanently gone", () => {
   const failing = async (id: string, error: Error) => {
     const { runtime, store } = await done();
     const { earlier, ...execution } = another(runtime, store);
@@ -84,7 +84,7 @@ describe("what a host that never comes back cannot undo", () => {
     return { runtime, store, undoWith, said: execution.said };
   };
 
-  test("stays where its handler says so, once all else is undone; the run has ended then", async () => {
+  test("is skipped if the handler allows it, after all other steps are undone, and the run ends", async () => {
     const { runtime, store, undoWith, said } = await failing(
       "b2",
       new MigrationError("fake-failure", "zk1: no route"),
@@ -99,7 +99,7 @@ describe("what a host that never comes back cannot undo", () => {
     expect(said.at(-1)).toBe("zk1  could not unset b2; continuing without it: zk1: no route [fake-failure]");
   });
 
-  test("is a failure where its handler says that it may not stay, with the two ways out", async () => {
+  test("fails the undo if the handler does not allow skipping, and names both options", async () => {
     const { store, undoWith } = await failing(
       "b2",
       new HostUnreachable("zk1", { code: "ssh-unreachable", reason: "no route", fix: "Start it." }),
@@ -111,7 +111,7 @@ describe("what a host that never comes back cannot undo", () => {
     expect(store.runs[0]?.outcome).toBeUndefined();
   });
 
-  test("is a failure, with its own reason, where nobody can be asked whether it may stay", async () => {
+  test("fails with the original reason if the check for skipping fails too", async () => {
     const { store, undoWith } = await failing("b2", new MigrationError("fake-failure", "zk1: no route"));
     const asked = undoWith(async () => {
       throw new MigrationError("fake-failure", "zk9: no way to ask");
@@ -125,7 +125,7 @@ describe("what a host that never comes back cannot undo", () => {
     await expect(bug).rejects.toThrow(TypeError);
   });
 
-  test("is a failure on a host that nobody declares, unless its handler says that it may stay", async () => {
+  test("fails on an undeclared host, unless the handler allows skipping", async () => {
     const gone = await failing("b2", new UnknownHost("zk1", ["zk2"]));
     await expect(gone.undoWith(undefined)).rejects.toThrow("zk1: found no host of that name");
     const taken = await failing("b2", new UnknownHost("zk1", ["zk2"]));
@@ -137,7 +137,7 @@ describe("what a host that never comes back cannot undo", () => {
   });
 });
 
-test("a rollback that was interrupted goes by what the steps had found, as it did the first time", async () => {
+test("an interrupted undo sees the same step results when it is repeated", async () => {
   const { runtime, store } = await done();
   const seen: unknown[] = [];
   const undoOnce = async () => {
@@ -156,7 +156,7 @@ test("a rollback that was interrupted goes by what the steps had found, as it di
   expect(seen).toEqual([{ made: "a" }, { made: "a" }]);
 });
 
-test("a run that is half undone can be gone on with: everything is done again", async () => {
+test("resuming a partly undone run applies every step again", async () => {
   const { runtime, store } = await done();
   store.left = 3; // undoing c, undone c, undoing b1 and b2
   const execution = another(runtime, store);
@@ -168,7 +168,7 @@ test("a run that is half undone can be gone on with: everything is done again", 
   expect(store.runs[0]?.outcome).toBe("done");
 });
 
-test("past the point of no return once that step was intended", async () => {
+test("a run is past the point of no return once that step's intent is journaled", async () => {
   const plan = planOf([step("a")], [step("b", { pointOfNoReturn: true })]);
   const [runtime, store] = [new Settings(), new MemoryStore()];
   runtime.failing.add("apply a");
@@ -180,7 +180,7 @@ test("past the point of no return once that step was intended", async () => {
   expect(isPastReturn(store.runs[0]!)).toBe(true);
 });
 
-test("whatever the plan, and wherever it was killed: gone on with it is done, undone it never was", async () => {
+test("any plan killed at any point can be resumed to completion or undone completely", async () => {
   const stages = fc.array(fc.array(fc.boolean(), { minLength: 1, maxLength: 3 }), {
     minLength: 1,
     maxLength: 5,

@@ -6,7 +6,7 @@ const HOUR_MS = 3_600_000;
 
 afterEach(() => jest.useRealTimers());
 
-test("the clock jumps ahead: what takes a few looks is still waited for", async () => {
+test("a wait is not cut short when the clock jumps ahead", async () => {
   let looks = 0;
   const observe = async () => {
     setOperatorClock(HOUR_MS * looks++);
@@ -15,7 +15,7 @@ test("the clock jumps ahead: what takes a few looks is still waited for", async 
   expect(await waitFor(observe, { timeoutMs: 60_000, everyMs: 1 })).toEqual({ done: true, found: "look 4" });
 });
 
-test("the clock jumps back: the bound stays as it was", async () => {
+test("a wait is not extended when the clock jumps back", async () => {
   let looks = 0;
   const observe = async () => {
     setOperatorClock(-HOUR_MS * looks++);

@@ -1,4 +1,4 @@
-/** What servers and shells print, mangled. */
+/** Fuzzes the parsers of server and shell output with mangled recordings. */
 import { parseCons, parseMntr, parseSrvr } from "../../../core/zookeeper/protocol/four-letter-words";
 import { judge } from "../../../core/zookeeper/protocol/four-letter-words/ask";
 import { readApps } from "../../../core/consumers/pegasus/read/apps";
@@ -25,7 +25,9 @@ test.each([
   ["mntr", parseMntr],
   ["cons", parseCons],
   ["any", judge],
-])("four-letter word: %s", (_, parse: (text: string) => unknown) => survives(mangled(WORDS), parse));
+])("mangled four-letter-word output is parsed or refused: %s", (_, parse: (text: string) => unknown) =>
+  survives(mangled(WORDS), parse),
+);
 
 test.each<[string, (body: string) => unknown]>([
   ["ls", readApps],
@@ -35,7 +37,7 @@ test.each<[string, (body: string) => unknown]>([
   ["set_meta_level", readSetMetaLevel],
   ["nodes", readNodes],
   ["recover", readRecover],
-])("the Pegasus shell's answer to %s", (_, read) =>
+])("the Pegasus shell's mangled answer to %s is parsed or refused", (_, read) =>
   survives(mangled(SHELL), (stdout) => readShell({ code: 0, stdout, stderr: "" }, read)),
 );
 
@@ -43,7 +45,7 @@ test.each<[string, (body: string) => unknown]>([
   ["config", readConfigOption],
   ["cluster", readClusterInfo],
   ["apps", readApps],
-])("a Pegasus server's HTTP answer to %s", (_, read) =>
+])("a Pegasus server's mangled HTTP answer to %s is parsed or refused", (_, read) =>
   survives(mangled(REPLIES.map(({ body }) => body)), (body) =>
     readHttp({ status: 200, headers: {}, body }, read),
   ),

@@ -1,4 +1,6 @@
-/** A stack's configuration that is wrong in every way. We get problems that name the argument, and no exception. */
+/**
+ * Fuzzes the argument schemas. Invalid arguments must yield problems that name the argument, and never an exception.
+ */
 import fc from "fast-check";
 import { readArguments } from "../../../core/arguments/read";
 import { migrationSchema, repointSchema } from "../../../core/migration/state/schema";
@@ -72,7 +74,7 @@ test.each([
   ["an ensemble", ensembleSchema, ensembleInput()],
   ["a migration", migrationSchema, migration],
   ["a consumer", repointSchema, { consumer: { name: "ck", ...migration.consumers.ck }, migration }],
-] as const)("arguments of %s", (_, schema, sample) =>
+] as const)("mutated arguments of %s are accepted or yield readable problems", (_, schema, sample) =>
   survives(fc.oneof({ weight: 9, arbitrary: spoilt(sample) }, anything), (value) => {
     const read = readArguments(schema, value);
     if ("args" in read) return;
@@ -80,7 +82,7 @@ test.each([
     for (const { where, found, expected, fix } of read.problems) {
       expect([typeof where, found, expected, fix].every((part) => part !== "")).toBe(true);
       expect(`${found} ${expected} ${fix}`).not.toMatch(/\[object Object\]|undefined$/);
-      // The schema library's own messages.
+      // Zod's own messages must never reach the user.
       expect(`${found} ${expected}`).not.toMatch(
         /Invalid (input|string|key|option)|Too (small|big)|received /,
       );

@@ -1,4 +1,4 @@
-/** Mangled configuration files. A second reader proves the edit, or we refuse it and name the place. */
+/** Fuzzes the editors. Each edit of a mangled file is either verified by a second parser or refused. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { applyEdits, maskSecrets } from "../../../core/editors/edit";
@@ -18,26 +18,26 @@ const YAML = [
 const INI = [read("editors/recorded/pegasus-config.min.ini").slice(0, 2_500)];
 const CFG = [read("zookeeper/golden/zoo.cfg"), read("zookeeper/golden/log4j.properties")];
 
-test("metrika.xml", () =>
+test("a mangled metrika.xml is edited or refused", () =>
   survives(mangled(XML), (text) => {
     maskSecrets(text, xmlSecrets);
     readZooKeeperNodes(text, "zookeeper-servers");
     applyEdits(text, setZooKeeperNodes(text, "zookeeper-servers", [{ host: "zk1", port: 2181 }]));
   }));
 
-test("zookeeper.yaml", () =>
+test("a mangled zookeeper.yaml is edited or refused", () =>
   survives(mangled(YAML), (text) => {
     maskSecrets(text, lineSecrets);
     applyEdits(text, setYamlNodes(text, "zookeeper", [{ host: "zk1", port: 2181 }]));
   }));
 
-test("config.ini", () =>
+test("a mangled config.ini is edited or refused", () =>
   survives(mangled(INI), (text) => {
     maskSecrets(text, lineSecrets);
     applyEdits(text, setIniValues(text, [{ section: "core", key: "tool", value: "x" }]).edits);
   }));
 
-test("zoo.cfg and log4j.properties", () =>
+test("a mangled zoo.cfg or log4j.properties is parsed or refused", () =>
   survives(mangled(CFG), (text) => {
     readProperties(text);
   }));

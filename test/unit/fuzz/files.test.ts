@@ -1,4 +1,4 @@
-/** Damaged ZooKeeper files: a verdict that says what is broken, or BrokenFile, without more memory than a chunk. */
+/** Fuzzes the readers of ZooKeeper's data files, which must report the damage or throw a user-facing error. */
 import { judgeLog } from "../../../core/zookeeper/protocol/files/log";
 import { describeSnapshot, refitSnapshot } from "../../../core/zookeeper/protocol/files/refit-snapshot";
 import { judgeSnapshot } from "../../../core/zookeeper/protocol/files/snapshot";
@@ -14,19 +14,19 @@ const LOGS = [recorded("3.4.14", "log.1"), recorded("3.4.14", "log.41"), recorde
   withoutPadding,
 );
 
-test("snapshots are judged", () =>
+test("a damaged snapshot is checked without crashing", () =>
   survives(mangledBytes(SNAPSHOTS), (bytes) => judgeSnapshot("snapshot.39", inChunks(bytes, 1000))));
 
-test("snapshots are described", () =>
+test("a damaged snapshot is described or refused", () =>
   survives(mangledBytes(SNAPSHOTS), (bytes) => describeSnapshot("snapshot.39", inChunks(bytes, 1000))));
 
-test("snapshots are rewritten", () =>
+test("a damaged snapshot is rewritten or refused", () =>
   survives(mangledBytes(SNAPSHOTS), async (bytes) => {
     const fit = refitSnapshot("snapshot.39", inChunks(bytes, 1000));
     for await (const _ of fit.bytes);
   }));
 
-test("logs are judged", () =>
+test("a damaged transaction log is checked without crashing", () =>
   survives(mangledBytes(LOGS), (bytes) => judgeLog("log.1", inChunks(bytes, 1000))));
 
 /** A server fills its log with zeros ahead of what it writes. The tests need not read all of them. */

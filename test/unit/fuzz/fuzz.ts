@@ -1,5 +1,5 @@
 /**
- * Hostile input. Whatever arrives is read, or refused with an error that users may see, within a time limit.
+ * Fuzzing helpers. Any input must be either parsed or refused with a user-facing error, within a time limit.
  *
  * `npm run fuzz` tries 10 000 cases of each kind, with its own seed, which it prints. The unit tests try only some.
  */
@@ -14,7 +14,7 @@ const CASE_WITHIN_MS = 20_000;
 
 jest.setTimeout(CASE_WITHIN_MS + RUNS * 100);
 
-/** Calls `act` with many inputs. It may return or refuse, and nothing else. */
+/** Calls `action` with many generated inputs, and fails if it times out or throws anything but a user-facing error. */
 export async function survives<T>(input: fc.Arbitrary<T>, act: (input: T) => unknown): Promise<void> {
   let cases = 0;
   await fc.assert(
@@ -61,7 +61,7 @@ export function mangled(corpus: readonly string[]): fc.Arbitrary<string> {
     );
 }
 
-/** The same for bytes: some overwritten, some cut out, the end cut off. */
+/** Generates binary recordings in which bytes are overwritten, inserted or removed, or the end is truncated. */
 export function mangledBytes(corpus: readonly Buffer[]): fc.Arbitrary<Buffer> {
   const hit = fc.record({
     at: fc.double({ min: 0, max: 1, noNaN: true }),

@@ -7,7 +7,7 @@ const json = JSON.parse(dashboardJson()) as Dashboard;
 const panels = json.panels ?? [];
 const charts = ROWS.flatMap((row) => row.charts);
 
-test("it can be imported and provisioned: no id, a fixed uid, the data source a variable", () => {
+test("the dashboard can be imported and provisioned: it has no id, a fixed uid and a variable data source", () => {
   expect(json.id ?? null).toBeNull();
   expect(json.uid).toBe(DASHBOARD_UID);
   expect(json.schemaVersion).toBeGreaterThan(35);
@@ -17,7 +17,7 @@ test("it can be imported and provisioned: no id, a fixed uid, the data source a 
   ]);
 });
 
-test("every row and chart is there, with a query and a word on what is healthy", () => {
+test("every row and chart is present, with a query and a description of healthy values", () => {
   expect(panels.filter(({ type }) => type === "row").map(({ title }) => title)).toEqual(
     ROWS.map(({ title }) => title),
   );
@@ -34,7 +34,7 @@ test("every row and chart is there, with a query and a word on what is healthy",
   }
 });
 
-test("no two charts lie on each other, and none leaves the page", () => {
+test("no two charts overlap, and every chart fits the page", () => {
   const cells = new Set<string>();
   for (const { gridPos, title } of panels) {
     if (!gridPos) throw new Error(`${title ?? "a panel"} has no place`);

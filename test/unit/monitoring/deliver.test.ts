@@ -23,13 +23,13 @@ test("writes what differs, checks before it reloads, and says what changed", asy
   expect(host.log).toEqual([CHECK, "mkdir /etc/prometheus/zookeeper/rules", `write ${RULES}`, CHECK, RELOAD]);
 });
 
-test("what is for the ZooKeeper hosts, and a prometheus.yml that nobody reads, are not delivered", async () => {
+test("the textfile collector's files and an unused prometheus.yml are not delivered", async () => {
   const host = new HostOfAMap({ [CONFIG]: "c" });
   await deliverMonitoring(host.access(), FILES);
   expect([...host.files.keys()].sort()).toEqual([CONFIG, RULES, TARGETS].sort());
 });
 
-test("our own prometheus.yml is delivered where it is the one that is read", async () => {
+test("the generated prometheus.yml is delivered if it is the main configuration", async () => {
   const own = "/etc/prometheus/zookeeper/prometheus.yml";
   const host = new HostOfAMap({});
   await deliverMonitoring(host.access(), FILES, { config: own, reload: ["kill", "-HUP", "7"] });
@@ -39,7 +39,7 @@ test("our own prometheus.yml is delivered where it is the one that is read", asy
   expect(host.log.filter((entry) => entry.startsWith("promtool"))).toHaveLength(1);
 });
 
-test("nothing differs: still checked and reloaded, for the last run may have been cut off", async () => {
+test("unchanged files are still checked and reloaded, because the last run may have been interrupted", async () => {
   const host = new HostOfAMap({ [CONFIG]: "c", [RULES]: "new rules", [TARGETS]: "new targets" });
   expect(await deliverMonitoring(host.access(), FILES)).toEqual({ changed: [] });
   expect(host.log).toEqual([CHECK, CHECK, RELOAD]);
@@ -74,7 +74,7 @@ test("a configuration that does not lead to our rules is refused with the lines 
   expect([...host.files.keys()]).toEqual([CONFIG]);
 });
 
-test("a reload that fails takes the files back and reloads once more", async () => {
+test("a failed reload restores the previous files and reloads again", async () => {
   const host = new HostOfAMap(
     { [CONFIG]: "c", [RULES]: "old rules" },
     { [RELOAD]: [{ code: 1, stdout: "", stderr: "no such unit" }] },
@@ -84,7 +84,7 @@ test("a reload that fails takes the files back and reloads once more", async () 
   expect(host.log.filter((entry) => entry === RELOAD)).toHaveLength(2);
 });
 
-test("when the rollback fails too, both causes and the paths are said", async () => {
+test("if restoring fails too, the error gives both causes and the paths", async () => {
   const host = new HostOfAMap(
     { [CONFIG]: "c" },
     {

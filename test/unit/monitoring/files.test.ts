@@ -23,7 +23,7 @@ test("servers with a metrics port and all hosts are targets, with the labels tha
   expect(yaml(both, "targets/zookeeper-hosts.yml")).toHaveLength(4);
 });
 
-test("a switchover changes the targets and nothing else", () => {
+test("a cutover changes only the target files", () => {
   const after: MonitoringArgs = {
     ...both,
     old: { ...both.old!, role: "stopped" },
@@ -53,7 +53,7 @@ test("every alert has a severity, a summary, a link, and who is on call", () => 
   }
 });
 
-test("a side that nothing watches is said, and brings no rules that could never fire", () => {
+test("an unmonitored side is reported, and gets no rules that could never fire", () => {
   const blind: MonitoringArgs = {
     ...both,
     new: { ...both.new, metrics: { kind: "none" }, nodeExporter: false },
@@ -64,7 +64,7 @@ test("a side that nothing watches is said, and brings no rules that could never 
   expect(unwatched(both)).toEqual([]);
 });
 
-test("rules about the JVM need its numbers, those about text files a text file", () => {
+test("JVM rules need JVM metrics, and textfile rules need a textfile side", () => {
   const names = (args: MonitoringArgs) => alertRules(args).map(({ alert }) => alert);
   const without: MonitoringArgs = {
     ...both,
@@ -86,7 +86,7 @@ test("the hosts of a textfile side get the script and their own line for cron", 
   ]);
 });
 
-describe("refused, all problems at once", () => {
+describe("invalid arguments are refused with all their problems", () => {
   const place = (args: MonitoringArgs): string[] => {
     try {
       monitoringFiles(args);

@@ -16,14 +16,14 @@ describe.each(["3.7.1", "3.6.3"])("ZooKeeper %s", (version) => {
     ...BY_PROMETHEUS,
     ...RECORDED,
   ]);
-  test.each(QUERIES)("%s asks only for what is there", (_place, expr) => {
+  test.each(QUERIES)("%s uses only metrics that exist", (_place, expr) => {
     const names = namesIn(expr);
     expect(names).not.toEqual([]);
     expect(names.filter((name) => !known.has(name))).toEqual([]);
   });
 });
 
-test("a name that no server has is found", () => {
+test("a metric that no server exports is detected", () => {
   const known = recordedNames("zookeeper-3.7.1-leader.prom");
   expect(
     namesIn('sum by (ensemble) (rate(zk_no_such_metric{role="serving"}[5m])) > 0').filter(
@@ -32,7 +32,7 @@ test("a name that no server has is found", () => {
   ).toEqual(["zk_no_such_metric"]);
 });
 
-test("the gauges by which a serving server and a leader are told are gone where they should be", () => {
+test("only a serving server exports quorum_size, and only a leader exports leader_uptime", () => {
   expect(recordedNames("zookeeper-3.7.1-no-quorum.prom").has("quorum_size")).toBe(false);
   expect(recordedNames("zookeeper-3.7.1-follower.prom").has("quorum_size")).toBe(true);
   expect(recordedNames("zookeeper-3.7.1-follower.prom").has("leader_uptime")).toBe(false);

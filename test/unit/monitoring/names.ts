@@ -1,5 +1,5 @@
 /**
- * Names of metrics: those in a query, by Prometheus's own grammar, and those in a recording.
+ * Extracts metric names from queries, using Prometheus's own grammar, and from recordings.
  *
  * The recordings (recorded/) are what the metrics ports of real servers and of a real node exporter answered under
  * load. There is one for each state in which the answers differ: leading, following, and without quorum.

@@ -1,6 +1,6 @@
 /**
  * What this release writes to journals and to Pulumi's state. If a snapshot changes a name or shape that has been
- * released, raise `FORMAT` or `SCHEMA_VERSION`. To regenerate: `npm run test:unit -- pinned -u`.
+ * released, raise `JOURNAL_FORMAT` or `SCHEMA_VERSION`. To regenerate: `npm run test:unit -- pinned -u`.
  */
 import { PHASE_NAMES, stepsOf } from "../../../core/engine/step";
 import { FORMAT, toStored } from "../../../core/engine/stored-plan";

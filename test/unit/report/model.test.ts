@@ -66,7 +66,7 @@ test("the page writes what was compared in words, and a zxid as ZooKeeper's logs
   expect(page).toContain(">0x100000bba<");
 });
 
-test("a move that was undone: what failed, what was undone, and nothing proven", () => {
+test("an undone move shows the failed and undone steps, and no verifications", () => {
   const report = reportOf([undone], [], { ...context, error: "no space left" });
   expect(report.outcome).toBe("undone");
   expect(report.runs[0]?.steps.map(({ state }) => state)).toEqual(["undone", "undone", "failed"]);
@@ -74,7 +74,7 @@ test("a move that was undone: what failed, what was undone, and nothing proven",
   expect(report.verifications).toEqual([]);
 });
 
-test("secret arguments are struck out of every text, a key line by line", () => {
+test("secret arguments are redacted from every text, including single lines of a key", () => {
   const hosts = {
     a: { connection: { password: "hunter22", privateKey: "-----BEGIN\nAAAAsecretline\n-----END" } },
   };

@@ -4,7 +4,7 @@ import { refusal, review } from "./sample";
 
 const titles = (text: string) => text.split("\n").filter((line) => /^\S/.test(line));
 
-test("everything that a reviewer must know, then the steps, the diffs and the rollback", () => {
+test("the summary and warnings come first, followed by the steps, the diffs and the rollback", () => {
   const text = planText({ ...review, accepted: ["acceptForeignClients: clients are cut off"] });
   const [move, repointing] = review.chapters;
   expect(titles(text)).toEqual([
@@ -23,7 +23,7 @@ test("everything that a reviewer must know, then the steps, the diffs and the ro
   for (const warning of review.warnings) expect(text).toContain(`  ${warning}\n`);
 });
 
-test("what was refused comes first, and nothing is said of steps that there are not", () => {
+test("a refused plan shows its problems first and has no step sections", () => {
   const text = planText({ ...review, refused: [refusal], chapters: [], diffs: [], pause: undefined });
   expect(titles(text)).toEqual([review.title, "Refused", "Warnings", "Details", "The rollback"]);
   expect(text).toContain(`${refusal.where}: found ${refusal.found}; expected ${refusal.expected}.`);

@@ -16,7 +16,7 @@ interface Planned extends Partial<Step> {
   readonly phase: Phase;
   readonly host: string;
   readonly description: string;
-  /** Seconds that it takes. */
+  /** The step's duration in seconds. */
   readonly takes: number;
   readonly found?: string;
   readonly result?: JsonObject;
@@ -198,7 +198,7 @@ export const repointed = sampleRun(
   "2026-11-28T01:10:37.500Z",
 );
 
-/** A move whose fold failed, with everything undone. */
+/** A move whose compaction failed, with everything undone. */
 export const undone = sampleRun(
   { title: forward.plan.title, operation: moveTo("target") },
   [

@@ -9,7 +9,7 @@ test("the engine has no value for undefined", () => {
   expect(() => toEngine({ planPage: undefined })).toThrow("Unexpected struct type");
 });
 
-test("what a preview has nothing to show of is left out, at any depth", () => {
+test("undefined values are omitted from the checked inputs at any depth", () => {
   const { inputs, failures } = accepted(
     { active: "target", planPage: "old" },
     { plan: { closes: "the rollback", steps: ["01"], undo: undefined }, planPage: undefined },
@@ -21,11 +21,11 @@ test("what a preview has nothing to show of is left out, at any depth", () => {
   expect(failures).toEqual([]);
 });
 
-test("outputs leave it out too, and carry the schema's number", () => {
+test("outputs omit undefined values and include the schema version", () => {
   expect(toEngine(outputs({ report: undefined, timeline: [] }))).toEqual({ schemaVersion: 2, timeline: [] });
 });
 
-test("a refusal says every problem and keeps the arguments", () => {
+test("a refusal lists every problem and keeps the arguments", () => {
   const problem = {
     code: "java-missing",
     where: "zk-new1",

@@ -7,7 +7,7 @@ import { migration } from "../../../core/resources/migration";
 import { monitoring } from "../../../core/resources/monitoring";
 import { repoint } from "../../../core/resources/repoint";
 
-test("what the state calls by name is there: the entry point of the package, and its exports", () => {
+test("the package still exports the entry point and the names that stored providers refer to", () => {
   const { exports } = JSON.parse(readFileSync(join(__dirname, "../../../package.json"), "utf8")) as {
     exports: Record<string, unknown>;
   };

@@ -35,7 +35,7 @@ function read(config: object, entries: Readonly<Record<string, Partial<SshEntry>
 const connectionOf = (entries: Readonly<Record<string, Partial<SshEntry>>>, config: object = {}) =>
   read({ ...base, ...config }, entries).args.source.hosts.zk1.connection;
 
-test("nothing more than the host has to be written where OpenSSH knows the rest", () => {
+test("a host name is enough if OpenSSH knows the other settings", () => {
   expect(read(base).problems).toEqual([]);
   const entry = { host: "10.0.0.11", port: 2222, user: "ops", keyFiles: ["~/.ssh/id_rsa", privateKeyFile] };
   expect(connectionOf({ zk1: entry }, { ssh: {} })).toEqual({
@@ -47,7 +47,7 @@ test("nothing more than the host has to be written where OpenSSH knows the rest"
   });
 });
 
-test("an argument comes first, then the stack's ssh, then OpenSSH", () => {
+test("a host's argument overrides the stack's ssh, which overrides OpenSSH", () => {
   const source = { ...base.source, hosts: { zk1: { connection: { host: "zk1", port: 23 } } } };
   const entry = { port: 23, user: "third", agent: "/run/agent" };
   expect(connectionOf({ zk1: entry }, { source, ssh: { user: "second", privateKeyFile } })).toEqual({
@@ -59,7 +59,7 @@ test("an argument comes first, then the stack's ssh, then OpenSSH", () => {
   });
 });
 
-test("jump hosts are followed, each by its own entry, with the login that all have", () => {
+test("each jump host is resolved from its own OpenSSH entry and uses the shared login", () => {
   const entries = {
     zk1: { jumps: ["ops@first:2222", "second"] },
     first: { host: "10.9.9.1", port: 2222 },
@@ -88,14 +88,14 @@ test("jump hosts are followed, each by its own entry, with the login that all ha
     });
 });
 
-test("a password that is set by its path in ssh is not lost, nor that of one host", () => {
+test("both a shared password in ssh and a host's own password are kept", () => {
   const source = { ...existing, hosts: { zk1: { connection: { host: "zk1", password: "own" } } } };
   const { args } = read({ ...base, source, ssh: { password: "shared" } });
   expect(args.source.hosts.zk1.connection).toMatchObject({ password: "own" });
   expect(args.consumers.ck.hosts.ck1.connection).toMatchObject({ password: "shared" });
 });
 
-test("secrets of the stack reach their places, and one that is set by its path wins", () => {
+test("stack-level secrets reach their arguments, and an explicit argument overrides them", () => {
   const secrets = { sshPassword: "one", clickhousePassword: "two" };
   const { args } = read({ ...base, ...secrets });
   expect(args).toMatchObject({
@@ -106,7 +106,7 @@ test("secrets of the stack reach their places, and one that is set by its path w
   expect(read({ ...base, ...secrets, consumers }).args.consumers.ck).toMatchObject(consumers.ck);
 });
 
-test("everything that is wrong is told at once, and what many hosts share once", () => {
+test("all problems are reported together, and a problem shared by many hosts is reported once", () => {
   const { problems } = read(
     {
       ...{ opttions: { onFailure: "rollBack" }, options: { onFailure: "rollback" }, actve: "source" },
@@ -126,7 +126,7 @@ test("everything that is wrong is told at once, and what many hosts share once",
   ]);
 });
 
-test("a ProxyCommand cannot be followed", () => {
+test("a ProxyCommand is refused", () => {
   const { problems } = read(base, { zk1: { proxyCommand: "corkscrew proxy 8080 %h %p" } });
   expect(problems.join()).toContain("source.hosts.zk1.connection.proxy: found a ProxyCommand");
 });

@@ -115,7 +115,7 @@ describe("a secret login", () => {
     expect(props).toEqual({ ...stored, drift: [] });
   });
 
-  test("stays the stored one if it cannot be decrypted", () => {
+  test("keeps its stored value if it cannot be decrypted", () => {
     expect(applyCurrentSettings("ensemble", stored)["hosts"]).toEqual(
       toHosts("new", "192.0.2.21", { user: "bob", password: "stored" }),
     );
@@ -136,7 +136,7 @@ test("in a program of the user's own, a key file is kept only if it exists on th
   });
 });
 
-test("paths are written so that they hold on a colleague's machine", () => {
+test("paths are stored in a form that also works on a colleague's machine", () => {
   const paths = [join(homedir(), ".ssh/key"), join(project, "keys/key"), "~/key", "../key", "/etc/key"];
   const portable = paths.map(toPortablePath);
   expect(portable).toEqual(["~/.ssh/key", "keys/key", "~/key", "../key", "/etc/key"]);

@@ -22,13 +22,13 @@ function problemsOf(file: string): string[] {
   return problems.filter(({ where }) => !where.startsWith("ssh")).map(formatProblem);
 }
 
-test("the example wants nothing but the checksum", () => {
+test("the example stack lacks only the checksum", () => {
   expect(problemsOf("Pulumi.example.yaml")).toEqual([
     "target.distribution.sha512: found an empty text; expected 128 hexadecimal digits (SHA-512). Correct target.distribution.sha512. [argument-invalid]",
   ]);
 });
 
-test("every key stands in docs/configuration.yaml", () => {
+test("every key appears in docs/configuration.yaml", () => {
   const file = "docs/configuration.yaml";
   expect(problemsOf(file)).toEqual([]);
   const text = readFileSync(file, "utf8");

@@ -104,7 +104,7 @@ describe("the script", () => {
     writeFileSync(join(folder, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
   const javaOf = (version: string) => `echo 'openjdk version "${version}" 2025-04-15' >&2`;
 
-  /** It offers one package. Like real ones, it reads its standard input. */
+  /** The fake offers one package and, like a real package manager, consumes its standard input. */
   function fakeManager(name: string, offered: string, installs = 'ln -s new-java "$PATH/java"') {
     fake("new-java", javaOf("11.0.27"));
     fake("apt-cache", `[ "$2" = ${offered} ] && echo "  Candidate: 11.0.27" || echo "  Candidate: (none)"`);

@@ -13,7 +13,7 @@ const found = (text: string) => {
   return checkMisplaced(folder, "production", "pulumi-zookeeper").map(formatProblem);
 };
 
-test("pasted at the end of the file, at the beginning of a line", () => {
+test("an unindented setting at the end of the file is reported", () => {
   const config = "config:\n  pulumi-zookeeper:active: source\n";
   expect(found(`${config}pulumi-zookeeper:verify:\n  clickhouse:\n    - run: check\n`)).toEqual([
     "Pulumi.production.yaml: pulumi-zookeeper:verify: found this setting beside `config:`, where Pulumi ignores it; " +
@@ -22,7 +22,7 @@ test("pasted at the end of the file, at the beginning of a line", () => {
   expect(found(`${config}encryptionsalt: v1:abc\n`)).toEqual([]);
 });
 
-test("no file of that name, or an empty one", () => {
+test("a missing or empty stack file has no problems", () => {
   expect(found("")).toEqual([]);
   expect(checkMisplaced(folder, "another", "pulumi-zookeeper")).toEqual([]);
 });
