@@ -1,8 +1,8 @@
 /**
- * The user's arguments for a ZooKeeper ensemble and for a migration, with their defaults (those of the published
- * procedure) and the rules that can be checked without a host.
+ * The user's arguments for a ZooKeeper ensemble, with their defaults (taken from the published procedure) and the rules
+ * that can be checked without a host.
  *
- * Pulumi passes arguments as untyped JSON, so all of them go through the schema.
+ * Pulumi passes arguments as untyped JSON, so every argument goes through the schema.
  */
 import { isIP } from "node:net";
 import { z } from "zod";
@@ -20,7 +20,8 @@ import { fileSchema, filesOn } from "./security-files";
 import type { Supervisor } from "./supervisor-schema";
 
 /**
- * A path to install to. zkServer.sh, zoo.cfg (Latin-1, backslash escapes), log4j and systemd all parse it differently.
+ * An installation path. Characters are restricted, because zkServer.sh, zoo.cfg (Latin-1, backslash escapes), log4j and
+ * systemd each parse paths differently.
  */
 const installedPath = absolutePath.regex(
   /^[A-Za-z0-9._@+,:=/-]*$/,
@@ -29,7 +30,7 @@ const installedPath = absolutePath.regex(
 
 const heapSize = z.string().regex(/^\d+[kmgKMG]$/, "a size such as 4096m");
 
-/** The file holds text, so numbers and true or false need no quotes. */
+/** A zoo.cfg value. Numbers and booleans are converted to text, so that the user need not quote them. */
 const zooCfgValue = z
   .union([
     z.string().regex(/^[\x20-\x5b\x5d-\x7e]*$/, "one line of ASCII without a backslash"),
@@ -42,7 +43,7 @@ export const DEFAULT_CLIENT_PORT = 2181;
 
 const foundPort = port
   .optional()
-  .describe("the port that clients dial (that of the running servers if it is left out)");
+  .describe("the client port (discovered from the running servers by default)");
 
 const acceptEmptyMajority = z
   .boolean()
@@ -60,9 +61,7 @@ export const ensembleSchema = z
     myIds: z
       .record(shortName, z.int().min(1).max(255))
       .optional()
-      .describe(
-        "the id of each server by its short name (1, 2, 3 in the order of the names if it is left out)",
-      ),
+      .describe("the id of each server by its short name (by default 1, 2, 3 in the order of the names)"),
     distribution: z
       .strictObject({
         url: z
@@ -86,49 +85,53 @@ export const ensembleSchema = z
             code: "distribution-source-unclear",
             found,
             expected: "one of them",
-            fix: "Say where the release comes from.",
+            fix: "Set either url or path.",
           }),
         );
       })
       .describe("the release to install and its checksum")
       .meta({ examples: ["{ url: https://…-bin.tar.gz, sha512: … }"] }),
-    clientPort: port.default(DEFAULT_CLIENT_PORT).describe("the port that clients dial"),
-    peerPort: port.default(3181).describe("the port that followers dial at the leader"),
+    clientPort: port.default(DEFAULT_CLIENT_PORT).describe("the port that clients connect to"),
+    peerPort: port.default(3181).describe("the port on which followers connect to the leader"),
     electionPort: port.default(4181).describe("the port on which a leader is elected"),
     installDir: installedPath
       .default("/opt/zookeeper")
-      .describe("the folder that the release is unpacked in"),
-    dataDir: installedPath.default("/opt/zookeeper/data").describe("the folder of the snapshots"),
-    dataLogDir: installedPath.default("/opt/zookeeper/log").describe("the folder of the transaction logs"),
-    logDir: installedPath.default("/alidata1/log/zookeeper").describe("the folder of the servers' own logs"),
+      .describe("the directory into which the release is unpacked"),
+    dataDir: installedPath.default("/opt/zookeeper/data").describe("the directory for the snapshots"),
+    dataLogDir: installedPath
+      .default("/opt/zookeeper/log")
+      .describe("the directory for the transaction logs"),
+    logDir: installedPath
+      .default("/alidata1/log/zookeeper")
+      .describe("the directory for the servers' own logs"),
     inheritFrom: z
       .union([z.literal(false), z.strictObject({ hosts: hostsSchema, clientPort: foundPort })])
       .optional()
       .describe(
         "the running ensemble whose settings for clients are carried over when this one is installed, or false for none " +
-          "(the source of a ZooKeeperMigration if it is left out)",
+          "(the source of a ZooKeeperMigration by default)",
       )
       .meta({ examples: ["false"] }),
     notInherited: z
       .array(z.string().regex(/^[\w.-]+$/, "a key of zoo.cfg, or a flag without its value"))
       .default([])
-      .describe("the settings of the old ensemble that the new one shall go without")
+      .describe("the settings of the old ensemble that the new one should not inherit")
       .meta({ examples: ["[skipACL, -Djute.maxbuffer]"] }),
     tickTime: z
       .int()
       .min(100)
       .optional()
-      .describe("the length of a tick in milliseconds (inherited if it is left out, or else 2000)"),
+      .describe("the length of a tick in milliseconds (inherited by default, or else 2000)"),
     initLimit: z
       .int()
       .min(1)
       .optional()
-      .describe("the ticks that a follower may take to join (inherited if it is left out, or else 10)"),
+      .describe("the ticks that a follower may take to join (inherited by default, or else 10)"),
     syncLimit: z
       .int()
       .min(1)
       .optional()
-      .describe("the ticks that a follower may lag behind (inherited if it is left out, or else 5)"),
+      .describe("the ticks that a follower may lag behind (inherited by default, or else 5)"),
     zooCfg: z
       .record(z.string().regex(/^[\w.-]+$/, "a key of zoo.cfg"), zooCfgValue)
       .default({})
@@ -164,7 +167,7 @@ export const ensembleSchema = z
     jvm: z
       .strictObject({
         initialHeap: heapSize.default("4096m").describe("the heap that the JVM starts with"),
-        maxHeap: heapSize.default("5120m").describe("the most heap that the JVM may take"),
+        maxHeap: heapSize.default("5120m").describe("the maximum heap size of the JVM"),
         flags: z
           .array(z.string().regex(/^[^\0\r\n]+$/, "one line"))
           .default([])
@@ -191,12 +194,12 @@ export const ensembleSchema = z
       .string()
       .regex(/^[a-z_][a-z0-9_-]*$/, "a user name")
       .default("zookeeper")
-      .describe("the user that runs the servers (made if it does not exist)"),
+      .describe("the user that runs the servers (created if it does not exist)"),
     service: z
       .enum(["zkServer", "systemd"])
       .optional()
       .describe(
-        "what starts and stops the servers (if it is left out: as installed, or else systemd where all hosts run it)",
+        "what starts and stops the servers (by default: as installed, or else systemd where all hosts run it)",
       ),
     startsWithData: z
       .boolean()
@@ -217,10 +220,12 @@ export type WrittenEnsemble = z.output<typeof ensembleSchema>;
 
 type Discoverable = "tickTime" | "initLimit" | "syncLimit" | "service";
 
-/** The same with what was found on the hosts (`complete.ts`). `zooCfg` and `jvm` have the inherited settings, too. */
+/**
+ * {@link WrittenEnsemble} completed by discovery (`complete.ts`). `zooCfg` and `jvm` include the inherited settings.
+ */
 export interface EnsembleArgs
   extends Omit<WrittenEnsemble, Discoverable | "inheritFrom">, Required<Pick<WrittenEnsemble, Discoverable>> {
-  /** The old ensemble's settings, also those for which the user has others. */
+  /** The inheritable settings of the old ensemble, including settings that the user overrides. */
   readonly inherited: Readonly<Record<string, string>>;
 }
 
@@ -231,41 +236,43 @@ export const existingEnsembleSchema = z
     dataDir: absolutePath
       .optional()
       .describe(
-        "the folder that holds version-2 with the snapshots (that of the running servers if it is left out)",
+        "the directory that holds version-2 with the snapshots (discovered from the running servers by default)",
       ),
     dataLogDir: absolutePath
       .optional()
       .describe(
-        "the folder that holds version-2 with the transaction logs (that of the running servers if it is left out)",
+        "the directory that holds version-2 with the transaction logs (discovered from the running servers by default)",
       ),
     start: command
       .optional()
       .describe(
-        "the command that starts a server on its own host (that of its unit or container if it is left out)",
+        "the command that starts a server on its own host (derived from its unit or container by default)",
       )
       .meta({ examples: ["/opt/zookeeper/bin/zkServer.sh start"] }),
     stop: command
       .optional()
       .describe(
-        "the command that stops a server on its own host (that of its unit or container if it is left out)",
+        "the command that stops a server on its own host (derived from its unit or container by default)",
       )
       .meta({ examples: ["/opt/zookeeper/bin/zkServer.sh stop"] }),
     acceptEmptyMajority,
   })
   .describe("the ensemble that has the data");
 
-/** An ensemble that exists already. Its owners' own commands start and stop it. */
+/**
+ * An existing ensemble as the user has described it. Its servers are started and stopped with the site's own commands.
+ */
 export type WrittenExisting = z.output<typeof existingEnsembleSchema>;
 
-/** The same with what was found on its hosts (`complete.ts`). Without `dataLogDir`, the logs are in `dataDir`. */
+/** {@link WrittenExisting} completed by discovery (`complete.ts`). Without `dataLogDir`, the logs are in `dataDir`. */
 export interface ExistingArgs extends WrittenExisting, Pick<ClientPorts, "tls"> {
   readonly clientPort: number;
   readonly dataDir: string;
-  /** By the name of the host. Every host has one, unless `start` and `stop` are given. */
+  /** Keyed by host name. Every host has a supervisor, unless `start` and `stop` are given. */
   readonly supervisors?: Readonly<Record<string, Supervisor>>;
-  /** Whether servers run in containers that have a network of their own. */
+  /** Whether the servers run in containers with their own network namespace. */
   readonly inContainers?: boolean;
-  /** The arguments that were found, and not written. */
+  /** The arguments that were discovered on the hosts rather than given by the user. */
   readonly discovered?: readonly Exclude<keyof WrittenExisting, "hosts" | "acceptEmptyMajority">[];
 }
 
@@ -275,7 +282,7 @@ export function serverIds(args: Pick<WrittenEnsemble, "hosts" | "myIds">): Map<s
   return new Map(names.map((name, index) => [name, args.myIds?.[name] ?? index + 1]));
 }
 
-/** What peers and clients dial. */
+/** Returns the address at which peers and clients reach a host: its `address`, or else its SSH host. */
 export function addressOf(hosts: Hosts, name: string): string {
   const host = hosts[name];
   return host?.address ?? host?.connection.host ?? name;
@@ -283,14 +290,14 @@ export function addressOf(hosts: Hosts, name: string): string {
 
 type WrittenPorts = Pick<WrittenExisting, "hosts" | "clientPort">;
 
-/** `192.0.2.21:2181,192.0.2.22:2181,192.0.2.23:2181` */
+/** Formats the ensemble's addresses, such as `192.0.2.21:2181,192.0.2.22:2181,192.0.2.23:2181`. */
 export function connectStringOf({ hosts, clientPort = DEFAULT_CLIENT_PORT }: WrittenPorts): string {
   return namesOf(hosts)
     .map((name) => `${addressOf(hosts, name)}:${clientPort}`)
     .join(",");
 }
 
-/** The unpacked release, inside installDir, as the procedure lays it out. */
+/** Returns the directory of the unpacked release inside `installDir`, as the published procedure lays it out. */
 export function homeOf(args: Pick<WrittenEnsemble, "installDir" | "version">): string {
   return `${args.installDir}/apache-zookeeper-${args.version}-bin`;
 }
@@ -316,7 +323,7 @@ function secretsIn(args: Pick<WrittenEnsemble, "zooCfg" | "jvm">): Mistake[] {
 }
 
 function systemFoldersIn(args: Pick<WrittenEnsemble, FolderArgument>): Mistake[] {
-  // A path of the wrong form has its own problem.
+  // A malformed path is already reported by the schema.
   const isRefused = (path: string) => installedPath.safeParse(path).success && isSystemFolder(path);
   return FOLDER_ARGUMENTS.filter((argument) => isRefused(args[argument])).map((argument) => ({
     code: "system-folder",
@@ -329,8 +336,8 @@ function systemFoldersIn(args: Pick<WrittenEnsemble, FolderArgument>): Mistake[]
 }
 
 /**
- * Arguments whose folder is inside the release's own folder. The preflight refuses them, not the schema: older
- * Pulumi states may have such folders, and must stay readable so that they can be destroyed.
+ * Returns the arguments whose directory is inside the release directory. The preflight refuses these rather than the
+ * schema, because an existing Pulumi state may contain such directories and must stay readable to be destroyed.
  */
 export function foldersInHome(args: EnsembleArgs): FolderArgument[] {
   return FOLDER_ARGUMENTS.filter((key) => isIn(homeOf(args), args[key]));

@@ -1,30 +1,31 @@
-/** The ports on which a server takes clients: `clientPort`, `secureClientPort`, or both. Pure. */
+/** The ports on which a server accepts clients: `clientPort`, `secureClientPort`, or both. */
 import { z } from "zod";
 import { port } from "../../arguments/fields";
 import { membersIn, normalId } from "./members";
 import { isLoopback } from "../../host/addresses";
 
-/** As a value of `clientPort`: the server has only its TLS port. ZooKeeper itself says that by leaving the line out. */
+/** The `clientPort` value for a server that has only a TLS port. In zoo.cfg, the line is then omitted. */
 export const NO_PORT = "none";
 
 export const tlsPortsSchema = z.object({
   securePort: port,
-  /** Absent if there is none. */
+  /** Absent if the server has only a TLS port. */
   plainPort: port.optional(),
   /** Whether the plain port listens on loopback alone. */
   isPlainLocal: z.literal(true).optional(),
 });
 
 export interface ClientPorts {
-  /** The one that we dial: the plain one, if other hosts can. */
+  /** The port that we connect to: the plaintext port if other hosts can reach it, otherwise the TLS port. */
   readonly clientPort: number;
   /** Present if there is a TLS port. */
   readonly tls?: z.output<typeof tlsPortsSchema>;
 }
 
 /**
- * From 3.5 on, the plain port may stand in the server's own line instead: `server.1=a:1:2;2181`.
- * @returns undefined if there is no port at all
+ * Reads the client ports from zoo.cfg entries. From 3.5 on, the plaintext port may be part of the server's own member
+ * line: `server.1=a:1:2;2181`.
+ * @returns undefined if no client port is configured
  */
 export function clientPortsIn(entries: ReadonlyMap<string, string>, myid?: string): ClientPorts | undefined {
   const own = membersIn(entries).find(({ id }) => myid !== undefined && id === normalId(myid));
@@ -38,17 +39,17 @@ export function clientPortsIn(entries: ReadonlyMap<string, string>, myid?: strin
     : { clientPort: plainPort, tls: { securePort, plainPort } };
 }
 
-/** Whether a port that is bound to that address is closed to other hosts. */
+/** Whether a port bound to `address` is unreachable from other hosts. */
 export function isLocal(address: string | undefined): boolean {
   return address !== undefined && isLoopback(address) && /[1a-z]/.test(address);
 }
 
-/** The one that we dial comes first. */
+/** Lists the server's distinct client ports, starting with the port that we connect to. */
 export function allPortsOf({ clientPort, tls }: ClientPorts): number[] {
   return [...new Set([clientPort, tls?.securePort ?? [], tls?.plainPort ?? []].flat())];
 }
 
-/** Those that other hosts can dial. */
+/** Returns the client ports that other hosts can reach. */
 export function openPortsOf({ clientPort, tls }: ClientPorts): Partial<Record<"plain" | "secure", number>> {
   return tls
     ? { plain: tls.isPlainLocal ? undefined : tls.plainPort, secure: tls.securePort }
@@ -59,7 +60,7 @@ export function usesTls({ clientPort, tls }: ClientPorts): boolean {
   return clientPort === tls?.securePort;
 }
 
-/** `2181 and 2281 (TLS)` */
+/** Formats the ports for a message, such as `2181 and 2281 (TLS)`. */
 export function formatPorts(ports: ClientPorts): string {
   return allPortsOf(ports)
     .map((one) => (one === ports.tls?.securePort ? `${one} (TLS)` : String(one)))

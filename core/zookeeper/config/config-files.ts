@@ -1,9 +1,9 @@
 /**
- * The configuration files of one server, as text: zoo.cfg, myid, java.env, the logging configuration, and a systemd
- * unit if you ask for one. Pure, so the preview shows exactly what will be on the disk.
+ * The configuration files of one server, as text: zoo.cfg, myid, java.env, the logging configuration, and an optional
+ * systemd unit. Rendering is pure, so the preview shows exactly what will be on the disk.
  *
  * Hardening that the published procedure leaves out: the admin server is off (it is unauthenticated and on 0.0.0.0:8080
- * by default), only four-letter words that read are allowed, connections per client are limited, old snapshots are
+ * by default), only read-only four-letter words are allowed, connections per client are limited, old snapshots are
  * purged, JMX is off, and an empty server cannot form an ensemble of its own during a migration.
  */
 import { gte } from "semver";
@@ -20,7 +20,9 @@ export interface ConfigFile {
   readonly content: string;
   readonly mode: string;
   readonly owner: string;
-  /** Set for one of the user's `files`: `files.keytab`. Its content is in Base64, and is never shown. */
+  /**
+   * For an entry of the user's `files`, its name, such as `files.keytab`. The content is then Base64 and never shown.
+   */
   readonly secret?: string;
 }
 
@@ -28,7 +30,7 @@ export function encodingOf({ secret }: ConfigFile): BufferEncoding {
   return secret === undefined ? "utf8" : "base64";
 }
 
-/** Of files that only the servers' user may read. */
+/** The mode of files that only the servers' user may read. */
 export const SECRET_MODE = "0400";
 
 /**
@@ -41,7 +43,12 @@ export function configFiles(args: EnsembleArgs, name: string, javaMajor: number)
   const readable = { mode: "0644", owner };
   const hasSecrets = Object.keys(args.secretSettings).length > 0;
   const files: ConfigFile[] = [
-    { path: `${conf}/zoo.cfg`, content: zooCfg(args), ...readable, ...(hasSecrets && { mode: SECRET_MODE }) },
+    {
+      path: `${conf}/zoo.cfg`,
+      content: renderZooCfg(args),
+      ...readable,
+      ...(hasSecrets && { mode: SECRET_MODE }),
+    },
     { path: `${conf}/java.env`, content: javaEnv(args, javaMajor), ...readable },
     logging(args, conf, readable),
     { path: `${args.dataDir}/myid`, content: `${serverIds(args).get(name)}\n`, mode: "0640", owner },
@@ -61,7 +68,7 @@ export function configFiles(args: EnsembleArgs, name: string, javaMajor: number)
 
 export const UNIT_PATH = "/etc/systemd/system/zookeeper.service";
 
-/** The four-letter words that we ask. They only read. */
+/** The four-letter words that this provider sends. All are read-only. */
 export const OUR_WORDS = ["srvr", "mntr", "ruok", "isro", "conf", "hash", "cons"];
 
 /** The user may override these through `zooCfg`. The rest of zoo.cfg follows from the other arguments. */
@@ -73,23 +80,28 @@ const HARDENING: Readonly<Record<string, string>> = {
   "autopurge.purgeInterval": "24",
 };
 
-/** The settings of every server. Entries of zoo.cfg become properties of the JVM, and override its flags. */
+/**
+ * Returns the settings that every server will run with. zoo.cfg entries become JVM properties and override JVM flags.
+ */
 export function settingsOf(args: EnsembleArgs): Settings {
   return new Map([...settingsIn(propertiesIn(args.jvm.flags)), ...Object.entries(entriesOf(args))]);
 }
 
-/** Returns the settings given in `zooCfg` and `jvm.flags`, without our defaults and those that have their own argument. */
+/**
+ * Returns the settings given in `zooCfg` and `jvm.flags`, without our defaults and the settings that have their own
+ * argument.
+ */
 export function getCustomSettings({ zooCfg, jvm }: Pick<EnsembleArgs, "zooCfg" | "jvm">): Settings {
   return new Map([...settingsIn(propertiesIn(jvm.flags)), ...Object.entries(zooCfg)]);
 }
 
-function zooCfg(args: EnsembleArgs): string {
+function renderZooCfg(args: EnsembleArgs): string {
   const entries = entriesOf(args);
   if (entries["clientPort"] === NO_PORT) delete entries["clientPort"];
   return formatEntries(entries);
 }
 
-/** As a file of Java's properties. */
+/** Formats entries as a Java properties file. */
 export function formatEntries(entries: Readonly<Record<string, string>>): string {
   return lines(Object.entries(entries).map(([key, value]) => `${key}=${value.replaceAll("\\", "\\\\")}`));
 }
@@ -125,7 +137,7 @@ function javaEnv(args: EnsembleArgs, javaMajor: number): string {
     `-Xms${args.jvm.initialHeap}`,
     `-Xmx${args.jvm.maxHeap}`,
     ...gcLogFlags(`${args.logDir}/gc.log`, javaMajor),
-    // Otherwise heap dumps go to the folder where the server was started, and its user may not write there.
+    // By default, heap dumps go to the server's working directory, which its user may be unable to write to.
     `-XX:HeapDumpPath=${args.logDir}`,
     SHORT_WAIT_FOR_EPOCH,
     // If a flag is given twice, the JVM uses the last one.
@@ -142,9 +154,9 @@ function javaEnv(args: EnsembleArgs, javaMajor: number): string {
 }
 
 /**
- * When servers start together, one may follow a different server from the one it voted for. The server that it voted
- * for then waits for it. Without this limit, it waits for initLimit × tickTime (20 s by default), and nobody can write
- * meanwhile (ZOOKEEPER-3109, from 3.6 on; older servers ignore the flag).
+ * When servers start together, a server may follow a different leader than the candidate that it voted for. That
+ * candidate then waits for initLimit × tickTime (20 s by default), during which no client can write. This flag limits
+ * the wait (ZOOKEEPER-3109, from 3.6 on; older servers ignore the flag).
  */
 const SHORT_WAIT_FOR_EPOCH = "-Dzookeeper.leader.maxTimeToWaitForEpoch=2000";
 
@@ -181,14 +193,16 @@ function logging(args: EnsembleArgs, conf: string, readable: Pick<ConfigFile, "m
     : { path: `${conf}/log4j.properties`, content: log4jProperties(args), ...readable };
 }
 
-/** Logs at INFO which tree a server has loaded. We verify a move by that line, so it is logged at every level. */
+/**
+ * The logger that reports at INFO which tree a server has loaded. A move is verified by that line, so it is always on.
+ */
 const SAYS_WHAT_IT_LOADED = "org.apache.zookeeper.server.ZKDatabase";
 
 const isSilent = ({ log4j }: EnsembleArgs) => log4j.level === "WARN" || log4j.level === "ERROR";
 
 /**
- * Does not use ${zookeeper.log.file}, because zkServer.sh builds that name from the user and the host. The same applies
- * to logback.
+ * Renders log4j.properties. Neither this file nor logback.xml uses ${zookeeper.log.file}, because zkServer.sh builds
+ * that name from the user and the host.
  */
 function log4jProperties(args: EnsembleArgs): string {
   const { level, maxFileSize, maxBackupIndex } = args.log4j;

@@ -1,12 +1,12 @@
-/** The members that a server's configuration names: `server.ID=address:port:port[:role][;[address:]clientPort]`. */
+/** Parses the members in a server's configuration: `server.ID=address:port:port[:role][;[address:]clientPort]`. */
 
 export interface Member {
   readonly id: string;
   /** The whole line: `server.1=zk1:2888:3888`. */
   readonly line: string;
-  /** Names or addresses. From 3.6 on there may be several, joined by `|`. */
+  /** Host names or addresses. From 3.6 on, a member may have several, separated by `|`. */
   readonly hosts: readonly string[];
-  /** The port at which the others connect while it leads. */
+  /** The port to which followers connect while this member is the leader. */
   readonly quorumPort: number;
   readonly isObserver: boolean;
 }

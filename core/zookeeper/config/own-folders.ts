@@ -1,6 +1,7 @@
 /**
- * Which folders an ensemble may have, and which files in them are its own. The installation gives `dataDir`,
- * `dataLogDir` and `logDir` to the servers' user and locks everybody else out. So they must not hold files of others.
+ * Which directories an ensemble may use, and which files in them belong to the ensemble. The installation gives
+ * `dataDir`, `dataLogDir` and `logDir` to the servers' user and denies access to all other users, so these directories
+ * must not hold other programs' files.
  */
 import { posix } from "node:path";
 import { STATE_FOLDER } from "../../journal/folder";
@@ -9,7 +10,9 @@ import { BACKUP_NAME_REGEX, VERSION_DIR } from "../protocol/files/file-name";
 export const FOLDER_ARGUMENTS = ["dataDir", "dataLogDir", "logDir"] as const;
 export type FolderArgument = (typeof FOLDER_ARGUMENTS)[number];
 
-/** With our own: data that is backed up or staged, a renamed `myid`, and a file whose write was cut off. */
+/**
+ * ZooKeeper's data files, plus the files that we create: backups, staged data, a renamed `myid`, and partial writes.
+ */
 const DATA = [
   `${VERSION_DIR}*`,
   "myid*",
@@ -18,7 +21,10 @@ const DATA = [
   ".*.pulumi-zookeeper-*",
 ];
 
-/** Shell patterns for what a folder may hold when the ensemble takes it over. They also match an operator's copies. */
+/**
+ * Shell patterns for the files that a directory may hold when the ensemble takes it over. They also match an operator's
+ * copies.
+ */
 export const OWN_NAMES: Readonly<Record<FolderArgument, readonly string[]>> = {
   dataDir: DATA,
   dataLogDir: DATA,
@@ -34,8 +40,8 @@ const REMOVED_DATA = [
 ];
 
 /**
- * Extended regular expressions for exactly what ZooKeeper, its JVM and we create in each folder. `removeData` deletes only
- * these, so `version-2.bak` and `zookeeper.log.tar.gz` stay. See `config-files.ts` for the logs.
+ * Extended regular expressions for exactly what ZooKeeper, its JVM and we create in each directory. `removeData`
+ * deletes only these, so `version-2.bak` and `zookeeper.log.tar.gz` stay. See `config-files.ts` for the logs.
  */
 export const REMOVED_NAMES: Readonly<Record<FolderArgument, readonly string[]>> = {
   dataDir: REMOVED_DATA,
@@ -48,7 +54,10 @@ export const REMOVED_NAMES: Readonly<Record<FolderArgument, readonly string[]>> 
   ],
 };
 
-/** Folders that many programs share, by the Filesystem Hierarchy Standard. A folder inside them is fine. */
+/**
+ * Directories that many programs share, according to the Filesystem Hierarchy Standard. Their subdirectories are
+ * allowed.
+ */
 const SHARED = [
   ...[
     "/",
@@ -76,14 +85,14 @@ const SHARED = [
   ],
   ...["/dev", "/etc", "/lib", "/lib64", "/usr/lib", "/usr/lib64"],
 ];
-/** No folder inside these is. */
+/** Directories that an ensemble must not use, including all their subdirectories. */
 const RESERVED = ["/bin", "/boot", "/proc", "/sbin", "/sys", "/usr/bin", "/usr/sbin", STATE_FOLDER];
 
 export function isSystemFolder(path: string): boolean {
   return SHARED.some((one) => isIn(one, path) && isIn(path, one)) || RESERVED.some((one) => isIn(one, path));
 }
 
-/** Whether `path` is that folder, or inside it. */
+/** Whether `path` is `directory` or lies inside it. */
 export function isIn(folder: string, path: string): boolean {
   return posix.join(path, "/").startsWith(posix.join(folder, "/"));
 }

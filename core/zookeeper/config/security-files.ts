@@ -1,4 +1,4 @@
-/** `files` of an ensemble: keytabs, JAAS files and key stores. Their content is never shown. */
+/** The `files` argument of an ensemble: keytabs, JAAS files and key stores. Their content is never shown. */
 import { readFileSync } from "node:fs";
 import { z } from "zod";
 import { secretText, shortName } from "../../arguments/fields";
@@ -27,7 +27,7 @@ export const fileSchema = z
     hosts: z
       .array(shortName)
       .optional()
-      .describe("the short names of the hosts that get it (all if it is left out)"),
+      .describe("the short names of the hosts that get it (all by default)"),
   })
   .superRefine(({ localPath: local, text, base64 }, context) => {
     const count = [local, text, base64].filter((one) => one !== undefined).length;
@@ -37,7 +37,7 @@ export const fileSchema = z
         code: "file-content-unclear",
         found: `${count} of localPath, text and base64`,
         expected: "one of them",
-        fix: "Say where the content comes from.",
+        fix: "Set exactly one of localPath, text and base64.",
       }),
     );
   })
@@ -46,14 +46,17 @@ export const fileSchema = z
 type Files = Readonly<Record<string, z.output<typeof fileSchema>>>;
 
 export interface GivenFile {
-  /** `files.keytab` */
+  /** The name of the argument, such as `files.keytab`. */
   readonly name: string;
   readonly path: string;
-  /** @throws Refusal if its local file cannot be read. A rollback and a removal never ask. */
+  /**
+   * Reads the content on demand, so that a rollback or a removal works without the local file.
+   * @throws Refusal if the local file cannot be read
+   */
   read(): Buffer;
 }
 
-/** Those for the host of that name. */
+/** Lists the entries of `files` that are installed on the named host. */
 export function filesOn(files: Files, host: string): GivenFile[] {
   return Object.entries(files)
     .filter(([, { hosts }]) => hosts?.includes(host) ?? true)
@@ -77,7 +80,7 @@ function readLocal(where: string, path: string): Buffer {
         where,
         found: textOf(error),
         expected: "a file on the machine that runs Pulumi",
-        fix: "Correct the path. A relative one starts in the folder of the Pulumi program.",
+        fix: "Correct the path. A relative path starts in the directory of the Pulumi program.",
       },
     ]);
   }

@@ -1,19 +1,19 @@
 /**
- * Which settings of an ensemble its clients depend on, and so what a new ensemble inherits from the old one. Names and
- * defaults are those of ZooKeeper's administrator's guide. A property of the JVM that is no key of zoo.cfg is written
- * as its flag: `-Djute.maxbuffer`. Pure.
+ * Classifies server settings by whether clients depend on them, which decides what a new ensemble inherits from the old
+ * ensemble. Names and defaults come from ZooKeeper's administrator's guide. A JVM property that is not a zoo.cfg key is
+ * written as its flag, such as `-Djute.maxbuffer`.
  */
 import { lt } from "semver";
 import { isLocal, NO_PORT } from "./client-ports";
 import { isSameValue, readInteger } from "./setting-values";
 
-/** The settings of one server. Values may be secrets: print only those of keys that are inherited. */
+/** The settings of one server. Values may be secrets, so print only the values of inherited keys. */
 export type Settings = ReadonlyMap<string, string>;
 
 /**
  * - `behaviour`: inherited. Clients may notice if it differs.
  * - `access`: inherited. If it differs, clients lose rights, or get more.
- * - `site`: only the site can give it to the new hosts: a secret, or a class of its own.
+ * - `site`: a secret or a custom class, which only the operator can provide for the new hosts.
  * - `own`: belongs to the old hosts and their installation.
  * - `unknown`: not inherited, and listed in the preview.
  */
@@ -23,7 +23,7 @@ export const WORDS = "4lw.commands.whitelist";
 export const JAAS = "-Djava.security.auth.login.config";
 export const KRB5_CONF = "-Djava.security.krb5.conf";
 
-/** The first that matches counts. `since`: older servers ignore the setting. */
+/** The first matching rule applies. Servers older than `since` ignore the setting. */
 const KINDS: readonly { readonly kind: Kind; readonly keys: RegExp; readonly since?: string }[] = [
   { kind: "behaviour", keys: /^(tickTime|(init|sync)Limit|m(in|ax)SessionTimeout|maxClientCnxns)$/ },
   { kind: "behaviour", keys: /^(globalOutstandingLimit|4lw\.commands\.whitelist)$/ },
@@ -46,7 +46,7 @@ const KINDS: readonly { readonly kind: Kind; readonly keys: RegExp; readonly sin
     since: "3.6.0",
   },
   { kind: "site", keys: /^(DigestAuthenticationProvider\.superDigest|ssl\..*supplier\.class)$/ },
-  // It opens a file of the old host. Whether the new one's file opens is checked.
+  // The password belongs to a store on the old host. The preflight checks separately that the new host's store opens.
   { kind: "own", keys: /^ssl\..*\.password$/ },
   {
     kind: "access",
@@ -70,10 +70,10 @@ const KINDS: readonly { readonly kind: Kind; readonly keys: RegExp; readonly sin
   },
 ];
 
-/** What can be written into zoo.cfg, or among the JVM's flags, as it is. */
+/** Values that can be written to zoo.cfg, or as a JVM flag, without escaping. */
 const PLAIN = { entry: /^[\x20-\x5b\x5d-\x7e]{1,2000}$/, flag: /^[\w./:-]{1,200}$/ };
 
-/** @param version of the server that has it, if that is known */
+/** @param version the version of the server that has the setting, if known */
 export function kindOf(key: string, value: string, version?: string): Kind {
   if (key === "clientPort" ? value === NO_PORT : /lientPortAddress$/.test(key) && isLocal(value))
     return "access";
@@ -88,17 +88,17 @@ export function kindOf(key: string, value: string, version?: string): Kind {
   return isPlain && !isForeignClass && (!TICKS.includes(key) || /^[1-9]\d{0,8}$/.test(value)) ? kind : "site";
 }
 
-/** Off unless they are set. */
+/** Boolean settings that are off by default. */
 const SWITCHES = /^(quorum\.auth\.\w+Sasl|sslQuorum|(client\.)?portUnification)$/;
 
-/** Whether it names a file or a port. The new servers may have another one. */
+/** Whether the setting names a file or a port, whose value may differ on the new servers. */
 export function namesPlace(key: string): boolean {
   return (
     key === JAAS || key === KRB5_CONF || /^(secureClientPort|ssl\..*\.(location|passwordPath))$/.test(key)
   );
 }
 
-/** Those that have an argument of their own. */
+/** The zoo.cfg keys that have their own argument. */
 export const TICKS: readonly string[] = ["tickTime", "initLimit", "syncLimit"];
 
 export function isInherited(kind: Kind): boolean {
@@ -113,14 +113,14 @@ export function isProvider(key: string): boolean {
   return key.startsWith("authProvider.");
 }
 
-/** The settings of servers that run. */
+/** The settings of an ensemble's running servers. */
 export interface EnsembleSettings {
   readonly version?: string;
-  /** By the name of the server. */
+  /** Keyed by server name. */
   readonly servers: ReadonlyMap<string, Settings>;
 }
 
-/** @returns the settings to inherit on which all servers agree, and the keys of the others */
+/** @returns the inheritable settings on which all servers agree, and the keys on which the servers differ */
 export function inheritedOf({ version, servers }: EnsembleSettings) {
   const all = [...servers.values()];
   const candidates = new Map(all.flatMap((one) => [...one]).sort(([a], [b]) => a.localeCompare(b, "en")));
@@ -133,12 +133,15 @@ export function inheritedOf({ version, servers }: EnsembleSettings) {
   };
 }
 
-/** The four-letter words of a list, `*` for all. */
+/** Splits a whitelist into its four-letter words. `*` stands for all words. */
 export function wordsIn(list: string | undefined): string[] {
   return (list ?? "").split(/[\s,]+/).filter(Boolean);
 }
 
-/** For the limits: what a server goes by, with ZooKeeper's defaults. A greater number is always better for clients. */
+/**
+ * For each limit, returns the effective value, with ZooKeeper's defaults. A greater number is always better for
+ * clients.
+ */
 export const LIMITS: Readonly<Record<string, (settings: Settings) => number>> = {
   maxClientCnxns: (settings) => toConnectionLimit(readInteger(settings, "maxClientCnxns")),
   maxCnxns: (settings) => toConnectionLimit(readInteger(settings, "maxCnxns")),
@@ -161,7 +164,7 @@ function timeoutIn(
   return given === -1 ? ticks * readInteger(settings, "tickTime") : given;
 }
 
-/** ZooKeeper reads these from its file alone. Every other key of that file becomes the property `zookeeper.KEY`. */
+/** ZooKeeper reads these keys only from zoo.cfg. Every other key of that file becomes the property `zookeeper.KEY`. */
 const ONLY_IN_FILE = [
   /^(data(Log)?Dir|(secure)?[cC]lientPort(Address)?|server\.\d+|peerType|dynamicConfigFile)$/,
   /^(tickTime|maxClientCnxns|m(in|ax)SessionTimeout|(init|sync)Limit)$/,
@@ -169,13 +172,13 @@ const ONLY_IN_FILE = [
 ];
 
 interface Properties {
-  /** By their keys in zoo.cfg. */
+  /** The `zookeeper.*` properties, keyed as in zoo.cfg. */
   readonly entries: ReadonlyMap<string, string>;
   /** The JVM's other properties, such as `jute.maxbuffer`. */
   readonly properties: ReadonlyMap<string, string>;
 }
 
-/** The `-D` flags of a JVM. An item may have several. If one is given twice, the last one counts. */
+/** Parses the `-D` flags of a JVM. One item may hold several flags. If a flag is repeated, the last value applies. */
 export function propertiesIn(flags: readonly string[]): Properties {
   const all = flags
     .flatMap((flag) => flag.split(/\s+(?=-)/))
@@ -193,7 +196,7 @@ export function propertiesIn(flags: readonly string[]): Properties {
   };
 }
 
-/** Both in one map, as `settings.ts` names them. */
+/** Merges zoo.cfg entries and JVM properties into one map, in which a property is keyed by its `-D` flag. */
 export function settingsIn({ entries, properties }: Properties): Map<string, string> {
   return new Map([...entries, ...[...properties].map(([key, value]) => [`-D${key}`, value] as const)]);
 }

@@ -1,23 +1,25 @@
 /** How a server is started and stopped: its supervisor, and the commands that follow from it. */
 import { z } from "zod";
 
-/** A user name that cannot be taken for an option. `stat` prints UNKNOWN for a uid without a name. */
+/** Matches a user name that cannot be mistaken for an option. `stat` prints UNKNOWN for a uid without a name. */
 export const USER_NAME = /^(?!UNKNOWN$)\w[\w.@-]{0,63}\$?$/;
 
-/** It is read from a host, and its unit becomes a word of a command. So that is only a name, and never an option. */
+/** The unit is read from a host and becomes a command argument, so it must be a plain name and never an option. */
 export const supervisorSchema = z.object({
   kind: z.enum(["systemd", "runit", "supervisord", "docker", "podman"]),
-  /** What the supervisor calls the process: `zookeeper.service`. */
+  /** The supervisor's name for the process, such as `zookeeper.service`. */
   unit: z.string().regex(/^[\w/][\w/@:.+-]{0,119}$/),
-  /** Whether it starts the process again when that ends. */
+  /** Whether the supervisor restarts the process when it exits. */
   restarts: z.boolean(),
-  /** Who runs the supervisor, unless that is root. Anybody can start a `runsv`, and `sv` executes files in its folder. */
+  /**
+   * The supervisor's user, if not root. Any user can start a `runsv`, and `sv` executes files in the service directory.
+   */
   user: z.string().regex(USER_NAME).optional(),
 });
 
 export type Supervisor = z.output<typeof supervisorSchema>;
 
-/** Shell commands as the ensemble's owners run them, on a server's own host. */
+/** The shell commands with which the operator starts and stops a server on its host. */
 export interface Commands {
   readonly start: string;
   readonly stop: string;

@@ -13,13 +13,13 @@ const VULNERABILITIES = [
   { id: "CVE-2026-24281", affects: ">=3.8.0 <3.8.6 || >=3.9.0 <3.9.5" },
 ];
 
-/** These get no more fixes, and newer advisories do not say whether they are affected. */
+/** These releases get no more fixes, and newer advisories do not say whether they are affected. */
 const END_OF_LIFE = "<3.8.0";
 
-/** The first releases that have none of them. */
+/** The first releases that have none of the listed vulnerabilities. */
 const FIXED_IN = "3.8.6 and 3.9.5";
 
-/** @returns undefined if nothing is known against that release */
+/** @returns undefined if the release has no known vulnerability */
 export function warnOfVersion(version: string): string | undefined {
   const ids = VULNERABILITIES.filter(({ affects }) => satisfies(version, affects)).map(({ id }) => id);
   if (ids.length === 0) return undefined;

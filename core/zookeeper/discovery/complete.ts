@@ -1,4 +1,4 @@
-/** Completes the arguments that the user has written with what was found on the hosts. The user's own always win. Pure. */
+/** Completes the user's arguments with values discovered on the hosts. The user's values always take precedence. */
 import { z } from "zod";
 import { absolutePath, port } from "../../arguments/fields";
 import { namesOf } from "../../arguments/hosts";
@@ -19,21 +19,23 @@ import {
 import { tlsPortsSchema } from "../config/client-ports";
 import { supervisorSchema } from "../config/supervisor-schema";
 
-/** What was found of an ensemble that exists. It is kept on the hosts, so it is checked when it is read. */
+/**
+ * The values discovered for an existing ensemble. They are stored on the hosts, so they are validated when read back.
+ */
 export const foundExistingSchema = z.object({
   clientPort: port.optional(),
   tls: tlsPortsSchema.optional(),
   dataDir: absolutePath.optional(),
   dataLogDir: absolutePath.optional(),
   inContainers: z.boolean().optional(),
-  /** By the name of the host. */
+  /** Keyed by host name. */
   supervisors: z.record(z.string(), supervisorSchema).optional(),
 });
 
-/** What was found for an ensemble that we install. */
+/** The values discovered for an ensemble that we install. */
 export const foundEnsembleSchema = z.object({
   service: z.enum(["zkServer", "systemd"]).optional(),
-  /** The settings of the ensemble that it replaces. */
+  /** The settings of the ensemble that is being replaced. */
   inherited: z
     .record(z.string(), z.string())
     .refine((all) => Object.entries(all).every(([key, value]) => isInherited(kindOf(key, value))))
@@ -43,7 +45,7 @@ export const foundEnsembleSchema = z.object({
 export type FoundExisting = z.output<typeof foundExistingSchema>;
 export type FoundEnsemble = z.output<typeof foundEnsembleSchema>;
 
-/** @throws Refusal for each argument that is neither written nor found */
+/** @throws Refusal if a required argument was neither given nor discovered */
 export function completeExisting(written: WrittenExisting, found: FoundExisting = {}): ExistingArgs {
   const { inContainers, tls, supervisors = {} } = found;
   const isLocal = tls?.isPlainLocal && written.clientPort === tls.plainPort;
@@ -83,7 +85,7 @@ const commandsUnknown = defineProblem(
   }),
 );
 
-/** The ticks are the procedure's if nobody has others. */
+/** Tick settings that are neither given nor inherited default to the values of the published procedure. */
 export function completeEnsemble(written: WrittenEnsemble, found: FoundEnsemble = {}): EnsembleArgs {
   const { inheritFrom, ...own } = written;
   const inherited = (inheritFrom !== false && found.inherited) || {};
@@ -104,15 +106,15 @@ export function completeEnsemble(written: WrittenEnsemble, found: FoundEnsemble 
   };
 }
 
-/** Whether the user has decided about that setting. */
+/** Whether the user has set this setting, or has excluded it from inheritance. */
 export function isOwn(written: WrittenEnsemble, key: string): boolean {
   const { tickTime, initLimit, syncLimit, zooCfg, jvm, notInherited } = written;
   const set = Object.entries({ tickTime, initLimit, syncLimit, ...zooCfg }).filter(
-    ([, one]) => one !== undefined,
+    ([, value]) => value !== undefined,
   );
   return (
     notInherited.includes(key) ||
-    set.some(([one]) => one === key) ||
+    set.some(([setKey]) => setKey === key) ||
     settingsIn(propertiesIn(jvm.flags)).has(key)
   );
 }

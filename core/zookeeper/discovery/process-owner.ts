@@ -2,7 +2,7 @@
  * Limits the rights of commands that were derived from a running process.
  *
  * Any user of a host controls the arguments, name, environment and working directory of their own processes. A path that
- * was read from there must therefore run as that user, and never with the rights of our login.
+ * was read from a process must therefore run as that user, and never with the rights of our login.
  */
 import type { Host } from "../../host/contract";
 import { quoteCommand } from "../../host/quote";
@@ -15,10 +15,11 @@ export const findProcessOwnerScript = defineScript<{ pid: number }>(
 ).returning((output) => output.first("owner"));
 
 /**
- * Returns the user who is responsible for what the process shows.
+ * Returns the user who controls the arguments, environment and working directory of the process.
  *
- * @returns undefined if nobody can be named: the process has ended, its uid has no name, it runs in a container (where
- * its paths mean other files), or it is a setuid program, whose arguments were chosen by a less privileged caller
+ * @returns undefined if no such user can be named: the process has ended, its uid has no name, it runs in a container
+ * (where its paths mean other files), or it is a setuid program, whose arguments were chosen by a less privileged
+ * caller
  */
 export async function findProcessOwner(host: Host, pid: number): Promise<string | undefined> {
   const owner = await host.query(findProcessOwnerScript, { pid });

@@ -1,4 +1,4 @@
-/** Finds the process of a server on its host, also in a container that has a network of its own. */
+/** Finds a server's process on its host, including in a container with its own network namespace. */
 import type { Endpoint, Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import { listenersOn, parseListeners, type Listener } from "../../host/sockets";
@@ -7,8 +7,8 @@ import { isLoopback, readOwnAddresses } from "../../host/addresses";
 /** A server's client port on its host. */
 export interface ServerPort extends Endpoint<Host> {
   /**
-   * Its `dataDir`, if it may run in a container with its own network. No process of the host need listen then. The
-   * folder tells its container from others that use the same port.
+   * The server's `dataDir`, set if the server may run in a container with its own network, where no host process need
+   * listen on the port. The directory distinguishes the container from others that use the same port.
    */
   readonly containedWith?: string;
 }
@@ -24,23 +24,25 @@ export const findAllServersScript = defineScript(__dirname, "scripts/find-all-se
 
 export const MAIN_CLASS = /(^|\.)(QuorumPeerMain|ZooKeeperServerMain)$/;
 
-/** Whether the process can be a ZooKeeper server. A proxy that holds the server's port is none. */
+/** Whether the process can be a ZooKeeper server, as opposed to a proxy that holds the server's port. */
 export function mayBeZooKeeper({ args }: Listener): boolean {
   return args.some((arg) => MAIN_CLASS.test(arg)) || /(^|\/)java$/.test(args[0] ?? "");
 }
 
-/** The processes that hold the server's port: on the host, and in its container. */
+/** Finds the processes that listen on the server's port, on the host and in the server's container. */
 export function processesOf({ host, port, containedWith }: ServerPort): Promise<Listener[]> {
   if (containedWith === undefined) return listenersOn({ host, port });
   return host.query(findServerProcessesScript, { port, dataDir: containedWith });
 }
 
-/** Every ZooKeeper server of the host, whatever its ports. */
+/** Finds every ZooKeeper server on the host, regardless of its ports. */
 export function allServersOn(host: Host): Promise<Listener[]> {
   return host.query(findAllServersScript, {});
 }
 
-/** The address at which the host reaches its container directly. Undefined if the server does not run in one. */
+/**
+ * Finds the address at which the host reaches the server's container. Undefined if the server is not in a container.
+ */
 export async function containerAddressOf(server: ServerPort): Promise<string | undefined> {
   if (server.containedWith === undefined) return undefined;
   const process = (await processesOf(server)).find(mayBeZooKeeper);

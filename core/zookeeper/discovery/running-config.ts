@@ -14,29 +14,34 @@ import { MAIN_CLASS } from "./process";
 import { propertiesIn } from "../config/settings";
 
 export interface RunningConfig {
-  /** As the process was given it. Absent if it was started without a file. */
+  /** The path of zoo.cfg as given on the command line. Absent if the server was started without a file. */
   readonly path?: string;
-  /** By their keys in zoo.cfg, also those that the JVM has as `-Dzookeeper.KEY`. Values may be secrets. */
+  /** Settings by zoo.cfg key, including JVM flags of the form `-Dzookeeper.KEY`. Values may be secrets. */
   readonly entries: ReadonlyMap<string, string>;
   /** The JVM's other properties, such as `jute.maxbuffer`. */
   readonly properties: ReadonlyMap<string, string>;
-  /** As the host sees them. */
+  /** The data directories, as paths on the host. */
   readonly folders: { readonly dataDir: string; readonly dataLogDir: string };
-  /** The folders that exist only in the process's mount namespace. `folders` has them as the process sees them. */
+  /**
+   * The directories that exist only in the process's mount namespace. For these, `directories` holds the process's
+   * paths.
+   */
   readonly hiddenFolders?: readonly ("dataDir" | "dataLogDir")[];
-  /** Set if it has a network of its own. */
+  /** Set if the process has its own network namespace. */
   readonly container?: Container;
 }
 
 export interface Container {
-  /** The networks that it reaches without a router, such as `172.17.0.0/16`. */
+  /** The networks that the container reaches without a router, such as `172.17.0.0/16`. */
   readonly subnets: readonly string[];
-  /** Whether it has the host's /run/pulumi-zookeeper. A following server needs that: see `disable.ts`. */
+  /**
+   * Whether the container shares the host's /run/pulumi-zookeeper, which a replicating server needs (see `disable.ts`).
+   */
   readonly sharesRun: boolean;
 }
 
 export interface ProcessView extends Pick<RunningConfig, "hiddenFolders" | "container"> {
-  /** As the host sees it. Absent if it is neither a directory of the host nor a volume. */
+  /** The path on the host. Absent if the directory is neither a host directory nor a volume. */
   readonly dataDir?: string;
   readonly dataLogDir?: string;
   /** An open transaction log outside `dataLogDir`. */
@@ -62,8 +67,8 @@ export const inspectProcessScript = defineScript<{ pid: number; dataDir: string;
 }));
 
 /**
- * The file is the argument after the main class, whatever its name. From 3.5 on, the members may be in a second file,
- * which `dynamicConfigFile` names.
+ * Reads the configuration of a running server from the file that is named after the main class on its command line.
+ * From 3.5 on, the members may be in a second file, which `dynamicConfigFile` names.
  * @returns absent if there is no process
  * @throws HostUnreachable
  */
@@ -122,19 +127,25 @@ async function readFiles(
   return known({ path, entries: new Map([...entries, ...dynamic]) });
 }
 
-/** The arguments of the main class. Programs that wrap it in a class of their own take the file last. */
+/** Returns the arguments of the main class. For a program with its own wrapper class, the file is the last argument. */
 function argumentsOf({ args }: Listener): readonly string[] {
   const given = args.slice(1).filter(Boolean);
   const main = given.findLastIndex((arg) => MAIN_CLASS.test(arg));
   return main === -1 ? given.slice(-1) : given.slice(main + 1);
 }
 
-/** The path under which the host finds a file of that process. Only the kernel can resolve `..` behind a link. */
+/**
+ * Returns the host path for a path as the process sees it. Not normalized: only the kernel can resolve `..` after a
+ * symlink.
+ */
 export function pathSeenBy(pid: number, path: string): string {
   return path.startsWith("/") ? `/proc/${pid}/root${path}` : `/proc/${pid}/cwd/${path}`;
 }
 
-/** ZooKeeper drops blanks around keys and values. @returns undefined if the file is missing or cannot be read */
+/**
+ * Reads a properties file and trims keys and values, as ZooKeeper does.
+ * @returns undefined if the file is missing or cannot be read
+ */
 async function readEntries(
   host: Host,
   { pid }: Listener,
@@ -156,7 +167,7 @@ export function trimSlash(path: string): string {
   return posix.normalize(path).replace(/(?<=.)\/+$/, "");
 }
 
-/** `000011AC 0000FFFF` of /proc/net/route → `172.17.0.0/16` */
+/** Converts a destination and mask from /proc/net/route, such as `000011AC 0000FFFF`, to `172.17.0.0/16`. */
 function readSubnet(line: string): string {
   const [address = "", mask = ""] = line.split(" ");
   const bits = parseInt(mask, 16).toString(2).replaceAll("0", "").length;

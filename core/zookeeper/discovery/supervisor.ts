@@ -1,6 +1,6 @@
 /**
- * Finds what runs a process: systemd, runit or supervisord, if the process is its own child, or the engine of its
- * container. A command that bypasses the supervisor, such as `zkServer.sh stop`, may not stop a server for good.
+ * Finds the supervisor of a process: its parent, if that is systemd, runit or supervisord, or its container engine. A
+ * command that bypasses the supervisor, such as `zkServer.sh stop`, may not stop a server permanently.
  */
 import { ABSENT, attempt, known, unknown, type Fact } from "../../engine/fact";
 import type { Host } from "../../host/contract";
@@ -36,7 +36,7 @@ const PROGRAMS = {
   podman: "podman",
 } as const;
 
-/** The supervisor's own commands for that process. */
+/** Builds the supervisor's commands that start, stop and restart the process. */
 export function commandsOf({
   kind,
   unit,
@@ -46,12 +46,12 @@ export function commandsOf({
   return { start: command("start"), stop: command("stop"), restart: command("restart") };
 }
 
-/** `systemd (zookeeper.service)` */
+/** Formats a supervisor for a message, such as `systemd (zookeeper.service)`. */
 export function formatSupervisor({ kind, unit }: Supervisor): string {
   return `${kind} (${unit})`;
 }
 
-/** @returns absent if none that we know runs it, as after `zkServer.sh start` */
+/** @returns absent if no known supervisor runs the process, as after `zkServer.sh start` */
 export function supervisorOf(host: Host, pid: number): Promise<Fact<Supervisor>> {
   const observe = async () => {
     const { kind, unit, restarts, parent } = await host.query(findSupervisorScript, { pid });

@@ -4,7 +4,7 @@
 : "${address?}" "${port?}"
 
 export LC_ALL=C
-try() {
+try_connect() {
   code=0
   output=$(timeout 10 "$@" 2>&1 >/dev/null) || code=$?
   case $code in
@@ -15,8 +15,8 @@ try() {
 }
 
 # shellcheck disable=SC2016 # bash and perl expand these variables themselves
-if command -v bash >/dev/null; then try bash --norc -c 'exec 3<>"/dev/tcp/$1/$2"' bash "$address" "$port"
-elif command -v nc >/dev/null; then try nc -z -v -w 10 "$address" "$port" </dev/null
+if command -v bash >/dev/null; then try_connect bash --norc -c 'exec 3<>"/dev/tcp/$1/$2"' bash "$address" "$port"
+elif command -v nc >/dev/null; then try_connect nc -z -v -w 10 "$address" "$port" </dev/null
 elif command -v perl >/dev/null; then
-  try perl -MIO::Socket -e 'IO::Socket::INET->new(PeerAddr => $ARGV[0], PeerPort => $ARGV[1]) or die "$@\n"' "$address" "$port"
+  try_connect perl -MIO::Socket -e 'IO::Socket::INET->new(PeerAddr => $ARGV[0], PeerPort => $ARGV[1]) or die "$@\n"' "$address" "$port"
 fi

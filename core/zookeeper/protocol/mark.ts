@@ -1,10 +1,10 @@
 /**
- * How the new ensemble's own log shows how far the relay got.
+ * Records the relay's position in the destination's own transaction log, so that the relay needs no other state.
  *
- * We can choose a request's cxid, and it is written to the log. It has room for half a zxid: the lower bits of epoch
- * and counter. This is enough for anyone who knows an earlier transaction. So from time to time, a milestone gives a
- * whole zxid. It is a request that must fail, in a session that has the zxid as its id. It changes nothing, and is
- * logged like every failure.
+ * The sender chooses a request's cxid, and the server logs it. The relay sets the cxid to a *mark*: the low bits of the
+ * epoch and counter of the original zxid. A mark identifies the zxid only relative to a known earlier zxid, so the
+ * relay periodically sends a *milestone*, a request whose session id is a full zxid. The milestone fails because no
+ * such session exists, so it changes nothing, but is logged like every failed request.
  */
 import { randomInt } from "node:crypto";
 import { OpCode } from "./files/txn-types";
@@ -15,14 +15,14 @@ const COUNTER = (1n << COUNTER_BITS) - 1n;
 const EPOCH = 0x7fn;
 
 /**
- * The cxid of a relayed transaction. It is negative, because clients count up from 1, and a leader's own transactions
- * have 0.
+ * Encodes a zxid as the cxid of a relayed transaction. The result is negative, because clients count up from 1 and a
+ * leader's own transactions have cxid 0.
  */
 export function markOf(zxid: bigint): number {
   return Number(((epochOf(zxid) & EPOCH) << COUNTER_BITS) | (counterOf(zxid) & COUNTER)) - 2 ** 31;
 }
 
-/** The first zxid from `after` on that has this mark. It may be `after` itself. */
+/** Returns the first zxid at or after `after` that has this mark. */
 export function zxidOf(mark: number, after: bigint): bigint {
   const bits = BigInt(mark + 2 ** 31);
   const epochs = ((bits >> COUNTER_BITS) - epochOf(after)) & EPOCH;
@@ -31,26 +31,27 @@ export function zxidOf(mark: number, after: bigint): bigint {
   return after + ((counter - counterOf(after)) & COUNTER);
 }
 
-/** Whether a transaction was relayed. Its cxid shows this. */
+/** Whether the relay sent this transaction, which its negative cxid shows. */
 export function isRelayed({ cxid }: Header): boolean {
   return cxid < 0;
 }
 
 /**
- * The relay's session. A leader deletes containers in session 0, in which nobody else can make a request. No server gives
- * out this id, and it is no zxid.
+ * The relay's own session. It stands in for session 0, in which a leader deletes containers and which accepts no
+ * requests. No server assigns this id, and it cannot be mistaken for a milestone's zxid.
  */
 export const OWN_SESSION = 0x7fff_ffff_0000_0000n;
 
 /**
- * Whether somebody else changed the tree or ended a session. A new session does not count, because it has nothing yet.
+ * Whether a writer other than the relay changed the tree or ended a session. A new session owns nothing yet and is
+ * ignored.
  */
 export function isForeign(header: Header): boolean {
   if (header.clientId === OWN_SESSION) return false;
   return !isRelayed(header) && header.type !== OpCode.error && header.type !== OpCode.createSession;
 }
 
-/** More requests than any session has sent. */
+/** A cxid that no real session reaches. */
 const MILESTONE = 2 ** 31 - 1;
 
 /** The cxid with which the cutover restores a session's timeout. From then on, that session may expire. */
@@ -62,25 +63,24 @@ export interface Failing {
   readonly cxid: number;
 }
 
-/** Says that everything up to `zxid` has been relayed. */
+/** Creates the request which records that everything up to `zxid` has been relayed. */
 export function milestoneAt(zxid: bigint): Failing {
   return { session: zxid, cxid: MILESTONE };
 }
 
 /**
- * A request that comes back after everything that was sent before it. No two barriers are the same, even from different
- * senders.
+ * Creates a request whose result is committed after every request sent before it. Its random session id makes each
+ * barrier unique, even across senders.
  */
 export function barrier(): Failing {
   return { session: BigInt(randomInt(2 ** 47)), cxid: MILESTONE - 1 };
 }
 
-/** Whether a transaction is the result of that request. */
 export function isSame(header: Header, { session, cxid }: Failing): boolean {
   return header.clientId === session && header.cxid === cxid;
 }
 
-/** Header of a transaction in the new ensemble's log. */
+/** The header of a transaction in the destination's log. */
 export interface Header {
   readonly clientId: bigint;
   readonly cxid: number;
@@ -99,16 +99,13 @@ function isMilestone({ cxid, type }: Header): boolean {
   return cxid === MILESTONE && type === OpCode.error;
 }
 
-/**
- * How far the relay got, according to the new ensemble's log. Read the log from front to back. You can start anywhere
- * in it.
- */
+/** Derives the relay's position from the destination's log. Add transactions in order, starting anywhere in the log. */
 export class Trail {
-  /** The old ensemble's last transaction that the new one has. Undefined until there is a milestone. */
+  /** The last transaction of `from` that the destination holds. Undefined until a milestone has been read. */
   position: bigint | undefined;
   /** Transactions that did not come from the relay. */
   readonly foreign: Buffer[] = [];
-  /** An interrupted cutover has left these sessions with their own timeouts, after the last relayed transaction. */
+  /** Sessions whose own timeouts an interrupted cutover has restored, so that their expiry is not a foreign write. */
   private readonly mayExpire = new Set<bigint>();
 
   add(payload: Buffer): void {

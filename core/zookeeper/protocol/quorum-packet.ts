@@ -35,7 +35,7 @@ export interface QuorumPacket {
 interface PacketToSend extends Pick<QuorumPacket, "type" | "zxid"> {
   /** @default none */
   readonly data?: Buffer;
-  /** Who asks: `super` passes every ACL. @default nobody */
+  /** The identity of the sender. `super` passes every ACL. @default no identity */
   readonly as?: "super";
 }
 
@@ -46,7 +46,7 @@ export function encodePacket({ type, zxid, data = EMPTY, as }: PacketToSend): Bu
   return packet.frame().subarray(4);
 }
 
-/** What the writer has, without the length at the beginning of a client's packet. */
+/** Returns the writer's bytes without the length prefix, which only the client protocol has. */
 export function unframed(writer: JuteWriter): Buffer {
   return writer.frame().subarray(4);
 }
@@ -54,13 +54,16 @@ export function unframed(writer: JuteWriter): Buffer {
 const EMPTY = Buffer.alloc(0);
 const WHAT = "a packet of the quorum port";
 
-/** The data stays valid. @throws BrokenFile `truncated` if the connection ends before the packet does */
+/**
+ * Reads the next packet, whose data stays valid after later reads.
+ * @throws BrokenFileError `truncated` if the connection ends in the middle of the packet
+ */
 export async function readPacket(reader: JuteStream): Promise<QuorumPacket> {
   await need(reader, 16);
   const data = Math.max(0, reader.length(12, "a packet's data"));
   let size = 16 + data + 4;
   await need(reader, size);
-  // Skips the names of who sent the request. Leaders send none, or names that do not matter here.
+  // Skip the sender's identities (authinfo). Leaders send either none, or identities that are irrelevant here.
   for (let left = 2 * Math.max(0, reader.length(16 + data, "a list of names")); left > 0; left--) {
     await need(reader, size + 4);
     size += 4 + Math.max(0, reader.length(size, "a name"));
@@ -72,7 +75,7 @@ export async function readPacket(reader: JuteStream): Promise<QuorumPacket> {
   return packet;
 }
 
-/** Most packets are already here, so we only wait for those that are not. */
+/** Waits only if the bytes are not buffered yet. Most packets have already arrived. */
 async function need(reader: JuteStream, bytes: number): Promise<void> {
   if (!reader.have(bytes)) await reader.need(bytes, WHAT);
 }

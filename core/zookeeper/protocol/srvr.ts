@@ -1,9 +1,10 @@
-/** What a server says of itself in its answer to `srvr`, and what that means. Ask with `Server.status`. */
+/** Interprets and formats a server's answer to `srvr`. `Server.status` sends the command. */
 import type { Answer, Mode } from "./four-letter-words";
 
 /**
- * A loopback address that no client is configured with. It is the only way to a following server's client port: our
- * connections come from sshd, so neither their user nor their source address tells them from a local client's.
+ * A loopback address that no client is configured with, and the only way to reach a replicating server's client port.
+ * Our connections come from sshd, so neither their user nor their source address distinguishes them from a local
+ * client.
  */
 export const RESERVED_ADDRESS = "127.80.90.75";
 
@@ -15,7 +16,7 @@ export type SrvrAnswer =
       readonly version: string;
       readonly zxid: bigint;
       readonly nodeCount: number;
-      /** On all its client ports, with the one that asks. */
+      /** The number of connections on all client ports, including the connection that sent `srvr`. */
       readonly connections?: number;
     }
   | { readonly kind: Exclude<Answer["kind"], "answered"> | "unreadable" | "late" };
@@ -34,7 +35,7 @@ export function highestZxid(answers: readonly Answered[]): bigint | undefined {
   return zxids.reduce((a, b) => (a === undefined || (b !== undefined && b > a) ? b : a), undefined);
 }
 
-/** Whether its process is up, with a quorum or without. */
+/** Whether the server's process is running, with or without a quorum. */
 export function runs({ answer }: Pick<Answered, "answer">): boolean {
   return answer?.kind === "serving" || answer?.kind === "notServing";
 }
@@ -48,7 +49,7 @@ export function isLead(mode: Mode): boolean {
   return mode === "leader" || mode === "standalone";
 }
 
-/** `zk1 leader 3.4.14, zk2 is out of reach` */
+/** Formats several servers' answers as a comma-separated list, such as `zk1 leader 3.4.14, zk2 follower 3.4.14`. */
 export function formatEach(servers: readonly Answered[]): string {
   return servers
     .map(({ name, answer }) => `${name} ${answer ? formatAnswer(answer) : "is out of reach"}`)

@@ -1,26 +1,26 @@
 /**
- * Session timeouts on the ensemble that follows.
+ * Session timeouts on a replicating ensemble.
  *
  * A server keeps two things for a session (`SessionTrackerImpl`):
  * - Its *stored timeout*, from the snapshot or from the last createSession transaction. A newly elected leader gives the
  *   session that long to show a sign of life.
  * - Its *deadline*, on the leader only. Every touch moves it. Before 3.5, a touch can only move it further away.
  *
- * No client touches its session on the ensemble that follows, so the stored timeout is extended there, and restored for the
- * cutover. The relay keeps no state, so an extended timeout encodes the client's own one:
+ * No client touches its session on a replicating ensemble, so the stored timeout is extended during replication and
+ * restored for the cutover. The relay keeps no state, so an extended timeout encodes the client's own timeout:
  *
  *     extended = extension + own timeout (rounded down to 10 ms) + 1 ms
  */
 
 /**
- * The extension for a relayed session, in milliseconds. An election on the ensemble that follows, a restart of the relay,
- * or a link that is cut for a minute takes longer than clients' timeouts.
+ * The extension for a relayed session. An election on the destination, a restart of the relay, or a one-minute network
+ * outage would each outlast the clients' own timeouts.
  */
 export const SESSION_MS = 120_000;
 
 /**
- * The extension for sessions in the snapshot that the new ensemble begins with. Nobody keeps them alive until its servers
- * have found each other and their tree was compared. That takes minutes with millions of znodes, or on a busy machine.
+ * The extension for sessions in the seed snapshot. Nothing keeps these sessions alive until the destination has elected
+ * a leader and its tree has been verified, which takes minutes with millions of znodes or on a busy machine.
  */
 export const FIRST_SESSION_MS = 600_000;
 
@@ -29,13 +29,13 @@ type Extension = typeof SESSION_MS | typeof FIRST_SESSION_MS;
 const ROUNDING_MS = 10;
 const MARKER_MS = 1;
 
-/** Idempotent. A timeout that is as long as the extension needs none. */
+/** Extends a timeout idempotently. A timeout that is at least as long as the extension is returned unchanged. */
 export function extendTimeout(storedMs: number, extensionMs: Extension): number {
   const ownMs = decodeOwnTimeout(storedMs) ?? storedMs;
   return ownMs >= extensionMs ? ownMs : extensionMs + ownMs - (ownMs % ROUNDING_MS) + MARKER_MS;
 }
 
-/** @returns the client's own timeout in milliseconds, or undefined if `storedMs` is not an extended one */
+/** @returns the client's own timeout in milliseconds, or undefined if `storedMs` is not an extended timeout */
 export function decodeOwnTimeout(storedMs: number): number | undefined {
   if (storedMs % ROUNDING_MS !== MARKER_MS) return undefined;
   const extensionMs = [SESSION_MS, FIRST_SESSION_MS].find((ms) => storedMs > ms && storedMs < 2 * ms);

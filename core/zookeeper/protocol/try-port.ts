@@ -1,10 +1,13 @@
-/** Tries whether a host can open a TCP connection to a server's port. Nothing is sent. */
+/** Tests whether a host can open a TCP connection to a server's port. No data is sent. */
 import { HostUnreachable } from "../../engine/errors";
 import type { DialFailure, Endpoint, Host } from "../../host/contract";
 import { DialFailed } from "../../host/contract";
 import { defineScript } from "../../host/script";
 
-/** The result of one dial. It is `untried` if the host has no means for it. */
+/**
+ * The result of one connection attempt. The kind is `untried` if the host is unreachable or has no tool to connect
+ * with.
+ */
 export interface Dialled {
   readonly kind: DialFailure | "open" | "untried";
   readonly reason: string;
@@ -19,7 +22,8 @@ export async function tryPort(server: Endpoint<Host>): Promise<Dialled> {
     if (error instanceof DialFailed) {
       const told = { kind: error.kind, reason: error.reason.replace(/^.*?: /, "") };
       if (told.kind === "refused" || told.kind === "unanswered") return told;
-      // sshd forwards no connections, or does not say why one failed. So a program on the host dials.
+      // sshd either forbids forwarding or gives no reason for the failure, so connect with a program on the host
+      // instead.
       const dialled = await host.query(dialPort, { address: address ?? host.address, port });
       return dialled.kind === "untried" && told.kind === "failed" ? told : dialled;
     }

@@ -1,9 +1,10 @@
 /**
- * Reads what an ensemble commits from its transaction logs, over SSH. Nothing joins its quorum, so it may be a standalone
- * server, or ask its members for a login. The logs are the buffer: we read no faster than the caller takes.
+ * Tails an ensemble's transaction logs over SSH and yields the committed transactions. Nothing joins the quorum, so
+ * this also works for a standalone server and for a quorum that requires authentication. The logs act as the buffer:
+ * they are read only as fast as the caller consumes them.
  *
- * `srvr` says how far a server has committed. We read the leader's log up to there. If that has a gap, another server's
- * log may have the transactions.
+ * `srvr` reports the last committed zxid, and the leader's log is read up to that zxid. If that log has a gap, the
+ * transactions are read from another server's log.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { HostUnreachable, ifReachable, Refusal } from "../../engine/errors";
@@ -14,12 +15,15 @@ import { isLead } from "../protocol/srvr";
 import { LogReader } from "./log-reader";
 import { Ahead } from "./observer";
 
-/** Milliseconds between two looks. Servers of 3.4 log each `srvr`, so we ask often only before the cutover. */
+/** 3.4 servers log every `srvr` command, so polling is fast only just before the cutover. */
 const LOOK_EVERY_MS = { usually: 250, hurried: 25 };
-/** A leader logs a transaction a moment before it commits it. So a copy of its log may be ahead of it for this long. */
+/**
+ * A leader logs a transaction shortly before committing it, so what was read may be ahead of its `srvr` zxid for this
+ * long.
+ */
 const AHEAD_MS = 10_000;
 
-/** Where a server's log has a transaction that was read already. */
+/** The position of an already processed transaction in a server's log. */
 export interface Bookmark extends LogPosition {
   readonly server: string;
 }
@@ -31,12 +35,12 @@ interface Serving {
 }
 
 export class Committed {
-  /** The last transaction that a leader has reported. Undefined until one has all that was read. */
+  /** The last zxid that a leader has reported. Undefined until a leader has committed everything that was read. */
   newest: bigint | undefined;
-  /** Set this when the cutover is near. */
+  /** Set shortly before the cutover, to poll more often. */
   isHurried = false;
   private reader: LogReader | undefined;
-  /** Why the logs of these servers do not go on from here. */
+  /** For each server whose log lacks the next transaction, the error that says why. */
   private readonly gaps = new Map<Server, Error>();
   private aheadSince: number | undefined;
 
@@ -46,12 +50,12 @@ export class Committed {
     private readonly bookmark?: Bookmark,
   ) {}
 
-  /** Where the log that was read last ends. */
+  /** The position after the last record that was read. */
   get position(): LogPosition | undefined {
     return this.reader?.position;
   }
 
-  /** Every committed transaction, once and in order. @throws Refusal if no server has the next one */
+  /** Yields every committed transaction once, in order. @throws Refusal if no server has the next transaction */
   async *transactions(signal: AbortSignal): AsyncGenerator<Buffer[], void, void> {
     while (!signal.aborted) {
       const next = performance.now() + LOOK_EVERY_MS[this.isHurried ? "hurried" : "usually"];
@@ -62,7 +66,10 @@ export class Committed {
     }
   }
 
-  /** What follows in the log of the server that was stopped last. Call this after {@link transactions} has ended. */
+  /**
+   * Yields the rest of the log of the leader, which was stopped last. Call this after {@link streamTransactions} has
+   * ended.
+   */
   rest(leader: Server): AsyncGenerator<Buffer[], void, void> {
     return this.readerOf(leader).rest();
   }
@@ -71,15 +78,15 @@ export class Committed {
     return this.reader?.last ?? this.after;
   }
 
-  /** Ends when it is time to ask again, so that {@link newest} stays true while we are far behind. */
+  /** Returns when the next poll is due, so that {@link newest} stays current even while the reader is far behind. */
   private async *readFrom(
     { server, zxid }: Serving,
     signal: AbortSignal,
   ): AsyncGenerator<Buffer[], void, void> {
     const until = performance.now() + LOOK_EVERY_MS.usually;
     try {
-      for await (const transactions of this.readerOf(server).upTo(zxid, signal)) {
-        yield transactions;
+      for await (const batch of this.readerOf(server).upTo(zxid, signal)) {
+        yield batch;
         if (performance.now() > until) return;
       }
       this.gaps.clear();
@@ -95,12 +102,12 @@ export class Committed {
     return (this.reader = new LogReader(server, this.last, known));
   }
 
-  /** @returns undefined while no server leads */
+  /** Chooses the server whose log is read next. @returns undefined while the ensemble has no leader */
   private async choose(): Promise<Serving | undefined> {
     const current = this.gaps.size === 0 ? this.reader?.server : undefined;
     const [same] = current ? await askAll([current]) : [];
     const serving = same?.leads ? [same] : await askAll(this.servers);
-    // A leader that was cut off says that it leads until it notices. The real one has the higher zxid.
+    // A partitioned leader still reports itself as leader for a while. The current leader has the higher zxid.
     const [leader] = serving.filter(({ leads }) => leads).sort((a, b) => (a.zxid > b.zxid ? -1 : 1));
     if (!leader || this.isAheadOf(leader)) return undefined;
     this.newest = leader.zxid;

@@ -1,4 +1,4 @@
-/** The errors for two trees that are no longer the same: what was found, and what to do. */
+/** The errors that the relay throws when the destination has diverged from the ensemble that it replicates. */
 import { Refusal } from "../../engine/errors";
 import { showZxid } from "../protocol/files/file-name";
 import { changesOf, type Txn } from "../protocol/files/txn";
@@ -9,13 +9,13 @@ const FIX =
   "The new ensemble no longer has the same data as the old one, and must not serve clients. Make sure that nobody else writes " +
   "there, and run the same command again: it begins with a new snapshot. If a client has written there, it names those writes first.";
 
-/** A request failed, although it had worked on the old ensemble. */
+/** A request that had succeeded on the old ensemble failed on the destination. */
 export function failed(txn: Txn, error: Txn): Refusal {
   const code = error.body.readInt32BE();
   return diverged(`${say(txn)} failed with code ${code}`, "what it did on the old ensemble");
 }
 
-/** A request had a different result. */
+/** A request produced a different transaction on the destination. */
 export function other(txn: Txn, echo: Txn): Refusal {
   return diverged(
     `${say(echo)} with other data, versions, ACLs or session (${echo.body.length} bytes)`,
@@ -38,7 +38,7 @@ function diverged(found: string, expected: string): Refusal {
   return new Refusal([{ code: "live-diverged", where: "new ensemble", found, expected, fix: FIX }]);
 }
 
-/** `setData /a of 0x100000005` */
+/** Describes a transaction for a message, such as `setData /a of 0x100000005`. */
 function say(txn: Txn): string {
   const [change] = txn.type === OpCode.error ? [] : changesOf(WHERE, txn);
   return `${txnName(txn.type)} ${change ? `${change.path || "/"} ` : ""}of ${showZxid(txn.zxid)}`;

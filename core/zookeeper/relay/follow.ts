@@ -1,6 +1,6 @@
 /**
- * Reads every transaction that the new ensemble commits, once and in order, as an observer of whichever server leads.
- * When the leader is gone, we join the next one and continue where this one ended.
+ * Reads every transaction that the destination commits, once and in order, as an observer of its current leader. If the
+ * leader is lost, the observer joins the next leader and resumes after the last transaction that it received.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { HostUnreachable } from "../../engine/errors";
@@ -18,8 +18,8 @@ export interface FollowOptions extends ObserverOptions {
 const LOOK_EVERY_MS = 50;
 
 /**
- * Take the transactions without delay: what is not read fills the leader's memory.
- * @throws Refusal if some are lost for good
+ * Consume the transactions promptly, because unread transactions accumulate in the leader's memory.
+ * @throws Refusal if transactions are permanently lost
  */
 export async function* follow(
   peers: readonly Peer[],
@@ -50,7 +50,8 @@ async function* readFrom(
   try {
     yield* received(await Observer.join(leader.peer, options), options);
   } catch (error) {
-    // A leader of 3.4 keeps only 500 transactions in memory. Nobody writes while we are away, so its log is enough.
+    // A 3.4 leader keeps only 500 transactions in memory. Nothing writes while the relay is away, so the log has the
+    // rest.
     if (error instanceof Gap) yield* new LogReader(leader.peer.server, error.after).upTo(leader.zxid, signal);
     else if (!(error instanceof Ahead) || leader.zxid < after) throw error;
   }
@@ -65,7 +66,7 @@ async function* received(
   try {
     if (!options.signal.aborted) yield* observer.transactions();
   } catch (error) {
-    // The next connection has what is missing now.
+    // The next connection fetches the missing transactions.
     if (!(error instanceof Gap)) throw error;
   } finally {
     options.signal.removeEventListener("abort", close);
@@ -74,7 +75,7 @@ async function* received(
   }
 }
 
-/** Whether the connection was lost. Bad data that came over it does not count. */
+/** Whether the error means a lost connection, as opposed to invalid data. */
 function isLost(error: unknown): boolean {
   return error instanceof HostUnreachable || (error instanceof BrokenFile && error.kind === "truncated");
 }

@@ -1,10 +1,11 @@
 /**
- * Reads the transaction log of one server, while it keeps writing it: each transaction once, in order, and none left out.
+ * Reads the transaction log of one server, while the server is still writing it, and yields each transaction once, in
+ * order and without gaps.
  *
  * A log is not the history of its ensemble. Its end may not be committed yet, so the caller says how far to read. And a
- * server that was sent a snapshot when it joined a leader (`Learner.syncWithLeader`) has no log of what it had missed,
- * and keeps what it should have forgotten. Within an epoch the zxids show that. At the end of an epoch, only the name of
- * that snapshot does (`findGap`).
+ * server that was sent a snapshot when it joined a leader (`Learner.syncWithLeader`) has no log of the transactions
+ * that it missed, and keeps uncommitted transactions in its old log. Within an epoch, the zxids reveal this. At the end
+ * of an epoch, only the name of that snapshot does (`findGap`).
  *
  * Unlike `streamLogs`, this reads small ranges: each takes one round trip, and the host does not have to scan the
  * preallocated zeros behind the last record. Both matter when polling, and during the write pause.
@@ -23,25 +24,32 @@ import { dataFilePath, listFiles, logsFrom, versionDir, type DataFiles } from ".
 import type { LogPosition } from "../server/data/walk-logs";
 import { MAX_FIELD_BYTES } from "../protocol/files/jute-stream";
 
-/** A leader may commit a transaction that other servers have synced a moment before its own log has it. */
+/** A leader may commit a transaction that its followers have synced, shortly before its own log contains it. */
 const LATE_MS = 10_000;
 const LOOK_EVERY_MS = 10;
-/** Bytes of one read. What lies behind the last record is zeros, so we ask for little more than we expect. */
+/**
+ * The bounds of one read. A log is padded with zeros after the last record, so reads are barely larger than expected.
+ */
 const WINDOW = { least: 8 * 1024, most: 1024 * 1024 };
 
 export class LogReader {
-  /** Behind the last record that was read. */
+  /** The position after the last record that was read. */
   position: LogPosition | undefined;
-  /** Whether this log is known to have {@link last}. The server that we had it from may have logged it in vain. */
+  /** Whether this log is known to contain {@link last}, which another server may have logged without committing it. */
   private hasLast = false;
-  /** The beginning of an empty epoch, once we know that nothing lies between {@link last} and it. */
+  /**
+   * The first zxid of an epoch without transactions, set once no transaction is known to lie between {@link last} and
+   * it.
+   */
   private emptyEpoch: bigint | undefined;
-  /** The size of a record, as of late. */
+  /** The average size of the most recently read records. */
   private recordBytes = 256;
-  /** The files of a server that is stopped. */
+  /** The cached file listing of a stopped server. */
   private finalFiles: Promise<DataFiles> | undefined;
 
-  /** @param known a record of this server's log that is not later than `last`. Saves reading what comes before. */
+  /**
+   * @param known the position of a record at or before `last` in this server's log, so that earlier records are skipped
+   */
   constructor(
     readonly server: Server,
     /** The last transaction that was read. */
@@ -54,8 +62,9 @@ export class LogReader {
   }
 
   /**
-   * @param zxid one that the server has committed
-   * @throws Refusal if its log does not have all transactions up to there
+   * Yields the transactions up to and including `zxid`.
+   * @param zxid a zxid that the server has committed
+   * @throws Refusal if the log lacks any of these transactions
    */
   async *upTo(zxid: bigint, signal?: AbortSignal): AsyncGenerator<Buffer[], void, void> {
     let since = performance.now();
@@ -71,23 +80,24 @@ export class LogReader {
     }
   }
 
-  /** To the end of the log of a server that is stopped. @throws Refusal if a transaction is missing */
+  /** Yields the rest of a stopped server's log. @throws Refusal if a transaction is missing */
   async *rest(): AsyncGenerator<Buffer[], void, void> {
     this.finalFiles = this.list();
     this.finalFiles.catch(() => {});
     for (let some = await this.read(); some.length > 0; some = await this.read()) yield some;
   }
 
-  /** @returns nothing if the log has no more yet */
+  /** @returns an empty array if the log has no new transactions yet */
   private async read(upTo?: bigint): Promise<Buffer[]> {
-    // A server finishes a log before it begins the next. So we list the files, and then read to the end of ours.
+    // A server finishes a log before it starts the next, so list the files first and then read the current log to its
+    // end.
     let files: DataFiles | undefined;
     for (;;) {
       this.position ??= this.firstIn((files ??= await this.list()));
       const from = this.position;
       const taken = from ? await this.take(from, upTo) : NOTHING;
       if (!taken) {
-        // It was purged. If we were at its end, the next one goes on.
+        // The log was purged. If it had been read to its end, the next log continues the sequence.
         if (this.finalFiles) throw this.gap(`no ${from?.log} any more`);
         this.position = files = undefined;
         continue;
@@ -109,17 +119,17 @@ export class LogReader {
     }
   }
 
-  /** Takes the next records of one file. @returns undefined if there is no such file */
+  /** Reads the next records of one log file. @returns undefined if the file does not exist */
   private async take(from: LogPosition, upTo: bigint | undefined): Promise<Taken | undefined> {
     const found = await this.recordsAt(from, this.windowFor(upTo));
     if (!found?.records.length) return found && { transactions: [], end: found.end };
     const transactions: Buffer[] = [];
     for (const { payload, bytes } of found.records) {
       const zxid = zxidIn(payload);
-      // A follower of 3.7.1 may log transactions twice (`breaks.ts`).
+      // A 3.7.1 follower may log transactions twice (`sequence-breaks.ts`).
       if (zxid > this.last) {
         const isNext = zxid === this.last + 1n && (upTo === undefined || zxid <= upTo);
-        // What is in order is passed on first, whatever comes of the rest.
+        // Return the consecutive transactions first, because checking the jump may throw.
         if (!isNext && transactions.length > 0) break;
         if (!isNext) await this.checkJump(zxid, upTo);
         if (upTo !== undefined && zxid > upTo) {
@@ -170,7 +180,10 @@ export class LogReader {
     return log === this.known?.log ? this.known : { log, bytes: 0 };
   }
 
-  /** @param next the record after {@link last}, which does not have the next zxid */
+  /**
+   * Checks that a jump in zxids is a change of epoch and not a gap. @param next the zxid of the record after {@link
+   * last}
+   */
   private async checkJump(next: bigint, upTo: bigint | undefined): Promise<void> {
     const isBeyond = upTo !== undefined && next > upTo;
     if (zxidOrder(this.last, next) !== "new-epoch" || (isBeyond && counterOf(upTo) !== 0n))
@@ -185,7 +198,7 @@ export class LogReader {
     return [];
   }
 
-  /** That the epoch of {@link last} ends there, and that all epochs up to `next` are empty. */
+  /** Checks that {@link last} is the final transaction of its epoch, and that all epochs up to `next` are empty. */
   private checkNothingBefore(next: bigint | undefined, { snapshots }: DataFiles): void {
     const snapshotZxids = snapshots.map(({ name }) => zxidOf(name));
     const found = findGap(this.last, next, { snapshotZxids, strict: { hasLast: this.hasLast } });
@@ -218,18 +231,18 @@ export class LogReader {
   }
 }
 
-/** How many transactions we expect in the log of a server that has just been stopped. */
+/** The expected number of unread transactions in the log of a server that has just been stopped. */
 const REST_RECORDS = 200;
 
 interface Records {
-  /** Each with the offset behind it. */
+  /** `bytes` is the file offset of the end of each record. */
   readonly records: { readonly payload: Buffer; readonly bytes: number }[];
   readonly end: LogEnd;
 }
 
 interface Taken {
   readonly transactions: Buffer[];
-  /** Set if the file has no more. */
+  /** Set if the file has no further records. */
   readonly end?: LogEnd;
 }
 

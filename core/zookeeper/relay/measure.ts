@@ -1,4 +1,7 @@
-/** Measures how much the source is written to, and how much the link to the hosts carries. All data passes through us. */
+/**
+ * Measures the source's write rate and the speed of the link to the hosts, since all relayed data passes through this
+ * process.
+ */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Problem } from "../../engine/errors";
 import type { Host } from "../../host/contract";
@@ -11,19 +14,19 @@ import type { SeenServer } from "../observation/observe";
 import { MAX_PENDING } from "./submission";
 import { Readable } from "node:stream";
 
-/** For each second. */
+/** Transactions and bytes per second. */
 export interface Writes {
   readonly transactions: number;
   readonly bytes: number;
 }
 
 export interface Link {
-  /** Of the slower direction. */
+  /** The throughput of the slower direction. */
   readonly bytesPerSecond: number;
   readonly roundTripSeconds: number;
 }
 
-/** Transactions a second. Below this, a source counts as idle: any link keeps up with it. */
+/** Below this rate, a source counts as idle, because any link keeps up with it. */
 const BUSY = 200;
 const SAMPLE_BYTES = 256 * 1024;
 
@@ -45,7 +48,7 @@ async function rateOf(leader: Server, ms: number): Promise<number> {
   const [began, before] = [performance.now(), await leader.status()];
   await pause(ms);
   const [ended, after] = [performance.now(), await leader.status()];
-  // An ensemble that elects has problems of its own.
+  // No rate can be measured across an election, and the election is reported by other checks.
   if (before.kind !== "serving" || after.kind !== "serving" || epochOf(before.zxid) !== epochOf(after.zxid))
     return 0;
   return (1000 * Number(after.zxid - before.zxid)) / (ended - began);
@@ -54,7 +57,7 @@ async function rateOf(leader: Server, ms: number): Promise<number> {
 const PROBE_BYTES = 2 * 1024 * 1024;
 const PATIENT = { timeoutMs: 120_000 };
 
-/** From the old host to us, and from us to the new one. */
+/** Measures the link from the old host to this machine, and from this machine to the new host. */
 export async function measureLink(from: Server, to: Host): Promise<Link> {
   const empty = await secondsOf(() => from.host.run(["true"]));
   const down = await secondsOf(() =>
@@ -75,7 +78,7 @@ async function secondsOf(act: () => Promise<unknown>): Promise<number> {
   return (performance.now() - began) / 1000;
 }
 
-/** Pure. It has no figures, because a reviewed plan must read the same when it is carried out. */
+/** The problem contains no measured figures, because a reviewed plan must have the same text when it is run. */
 export function checkCatchesUp(where: string, writes: Writes, link: Link): Problem[] {
   if (writes.bytes < link.bytesPerSecond && writes.transactions < MAX_PENDING / link.roundTripSeconds)
     return [];

@@ -2,11 +2,11 @@
  * Joins a leader as an observer that its configuration does not name, and receives every committed transaction.
  *
  * Nothing changes on the server: an observer has no vote and needs no line in the configuration. We must never
- * acknowledge a proposal: 3.4 counts that, no matter who sends it. How we join, from 3.4.5 to 3.9 (`Learner`,
- * `LearnerHandler`):
+ * acknowledge a proposal: 3.4 counts an acknowledgement towards the quorum, whoever sends it. The handshake from 3.4.5
+ * to 3.9 (`Learner`, `LearnerHandler`):
  *
  *     observerInfo →, ← leaderInfo, ackEpoch (the last zxid that we have) →
- *     ← diff, and what we lack as proposals with their commits · or snap: it has forgotten some of what we lack
+ *     ← diff, then the missing transactions as proposals and commits · or snap, if they are no longer in memory
  *     ← newLeader, ack →, ← upToDate, ack → · from then on ← inform for each transaction
  */
 import type { Duplex } from "node:stream";
@@ -19,13 +19,13 @@ import type { Peer } from "./peers";
 import { encodePacket, PacketType, readPacket, unframed, type QuorumPacket } from "../protocol/quorum-packet";
 
 export interface ObserverOptions {
-  /** The last transaction that we have. */
+  /** The last zxid that the observer already has. */
   readonly after: bigint;
   /** Sessions that our answer to a ping keeps alive, with their timeouts in milliseconds. @default none */
   readonly sessions?: () => Iterable<readonly [bigint, number]>;
   /**
-   * Called when we have everything that was committed when we joined. Before that, a leader closes the connection to
-   * anyone who sends a request.
+   * Called once the observer has received everything that was committed when it joined. Until then, the leader closes
+   * the connection if the observer sends a request.
    */
   readonly onReady?: (observer: Observer) => void;
   /** Called after we have answered a ping. The leader pings all its learners together, twice a tick. */
@@ -34,13 +34,13 @@ export interface ObserverOptions {
   readonly onAnswer?: (packet: QuorumPacket) => void;
 }
 
-/** The leader has forgotten some of the transactions that we lack. Only its log has them. */
+/** The leader no longer has all the missing transactions in memory, so they must be read from its log. */
 export class Gap extends Error {
   constructor(
     leader: string,
-    /** The last transaction that we have. */
+    /** The last zxid that the observer has. */
     readonly after: bigint,
-    /** The leader's last one. */
+    /** The leader's last zxid. */
     readonly leaderAt: bigint,
   ) {
     super(
@@ -50,8 +50,8 @@ export class Gap extends Error {
 }
 
 /**
- * We have a transaction that the leader does not have, or does not report yet. It reports each one a moment after it
- * has made it.
+ * We have read a transaction that the leader does not have, or does not report yet. A leader reports each transaction
+ * shortly after creating it.
  */
 export class Ahead extends Refusal {
   constructor(leader: string, after: bigint, leaderAt: bigint) {
@@ -67,14 +67,14 @@ export class Ahead extends Refusal {
   }
 }
 
-/** No server has this id. */
+/** A server id that no real server has. */
 const OUR_ID = -77n;
 const PROTOCOL = 0x10000;
-/** A leader pings twice a tick. If it is silent for this long, the leader is gone, or the connection to it. */
+/** A leader pings twice a tick, so silence for this long means that the leader or the connection is lost. */
 const SILENCE_MS = 20_000;
 
 export class Observer {
-  /** The last transaction that we have. */
+  /** The last zxid that was received. */
   last: bigint;
   /** Proposals that are not committed yet. */
   private readonly proposed = new Map<bigint, Buffer>();
@@ -87,10 +87,10 @@ export class Observer {
   }
 
   /**
-   * Resolves once the leader has agreed to send what we lack.
-   * @throws Gap if it cannot
-   * @throws Ahead if we have something that it does not have
-   * @throws BrokenFile `truncated` if the connection ends
+   * Joins the leader, and resolves once the leader has agreed to send the missing transactions.
+   * @throws TransactionGapError if the leader no longer has them in memory
+   * @throws LeaderBehindError if the leader lacks `options.after`
+   * @throws BrokenFileError `truncated` if the connection ends
    */
   static async join(leader: Peer, options: ObserverOptions): Promise<Observer> {
     const { after } = options;
@@ -99,7 +99,7 @@ export class Observer {
     const name = reader.file;
     try {
       if (how.type === PacketType.snap) throw new Gap(name, after, how.zxid);
-      // 3.4 also answers this if `after` is the beginning of an epoch, which is not a transaction.
+      // 3.4 also answers `trunc` if `after` is the start of an epoch, which is not a transaction.
       if (how.type === PacketType.trunc && counterOf(after) !== 0n) throw new Ahead(name, after, how.zxid);
       return new Observer(entered, options);
     } catch (error) {
@@ -116,7 +116,7 @@ export class Observer {
    * Keeps the sessions alive. A leader expects this as the answer to its ping, and accepts it at any other time too.
    */
   touch(zxid = this.last): void {
-    this.send(encodePacket({ type: PacketType.ping, zxid, data: this.sessions() }));
+    this.send(encodePacket({ type: PacketType.ping, zxid, data: this.encodeSessions() }));
   }
 
   close(): void {
@@ -125,7 +125,7 @@ export class Observer {
 
   /**
    * Every committed transaction after `options.after`, once and in order, in the format of the log. Yields as many at a
-   * time as have arrived. Take them without delay: what is not read fills the leader's memory.
+   * time as have arrived. Consume them promptly, because unread transactions accumulate in the leader's memory.
    * @throws BrokenFile `truncated` when the connection ends
    */
   async *transactions(): AsyncGenerator<Buffer[], never, void> {
@@ -189,23 +189,23 @@ export class Observer {
     return transaction;
   }
 
-  private sessions(): Buffer {
+  private encodeSessions(): Buffer {
     const kept = new JuteWriter();
     for (const [id, timeoutMs] of this.options.sessions?.() ?? []) kept.long(id).int(timeoutMs);
     return unframed(kept);
   }
 }
 
-/** What a leader answers to an observer, and how it goes on. */
+/** A connection to a leader after the observer handshake. */
 export interface Entered {
   readonly socket: Duplex;
   readonly reader: JuteStream;
   readonly epoch: bigint;
-  /** `diff`, `trunc` or `snap`. After `snap`, the tree follows. */
+  /** The leader's synchronization packet: `diff`, `trunc` or `snap`. After `snap`, the leader sends its tree. */
   readonly how: QuorumPacket;
 }
 
-/** @param after the last transaction that we have, or 0 to get the whole tree */
+/** @param after the last zxid that the observer has, or 0 to receive the whole tree */
 export async function enter({ server, quorum }: Peer, after: bigint): Promise<Entered> {
   const socket = await server.joinQuorum(quorum);
   socket.on("error", () => {});
@@ -239,7 +239,7 @@ async function expectPacket(reader: JuteStream, types: readonly number[]): Promi
   ]);
 }
 
-/** Treats an error of the connection as its end. The reader then says after how many bytes it ended. */
+/** Treats a socket error as the end of the stream, so that the reader reports after how many bytes the stream ended. */
 async function* untilLost(socket: Duplex): AsyncGenerator<Buffer, void, void> {
   const silence = setTimeout(() => socket.destroy(), SILENCE_MS);
   socket.once("close", () => clearTimeout(silence));

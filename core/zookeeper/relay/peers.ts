@@ -1,22 +1,22 @@
-/** The servers of an ensemble as the relay joins them, and which of them leads. */
+/** The servers of an ensemble with their quorum addresses, and the search for their leader. */
 import { defineProblem, ifReachable } from "../../engine/errors";
 import type { QuorumAddress, Server } from "../server/ensemble";
 
 export interface Peer {
   readonly server: Server;
-  /** As the configuration of the running server has it. */
+  /** The quorum address from the running server's configuration. */
   readonly quorum: QuorumAddress;
 }
 
 export interface Leader {
   readonly peer: Peer;
-  /** Its last transaction. */
+  /** The leader's last zxid. */
   readonly zxid: bigint;
 }
 
 /**
- * The server that says that it leads. We do not join one that is still being elected: 3.4 would count us among the
- * voters that follow it.
+ * Finds the server that reports itself as leader. A candidate that is still being elected must not be joined, because
+ * 3.4 would count the observer as a voting follower.
  */
 export async function leaderOf(peers: readonly Peer[]): Promise<Leader | undefined> {
   const answers = await Promise.all(
@@ -25,7 +25,7 @@ export async function leaderOf(peers: readonly Peer[]): Promise<Leader | undefin
   const leaders = answers.flatMap(({ peer, answer }) =>
     answer?.kind === "serving" && answer.mode === "leader" ? [{ peer, zxid: answer.zxid }] : [],
   );
-  // A leader that was cut off says that it leads until it notices. The real one has the higher zxid.
+  // A partitioned leader still reports itself as leader for a while. The current leader has the higher zxid.
   return leaders.sort((a, b) => (a.zxid > b.zxid ? -1 : 1))[0];
 }
 

@@ -1,9 +1,9 @@
 /**
- * Lets a new ensemble follow an old one live. Every transaction that the old one commits is repeated there a moment
- * later, by the same session. See docs/live-steps.md.
+ * Replicates an old ensemble to a new ensemble live. Every transaction that the old ensemble commits is replayed on the
+ * destination moments later, in the same session. See docs/live-steps.md.
  *
- * The relay keeps no state of its own. If it is killed, at any moment, the next one continues from what the new
- * ensemble's log says.
+ * The relay keeps no state of its own. If it is killed at any point, the next relay resumes from the position recorded
+ * in the destination's log.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Server } from "../server/ensemble";
@@ -18,29 +18,29 @@ import { createsExpiring } from "../protocol/transaction";
 export interface RelayOptions {
   readonly from: readonly Server[];
   readonly to: readonly Peer[];
-  /** The old ensemble's last transaction in the snapshot that the new one began with. */
+  /** The zxid of the old ensemble's last transaction in the seed snapshot. */
   readonly seed: bigint;
   /** Whether the new servers run 3.5 or later. */
   readonly knowsContainers: boolean;
-  /** Where a log of the old ensemble has `seed`. */
+  /** The position of `seed` in a log of the old ensemble. */
   readonly bookmark?: Bookmark;
-  /** Keeps the new servers from deleting containers and TTL znodes. Called before the first one is relayed. */
+  /** Stops the destination from deleting containers and TTL znodes. Called before the first such znode is relayed. */
   readonly suspendExpiry?: () => Promise<void>;
 }
 
 export interface RelayProgress {
-  /** The old ensemble's last transaction that the new one holds. */
+  /** The old ensemble's last transaction that the destination holds. */
   readonly position: bigint;
-  /** Transactions that it still lacks, including failed ones. */
+  /** The number of transactions that the destination still lacks, including failed requests. */
   readonly behind: number;
-  /** Transactions that had the same result on the new ensemble, since this relay began. */
+  /** The number of transactions that had the same result on the destination since this relay started. */
   readonly verified: number;
 }
 
 export interface Finished {
   /** The old ensemble's last transaction. */
   readonly lastZxid: bigint;
-  /** Where its leader's log ends. */
+  /** The end of the old leader's log. */
   readonly end: LogPosition | undefined;
 }
 
@@ -53,7 +53,7 @@ export class Relay {
   private readonly submitting: Promise<void>;
   private readonly committed: Committed;
   private hasExpiring = false;
-  /** Whether it waits for {@link RelayOptions.suspendExpiry}. */
+  /** Whether the relay is waiting for {@link RelayOptions.suspendExpiry}. */
   isSuspending = false;
 
   private constructor(
@@ -66,18 +66,20 @@ export class Relay {
     for (const running of [this.submitting, this.following]) running.catch(() => {});
   }
 
-  /** Resolves once we know where to continue. @throws Refusal if the new ensemble has transactions that are not ours */
+  /**
+   * Resolves once the position to resume from is known. @throws Refusal if another writer has changed the destination
+   */
   static async start(options: RelayOptions): Promise<Relay> {
     const status = await statusOf(options.to, options.seed);
     return new Relay(options, new Submission(options.to, status, options.knowsContainers));
   }
 
-  /** Rejects when the relay cannot go on. Resolves after {@link stop}. */
+  /** Rejects if the relay fails, and resolves after {@link stop}. */
   async ended(): Promise<void> {
     await Promise.all([this.following, this.submitting]);
   }
 
-  /** Whether a leader of the old ensemble has answered. Before that, nobody knows what is missing. */
+  /** Whether a leader of the old ensemble has answered. Until then, the lag is unknown. */
   get isReady(): boolean {
     return this.committed.newest !== undefined;
   }
@@ -87,14 +89,14 @@ export class Relay {
     return { position, behind: between(position, this.committed.newest ?? position), verified };
   }
 
-  /** Call this when the cutover is near. From then on, the relay stays as close to the old ensemble as it can. */
+  /** Call this shortly before the cutover, to keep the lag as small as possible. */
   hurry(): void {
     this.committed.isHurried = true;
   }
 
   /**
    * Copies the rest of the leader's log, after every server of the old ensemble has been stopped, the leader last.
-   * Resolves when the new ensemble has all of it.
+   * Resolves when the new ensemble has committed every transaction.
    * @throws Refusal if the new ensemble stops committing
    */
   async finish(leader: Server): Promise<Finished> {
@@ -107,14 +109,14 @@ export class Relay {
     return { lastZxid: this.submission.position, end: this.committed.position };
   }
 
-  /** See {@link Submission.restoreTimeouts}. @returns false if that has not finished within `timeoutMs` */
+  /** See {@link TxnApplier.restoreTimeouts}. @returns false if the timeouts were not restored within `timeoutMs` */
   restoreTimeouts(isKept: (session: bigint) => boolean, timeoutMs: number): Promise<boolean> {
     return finishesWithin(timeoutMs, this.submission.restoreTimeouts(isKept));
   }
 
   /**
-   * Ends old sessions. Their clients begin new ones on the new ensemble, and would wait for their old ephemerals. The
-   * sessions that are kept stay alive until {@link releaseSessions} or {@link stop}.
+   * Ends the sessions that are not kept. Otherwise their clients, which open new sessions on the destination, would
+   * wait for their own old ephemerals. Kept sessions stay alive until {@link releaseSessions} or {@link stop}.
    */
   endSessions(isKept: (session: bigint) => boolean): Promise<Ended> {
     return this.submission.endSessions(isKept);
@@ -134,7 +136,7 @@ export class Relay {
     await this.stop();
   }
 
-  /** Stops the relay. Another one can continue at any time. */
+  /** Stops the relay. A new relay can resume at any time. */
   async stop(): Promise<void> {
     this.sourceEnd.abort();
     this.end.abort();
@@ -150,7 +152,7 @@ export class Relay {
 
   private async suspendExpiry(): Promise<void> {
     this.hasExpiring = true;
-    // Writes are paused. Should the new leader delete one before the cutover, the relay stops.
+    // The cutover is too close to suspend expiry. If the new leader deletes such a znode before then, the relay fails.
     if (this.committed.isHurried) return;
     this.isSuspending = true;
     await this.options.suspendExpiry?.();
@@ -158,7 +160,7 @@ export class Relay {
   }
 }
 
-/** @throws what `work` throws in that time */
+/** Returns whether `work` finished within the timeout, and rethrows its error if it fails in that time. */
 async function finishesWithin(timeoutMs: number, work: Promise<void>): Promise<boolean> {
   const finished = new AbortController();
   try {
@@ -169,8 +171,8 @@ async function finishesWithin(timeoutMs: number, work: Promise<void>): Promise<b
 }
 
 /**
- * If `newest` is in another epoch, we do not know how many transactions the old epoch had after `position`. They are
- * left out.
+ * Counts the transactions after `position` up to `newest`. If the epochs differ, only the new epoch is counted, because
+ * the length of the old epoch is unknown.
  */
 function between(position: bigint, newest: bigint): number {
   if (newest <= position) return 0;

@@ -1,5 +1,5 @@
 /**
- * Turns a transaction into the request that leads to it, if the tree is the same as it was there (`zookeeper.jute`).
+ * Converts a transaction into the request that reproduces it on an identical tree (`zookeeper.jute`).
  *
  *     create = ustring path · buffer data · acls · int flags      createTTL = … · long ttl
  *     delete = ustring path · int version                         setACL    = ustring path · acls · int version
@@ -7,7 +7,7 @@
  *     multi  = n × {int type, bool done, int error, request} · int −1 · bool true · int −1
  *
  * Sequential znodes already have their final names, so they are created by these names. A transaction has the version
- * after the change, and the request asks for the one before it. So it fails at once if the tree is not the same. Pure.
+ * after the change, and the request expects the previous version, so the request fails at once if the trees differ.
  */
 import { JuteWriter } from "../protocol/client/jute";
 import { decodeTxn, type TxnPart } from "../protocol/files/txn";
@@ -15,10 +15,10 @@ import { OpCode, txnName } from "../protocol/files/txn-types";
 import { unframed } from "../protocol/quorum-packet";
 import { WHERE } from "../protocol/transaction";
 
-/** `CreateMode`, as in a request. */
+/** The `CreateMode` flags of a create request. */
 const Flag = { persistent: 0, ephemeral: 1, container: 4, ttl: 5 } as const;
 
-/** @param txn in the terms of the servers that get it (`transaction.ts`). It must not be a failed one. */
+/** @param txn a successful transaction, normalized for the destination (`transaction.ts`) */
 export function requestOf(txn: TxnPart): Buffer {
   const request = new JuteWriter(txn.body.length + 64);
   write(request, txn);

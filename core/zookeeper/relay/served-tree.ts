@@ -5,8 +5,8 @@
  *     packet = int type · long zxid · buffer data · int n, n × {ustring scheme, ustring id}      (`QuorumPacket`)
  *
  * Nothing changes on the server: an observer has no vote and needs no line in the configuration, and we acknowledge
- * nothing. It costs the leader as much as a follower that has lost its disk: 100 000 znodes take less than a second. A
- * client would need two requests for each znode, and the right to read it.
+ * nothing. The transfer costs the leader as much as a follower that has lost its disk: 100 000 znodes take less than a
+ * second. A client would need two requests for each znode, and the right to read it.
  */
 import { MigrationError, Refusal } from "../../engine/errors";
 import { ifKnown, whyUnknown } from "../../engine/fact";
@@ -27,7 +27,7 @@ const SIGNATURE = "BenWasHere";
 
 export interface Served {
   readonly leader: Server;
-  /** Undefined if nobody can join the leader. */
+  /** Undefined if the leader cannot be joined as an observer. */
   readonly tree: TreeSummary | undefined;
 }
 
@@ -46,7 +46,7 @@ export async function readLeader(ensemble: Ensemble): Promise<Served> {
   try {
     await readServedTree({ server: leader, quorum }, summary);
   } catch (error) {
-    // Writes may be paused, and nothing has tried this port before. sshd or a firewall may not allow it.
+    // Writes may be paused, so do not fail: this port has not been tested before, and sshd or a firewall may block it.
     if (error instanceof DialFailed || (error instanceof Refusal && quorum.isSecured))
       return { leader, tree: undefined };
     throw error;

@@ -1,18 +1,21 @@
 /**
- * The sessions of the new ensemble, and those that must not outlive the cutover.
+ * Tracks the destination's open sessions, and which sessions must end at the cutover.
  *
- * A Kafka broker's epoch is the czxid of its /brokers/ids/N (`KafkaZkClient.registerBroker`, KIP-380). If it registers
- * while the new ensemble follows, the znode gets another czxid there, and the controller would take all that the broker
- * says for stale. So its session is ended at the cutover, and the broker registers again.
+ * A Kafka broker's epoch is the czxid of its /brokers/ids/N (`KafkaZkClient.registerBroker`, KIP-380). If a broker
+ * registers during replication, the znode gets a different czxid on the destination, and the controller would reject
+ * all the broker's requests as stale. The broker's session is therefore ended at the cutover, so that the broker
+ * registers again.
  *
- * The relay keeps no state, and may run for weeks. So it notes this on the new ensemble, as that session's timeout.
+ * The relay keeps no state and may run for weeks, so it marks such a session on the destination with a special timeout.
  */
 import { changesOf, type Txn } from "../protocol/files/txn";
 import { OpCode } from "../protocol/files/txn-types";
 import { decodeOwnTimeout, extendTimeout, SESSION_MS } from "../protocol/timeouts";
 import { WHERE } from "../protocol/transaction";
 
-/** The timeout of a session that is to be ended, in milliseconds. It encodes an own timeout of 0, which no client has. */
+/**
+ * The timeout that marks a session to be ended at the cutover. It encodes a client timeout of 0, which no client has.
+ */
 export const DOOMED_MS = extendTimeout(0, SESSION_MS);
 
 export class Sessions {
@@ -31,7 +34,7 @@ export class Sessions {
     return storedMs === undefined || this.doomed.has(id) ? undefined : decodeOwnTimeout(storedMs);
   }
 
-  /** Takes note of a transaction that the new ensemble has committed. */
+  /** Updates the table with a transaction that the destination has committed. */
   update({ type, clientId, body }: Txn): void {
     if (type === OpCode.createSession) this.add(clientId, body.readInt32BE());
     if (type === OpCode.closeSession) for (const ids of [this.open, this.doomed]) ids.delete(clientId);

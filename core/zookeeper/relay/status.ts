@@ -1,11 +1,10 @@
 /**
- * Finds out where the new ensemble stands, from the ensemble alone. The relay may have been killed at any moment, and
- * keeps no state.
+ * Determines the replication status from the destination alone, because the relay keeps no state and may have been
+ * killed at any point.
  *
- * 1. Read its sessions. They come first in the tree that a leader sends to a server without data. We do not wait for
- *    the rest.
- * 2. Send a barrier. When it comes back, nothing of an earlier relay is on its way any more.
- * 3. Read its log up to there. It says how far the relay got (`mark.ts`).
+ * 1. Read the sessions, which come first in the tree that a leader sends to an empty server. The rest is not read.
+ * 2. Send a barrier. Once the barrier is committed, no request of an earlier relay is still in flight.
+ * 3. Read the destination's log up to the barrier, to find the relay's position (`mark.ts`).
  */
 import { Refusal } from "../../engine/errors";
 import type { Server } from "../server/ensemble";
@@ -24,8 +23,8 @@ import { PacketType } from "../protocol/quorum-packet";
 import { failingPacket, type Status } from "./submission";
 
 /**
- * @param seed the old ensemble's last transaction in the snapshot that the new one began with
- * @throws Refusal if somebody else has written there
+ * @param seed the zxid of the old ensemble's last transaction in the seed snapshot
+ * @throws Refusal if a writer other than the relay has changed the destination
  */
 export async function statusOf(peers: readonly Peer[], seed: bigint): Promise<Status> {
   const leader = await leaderOf(peers);
@@ -35,7 +34,7 @@ export async function statusOf(peers: readonly Peer[], seed: bigint): Promise<St
   return { zxid, sessions, position: await positionIn(leader.peer.server, zxid, seed) };
 }
 
-/** The sessions are those at `zxid`, or a little later. */
+/** Reads the leader's sessions as of the returned `zxid`, or slightly later. */
 async function sessionsOf(leader: Peer): Promise<{ zxid: bigint; sessions: Sessions }> {
   const { socket, reader, how } = await enter(leader, 0n);
   const sessions = new Sessions();
@@ -48,7 +47,7 @@ async function sessionsOf(leader: Peer): Promise<{ zxid: bigint; sessions: Sessi
   }
 }
 
-/** Keeps the sessions up to date until a barrier comes back. @returns its zxid */
+/** Sends a barrier, and keeps `sessions` up to date until the barrier is committed. @returns the barrier's zxid */
 async function settle(peers: readonly Peer[], after: bigint, sessions: Sessions): Promise<bigint> {
   const end = barrier();
   const enough = new AbortController();
@@ -74,7 +73,10 @@ async function settle(peers: readonly Peer[], after: bigint, sessions: Sessions)
   throw new Refusal([leaderSilent(peers)]);
 }
 
-/** Reads back to the newest log that has a milestone. If there is none, no relay was there yet. */
+/**
+ * Searches the logs, newest first, for a milestone. Without a milestone, no relay has run yet and the position is
+ * `seed`.
+ */
 async function positionIn(leader: Server, upTo: bigint, seed: bigint): Promise<bigint> {
   const dataLogDir = leader.folders.log;
   const { logs } = await listFiles(leader.host, { dataDir: dataLogDir, dataLogDir });

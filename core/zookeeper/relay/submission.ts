@@ -1,15 +1,14 @@
 /**
- * Sends the old ensemble's transactions to the new one's leader, as requests in the clients' own sessions, and compares
- * each resulting transaction with the original one.
+ * Sends the old ensemble's transactions to the destination's leader, as requests in the clients' own sessions, and
+ * compares each resulting transaction with the original.
  *
- * We join the leader as an observer. So we can send it requests as a follower does, and we receive everything that is
- * committed. Many requests are on their way at the same time, and the leader handles them in order.
+ * We join the leader as an observer, which lets us forward requests as a follower does and receive every commit.
+ * Requests are pipelined, and the leader handles them in order.
  *
- * When the connection was lost, some of them may still arrive. So on a new connection, before we send anything again:
- * 1. We send a barrier: a request that must fail. Once it comes back, whatever had arrived before it has been
- *    committed.
- * 2. We take over every session. Then requests that arrive later from the lost connection fail.
- * 3. We send a milestone. It is a barrier too, and says how far we are (`mark.ts`).
+ * After a lost connection, earlier requests may still arrive. So before resending anything on a new connection:
+ * 1. Send a barrier, a request that must fail. Once it is committed, so is every request that arrived before it.
+ * 2. Take over every session, so that late requests from the lost connection fail.
+ * 3. Send a milestone, which is a second barrier and also records the relay's position (`mark.ts`).
  */
 import { Refusal } from "../../engine/errors";
 import { Deadline } from "../../host/deadline";
@@ -40,20 +39,20 @@ import { SESSION_MS } from "../protocol/timeouts";
 import { inTermsOf, isFailed } from "../protocol/transaction";
 import { DOOMED_MS, registersBroker, type Sessions } from "./sessions";
 
-/** Where the new ensemble stands when the relay begins or continues. */
+/** The state of the destination when the relay starts or resumes. */
 export interface Status {
-  /** The new ensemble's own last transaction that `sessions` and `position` include. */
+  /** The destination's last zxid that `sessions` and `position` reflect. */
   readonly zxid: bigint;
-  /** Sessions that are open there. */
+  /** The sessions that are open on the destination. */
   readonly sessions: Sessions;
-  /** The old ensemble's last transaction that it holds. */
+  /** The old ensemble's last transaction that the destination holds. */
   readonly position: bigint;
 }
 
 export interface Ended {
-  /** How many in all. */
+  /** The total number of sessions that were ended. */
   readonly sessions: number;
-  /** Those that were to be kept, but belong to Kafka brokers that have to register again (`sessions.ts`). */
+  /** Sessions that would have been kept, but belong to Kafka brokers that have to register again (`sessions.ts`). */
   readonly brokers: readonly bigint[];
   /** The new ensemble's last transaction afterwards. */
   readonly zxid: bigint;
@@ -64,39 +63,43 @@ interface Pending {
   readonly packet: Buffer;
 }
 
-/** How long a run may be interrupted. Until then, the sessions live without a relay. */
+/** How long sessions survive without a relay, and therefore how long a run may be interrupted. */
 const INTERRUPTED_MS = 3_600_000;
-/** Requests that are on their way at the same time. A link of 100 ms has fewer at 10 000 a second. */
+/** The limit on requests in flight. It suffices for 10 000 requests a second over a link with 100 ms of latency. */
 export const MAX_PENDING = 2_000;
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
 const SESSION_MOVED = -118;
-/** Requests between two milestones. A log has 100 000 by default. */
+/** Well below the default of 100 000 transactions per log file, so that a full log contains a milestone. */
 const MILESTONE_EVERY = 20_000;
 /**
  * From 3.5 on, a follower that commits a createSession touches that session with the new timeout in its answer to the next
- * ping (`LearnerSessionTracker.commitSession`), or to the one after if it lags. Our answer to a third ping comes later.
+ * ping (`LearnerSessionTracker.commitSession`), or to the following ping if it lags. Our answer to a third ping comes
+ * later.
  */
 const PINGS_TO_OUTLAST_FOLLOWERS = 3;
 
 export class Submission {
-  /** By {@link toRequestKey}, in order. */
+  /** The requests in flight, keyed by {@link toRequestKey}, in the order in which they were sent. */
   private readonly pending = new Map<string, Pending>();
   private pendingBytes = 0;
   private readonly sessions: Sessions;
-  /** The last transaction that came back, and the last one that was handed to us. */
+  /**
+   * The old ensemble's zxids of the last transaction that the destination confirmed, and of the last that was
+   * submitted.
+   */
   private confirmed: bigint;
   handed: bigint;
-  /** Undefined while requests would be lost. */
+  /** Undefined while disconnected or still rejoining, when requests would be lost. */
   private connection: Observer | undefined;
   private joining:
     { readonly observer: Observer; readonly barrier: Failing; milestone?: Failing } | undefined;
   private sinceMilestone = 0;
   private isWaitingLimited = false;
-  /** How long each touch keeps a session alive. 3.4 cannot make that shorter again. */
+  /** How long each touch keeps a session alive. On 3.4, a later touch cannot shorten the deadline. */
   private keptMs: number;
   /**
-   * `holding`: the cutover is done, and clients are about to use their sessions. We must not take any over, and only keep
-   * them alive. `released`: our touches carry the clients' own timeouts.
+   * `holding`: the cutover is done and clients are about to use their sessions, so the relay only keeps the sessions
+   * alive and must not take them over. `released`: the relay's touches carry the clients' own timeouts.
    */
   private state: "relaying" | "holding" | "released" = "relaying";
   /** The pings that we have answered, and the leader's answers to our revalidations of {@link OWN_SESSION}. */
@@ -105,10 +108,10 @@ export class Submission {
   private failure: { readonly error: unknown } | undefined;
   /** The new ensemble's own last transaction. */
   zxid: bigint;
-  /** Transactions that came back the same. */
+  /** The number of transactions that the destination committed identically. */
   verified = 0;
 
-  /** @param knowsContainers whether its servers run 3.5 or later */
+  /** @param supportsContainers whether the destination runs 3.5 or later */
   constructor(
     private readonly peers: readonly Peer[],
     private readonly status: Status,
@@ -120,12 +123,12 @@ export class Submission {
     this.keptMs = knowsContainers ? INTERRUPTED_MS : SESSION_MS;
   }
 
-  /** The old ensemble's last transaction that the new one holds. */
+  /** The old ensemble's last transaction that the destination holds. */
   get position(): bigint {
     return this.pending.size === 0 ? this.handed : this.confirmed;
   }
 
-  /** Runs until `signal` is aborted. @throws Refusal if the two trees are no longer the same */
+  /** Runs until `signal` is aborted. @throws Refusal if the destination has diverged */
   async run(signal: AbortSignal): Promise<void> {
     const options: FollowOptions = {
       after: this.status.zxid,
@@ -157,7 +160,7 @@ export class Submission {
     }
   }
 
-  /** Resolves once the requests are on their way. @throws what {@link run} throws */
+  /** Resolves once the requests have been sent. @throws the error that ended {@link run} */
   async submit(transactions: readonly Buffer[]): Promise<void> {
     let packets: Buffer[] = [];
     const send = () => {
@@ -196,8 +199,9 @@ export class Submission {
   }
 
   /**
-   * Ends every open session that is not kept or cannot be, and its ephemerals. The others get their own timeouts back, and
-   * are kept alive until {@link releaseSessions}. Nothing can be submitted afterwards.
+   * Ends every open session that is not to be kept or cannot be kept, which deletes its ephemerals. The remaining
+   * sessions get their own timeouts back, and are kept alive until {@link releaseSessions}. Nothing can be submitted
+   * afterwards.
    */
   async endSessions(isKept: (session: bigint) => boolean): Promise<Ended> {
     await this.settled();
@@ -215,43 +219,50 @@ export class Submission {
     return { sessions: sessions.length, brokers: sessions.filter(isKept), zxid: this.zxid };
   }
 
-  /** The sessions that are open on the new ensemble. After {@link endSessions}: those that survived the cutover. */
+  /**
+   * The sessions that are open on the destination. After {@link endSessions}, these are the survivors of the cutover.
+   */
   get openSessions(): bigint[] {
     return [...this.sessions.open.keys()];
   }
 
   /**
    * Touches every session one last time, with its own timeout, so that a client that never reconnects loses its session as
-   * it would after an election. Resolves when the leader has read that.
+   * it would after an election. Resolves when the leader has processed the touch.
    */
   async releaseSessions(): Promise<void> {
     this.state = "released";
     while (!this.connection) await this.change();
     const before = this.counts.receipts;
     this.connection.touch();
-    // The leader reads our packets in order, and answers this one without a transaction, since that session is closed.
+    // The leader reads packets in order, so its answer confirms the touch. The session is closed, so no transaction
+    // results.
     this.connection.send(revalidation(OWN_SESSION, SESSION_MS));
     while (this.counts.receipts === before) await this.change();
   }
 
-  /** Resolves once the new ensemble holds everything that was submitted. @throws what {@link run} throws */
+  /**
+   * Resolves once the destination has committed everything that was submitted. @throws the error that ended {@link run}
+   */
   async settled(): Promise<void> {
     while (this.pending.size > 0) await this.change();
   }
 
-  /** Call this when the cutover has begun. If the run is interrupted from then on, sessions wait only for minutes. */
+  /**
+   * Call this when the cutover has begun. If the run is interrupted from then on, sessions survive only for minutes.
+   */
   expectClients(): void {
     this.keptMs = SESSION_MS;
     this.connection?.touch();
   }
 
   /**
-   * Opens each of these sessions again with its own timeout, unless it has that already.
-   * @returns how many had an extended timeout
+   * Reopens each session that has an extended timeout, with the client's own timeout.
+   * @returns the number of sessions that had an extended timeout
    */
   private async storeOwnTimeouts(ids: readonly bigint[], cxid: number): Promise<number> {
     const findDue = () => {
-      // A createSession that follows the session's end would bring it back.
+      // Skip sessions that are about to end, because a createSession after the closeSession would revive them.
       const pending = [...this.pending.values()].map(({ txn }) => txn);
       const ending = new Set(
         pending.flatMap((txn) =>
@@ -287,7 +298,7 @@ export class Submission {
     return connection !== undefined && pending.size < MAX_PENDING && pendingBytes < MAX_PENDING_BYTES;
   }
 
-  /** Waits for anything to come back. */
+  /** Waits for the next commit, ping, answer or failure. */
   private async change(): Promise<void> {
     if (!this.failure) {
       const woken = new Promise<void>((resolve) => this.waiting.push(resolve));
@@ -339,7 +350,10 @@ export class Submission {
     this.verified++;
   }
 
-  /** Handles a failed request: a barrier, a milestone, or a transaction that has to be sent again or cannot be made. */
+  /**
+   * Handles a failed request: a barrier, a milestone, or a relayed transaction that is either a late duplicate or a
+   * divergence.
+   */
   private refused(payload: Buffer, header: Header): void {
     const { joining } = this;
     if (joining && isSame(header, joining.barrier)) {
@@ -357,15 +371,15 @@ export class Submission {
     } else if (this.connection && isRelayed(header)) {
       const pending = this.pending.get(toRequestKey(header));
       const error = txnOf(payload);
-      // Session moved: the request was sent on the lost connection and comes late. It has been sent again.
+      // "Session moved" means that the request arrived late from the lost connection, and has already been resent.
       if (pending && error.body.readInt32BE() !== SESSION_MOVED) throw failed(pending.txn, error);
     }
   }
 
-  /** Handles a transaction that we did not wait for. */
+  /** Handles a committed transaction that matches no pending request. */
   private unexpected(header: Header, payload: Buffer): void {
     const { type, clientId } = header;
-    // One of `sessionPacket`.
+    // This is the result of a request from `encodeSessionPacket`.
     if (type === OpCode.createSession && (clientId === OWN_SESSION || this.sessions.open.has(clientId)))
       this.sessions.update(txnOf(payload));
     if (!isForeign(header)) return;
@@ -384,7 +398,7 @@ function packetFor(txn: Txn): Buffer {
   return registersBroker(txn) ? Buffer.concat([sessionPacket(txn.clientId, DOOMED_MS), packet]) : packet;
 }
 
-/** Opens a session. If it is open, this sets its timeout, and takes it over. */
+/** Encodes a createSession request. For an open session, the request sets the timeout and takes the session over. */
 function sessionPacket(clientId: bigint, timeoutMs: number, cxid = 0): Buffer {
   return request({ clientId, cxid, type: OpCode.createSession }, unframed(new JuteWriter().int(timeoutMs)));
 }

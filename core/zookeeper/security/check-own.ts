@@ -25,8 +25,8 @@ import { isEnabled } from "../config/setting-values";
 import { resolveNames } from "../../host/addresses";
 
 export async function checkSecurity(hosts: HostsByName, args: EnsembleArgs): Promise<Problem[]> {
-  const unusable = checkSettings(settingsOf(args), args.version);
-  if (unusable.length > 0) return unusable;
+  const settingProblems = checkSettings(settingsOf(args), args.version);
+  if (settingProblems.length > 0) return settingProblems;
   const read: Credentials[] = [];
   const each = namesOf(args.hosts).map((name) =>
     problemsOf(async () => {
@@ -45,7 +45,7 @@ export async function checkSecurity(hosts: HostsByName, args: EnsembleArgs): Pro
   return [...problems, ...read.flatMap((one) => checkCertificates(one, read))];
 }
 
-/** What `check` finds, or why it could not look. */
+/** Returns the problems that `check` finds, or the problems of the Refusal that it throws. */
 export async function problemsOf(check: () => Promise<Problem[]>): Promise<Problem[]> {
   try {
     return await check();
@@ -90,7 +90,7 @@ export const findForeignFilesScript = defineScript<{ user: string; args: readonl
   "scripts/find-foreign-files.sh",
 ).returning((output) => output.all("foreign"));
 
-/** The paths of `files` at which the host has something that we have not put there. */
+/** Returns the paths in `files` at which the host already has something other than a regular file of `runAs`. */
 export async function foreignAmong(host: Host, { files, runAs }: EnsembleArgs): Promise<string[]> {
   const paths = filesOn(files, host.name).map(({ path }) => path);
   return paths.length === 0 ? [] : host.query(findForeignFilesScript, { user: runAs, args: paths });
@@ -123,7 +123,7 @@ async function checkLogins({ server, jaas, login }: Credentials, address: string
     if (!has?.some((one) => one === principal || one.startsWith(`${principal}@`)))
       return [notInKeytab(`${host.name}:${path}`, principal, has)];
   }
-  // `SaslQuorumServerCallbackHandler` lets only those peers in whose principals have the name in a server's line.
+  // `SaslQuorumServerCallbackHandler` accepts only peers whose principal contains a host name from a `server.N` line.
   const misnamed = peers
     .map(principalOf)
     .find((one) => splitPrincipal(one).host?.toLowerCase() !== address.toLowerCase());
@@ -133,7 +133,7 @@ async function checkLogins({ server, jaas, login }: Credentials, address: string
 
 /**
  * From 3.8.5 and 3.9.4 on, a follower in FIPS mode does not log in with DIGEST-MD5 (`SecurityUtils.createSaslClient`), and
- * so no quorum forms. That mode is the default of 3.9. The server still takes such logins from its clients.
+ * so no quorum forms. That mode is the default of 3.9. The server still accepts such logins from its clients.
  */
 function checkFipsMode({ server: { host, settings }, jaas }: Credentials, version: string): Problem[] {
   const learner = jaas.get(sectionOf(settings, "learner"));
@@ -214,7 +214,7 @@ const unfit = defineProblem("certificate-unfit", (where: string, fault: string) 
   fix: "Have a new one made. If it names the host in another way, set the host's address to that.",
 }));
 
-/** Whether a client on the TLS port must show a certificate. That is the default. */
+/** Whether clients on the TLS port must present a certificate, which is ZooKeeper's default. */
 export function needsCertificate(settings: Settings): boolean {
   return (settings.get("ssl.clientAuth") || "need").toLowerCase() === "need";
 }
@@ -228,13 +228,13 @@ export function isFor(certificate: X509Certificate, address: string): boolean {
   return (isIP(address) ? certificate.checkIP(address) : certificate.checkHost(address)) !== undefined;
 }
 
-/** The hosts that it is for. */
+/** Lists the host names and addresses for which the certificate is valid. */
 export function namesIn({ subjectAltName = "", subject }: X509Certificate): string[] {
   const names = [...subjectAltName.matchAll(/(?:DNS|IP Address):([^,]+)/g)].map(([, name = ""]) => name);
   return names.length > 0 ? names : [/^CN=(.*)/m.exec(subject)?.[1] ?? subject];
 }
 
-/** Without a trust store, nothing can be said. The login trial shows it. */
+/** Whether the trust store accepts the chain. Without a trust store this returns true, and the trial login decides. */
 export function isTrusted(
   chain: readonly X509Certificate[],
   trusted: readonly X509Certificate[] | undefined,
@@ -251,7 +251,7 @@ export function mayBeClient({ keyUsage }: X509Certificate): boolean {
   return (keyUsage as readonly string[] | undefined)?.includes(CLIENT_AUTH) ?? true;
 }
 
-/** Whether the host in the module's principal is this one. */
+/** Whether the host name in the login's principal resolves to an address of `host`. */
 export async function namesItsHost(
   host: Credentials["server"]["host"],
   login: LoginModule,

@@ -16,22 +16,22 @@ import { isEnabled } from "../config/setting-values";
 
 export interface Certificates {
   readonly own: X509Certificate;
-  /** Its own, and those that it shows with it. */
+  /** The server's certificate, followed by the issuer certificates that the server presents. */
   readonly chain: readonly X509Certificate[];
-  /** Undefined if it trusts what its JVM does. */
+  /** Undefined if the server uses the JVM's default trust store. */
   readonly trusted?: readonly X509Certificate[];
 }
 
 export interface Credentials {
   readonly server: Configured;
-  /** The sections of its JAAS file. */
+  /** The sections of the server's JAAS file. */
   readonly jaas: ReadonlyMap<string, LoginModule>;
-  /** The one with which it takes clients' logins. */
+  /** The login module that authenticates clients. */
   readonly login?: LoginModule;
   readonly tls: Partial<Record<TlsPrefix, Certificates>>;
 }
 
-/** Reads nothing for a server without logins and TLS. @throws Refusal if a file is missing, or does not open */
+/** Reads no files for a server without logins and TLS. @throws Refusal if a file is missing or cannot be opened */
 export async function readCredentials(server: Configured): Promise<Credentials> {
   const { settings } = server;
   const jaas = await readJaas(server);
@@ -59,7 +59,7 @@ export function sectionOf(settings: Settings, use: keyof typeof SECTIONS): strin
   return settings.get(SECTIONS[use][0]) ?? SECTIONS[use][1];
 }
 
-/** Where the server uses TLS. */
+/** Lists the setting prefixes of the connections that use TLS: client connections, quorum connections, or both. */
 export function tlsIn(settings: Settings): TlsPrefix[] {
   return [
     ...(settings.has("secureClientPort") || isEnabled(settings, "client.portUnification")
@@ -72,8 +72,9 @@ export function tlsIn(settings: Settings): TlsPrefix[] {
 }
 
 /**
- * Writes out the protocol of the client port. By default, releases before 3.9.2 speak only TLS 1.2 there, and later ones only
- * TLS 1.3 (`X509Util.DEFAULT_PROTOCOL`). So do their clients, and a new server with its own default would lock those out.
+ * Makes the default TLS protocol of the client port explicit. Releases before 3.9.2 default to TLS 1.2 only, and later
+ * releases to TLS 1.3 only (`X509Util.DEFAULT_PROTOCOL`). Their clients have the same defaults, so a new server with
+ * its own default would lock old clients out.
  */
 export function withTlsProtocol(settings: Settings, version: string | undefined): Settings {
   const isDefault = !settings.has("ssl.protocol") && !settings.has("ssl.enabledProtocols");
@@ -82,7 +83,7 @@ export function withTlsProtocol(settings: Settings, version: string | undefined)
     : settings;
 }
 
-/** A server that runs. */
+/** Returns the settings and files of a running server, as its process sees them. */
 export function configuredBy(host: Host, pid: number, config: RunningConfig): Configured {
   const readFile = async (path: string, setting: string) => {
     const content = path === "" ? undefined : await host.readFile(pathSeenBy(pid, path));
@@ -92,14 +93,17 @@ export function configuredBy(host: Host, pid: number, config: RunningConfig): Co
   return { host, pid, settings: settingsIn(config), readFile };
 }
 
-/** The server that holds that port. Undefined if there is none, or if its configuration cannot be read. */
+/**
+ * Reads the configuration of the server on this port. Undefined if no server listens or the configuration is
+ * unreadable.
+ */
 export async function configuredAt(endpoint: ServerPort): Promise<Configured | undefined> {
   const process = (await processesOf(endpoint)).find(mayBeZooKeeper);
   const config = ifKnown(await readRunningConfig(endpoint.host, process));
   return process && config && configuredBy(endpoint.host, process.pid, config);
 }
 
-/** A server that we install. A file comes from `files`, or else it must be on the host. */
+/** Returns the settings and files of a server that we install. A file that is not in `files` must exist on the host. */
 export function configuredFor(host: Host, args: EnsembleArgs): Configured {
   const readFile = async (path: string, setting: string) => {
     const given = filesOn(args.files, host.name).find((file) => file.path === path);

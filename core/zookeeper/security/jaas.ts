@@ -1,14 +1,14 @@
-/** Reads a JAAS file, with the syntax of `javax.security.auth.login.Configuration`. Its options may be secrets. Pure. */
+/** Parses and formats JAAS files (`javax.security.auth.login.Configuration`). Module options may be secrets. */
 
 export interface LoginModule {
-  /** `com.sun.security.auth.module.Krb5LoginModule` */
+  /** The class name, such as `com.sun.security.auth.module.Krb5LoginModule`. */
   readonly name: string;
   readonly options: ReadonlyMap<string, string>;
 }
 
 const TOKEN = /\/\/.*|\/\*[^]*?\*\/|"((?:[^"\\\n]|\\.)*)"|[{};=]|[^\s{};="]+/g;
 
-/** @returns the first module of each section, by the section's name. What does not parse is left out. */
+/** @returns the first module of each section, keyed by section name. Text that cannot be parsed is skipped. */
 export function parseJaas(text: string): Map<string, LoginModule> {
   const tokens = [...text.matchAll(TOKEN)].filter(([whole]) => !/^\/[/*]/.test(whole));
   const valueAt = (at: number) => tokens[at]?.[1]?.replace(/\\(.)/g, "$1") ?? tokens[at]?.[0] ?? "";

@@ -1,10 +1,10 @@
 /**
- * Lists the principals of a keytab, as `klist -k` does. The hosts need not have that program. Pure.
+ * Lists the principals of a keytab, as `klist -k` does, so that the hosts need not have `klist` installed.
  *
  *     keytab = 0x0502 · n × {int size, short count, text realm, count × text name, … the key}      (MIT, "Keytab file format")
  */
 
-/** @returns each as `zookeeper/zk1.example.com@EXAMPLE.COM`, or undefined if that is no keytab */
+/** @returns principals such as `zookeeper/zk1.example.com@EXAMPLE.COM`, or undefined if the file is not a keytab */
 export function principalsIn(keytab: Buffer): string[] | undefined {
   const principals = new Set<string>();
   try {
@@ -12,7 +12,7 @@ export function principalsIn(keytab: Buffer): string[] | undefined {
     for (let at = 2; at < keytab.length;) {
       const size = keytab.readInt32BE(at);
       if (size === 0) break;
-      // A negative size is a hole.
+      // A negative size marks a deleted entry.
       if (size > 0) principals.add(readPrincipal(keytab.subarray(at + 4, at + 4 + size)));
       at += 4 + Math.abs(size);
     }

@@ -1,9 +1,9 @@
 /**
- * Joins a leader that takes only servers with TLS (`sslQuorum`), or with a login (`quorum.auth.*`).
+ * Joins a leader that requires TLS (`sslQuorum`) or SASL authentication (`quorum.auth.*`) from its peers.
  *
- * The login is that of the leader's own server. `QuorumLogin.java` does it on that host, with the server's Java, jars and
- * JAAS file, so no keytab leaves the host. We only pass its bytes on. Afterwards the connection is ours alone: ZooKeeper
- * agrees on no security layer.
+ * We authenticate with the leader's own credentials. `QuorumLogin.java` performs the SASL exchange on the leader's
+ * host, with the server's Java, jars and JAAS file, so no keytab leaves the host, and this process only proxies the
+ * bytes. The helper is not needed afterwards, because ZooKeeper negotiates no SASL security layer.
  */
 import { once } from "node:events";
 import type { Duplex } from "node:stream";
@@ -25,7 +25,7 @@ const runQuorumLoginScript = defineScript<{ pid?: number; class: string; args: r
 );
 
 /**
- * @param name the leader's, as its own line of zoo.cfg has it
+ * @param name the leader's host name, as written in its own `server.N` line
  * @throws DialFailed if the server ends meanwhile
  * @throws Refusal if the login is refused
  */
@@ -74,7 +74,7 @@ async function logIn(
   }
 }
 
-/** Resolves when the helper has closed its end. */
+/** Proxies bytes between the leader and the login helper, until the helper closes its end. */
 async function passOn(leader: Duplex, helper: Duplex): Promise<void> {
   const end = () => helper.end();
   leader.on("error", () => {}).once("close", end);
@@ -84,7 +84,7 @@ async function passOn(leader: Duplex, helper: Duplex): Promise<void> {
   helper.destroy();
 }
 
-/** Those that say where the JAAS file and the KDC are. None is a secret. */
+/** Builds the JVM flags that locate the JAAS file and the KDC. None of these flags is a secret. */
 function flagsOf(settings: Settings): string[] {
   return [...settings]
     .filter(([key]) => /^(-Djavax?\.security\.(auth|krb5)\.|fips-mode$)/.test(key))

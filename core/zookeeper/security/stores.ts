@@ -1,6 +1,6 @@
 /**
  * Opens key stores and trust stores as ZooKeeper does (`X509Util`). Node reads PEM. Java's own formats are opened by the
- * keytool of the server's host, which gets them, and their passwords, on its standard input.
+ * keytool of the server's host, which receives the store and its password on its standard input.
  */
 import { createHash, createPrivateKey, X509Certificate } from "node:crypto";
 import type { SecureContextOptions } from "node:tls";
@@ -9,17 +9,20 @@ import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import type { Settings } from "../config/settings";
 
-/** A server's settings and files: those that it runs on, or those that it will get. */
+/** A server's settings and files, either as the server is running now or as it will be installed. */
 export interface Configured {
   readonly host: Host;
   readonly settings: Settings;
-  /** Set if it runs. */
+  /** Set if the server is running. */
   readonly pid?: number;
-  /** @param setting what names the file @throws Refusal if there is none */
+  /**
+   * @param setting the setting that names the file, for error messages
+   * @throws Refusal if the file does not exist
+   */
   readFile(path: string, setting: string): Promise<Buffer>;
 }
 
-/** What the settings of the TLS towards clients begin with, and those of the TLS between the servers. */
+/** The prefix of the TLS settings: `ssl` for client connections, and `ssl.quorum` for connections between servers. */
 export type TlsPrefix = "ssl" | "ssl.quorum";
 
 interface Store {
@@ -39,7 +42,7 @@ async function readStore(server: Configured, setting: string): Promise<Store> {
   return { setting, path, type, content, password: inFile?.replace(/\r?\n$/, "") ?? of("password") ?? "" };
 }
 
-/** The server's own certificate, followed by those that have signed it. @throws Refusal if the store does not open */
+/** Reads the server's certificate, followed by its issuers. @throws Refusal if the key store cannot be opened */
 export async function readChain(server: Configured, prefix: TlsPrefix): Promise<X509Certificate[]> {
   const store = await readStore(server, `${prefix}.keyStore`);
   if (store.type !== "PEM") {
@@ -55,7 +58,7 @@ export async function readChain(server: Configured, prefix: TlsPrefix): Promise<
   return chain;
 }
 
-/** @returns undefined without a trust store: the JVM's own counts then */
+/** @returns undefined if no trust store is configured, in which case the JVM's default applies */
 export async function readTrusted(
   server: Configured,
   prefix: TlsPrefix,
@@ -69,7 +72,7 @@ export async function readTrusted(
   );
 }
 
-/** The server's key and certificate, for Node's `tls`. Keep them in memory alone. */
+/** Reads the server's key and certificate for Node's `tls`. Never write the result to disk. */
 export async function readIdentity(server: Configured, prefix: TlsPrefix): Promise<SecureContextOptions> {
   const store = await readStore(server, `${prefix}.keyStore`);
   if (store.type === "PEM") return { key: store.content, cert: store.content, passphrase: store.password };
@@ -105,7 +108,7 @@ function unopened({ host, pid }: Configured, { setting, path, type }: Store, why
   ]);
 }
 
-/** keytool wants a password for what it exports. SSH protects it. */
+/** keytool requires a password for an exported store. The value is no secret, because SSH protects the transfer. */
 const IN_TRANSIT = "in-transit";
 
 const runKeytoolScript = defineScript<{ storeType: string; pid?: number; exportPassword?: string }>(
@@ -113,7 +116,7 @@ const runKeytoolScript = defineScript<{ storeType: string; pid?: number; exportP
   "scripts/run-keytool.sh",
 ).returning((output) => output);
 
-/** By a hash of all that keytool gets. It takes a second to start, and clients may be waiting. */
+/** Keyed by a hash of keytool's input. Cached because keytool takes a second to start, while clients may be waiting. */
 const printed = new Map<string, string>();
 
 /** @returns the certificates of the store, or, with `exportPassword`, the whole store as PKCS12 in base64 */

@@ -1,7 +1,9 @@
 /**
- * Speaks TLS to a server, with the server's own certificate as the client's. So nobody has to make one for us.
+ * Opens TLS connections to a server, using the server's own certificate as the client certificate, so that the operator
+ * need not issue a certificate for this tool.
  *
- * The server's certificate is not checked. The connection begins on its own host, whose SSH key we have checked.
+ * The server's certificate is not verified, because the connection starts on the server's host, whose SSH key is
+ * verified.
  */
 import type { Duplex } from "node:stream";
 import { connect, createSecureContext, type SecureContext } from "node:tls";
@@ -11,15 +13,15 @@ import type { ServerPort } from "../discovery/process";
 import { configuredAt } from "./credentials";
 import { readIdentity, type Configured, type TlsPrefix } from "./stores";
 
-/** A handshake that fails is an error of the connection that is returned. */
+/** Wraps the socket in TLS. A failed handshake is emitted as an error on the returned connection. */
 export async function startTls(socket: Duplex, server: Configured, prefix: TlsPrefix): Promise<Duplex> {
   return over(socket, contextOf(server, prefix));
 }
 
-/** For as long as an operation has that host. A host may have a server of each ensemble. */
+/** Cached per host for the duration of an operation, and per port because a host may run a server of each ensemble. */
 const contexts = new WeakMap<Host, Map<number, SecureContext>>();
 
-/** The same on the client port. If the server has ended meanwhile, the connection is returned as it is. */
+/** Like {@link startTls}, for the client port. If the server has exited meanwhile, the socket is returned unchanged. */
 export async function startClientTls(socket: Duplex, server: ServerPort): Promise<Duplex> {
   const known = contexts.get(server.host) ?? new Map<number, SecureContext>();
   contexts.set(server.host, known);

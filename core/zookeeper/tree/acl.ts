@@ -10,13 +10,13 @@ const ALL = 31;
 
 /**
  * True if the server hid a digest from a reader without the ADMIN right (ZOOKEEPER-1392, from 3.4.14 and 3.5.5 on). On
- * the target, `user:x` would lock everybody out, because no password has this digest.
+ * the target, `user:x` would lock every client out, because no password has this digest.
  */
 export function isMasked(acl: readonly Acl[]): boolean {
   return acl.some(({ scheme, id }) => scheme === "digest" && id.endsWith(":x"));
 }
 
-/** Whether one of these identities, or anybody, may create and delete children. */
+/** Whether the ACL lets one of these identities, or `world`, create and delete children. */
 export function letsIn(acl: readonly Acl[], identities: readonly Identity[]): boolean {
   const granted = acl
     .filter(
@@ -27,13 +27,16 @@ export function letsIn(acl: readonly Acl[], identities: readonly Identity[]): bo
   return (granted & (CREATE | DELETE)) === (CREATE | DELETE);
 }
 
-/** The ACL to use while we create children, if the final one would not let us. Open to all if we have no identity. */
+/**
+ * Builds the ACL to use while creating children that the final ACL would forbid. Without an identity, it is open to
+ * all.
+ */
 export function openedFor(acl: readonly Acl[], identities: readonly Identity[]): Acl[] {
   if (identities.length === 0) return [{ perms: ALL, scheme: "world", id: "anyone" }];
   return [...acl, ...identities.map((own) => ({ perms: ALL, ...own }))];
 }
 
-/** Whether both have the same entries. Their order has no meaning to the server. */
+/** Whether two ACLs have the same entries. The server ignores their order. */
 export function sameAcl(one: readonly Acl[], other: readonly Acl[]): boolean {
   if (one === other) return true;
   if (one.length !== other.length) return false;
@@ -42,7 +45,7 @@ export function sameAcl(one: readonly Acl[], other: readonly Acl[]): boolean {
   return keys(one) === keys(other);
 }
 
-/** For messages. Leaves out the hash of a digest, because anyone with enough time can get the password from it. */
+/** Formats an ACL for a message. Digest hashes are omitted, because a password can be brute-forced from its hash. */
 export function formatAcl(acl: readonly Acl[]): string {
   return acl.map(({ perms, scheme, id }) => `${scheme}:${shown(scheme, id)}:${letters(perms)}`).join(", ");
 }
@@ -55,7 +58,7 @@ function key({ perms, scheme, id }: Acl): string {
   return `${perms} ${scheme} ${id}`;
 }
 
-/** As zkCli.sh writes them: `cdrwa`. */
+/** Formats permissions as zkCli.sh does, such as `cdrwa`. */
 function letters(perms: number): string {
   const bits: [number, string][] = [
     [CREATE, "c"],

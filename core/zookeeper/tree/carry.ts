@@ -1,10 +1,11 @@
 /**
  * Raises a parent's sequence counter to the value on the source. The counter cannot be set, so we create and delete one
- * child as often as needed. If a client got the same number twice, it would take somebody else's place in a lock or a
+ * child as often as needed. If a client got the same number twice, it would take another client's place in a lock or a
  * queue.
  *
  * Each create and its delete are in one multi. So a copy that is killed leaves none of these children behind, and a
- * watcher sees none. A parent's final ACL is set after its pairs, because it may not let us create any more.
+ * watcher sees none. A parent's final ACL is set after its create/delete pairs, because that ACL may forbid further
+ * creates.
  */
 import type { Acl, MultiOp } from "../protocol/client";
 import { childPath } from "./namespace";
@@ -13,9 +14,9 @@ import type { TreeWriter } from "./write";
 
 export interface Unfinished {
   readonly path: string;
-  /** Create and delete pairs that are missing. */
+  /** The number of create/delete pairs that are needed. */
   readonly pairs: number;
-  /** The ACL to set at the end. Undefined if it is already set. */
+  /** The ACL to set at the end. Undefined if the znode already has its final ACL. */
   readonly acl?: readonly Acl[];
 }
 
@@ -26,11 +27,10 @@ interface Owed {
 }
 
 const CHILD = "pulumi-zookeeper-sequence";
-/** Pairs in a full piece of work. Smaller amounts wait until there are more. */
+/** The size of a full batch. Smaller amounts of work are deferred until more accumulates. */
 const PAIRS = 1_000;
 
 export class Carrier {
-  /** Pairs made so far. */
   made = 0;
   private readonly owed: Owed[] = [];
   private unsent = 0;
@@ -40,16 +40,15 @@ export class Carrier {
   add(unfinished: Unfinished): void {
     if (unfinished.pairs === 0 && !unfinished.acl) return;
     this.owed.push({ unfinished, unsent: unfinished.pairs, unanswered: unfinished.pairs });
-    // A znode that only waits for its ACL counts too. Otherwise a tree of them would pile up here.
+    // A znode that needs only its ACL counts as one pair, or else such znodes would accumulate here without limit.
     this.unsent += Math.max(1, unfinished.pairs);
   }
 
-  /** Whether there is enough for a full piece. */
   get due(): boolean {
     return this.unsent >= PAIRS;
   }
 
-  /** Does a piece of work. Undefined if there is none. @param full whether to do full pieces only */
+  /** Runs one batch, or returns undefined if no batch is ready. @param full whether to run only a full batch */
   next(full: boolean): Promise<void> | undefined {
     if (this.unsent === 0 || (full && !this.due)) return undefined;
     return this.carry(this.take());
@@ -83,7 +82,7 @@ export class Carrier {
   }
 }
 
-/** @throws TreeStopped if a client's znode has the name that the pairs need */
+/** @throws TreeStoppedError if a client's znode has the name of the temporary child */
 export function refuseTakenName(parent: string, children: readonly string[]): void {
   if (!children.includes(CHILD)) return;
   throw new TreeStopped({

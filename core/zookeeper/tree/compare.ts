@@ -1,9 +1,9 @@
 /**
- * Reads both sides of a copy again and says where they differ.
+ * Reads both sides of a copy again and reports their differences.
  *
- * It shares no state with the copy that it checks, and opens its own sessions. A znode that only one side has is one
- * difference, and we do not look below it. Ephemerals are ignored on both sides. A sequence counter that is ahead on
- * the target does not count as a difference: it cannot be set back, and never gives a number twice.
+ * The comparison shares no state with the copy that it checks, and opens its own sessions. A znode that only one side
+ * has is one difference, and its descendants are not visited. Ephemerals are ignored on both sides. A sequence counter
+ * that is ahead on the target does not count as a difference: it cannot be set back, and never gives a number twice.
  */
 import { isMasked, sameAcl, formatAcl } from "./acl";
 import { childPath, type Namespace } from "./namespace";
@@ -21,9 +21,9 @@ export interface TreeDifference {
   /** `missing`: only on the source; `extra`: only on the target. */
   readonly kind: DifferenceKind;
   readonly path: string;
-  /** On the source, in words. Digests of passwords are left out. */
+  /** Describes the value on the source. Password digests are omitted. */
   readonly expected: string;
-  /** On the target. */
+  /** Describes the value on the target. */
   readonly found: string;
 }
 
@@ -33,7 +33,7 @@ export interface TreeComparison {
   /** Bytes of data that were compared. */
   readonly bytes: number;
   readonly counts: Readonly<Record<DifferenceKind, number>>;
-  /** The first 1000. */
+  /** The first 1000 differences. */
   readonly differences: readonly TreeDifference[];
   readonly equal: boolean;
 }
@@ -45,7 +45,7 @@ export interface CompareRequest {
   readonly options?: TreeOptions;
 }
 
-/** Also throws TreeStopped if a digest is masked. Such ACLs look equal, but may differ. */
+/** @throws TreeStoppedError if a digest is masked, because masked ACLs look equal even when they differ */
 export async function compareTrees({
   source,
   target,

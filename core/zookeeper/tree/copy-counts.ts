@@ -1,25 +1,25 @@
-/** What a copy did, in numbers. */
+/** The statistics of a tree copy. */
 export interface CopyCounts {
-  /** Visited on the source and now on the target. */
+  /** Znodes that were visited on the source and now exist on the target. */
   znodes: number;
-  /** Of their data. */
+  /** The total size of the visited znodes' data. */
   bytes: number;
   created: number;
-  /** Data written to znodes that were there. */
+  /** Existing znodes whose data was overwritten. */
   changed: number;
-  /** ACLs set on znodes that were there. */
+  /** Existing znodes whose ACL was changed. */
   aclsChanged: number;
-  /** Not copied. */
+  /** Ephemeral znodes, which are never copied. */
   ephemerals: number;
-  /** Znodes that only the target has, and that stay there. Ephemerals and znodes further down are not counted. */
+  /** Znodes that exist only on the target and were left in place. Ephemerals and descendants are not counted. */
   extras: number;
-  /** Only on the target, and removed. */
+  /** Znodes that existed only on the target and were removed. */
   removed: number;
-  /** Children created and deleted to carry counters. */
+  /** Temporary children that were created and deleted to advance sequence counters. */
   sequencePairs: number;
   /**
-   * Znodes (the first 100) whose counter on the target is ahead of the source's. It cannot be set back, but no number
-   * is given out twice. If the numbers must be the same, delete these znodes on the target and copy again.
+   * Znodes (the first 100) whose counter on the target is ahead of the source's. A counter cannot be decreased, but no
+   * number is given out twice. If the numbers must be the same, delete these znodes on the target and copy again.
    */
   ahead: string[];
 }

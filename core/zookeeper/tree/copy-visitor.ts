@@ -1,5 +1,6 @@
 /**
- * One running copy: what it does with each batch of znodes and with each directory. See copy.ts for the order.
+ * The visitor that copies each batch of znodes and lists each directory (a znode with children). See copy.ts for the
+ * order.
  *
  * A directory that this run created is empty on the target, so a first copy reads nothing there.
  */
@@ -17,13 +18,16 @@ import { removeBelow } from "./remove";
 import { pieces, type TreeWriter } from "./write";
 
 export interface CopyDirectory extends Directory {
-  /** Created by this run: the target has nothing below it. */
+  /** Whether this run created the znode, in which case it has no children on the target yet. */
   readonly fresh: boolean;
-  /** The ACL to set once the children are there. */
+  /** The ACL to set once the children have been created. */
   readonly acl?: readonly Acl[];
-  /** Children not done yet. */
+  /** The number of children that are not processed yet. */
   pending: number;
-  /** Children ever created, on the source and on the target. Undefined above the roots. */
+  /**
+   * The number of children ever created, on the source (`wanted`) and on the target (`there`). Undefined above the
+   * roots.
+   */
   counter?: { readonly wanted: number; there: number };
 }
 
@@ -67,7 +71,7 @@ export class TreeCopy implements Visitor<CopyDirectory> {
     this.carrier = new Carrier(writer);
   }
 
-  /** The parent of a root. It is not copied itself. */
+  /** Creates the frontier entry for the parent of a root. The parent itself is not copied. */
   outside(path: string): CopyDirectory {
     return { path, size: 1, fresh: false, pending: 1 };
   }
@@ -121,7 +125,7 @@ export class TreeCopy implements Visitor<CopyDirectory> {
     return this.carrier.next(full);
   }
 
-  /** What to do with a znode; undefined when it is not copied. */
+  /** Returns the job that copies a znode, or undefined if the znode is skipped. */
   private judge({
     path,
     directory,
@@ -173,7 +177,7 @@ export class TreeCopy implements Visitor<CopyDirectory> {
     for (const each of done) each();
   }
 
-  /** The znode is on the target: its children may follow. */
+  /** Records that the znode exists on the target, so that its children can be copied. */
   private finish({ path, directory, here, there }: Job, acl: readonly Acl[] | undefined): void {
     this.counts.znodes++;
     this.meter.znodes++;

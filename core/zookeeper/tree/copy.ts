@@ -4,14 +4,13 @@
  * 1. Check that the roots exist and that nothing forbids the copy. Nothing is written before that.
  * 2. Create the parents of the target's roots.
  * 3. Walk the source depth first. Read each batch, compare it with what the target already has, and write it. Only then
- *    look for its children, so that no child is written before its parent.
- * 4. When the last child of a znode is there, carry its sequence counter. Then set its ACL, if that would have kept us
- *    out.
+ *    list its children, so that no child is written before its parent.
+ * 4. After a znode's last child, advance its sequence counter. Then set its ACL, if that would have blocked the copy.
  *
  * A copy that was killed can be run again, and then writes only what differs. Ephemerals are never copied, because they
  * belong to sessions that the target does not know. czxid, mzxid, pzxid, ctime, mtime and the version numbers cannot be
- * kept. The result is only a true copy if nobody else writes on either side. `compareTrees` reads both sides again and
- * checks that.
+ * kept. The result is an exact copy only if no other client writes on either side. `compareTrees` reads both sides
+ * again and checks that.
  */
 import { Refusal, type Problem } from "../../engine/errors";
 import { TreeCopy } from "./copy-visitor";
@@ -36,7 +35,7 @@ export interface TreeCopyResult extends Readonly<CopyCounts> {
 
 /**
  * @throws Refusal before anything is written: a root does not exist
- * @throws TreeStopped part way: masked digests, missing rights, or somebody else writes
+ * @throws TreeStopped part way: masked digests, missing rights, or a concurrent writer
  * @throws ConnectionLost, RequestTimedOut, RequestTooLarge (a znode above the target's `jute.maxbuffer`)
  */
 export async function copyTree({

@@ -1,5 +1,5 @@
 /**
- * Reads subtrees into a dump (dump-format.ts). That saves old content before it is removed.
+ * Reads subtrees into a dump (dump-format.ts), to back up old content before it is removed.
  *
  * The walk waits for the reader of the bytes, so a slow disk does not fill the memory.
  */
@@ -101,7 +101,7 @@ class Dump implements Visitor<DumpDirectory> {
       );
       directory.counter = { wanted: found ? everCreated(found.stat) : 0, dumped: 0 };
       directory.pending = names.length;
-      if (names.length === 0) text += this.done(directory);
+      if (names.length === 0) text += this.formatDoneLine(directory);
       this.frontier.addChildren(directory, names);
     }
     await this.put(text);
@@ -133,14 +133,14 @@ class Dump implements Visitor<DumpDirectory> {
         const size = found.stat.numChildren;
         if (children) parents.push({ path, size, pending: 0 });
       }
-      if (--directory.pending === 0) closing += this.done(directory);
+      if (--directory.pending === 0) closing += this.formatDoneLine(directory);
     }
     this.meter.tick();
     await this.put(text + closing);
     for (const parent of parents) this.frontier.addDirectory(parent);
   }
 
-  private done({ path, counter }: DumpDirectory): string {
+  private formatDoneLine({ path, counter }: DumpDirectory): string {
     if (!counter) return "";
     return formatLine({ done: path, pairs: Math.max(0, counter.wanted - counter.dumped) });
   }
@@ -152,7 +152,7 @@ class Dump implements Visitor<DumpDirectory> {
     if (!this.gzip.write(text)) await this.drained();
   }
 
-  /** All workers share one wait. It also ends when nobody reads the bytes any more. */
+  /** Waits until the gzip stream drains or is closed by its consumer. All workers share one promise. */
   private drained(): Promise<void> {
     this.draining ??= new Promise((resolve) => {
       const go = () => {

@@ -1,21 +1,22 @@
 /**
- * Errors that end the work on a tree. The work can always be run again: it compares what is already there and keeps it.
+ * Errors that stop an operation on a tree. The operation can always be repeated, because it keeps what is already
+ * correct.
  */
 import { formatProblem, MigrationError, type Problem } from "../../engine/errors";
 import { Code, KeeperError, RequestTooLarge } from "../protocol/client";
 import type { Namespace } from "./namespace";
 
-/** The work stopped part way. What was written stays, and a second run continues from there. */
+/** The operation stopped part way. What was written stays, and a second run continues from that state. */
 export class TreeStopped extends MigrationError {
   constructor(problem: Problem, cause?: Error) {
     super(problem.code, formatProblem(problem), { cause, problems: [problem] });
   }
 }
 
-/** The work stopped at an ACL. It will stop there again, also when nobody writes any more. */
+/** The operation stopped at an ACL. A retry fails at the same znode, even after all writers have stopped. */
 export class StoppedByAcl extends TreeStopped {}
 
-/** What to do about an ACL that is hidden from us, or that keeps us out. */
+/** The fix for an ACL that is masked or that denies access. */
 export const GIVE_DIGEST =
   "Add the user:password of its owner or of `super` to strategy.digests, and run pulumi up.";
 

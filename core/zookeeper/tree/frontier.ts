@@ -3,12 +3,12 @@
  *
  * The walk is depth first. What was found last is visited first, and a directory is listed only when there are not
  * enough znodes left to fill a batch. So the frontier only holds the lists of a few directories, whatever the size of
- * the tree. Breadth first, it would come to hold a whole level.
+ * the tree. A breadth-first walk would hold a whole level of the tree.
  */
 export interface Directory {
-  /** As both sides know it, without a chroot; `""` above the root. */
+  /** The path without a chroot, which is the same on both sides. `""` is the parent of the root. */
   readonly path: string;
-  /** Children it is expected to have. */
+  /** The expected number of children. */
   readonly size: number;
 }
 
@@ -18,20 +18,22 @@ export interface Group<D> {
   readonly names: string[];
 }
 
-/** What the workers do: handle znodes, list directories, or do what was put aside for later. */
+/** The tasks of the workers: visiting znodes, listing directories, and running deferred work. */
 export interface Visitor<D extends Directory> {
-  /** Handles znodes. Their parents have been handled before. Adds those with children to the frontier. */
+  /** Handles znodes whose parents have already been handled, and adds each znode that has children to the frontier. */
   visit(groups: readonly Group<D>[]): Promise<void>;
   /** Lists directories and adds their children to the frontier. */
   list(directories: readonly D[]): Promise<void>;
-  /** Does a piece of what was put aside. Undefined if there is none. `full` asks for full pieces only. */
+  /**
+   * Runs a batch of deferred work, or returns undefined if no batch is ready. With `full`, only a full batch is run.
+   */
   rest?(full: boolean): Promise<void> | undefined;
 }
 
 export interface WalkOptions {
-  /** Znodes in one visit. */
+  /** The number of znodes per visit. */
   readonly batch: number;
-  /** Visits at the same time. */
+  /** The number of concurrent visits. */
   readonly workers: number;
 }
 
@@ -93,7 +95,7 @@ export class Frontier<D extends Directory> {
     return visitor.rest?.(false);
   }
 
-  /** As many as are expected to fill a batch; at least one. */
+  /** Takes as many directories as are expected to fill a batch, and at least one. */
   private takeDirectories(): D[] {
     const taken: D[] = [];
     for (let size = this.ready; size < this.options.batch;) {

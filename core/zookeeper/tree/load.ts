@@ -22,7 +22,7 @@ export interface DumpContents {
   readonly from: string;
   readonly roots: readonly string[];
   readonly znodes: number;
-  /** Of data. */
+  /** The total size of the znodes' data. */
   readonly bytes: number;
 }
 
@@ -63,7 +63,7 @@ async function checkDump(name: string, open: OpenDump): Promise<DumpContents> {
 }
 
 /**
- * @param name what errors call the dump, for example its path
+ * @param name the dump's name in error messages, such as its path
  * @throws Refusal if the dump is damaged, or a root already exists. Nothing was written then
  * @throws TreeStopped, and errors of the wire client, part way. Clear the roots with `removeTree`, then load again
  */
@@ -100,7 +100,7 @@ class Load {
   constructor(
     private readonly writer: TreeWriter,
     private readonly identities: readonly Identity[],
-    /** The root `/`, which is always there, and how many children it has ever had. */
+    /** The roots that already exist, which can only be `/`, with the number of children ever created below them. */
     private readonly present: ReadonlyMap<string, number>,
   ) {
     this.carrier = new Carrier(writer);
@@ -115,7 +115,7 @@ class Load {
     if ("path" in line) this.create(line);
     if (this.operations.length >= BATCH || this.bytes >= BATCH_BYTES) await this.flush();
     if (!this.carrier.due) return;
-    // The creates of their parents must be sent first, on the same session.
+    // The parents must be created before their counters are advanced, so send the creates first, on the same session.
     await this.flush();
     while (this.carrier.due) await this.carrier.next(true);
   }

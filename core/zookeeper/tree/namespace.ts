@@ -12,7 +12,7 @@ import type { Server } from "../server/ensemble";
 export interface Namespace {
   /** Names the ensemble in errors: `zk-old`. */
   readonly name: string;
-  /** In front of every path, for example `/clickhouse`. @default none */
+  /** The prefix of every path, such as `/clickhouse`. @default none */
   readonly chroot?: string;
   /** Opens one more session, with its identities added and without a chroot. */
   open(): Promise<ZooKeeperClient>;
@@ -27,7 +27,7 @@ export interface Identity {
 
 export interface NamespaceOptions {
   readonly name: string;
-  /** Sessions are spread over them in turn. A server that cannot be reached is left out from then on. */
+  /** Sessions are spread over these servers round-robin. An unreachable server is skipped from then on. */
   readonly servers: readonly Pick<Server, "connect">[];
   readonly chroot?: string;
   /** `user:password` for each digest identity. Called for each session. The result is never stored. */
@@ -81,13 +81,13 @@ export function namespaceOn(options: NamespaceOptions): Namespace {
   };
 }
 
-/** The path on the server. */
+/** Prefixes a path with the namespace's chroot. */
 export function at(namespace: Namespace, path: string): string {
   const chroot = namespace.chroot ?? "";
   return path === "/" ? chroot || "/" : chroot + path;
 }
 
-/** `""` stands above the root, so that every node has a parent and a name. */
+/** Joins a parent and a name. `""` is the parent of the root, so that every znode has a parent and a name. */
 export function childPath(parent: string, name: string): string {
   return `${parent === "/" ? "" : parent}/${name}`;
 }
@@ -99,9 +99,7 @@ export function splitPath(path: string): { readonly parent: string; readonly nam
   return { parent: parent === "" && path !== "/" ? "/" : parent, name: path.slice(slash + 1) };
 }
 
-/**
- * Whether this is the server's own part of the tree. That is only at the very top: deeper down, the name is the user's.
- */
+/** Whether the path is ZooKeeper's internal /zookeeper. Below a chroot, that name is an ordinary znode. */
 export function isReserved(namespace: Namespace, path: string): boolean {
   return at(namespace, path) === "/zookeeper";
 }
@@ -110,7 +108,7 @@ export function isPath(path: string): boolean {
   return path === "/" || /^(\/[^/]+)+$/.test(path);
 }
 
-/** As `DigestAuthenticationProvider.generateDigest` makes it. */
+/** Computes the ACL id for `user:password`, as `DigestAuthenticationProvider.generateDigest` does. */
 function digestId(userAndPassword: string): string {
   const user = userAndPassword.slice(0, userAndPassword.indexOf(":"));
   return `${user}:${createHash("sha1").update(userAndPassword).digest("base64")}`;

@@ -7,7 +7,7 @@ import type { OnProgress } from "./progress";
 export interface TreeOptions {
   /** Whether to leave out this znode and everything below it. Gets the path below the chroot. @default none */
   readonly excluded?: (path: string) => boolean;
-  /** Sessions that read on each side. Fewer if the server allows fewer. @default 40 */
+  /** The number of reading sessions on each side, unless the server allows fewer. @default 40 */
   readonly readers?: number;
   /** Called about once a second, and at the end. */
   readonly progress?: OnProgress;
@@ -53,7 +53,7 @@ export function addRoots<D extends Directory>(
   }
 }
 
-/** Children that the walk visits. */
+/** Returns the children that the walk visits, which excludes /zookeeper and excluded paths. */
 export function visited(
   namespace: Namespace,
   { parent, names }: { readonly parent: string; readonly names: readonly string[] },

@@ -1,5 +1,5 @@
 /**
- * Creates the znodes above a root on the target. They are empty, and get the ACLs of the znodes above it on the source.
+ * Creates the ancestors of a root on the target, without data and with the ACLs of the root's ancestors on the source.
  */
 import { OPEN_ACL } from "../protocol/client";
 import { isMasked } from "./acl";
@@ -8,9 +8,7 @@ import { GIVE_DIGEST, StoppedByAcl } from "./errors";
 import type { TreeReader } from "./read";
 import type { TreeWriter } from "./write";
 
-/**
- * Matches parents from the root upwards, because the chroots may differ. If the source has fewer, the others are open.
- */
+/** Ancestors are paired from the root upwards, because the chroots may differ. Any extra ancestors get the open ACL. */
 export async function createParents(from: TreeReader, writer: TreeWriter, root: string): Promise<void> {
   const wanted = ancestors(at(writer.namespace, root));
   const like = ancestors(at(from.namespace, root));
@@ -35,7 +33,7 @@ export async function createEmptyParents(writer: TreeWriter, root: string): Prom
   }
 }
 
-/** Nearest first. */
+/** Lists the ancestors of a path, nearest first. */
 function ancestors(path: string): string[] {
   const above: string[] = [];
   for (let { parent } = splitPath(path); parent !== ""; { parent } = splitPath(parent)) above.push(parent);

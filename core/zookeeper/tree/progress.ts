@@ -1,9 +1,9 @@
 /** How far a walk has come. The total is unknown, because counting it would double the reading. */
 export interface TreeProgress {
   readonly znodes: number;
-  /** Of data. */
+  /** The total size of the visited znodes' data. */
   readonly bytes: number;
-  /** Since the start. */
+  /** The average since the start of the walk. */
   readonly znodesPerSecond: number;
 }
 
@@ -24,7 +24,7 @@ export class Meter {
     if (this.onProgress && performance.now() - this.told >= EVERY_MS) this.tell();
   }
 
-  /** Reports the end. */
+  /** Reports the final progress. */
   finish(): void {
     this.tell();
   }
@@ -40,7 +40,7 @@ export class Meter {
   }
 }
 
-/** `41 200 znodes, 12 900/s` */
+/** Formats progress, such as `41 200 znodes, 12 900/s`. */
 export function formatProgress({ znodes, znodesPerSecond }: TreeProgress): string {
   return `${spaced(znodes)} znodes, ${spaced(znodesPerSecond)}/s`;
 }

@@ -1,8 +1,8 @@
 /**
  * Reads znodes in bulk: ACLs and stats first, because they tell what else must be read, then data and children.
  *
- * No version has a bulk request for ACLs, so single requests are pipelined over many sessions. There is one for data
- * from 3.6 on. We try it on a separate session, because an older server closes the connection.
+ * No version has a bulk request for ACLs, so single requests are pipelined over many sessions. Data can be read in bulk
+ * from 3.6 on (multiRead). We test for that on a separate session, because an older server closes the connection.
  */
 import {
   Code,
@@ -27,7 +27,7 @@ export interface Listed {
   readonly stat: Stat;
 }
 
-/** Requests sent over one session before the next has its turn. */
+/** The number of requests that are sent over one session before moving to the next session. */
 const SLICE = 50;
 
 export class TreeReader {
@@ -62,7 +62,7 @@ export class TreeReader {
     );
   }
 
-  /** Children and stat at the same moment. Undefined if there is no znode. */
+  /** Reads the children and the stat of each path atomically. An entry is undefined if the znode does not exist. */
   children(paths: readonly string[]): Promise<(Listed | undefined)[]> {
     return this.sliced(paths, (client, slice) =>
       Promise.all(slice.map((path) => orNothing(client.getChildren(at(this.namespace, path))))),
@@ -121,8 +121,8 @@ async function orNothing<T>(work: Promise<T>): Promise<T | undefined> {
 }
 
 /**
- * Servers before 3.4.6 do not answer a request that they do not know. Then the answer to the next request comes in its
- * place, which ends the connection too.
+ * Tests whether the server supports multiRead. Servers before 3.4.6 ignore an unknown request, so a second request is
+ * sent, whose out-of-order reply ends the connection.
  */
 async function readsInBulk(namespace: Namespace): Promise<boolean> {
   const client = await namespace.open();

@@ -1,4 +1,4 @@
-/** Errors for znodes at which a copy stops. Going on would lose something, or write what nobody can fix. */
+/** Errors for znodes at which a copy stops, because continuing would lose data or write something irreparable. */
 import { at, type Namespace } from "./namespace";
 import { GIVE_DIGEST, StoppedByAcl, TreeStopped } from "./errors";
 

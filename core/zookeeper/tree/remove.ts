@@ -1,7 +1,7 @@
 /**
  * Removes subtrees, children before parents.
  *
- * If there is an ephemeral below, a client still works there, and nothing is removed.
+ * Nothing is removed from a subtree that contains an ephemeral, because a client is still using the subtree.
  */
 import { Refusal } from "../../engine/errors";
 import { childPath, type Namespace } from "./namespace";
@@ -44,8 +44,8 @@ export async function removeTree(namespace: Namespace, roots: readonly string[])
 }
 
 /**
- * Deletes these paths and everything below. Ephemerals among `paths` stay. @throws TreeStopped at an ephemeral below
- * them
+ * Deletes these paths and their descendants. Ephemerals among `paths` are left in place.
+ * @throws TreeStoppedError if a descendant is ephemeral
  */
 export async function removeBelow(
   reader: TreeReader,

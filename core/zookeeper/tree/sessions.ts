@@ -1,5 +1,5 @@
 /**
- * Several sessions with one ensemble, used in turn and opened when they are needed.
+ * A pool of sessions with one ensemble, opened on demand and used round-robin.
  *
  * Reads need many sessions. A server takes only one request from a connection in each round of its selector. So 100 000
  * getACLs over 3 connections cost it twice the processor time that they cost over 30 (measured, 3.7.1). But each
@@ -20,7 +20,7 @@ export class Sessions {
     private readonly clients: ZooKeeperClient[],
   ) {}
 
-  /** Opens one session, synced with the leader. More are opened when they are needed, up to `most` in total. */
+  /** Opens one session, synced with the leader. More are opened on demand, up to `maxSessions` in total. */
   static async open(namespace: Namespace, most: number): Promise<Sessions> {
     return new Sessions(namespace, most, [await openSynced(namespace)]);
   }
@@ -43,7 +43,8 @@ export class Sessions {
   }
 
   /**
-   * If the server allows no more sessions (`maxClientCnxns`), we stop asking. The work is then slower, but not wrong.
+   * Opens one more session. If the server refuses (`maxClientCnxns`), the pool stops growing, which only slows the
+   * work.
    */
   private grow(): void {
     if (this.closed || this.clients.length + this.opening.size >= this.most) return;

@@ -10,13 +10,13 @@ import { Meter } from "./progress";
 import { TreeReader, type ZnodeMetadata } from "./read";
 
 export interface TreeSurvey {
-  /** Without ephemerals. */
+  /** The number of znodes, excluding ephemerals. */
   readonly znodes: number;
-  /** Of data. */
+  /** The total size of the znodes' data. */
   readonly bytes: number;
   readonly largest?: { readonly path: string; readonly bytes: number };
   readonly ephemerals: number;
-  /** Znodes (the first 20) whose ACL is hidden from these identities: a copy would stop there. */
+  /** The first 20 znodes whose ACL is masked for these identities. A copy would stop at such a znode. */
   readonly masked: readonly string[];
 }
 

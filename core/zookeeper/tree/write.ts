@@ -1,8 +1,8 @@
 /**
- * Writes to one side in multis, none larger than a server takes in one request.
+ * Writes to one ensemble in multis that each fit into one request.
  *
- * Callers wait until a znode is written before they write what is below it. So any session can carry any multi, and
- * parents still exist before their children.
+ * Callers wait until a znode is written before they write its children, so any session can carry any multi and parents
+ * still exist before their children.
  */
 import type { Acl, MultiOp, Stat, ZooKeeperClient } from "../protocol/client";
 import { at, type Namespace } from "./namespace";
@@ -10,9 +10,9 @@ import { explain } from "./errors";
 import { Sessions } from "./sessions";
 
 export interface BatchLimits {
-  /** Bytes of one multi. A single larger operation goes alone. @default 524288 */
+  /** The maximum size of a multi. A larger operation is sent in a multi of its own. @default 524288 */
   readonly bytes: number;
-  /** Operations of one multi. @default 500 */
+  /** The maximum number of operations in a multi. @default 500 */
   readonly count: number;
 }
 
@@ -55,7 +55,7 @@ export class TreeWriter {
     return this.single((client) => client.exists(at(this.namespace, path)));
   }
 
-  /** For the few requests that have no method of their own. */
+  /** Runs `work` with a pooled client, for the few requests that have no method of their own. */
   async single<T>(work: (client: ZooKeeperClient) => Promise<T>): Promise<T> {
     return this.settled(this.sessions.use(work));
   }
@@ -87,7 +87,7 @@ export class TreeWriter {
   }
 }
 
-/** Cuts a list, in its order, into pieces within the limits. */
+/** Splits a list into batches within the limits, preserving its order. */
 export function pieces<T>(all: readonly T[], limits: BatchLimits, bytesOf: (each: T) => number): T[][] {
   const cut: T[][] = [];
   let bytes = Infinity;
@@ -104,7 +104,7 @@ export function pieces<T>(all: readonly T[], limits: BatchLimits, bytesOf: (each
   return cut;
 }
 
-/** Bytes that an operation takes in a multi. The estimate is rather too high than too low. */
+/** Estimates the size of an operation in a multi, erring on the high side. */
 function operationBytes(operation: MultiOp): number {
   const data = "data" in operation ? (operation.data?.length ?? 0) : 0;
   const acl = operation.kind === "create" ? (operation.acl ?? []) : [];

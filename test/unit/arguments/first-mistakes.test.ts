@@ -113,7 +113,7 @@ const MISTAKES: readonly [string, unknown, string][] = [
   [
     "neither url nor path",
     target({ distribution: { sha512: SHA512 } }),
-    "target.distribution: found neither url nor path; expected one of them. Say where the release comes from. [distribution-source-unclear]",
+    "target.distribution: found neither url nor path; expected one of them. Set either url or path. [distribution-source-unclear]",
   ],
   [
     "a version without quotes",
@@ -123,7 +123,7 @@ const MISTAKES: readonly [string, unknown, string][] = [
   [
     "a port out of range",
     target({ clientPort: 21810000 }),
-    "target.clientPort: found the number 21810000; expected a number from 1 to 65535: the port that clients dial. Correct target.clientPort. [argument-invalid]",
+    "target.clientPort: found the number 21810000; expected a number from 1 to 65535: the port that clients connect to. Correct target.clientPort. [argument-invalid]",
   ],
   [
     "a heap with a blank",

@@ -1,11 +1,11 @@
-/** A slow server is not down. The tests are as slow as the server. */
+/** A slow server must not be reported as down. These tests wait in real time. */
 import { Duplex } from "node:stream";
 import { setTimeout as pause } from "node:timers/promises";
 import { askPatiently, askSrvr } from "../../../core/zookeeper/server/ask-server";
 import { SRVR_3_4_14 } from "../host/fourlw-recorded";
 import { FakeHost } from "../runtime";
 
-/** @param takesMs the delay of each connection, in order. The last one counts for all later ones */
+/** @param delaysMs the reply delay of each connection, in order. The last delay applies to all further connections. */
 function answeringAfter(...takesMs: number[]): { host: FakeHost; open: Duplex[] } {
   const host = new FakeHost("zk1");
   const open: Duplex[] = [];
@@ -28,7 +28,7 @@ function answeringAfter(...takesMs: number[]): { host: FakeHost; open: Duplex[] 
   return { host, open };
 }
 
-test("a slow server, and one that has lost the first question: both serve, and no connection is left open", async () => {
+test("a slow server and a server that ignores the first srvr both count as serving, and no connection is left open", async () => {
   const slow = answeringAfter(2_300);
   const starting = answeringAfter(60_000, 0);
   const [answers, soon] = await Promise.all([

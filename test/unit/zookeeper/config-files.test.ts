@@ -1,4 +1,4 @@
-/** The files that we write on a host, byte by byte, and how they follow the arguments. */
+/** Compares the rendered configuration files with golden files, and tests how the arguments change them. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { configFiles } from "../../../core/zookeeper/config/config-files";
@@ -35,21 +35,24 @@ test("only a server that looks up 0.0.0.0 as it starts waits less for DNS", () =
   ]);
 });
 
-/** The proof of a move needs lines that a server logs on INFO. */
-test.each(["WARN", "ERROR"] as const)("on level %s a server still says what it has loaded", (level) => {
-  const quiet = { log4j: { level } };
-  expect(files(quiet).get("log4j.properties")).toMatch(/^log4j\.logger\.\S+\.ZKDatabase=INFO$/m);
-  expect(files({ ...quiet, version: "3.8.4" }).get("logback.xml")).toMatch(/ZKDatabase" level="INFO"/);
-});
+/** Verifying a move needs lines that a server logs at INFO. */
+test.each(["WARN", "ERROR"] as const)(
+  "at level %s, a server still logs which tree it has loaded",
+  (level) => {
+    const quiet = { log4j: { level } };
+    expect(files(quiet).get("log4j.properties")).toMatch(/^log4j\.logger\.\S+\.ZKDatabase=INFO$/m);
+    expect(files({ ...quiet, version: "3.8.4" }).get("logback.xml")).toMatch(/ZKDatabase" level="INFO"/);
+  },
+);
 
-test("3.8 and newer log by logback", () => {
+test("3.8 and newer use logback", () => {
   const names = (version: string) => [...files({ version }).keys()];
   expect(names("3.7.2")).toEqual(["zoo.cfg", "java.env", "log4j.properties", "myid"]);
   expect(names("3.8.0")).toEqual(["zoo.cfg", "java.env", "logback.xml", "myid"]);
   expect(files({ version: "3.9.4" }).get("logback.xml")).toBe(golden("logback.xml"));
 });
 
-test("where each lies, whose it is, and who may read it", () => {
+test("each file has the expected path, mode and owner", () => {
   const conf = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/conf";
   expect(configFiles(ensemble(), "zk-new2", 17).map(({ path, mode, owner }) => [path, mode, owner])).toEqual([
     [`${conf}/zoo.cfg`, "0644", "zookeeper:"],
@@ -59,18 +62,18 @@ test("where each lies, whose it is, and who may read it", () => {
   ]);
 });
 
-test("myid is the server's own, as given or counted", () => {
+test("myid holds the server's given id, or else its position among the hosts", () => {
   expect(files({}).get("myid")).toBe("2\n");
   expect(files({ myIds: { "zk-new2": 42 } }).get("myid")).toBe("42\n");
 });
 
-test("the user's entries win over ours", () => {
+test("the user's zoo.cfg entries override the defaults", () => {
   const text = files({ zooCfg: { maxClientCnxns: "60", "quorum.cnxTimeoutMs": "5000" } }).get("zoo.cfg")!;
   expect(text.match(/^maxClientCnxns=.*$/gm)).toEqual(["maxClientCnxns=60"]);
   expect(text).toContain("quorum.cnxTimeoutMs=5000\n");
 });
 
-test("no metrics, an IPv6 address, a unit for systemd, a quote in a flag", () => {
+test("renders disabled metrics, an IPv6 address, a systemd unit and a flag that contains a quote", () => {
   expect(files({ metrics: false }).get("zoo.cfg")).not.toContain("metricsProvider");
   const six = { zk1: { connection: { host: "fd00::1" } }, "zk-new2": { connection: { host: "fd00::2" } } };
   expect(files({ hosts: six }).get("zoo.cfg")).toMatch(/^server\.\d=\[fd00::1\]:3181:4181$/m);

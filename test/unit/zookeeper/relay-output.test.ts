@@ -1,4 +1,4 @@
-/** Start commands in a real shell. */
+/** Runs servers' start commands in a real shell. */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -29,7 +29,7 @@ test("a start command sees none of the script's parameters, and may end with a c
   expect(runInShell('echo "$# $port$data_dir$start_command." # comment').stdout).toBe("0 .\n");
 });
 
-test("a daemon does not keep the caller waiting, and can go on writing to its console", async () => {
+test("a daemon does not keep the caller waiting, and can keep writing to its console", async () => {
   const daemon = `until [ -e go ] || [ ! -d '${folder}' ]; do sleep 0.02; done; seq 100000 && touch wrote`;
   const result = runInShell(`(${daemon}) & echo started`);
   expect(result).toMatchObject({ status: 0, stdout: "started\n" });

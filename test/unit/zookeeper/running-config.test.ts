@@ -1,4 +1,4 @@
-/** A server runs with what ZooKeeper reads from its files, not with their text. */
+/** Tests that a running server's configuration is parsed as ZooKeeper itself parses it. */
 import {
   inspectProcessScript,
   readRunningConfig,
@@ -19,7 +19,7 @@ async function started(config: string, files: Readonly<Record<string, string>>) 
   return ifKnown(await read(["QuorumPeerMain", config], files))!;
 }
 
-test("blanks behind a value are none of it", async () => {
+test("trailing whitespace is not part of a value", async () => {
   const { path, entries } = await started("/etc/zoo.cfg", {
     "/etc/zoo.cfg": "dataDir=/data \nserver.1 = a:1:2\t\n",
   });
@@ -27,7 +27,7 @@ test("blanks behind a value are none of it", async () => {
   expect(Object.fromEntries(entries)).toEqual({ dataDir: "/data", "server.1": "a:1:2" });
 });
 
-test("members that stand in a file of their own, at a path that begins where the server was started", async () => {
+test("reads members from the dynamic file, and resolves a relative path in the server's working directory", async () => {
   const { entries } = await started("conf/zoo.cfg", {
     "/proc/7/cwd/conf/zoo.cfg": "dataDir=/data\ndynamicConfigFile=/conf/zoo.cfg.dynamic.100\n",
     "/conf/zoo.cfg.dynamic.100": "server.4=zk-new1:2888:3888:participant;2181\n",
@@ -36,18 +36,18 @@ test("members that stand in a file of their own, at a path that begins where the
   expect(entries.get("dataDir")).toBe("/data");
 });
 
-test("no server, no configuration", async () => {
+test("the configuration is absent if no server runs", async () => {
   expect(await readRunningConfig(new FakeHost("zk1"), undefined)).toEqual({ state: "absent" });
 });
 
-test("the file may have any name, and a path that leaves the folder in which the server was started", async () => {
+test("the file may have any name, and a path that leaves the server's working directory", async () => {
   const { entries } = await started("../zookeeper.properties", {
     "/proc/7/cwd/../zookeeper.properties": "dataDir=/data\n",
   });
   expect(entries.get("dataDir")).toBe("/data");
 });
 
-test("a server that was started with a port and a folder instead of a file", async () => {
+test("reads a server that was started with a port and a directory instead of a file", async () => {
   const config = ifKnown(
     await read(["org.apache.zookeeper.server.ZooKeeperServerMain", "2181", "/data", "2000"]),
   );
@@ -67,7 +67,7 @@ test("flags count as settings, also those from the environment, and the file win
   expect(config.properties.get("jute.maxbuffer")).toBe("9");
 });
 
-test("a server that writes its log somewhere else does not run on its file", async () => {
+test("the configuration is unknown if the server writes its log outside the configured directory", async () => {
   const config = await read(
     ["QuorumPeerMain", "/zoo.cfg"],
     { "/zoo.cfg": "dataDir=/d" },

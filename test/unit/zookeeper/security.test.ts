@@ -1,4 +1,4 @@
-/** What is read from JAAS files, keytabs and the settings of ports. */
+/** Tests the parsers for JAAS files, keytabs and client port settings. */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { clientPortsIn } from "../../../core/zookeeper/config/client-ports";
@@ -6,7 +6,7 @@ import { formatJaas, parseJaas, usersOf } from "../../../core/zookeeper/security
 import { principalsIn } from "../../../core/zookeeper/security/keytab";
 import { QUORUM_LOGIN } from "../../../core/zookeeper/security/quorum-login-class";
 
-test("a JAAS file with comments, and with punctuation in a password", () => {
+test("parses a JAAS file with comments, and with punctuation in a password", () => {
   const sections = parseJaas(`// Old { Gone required; };
     Server{ a.DigestLoginModule required /* user_gone="x" */
       user_app = "p//w;{=\\"}" user_other=plain; };
@@ -18,7 +18,7 @@ test("a JAAS file with comments, and with punctuation in a password", () => {
   expect(parseJaas(formatJaas("Again", server)).get("Again")).toEqual(server);
 });
 
-test("a keytab with a hole, one that is cut off, and another file", () => {
+test("parses a keytab with a deleted entry, and rejects a truncated keytab and other files", () => {
   const entry = Buffer.from("\0\x02\0\x01R\0\x02zk\0\x01hkey", "latin1");
   const keytab = Buffer.concat([
     Buffer.from("0502fffffffe0000", "hex"),
@@ -51,11 +51,11 @@ test.each([
     { clientPort: 2281, tls: { ...BOTH, isPlainLocal: true } },
   ],
   [{}, undefined],
-])("the client ports of %j", (entries, ports) => {
+])("parses the client ports of %j", (entries, ports) => {
   expect(clientPortsIn(new Map(Object.entries(entries)), "1")).toEqual(ports);
 });
 
-test("the class is that of QuorumLogin.java: if not, run npm run quorum-login", () => {
+test("the embedded class was compiled from QuorumLogin.java: if not, run npm run quorum-login", () => {
   const source = readFileSync(`${__dirname}/../../../core/zookeeper/security/QuorumLogin.java`);
   expect(QUORUM_LOGIN.sourceSha256).toBe(createHash("sha256").update(source).digest("hex"));
 });

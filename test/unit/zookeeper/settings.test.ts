@@ -1,4 +1,4 @@
-/** What a new ensemble inherits, and what is said about the rest. */
+/** Tests which settings a new ensemble inherits, and the warnings and problems for the other settings. */
 import { ensembleSchema } from "../../../core/zookeeper/config/args";
 import { compareSettings } from "../../../core/migration/preflight/compare-settings";
 import { completeEnsemble } from "../../../core/zookeeper/discovery/complete";
@@ -36,7 +36,7 @@ test("what clients depend on is carried over, and what belongs to the old hosts 
   });
 });
 
-test("the user's own value wins, with a warning if clients lose by it", () => {
+test("the user's own value wins, with a warning if the value is worse for clients", () => {
   const old = [{ tickTime: "2000", maxClientCnxns: "0" }];
   const { target, warnings } = inherit(old, { zooCfg: { maxClientCnxns: 100 } });
   expect([target.zooCfg, warnings]).toEqual([
@@ -83,7 +83,7 @@ test("our own four-letter words are added to the old ones", () => {
   );
 });
 
-test("a key that we do not know is listed without its value, and so is one that the old version has ignored", () => {
+test("unknown keys, and keys that the old version ignores, are listed without their values", () => {
   const compared = inherit([{ "my.token": "hunter2", enforceQuota: "true" }], {}, "3.4.14");
   expect(compared.unknown).toEqual(["enforceQuota", "my.token"]);
   expect(JSON.stringify(compared)).not.toContain("hunter2");
@@ -94,7 +94,7 @@ test.each<Settings>([
   { "-Djava.security.auth.login.config": "http://example.com/hunter2.conf" },
   { serverCnxnFactory: "com.example.Own" },
   { "authProvider.1": "com.example.Own" },
-])("%j is refused, unless the user does without it", (old) => {
+])("%j is refused, unless the user lists it in notInherited", (old) => {
   const { problems, target } = inherit([old]);
   expect(problems).toMatchObject([{ code: "setting-not-on-target" }]);
   expect(JSON.stringify([problems, target])).not.toContain("hunter2");
@@ -113,7 +113,7 @@ test("logins and TLS are inherited with their paths, and without the passwords o
   expect(JSON.stringify(compared)).not.toContain("hunter2");
 });
 
-test("a path that differs between the old servers must be given, and may be any", () => {
+test("a path that differs between the old servers must be given, and may have any value", () => {
   const old = ["/run/1/zk.jks", "/run/2/zk.jks"].map((path) => ({
     tickTime: "2000",
     "ssl.keyStore.location": path,
@@ -135,7 +135,7 @@ test("a target gets a plain port that the source lacks only if the user says so"
   });
 });
 
-test("a right that only one server gives is neither inherited nor dropped in silence", () => {
+test("an access setting that only one server has is neither inherited nor silently dropped", () => {
   const { target, problems } = inherit([{ skipACL: "yes" }, {}]);
   expect([target.zooCfg, problems.length]).toEqual([{}, 1]);
 });

@@ -1,4 +1,6 @@
-/** Finds out what restarts a server, from real processes on this machine. `e2e/discovery` has systemd. */
+/**
+ * Tests supervisor discovery with real processes on this machine. The end-to-end discovery tests cover real systemd.
+ */
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
@@ -17,7 +19,9 @@ afterEach(() => {
   rmSync(folder, { recursive: true });
 });
 
-/** Starts a process of that name with a child, which ends when we close its input. Returns the child's id. */
+/**
+ * Starts a parent process called `name` with one child, which exits when its input is closed. Returns the child's pid.
+ */
 async function startUnder(name: string, env: NodeJS.ProcessEnv = {}): Promise<number> {
   const program = join(folder, name);
   writeFileSync(program, "#!/bin/sh\nexec 3<&0\ncat <&3 & echo $!\nwait\n");
@@ -31,7 +35,7 @@ async function startUnder(name: string, env: NodeJS.ProcessEnv = {}): Promise<nu
   return Number(pid.toString());
 }
 
-test("runit and supervisord, by the parent", async () => {
+test("recognizes runit and supervisord by the parent process", async () => {
   const host = shellHost("zk1", "stat() { echo owner=root; }");
   const runit = await supervisorOf(host, await startUnder("runsv"));
   expect(commandsOf(ifKnown(runit)!).stop).toBe(`sv stop ${folder}`);
@@ -41,7 +45,7 @@ test("runit and supervisord, by the parent", async () => {
   expect(commandsOf(ifKnown(supervisord)!).stop).toBe("supervisorctl stop zk:server");
 });
 
-test("a process that a user's shell has started has none", async () => {
+test("a process that a user's shell has started has no supervisor", async () => {
   expect(await supervisorOf(shellHost("zk1"), await startUnder("sh-of-a-user"))).toEqual({ state: "absent" });
 });
 
@@ -90,7 +94,7 @@ describe("a systemd unit, with a fake /proc and a fake systemctl", () => {
     ["the server and its children", [[20, 1, "java"], [21, 20, "helper"], [22, 21, "helper"]]],
     ["a script that pipes the server's output", [[10, 1, "bash"], [20, 10, "java"], [21, 10, "tee"]]],
     ["a watchdog that the server has forked", [[10, 1, "clickhouse"], [20, 10, "clickhouse"]]],
-  ])("counts if it holds %s", async (_, processes) => {
+  ])("is the supervisor if it holds %s", async (_, processes) => {
     expect(await findStopCommand(processes)).toBe("systemctl stop app.service");
   });
 
@@ -99,7 +103,7 @@ describe("a systemd unit, with a fake /proc and a fake systemctl", () => {
     ["a process manager", [[10, 1, "node"], [20, 10, "java"]]],
     ["a script that starts a second service", [[10, 1, "bash"], [20, 10, "java"], [30, 10, "java"]]],
     ["another daemon beside its main process", [[20, 1, "java"], [30, 1, "nginx"]]],
-  ])("does not count if it holds %s", async (_, processes) => {
+  ])("is not the supervisor if it holds %s", async (_, processes) => {
     expect(await findStopCommand(processes)).toBe("absent");
   });
 

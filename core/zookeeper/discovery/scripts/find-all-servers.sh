@@ -3,4 +3,4 @@
 . ../servers.sh
 . ../../../host/print-processes.sh
 
-print_listeners 0 "$(zookeepers)"
+print_listeners 0 "$(list_zookeeper_pids)"

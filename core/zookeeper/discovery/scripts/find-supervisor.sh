@@ -4,7 +4,7 @@
 : "${pid?}"
 
 report() { printf 'kind=%s\nunit=%s\nrestarts=%s\n' "$@"; exit 0; }
-parent_of() { sed -n 's/^PPid:[[:space:]]*//p' "/proc/$1/status"; }
+get_parent_pid() { sed -n 's/^PPid:[[:space:]]*//p' "/proc/$1/status"; }
 
 # is_wrapper_of SERVER_PID PID
 # A wrapper may share the server's unit, because it only starts the server or carries its output. Anything else is a
@@ -21,7 +21,7 @@ is_wrapper_of() {
 # descends_from ANCESTOR_PID PID
 descends_from() {
   ancestor=$2
-  while [ "${ancestor:-0}" -gt 1 ] && [ "$ancestor" != "$1" ]; do ancestor=$(parent_of "$ancestor" 2>/dev/null); done
+  while [ "${ancestor:-0}" -gt 1 ] && [ "$ancestor" != "$1" ]; do ancestor=$(get_parent_pid "$ancestor" 2>/dev/null); done
   [ "$ancestor" = "$1" ]
 }
 
@@ -32,7 +32,7 @@ is_alone_in_unit() {
   done
 }
 
-parent=$(parent_of "$pid") || exit 1
+parent=$(get_parent_pid "$pid") || exit 1
 
 # Users can give a cgroup below user@UID.service any name, including that of root's container.
 container=$(sed -nE '/\/user@/d; s,.*[/:](docker|libpod)[-/]([0-9a-f]{64}).*,\1 \2,p' "/proc/$pid/cgroup" | head -n 1)
@@ -42,7 +42,7 @@ if [ -n "$container" ] && [ "$(readlink "/proc/$pid/ns/pid")" != "$(readlink /pr
   shown=$("$engine" inspect -f '{{.HostConfig.AutoRemove}} {{.Name}} {{.HostConfig.RestartPolicy.Name}}' "${container#* }") || exit 1
   # shellcheck disable=SC2086 # three words
   set -- $shown
-  # A container that is removed when it ends (--rm) cannot be started again, so its engine does not count.
+  # A container that is removed on exit (--rm) cannot be restarted, so its engine is not reported as a supervisor.
   [ "$1" = true ] || report "$engine" "${2#/}" "${3:-no}"
   exit 0
 fi
@@ -61,6 +61,6 @@ echo "parent=$parent"
 case $(cat "/proc/$parent/comm" 2>/dev/null) in
   runsv) report runit "$(readlink "/proc/$parent/cwd")" always ;;
   supervisord)
-    named() { tr '\0' '\n' < "/proc/$2/environ" | sed -n "s/^SUPERVISOR_$1_NAME=//p"; }
-    report supervisord "$(named GROUP "$pid"):$(named PROCESS "$pid")" always ;;
+    read_supervisor_name() { tr '\0' '\n' < "/proc/$2/environ" | sed -n "s/^SUPERVISOR_$1_NAME=//p"; }
+    report supervisord "$(read_supervisor_name GROUP "$pid"):$(read_supervisor_name PROCESS "$pid")" always ;;
 esac

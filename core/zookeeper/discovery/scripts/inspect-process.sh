@@ -11,7 +11,7 @@
 
 # Prints the host's path for a directory of the process. A volume is a mount of the process that shows part of one of the
 # host's file systems (proc(5), mountinfo). A container's root does not count, since it disappears with the container.
-on_host() {
+resolve_host_path() {
   case $1 in /*) inside=$1 ;; *) inside=$(readlink "/proc/$pid/cwd")/$1 ;; esac
   if [ "/proc/$pid/root$inside" -ef "$inside" ]; then printf '%s\n' "$inside"; return; fi
   inside=$inside awk '
@@ -24,7 +24,7 @@ on_host() {
   done
 }
 
-data=$(on_host "$data_dir") logs=$(on_host "$data_log_dir")
+data=$(resolve_host_path "$data_dir") logs=$(resolve_host_path "$data_log_dir")
 [ -z "$data" ] || printf 'data=%s\n' "$data"
 [ -z "$logs" ] || printf 'logs=%s\n' "$logs"
 exists_for_process() { case $1 in /*) [ -d "/proc/$pid/root$1" ] ;; *) [ -d "/proc/$pid/cwd/$1" ] ;; esac; }

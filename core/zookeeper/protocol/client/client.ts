@@ -1,7 +1,7 @@
 /**
  * ZooKeeper's operations as methods, over one {@link ZooKeeperSession}.
  *
- * You do not have to wait for earlier calls. All are sent at once, and the server handles them in that order. If there
+ * Calls are pipelined: each is sent without waiting for earlier replies, and the server handles them in order. If there
  * is a chroot, all paths are relative to it. Methods reject with a {@link KeeperError} when the server refuses, and
  * with the errors of the session when it does not answer.
  */
@@ -75,7 +75,7 @@ export class ZooKeeperClient {
     return { path: this.strip(body.string()), stat: readStat(body) };
   }
 
-  /** @param version −1 for any. */
+  /** @param version the expected data version, or −1 for any */
   async delete(path: string, version = -1): Promise<void> {
     const call = { type: OpCode.delete, operation: "delete", path };
     await this.call(call, (to) => to.string(this.resolve(path)).int(version));
@@ -83,7 +83,7 @@ export class ZooKeeperClient {
 
   /** The znode's stat; undefined when there is no such znode. */
   async exists(path: string): Promise<Stat | undefined> {
-    const request = { type: OpCode.exists, said: `exists ${path}` };
+    const request = { type: OpCode.exists, description: `exists ${path}` };
     const { code, body } = await this.session.request(request, this.read(path));
     if (code === Code.noNode) return undefined;
     this.check(code, "exists", path);
@@ -96,14 +96,14 @@ export class ZooKeeperClient {
     return { data: body.buffer(), stat: readStat(body) };
   }
 
-  /** @param version −1 for any. */
+  /** @param version the expected data version, or −1 for any */
   async setData(path: string, data: Buffer | null, version = -1): Promise<Stat> {
     const encode = (to: JuteWriter) => to.string(this.resolve(path)).buffer(data).int(version);
     const call = { type: OpCode.setData, operation: "setData", path, dataBytes: data?.length };
     return readStat(await this.call(call, encode));
   }
 
-  /** The names of the children, not their paths. They are not sorted. */
+  /** Returns the unsorted names of the children, not their paths. */
   async getChildren(path: string): Promise<{ readonly children: string[]; readonly stat: Stat }> {
     const call = { type: OpCode.getChildren2, operation: "getChildren", path };
     const body = await this.call(call, this.read(path));
@@ -139,7 +139,7 @@ export class ZooKeeperClient {
     });
   }
 
-  /** @param version of the ACL (`aversion`), −1 for any. */
+  /** @param version the expected ACL version (`aversion`), or −1 for any */
   async setACL(path: string, acl: readonly Acl[], version = -1): Promise<Stat> {
     const body = await this.call({ type: OpCode.setACL, operation: "setACL", path }, (to) => {
       writeAcl(to.string(this.resolve(path)), acl);
@@ -155,19 +155,19 @@ export class ZooKeeperClient {
   }
 
   /**
-   * Does all operations or none. Rejects with {@link MultiFailed} for the first one that has failed. It is a single
-   * request, so it must be smaller than `maxRequestBytes`. About 512 KiB is best.
+   * Applies the operations atomically, or rejects with {@link MultiFailed} for the first operation that fails. A multi
+   * is a single request, so it must be smaller than `maxRequestBytes`; about 512 KiB is best.
    */
   async multi(operations: readonly MultiOp[]): Promise<OperationResult[]> {
-    const said = `multi of ${operations.length}`;
+    const description = `multi of ${operations.length}`;
     const size = operations.reduce((sum, each) => sum + 96 + each.path.length + dataLength(each), 0);
     const encode = (to: JuteWriter) => {
       for (const each of operations) writeOperation(to, each, (path) => this.resolve(path));
       endOperations(to);
     };
-    const request = { type: OpCode.multi, said, expectedBytes: size };
+    const request = { type: OpCode.multi, description, expectedBytes: size };
     const { code, body } = await this.session.request(request, encode);
-    if (body.atEnd) this.check(code, said, "");
+    if (body.atEnd) this.check(code, description, "");
     const results = readResults(body, operations);
     if (isCodes(results)) throw this.multiFailed(operations, results);
     return results.map((each) => (each.kind === "create" ? { ...each, path: this.strip(each.path) } : each));
@@ -178,20 +178,20 @@ export class ZooKeeperClient {
    * `Unimplemented` and closes the connection. The answer is a single packet, so it must fit into memory.
    */
   async multiRead(paths: readonly string[]): Promise<DataResult[]> {
-    const said = `multiRead of ${paths.length}`;
+    const description = `multiRead of ${paths.length}`;
     const size = paths.reduce((sum, path) => sum + 16 + this.chroot.length + path.length, 0);
     const resolved = paths.map((path) => this.resolve(path));
     const encode = (to: JuteWriter) => writeReads(to, resolved);
-    const request = { type: OpCode.multiRead, said, expectedBytes: size };
+    const request = { type: OpCode.multiRead, description, expectedBytes: size };
     const { code, body } = await this.session.request(request, encode);
-    this.check(code, said, "");
+    this.check(code, description, "");
     return readReads(body);
   }
 
   /** Adds an identity to this session, for example `digest` and `user:password`. */
   async addAuth(scheme: string, auth: Buffer): Promise<void> {
     const encode = (to: JuteWriter) => to.int(0).string(scheme).buffer(auth);
-    const { code } = await this.session.request({ type: OpCode.auth, said: `auth ${scheme}` }, encode);
+    const { code } = await this.session.request({ type: OpCode.auth, description: `auth ${scheme}` }, encode);
     this.check(code, "auth", scheme);
   }
 
@@ -205,7 +205,7 @@ export class ZooKeeperClient {
     encode: (to: JuteWriter) => void,
   ): Promise<JuteReader> {
     const expectedBytes = path.length + this.chroot.length + dataBytes + 96;
-    const request = { type, said: `${operation} ${path}`, expectedBytes };
+    const request = { type, description: `${operation} ${path}`, expectedBytes };
     const { code, body } = await this.session.request(request, encode);
     this.check(code, operation, path);
     return body;
@@ -218,7 +218,7 @@ export class ZooKeeperClient {
   ): Promise<(T | undefined)[]> {
     const encode = (to: JuteWriter, index: number) => one.encode(to, this.resolve(paths[index] ?? ""));
     const count = paths.length;
-    const requests = { type: one.type, said: `${operation} of ${count}`, count };
+    const requests = { type: one.type, description: `${operation} of ${count}`, count };
     const replies = await this.session.requestAll(requests, encode);
     return replies.map(({ code, body }, index) => {
       if (code === Code.noNode) return undefined;

@@ -1,9 +1,9 @@
-/** Dials a client port. A migration does that with `Server.connect`. */
+/** Opens a session on a client port. Migration code uses `Server.connect` instead. */
 import { dial, type Endpoint } from "../../../host/contract";
 import { ZooKeeperClient, type ConnectOptions } from "./client";
 import { ZooKeeperSession } from "./session";
 
-/** Opens a session with a server. Also rejects as `host.dial` does. */
+/** Opens a session with a server. Rejects with the errors of `host.dial` or of the handshake. */
 export async function connectZooKeeper(
   endpoint: Endpoint,
   options: ConnectOptions = {},
@@ -15,7 +15,7 @@ export async function connectZooKeeper(
   );
 }
 
-/** A server of which only the address is known, for a tool that has no arguments. */
+/** Wraps a bare endpoint as a connectable server, for tools that do not have the ensemble's arguments. */
 export function serverAt(endpoint: Endpoint): {
   connect(options?: ConnectOptions): Promise<ZooKeeperClient>;
 } {

@@ -18,20 +18,20 @@ export class KeeperError extends MigrationError {
     { operation, path }: FailedOperation,
     readonly keeperCode: number,
   ) {
-    super("request-refused", `${host}: ${operation} ${path}: ${codeName(keeperCode)} (${keeperCode})`);
+    super("request-refused", `${host}: ${operation} ${path}: ${getCodeName(keeperCode)} (${keeperCode})`);
     this.operation = operation;
     this.path = path;
   }
 
-  /** For example `NoNode`. */
+  /** ZooKeeper's name for the error code, such as `NoNode`. */
   get codeName(): string {
-    return codeName(this.keeperCode);
+    return getCodeName(this.keeperCode);
   }
 }
 
-/** One operation of a multi failed, so none was done. `path` and `code` are those of that operation. */
+/** One operation of a multi failed, so none was applied. `path` and `keeperCode` describe the failed operation. */
 export class MultiFailed extends KeeperError {
-  /** Number of the operation that failed, from 0. */
+  /** The zero-based index of the failed operation. */
   readonly index: number;
 
   constructor(host: string, failed: FailedOperation & { readonly index: number }, code: number) {
@@ -40,10 +40,10 @@ export class MultiFailed extends KeeperError {
   }
 }
 
-/** The connection was lost before the answer came. It is not known whether a write was done. */
+/** The connection was lost before the reply arrived. A write may or may not have been applied. */
 export class ConnectionLost extends HostUnreachable {}
 
-/** No answer in time, but the connection is still open. A write may still be done. */
+/** No reply arrived in time, but the connection is still open. A write may still be applied. */
 export class RequestTimedOut extends HostUnreachable {}
 
 /** The server no longer knows the session, and its ephemeral znodes are gone. */
@@ -115,6 +115,6 @@ const NAMES: Readonly<Record<number, string>> = {
   [-127]: "ThrottledOp",
 };
 
-function codeName(code: number): string {
+function getCodeName(code: number): string {
   return NAMES[code] ?? "UnknownCode";
 }

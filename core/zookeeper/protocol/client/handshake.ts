@@ -2,7 +2,7 @@
  * The first two packets of a connection: the client asks for a session, and the server grants it.
  *
  * A server that cannot serve closes the connection here without an answer. Reasons: no quorum, too many connections, or
- * its zxid is lower than the client's. The error names them.
+ * its zxid is lower than the client's. The error lists these reasons.
  */
 import type { Duplex } from "node:stream";
 import { Deadline, formatMs } from "../../../host/deadline";
@@ -11,9 +11,9 @@ import { Framer } from "./framer";
 import { JuteReader, JuteWriter } from "./jute";
 
 export interface HandshakeOptions {
-  /** Milliseconds that the client asks for. The server may change it. @default 30000 */
+  /** The requested session timeout. The server may grant a different value. @default 30000 */
   readonly sessionTimeoutMs?: number;
-  /** Continues a session, on the same server or another one of its ensemble. */
+  /** Resumes a session, on any server of its ensemble. */
   readonly resume?: { readonly sessionId: bigint; readonly password: Buffer };
   /** A server with a lower zxid closes the connection. @default 0n */
   readonly lastZxidSeen?: bigint;
@@ -25,7 +25,7 @@ export interface Granted {
   readonly password: Buffer;
 }
 
-/** No answer of ZooKeeper is larger, not even a list of a million children. */
+/** An upper bound for a reply, large enough for a list of a million children. */
 export const MAX_ANSWER = 256 * 1024 * 1024;
 
 export const NEXT_SLOW =
@@ -41,7 +41,7 @@ export async function shakeHands(
   host: string,
   { requestTimeoutMs, ...options }: HandshakeOptions & { readonly requestTimeoutMs: number },
 ): Promise<Granted> {
-  // This listener stays: an error without a listener would end the process.
+  // This listener is never removed, because an unhandled socket error would crash the process.
   socket.on("error", () => {});
   const framer = new Framer(MAX_ANSWER);
   const listening = new AbortController();

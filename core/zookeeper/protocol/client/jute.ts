@@ -6,10 +6,10 @@
  *   ustring  as buffer, UTF-8                    vector   int count, elements; −1 is null
  */
 
-/** Writes packets. {@link frame} puts the length in front of each. */
+/** Encodes packets. {@link frame} prefixes each packet with its length. */
 export class JuteWriter {
   private bytes: Buffer;
-  /** Where the packet begins, with four bytes for its length. */
+  /** The offset of the current packet, whose first four bytes are reserved for its length. */
   private begin = 0;
   private at = 4;
 
@@ -74,7 +74,7 @@ export class JuteWriter {
     return this;
   }
 
-  /** All packets, each after its length. */
+  /** Returns all packets, each prefixed with its length. */
   frame(): Buffer {
     this.bytes.writeInt32BE(this.length, this.begin);
     return this.bytes.subarray(0, this.at);
@@ -90,7 +90,7 @@ export class JuteWriter {
   }
 }
 
-/** Throws a RangeError for a packet that ends too early. */
+/** Decodes one packet. Methods throw a RangeError if the packet ends too early. */
 export class JuteReader {
   private at = 0;
 
@@ -110,13 +110,12 @@ export class JuteReader {
     return this.bytes.subarray(position, this.at);
   }
 
-  /** Skips `size` bytes. */
   skip(size: number): this {
     this.at += size;
     return this;
   }
 
-  /** Skips these bytes if they come next. Returns whether they do. */
+  /** Skips `bytes` if the packet continues with exactly these bytes, and returns whether it did. */
   skipIf(bytes: Buffer): boolean {
     const end = this.at + bytes.length;
     if (end > this.bytes.length || this.bytes.compare(bytes, 0, bytes.length, this.at, end) !== 0)
@@ -141,7 +140,7 @@ export class JuteReader {
     return this.bytes.readUInt8(this.at++) !== 0;
   }
 
-  /** Not a copy: the packet stays in memory as long as this buffer is used. */
+  /** Returns a view rather than a copy, so the whole packet stays in memory while the result is in use. */
   buffer(): Buffer | null {
     const length = this.int();
     if (length < 0) return null;

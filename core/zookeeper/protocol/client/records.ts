@@ -1,6 +1,6 @@
 /**
- * The records in requests and answers, and their encoding. From `zookeeper.jute` of 3.7.1. 3.4.14 has the same, except
- * for create2, containers and TTL.
+ * The records in requests and answers, and their encoding. From `zookeeper.jute` of 3.7.1. 3.4.14 has the same records,
+ * except for create2, containers and TTL.
  */
 import type { JuteReader, JuteWriter } from "./jute";
 
@@ -112,7 +112,7 @@ export function readStat(from: JuteReader): Stat {
 /** The part of a stat that reading a whole tree needs. */
 export type BriefStat = Pick<Stat, "cversion" | "ephemeralOwner" | "dataLength" | "numChildren">;
 
-/** Reads only that part: for a hundred thousand znodes, reading the other numbers takes noticeable time. */
+/** Reads only the {@link BriefStat} fields, because decoding whole stats is noticeably slow for 100 000 znodes. */
 export function readBriefStat(from: JuteReader): BriefStat {
   const beforeCversion = 4 * 8 + 4;
   const stat = {
@@ -125,7 +125,7 @@ export function readBriefStat(from: JuteReader): BriefStat {
   return stat;
 }
 
-/** Most znodes in a tree have the same ACL as the one before. In that case we do not decode it again. */
+/** Decodes ACLs and caches the last result, because most znodes have the same ACL as the previous znode. */
 export class AclReader {
   private last: { readonly bytes: Buffer; readonly acl: readonly Acl[] } | undefined;
 
@@ -146,7 +146,7 @@ export function writeAcl(to: JuteWriter, acl: readonly Acl[]): void {
   to.vector(acl, ({ perms, scheme, id }) => to.int(perms).string(scheme).string(id));
 }
 
-/** The opcode for this mode. @param plain create or create2, for modes without their own opcode */
+/** Returns the opcode for a create mode. @param plain create or create2, for modes without their own opcode */
 export function createCode(mode: CreateMode | undefined, plain: number): number {
   if (mode === "container") return OpCode.createContainer;
   return typeof mode === "object" ? OpCode.createTTL : plain;
@@ -195,7 +195,7 @@ export function endOperations(to: JuteWriter): void {
   to.int(-1).boolean(true).int(-1);
 }
 
-/** The answer to a multi: its results, or the codes of all operations if one has failed. */
+/** Reads the reply to a multi: its results or, if an operation failed, the error codes of all operations. */
 export function readResults(from: JuteReader, operations: readonly MultiOp[]): OperationResult[] | number[] {
   const results: OperationResult[] = [];
   const codes: number[] = [];

@@ -2,11 +2,11 @@
  * One ZooKeeper session over one connection: handshake, pings, requests and their answers. Answers come in the order of
  * the requests.
  *
- * It does not reconnect. When the connection is lost, all open requests fail, and the caller decides what to repeat.
- * The session itself lives on at the server for some time, and can be continued with its id and password.
+ * The session does not reconnect. When the connection is lost, all open requests fail, and the caller decides what to
+ * repeat. The session itself lives on at the server for some time, and can be continued with its id and password.
  *
- * At most `maxInFlight` requests are unanswered at a time. The others wait here, and are encoded only when they are
- * sent. (A server with too many requests just stops reading, so encoded requests would fill our memory.)
+ * At most `maxInFlight` requests are unanswered at a time. Further requests are queued, and are encoded only when they
+ * are sent. (A server with too many requests just stops reading, so encoded requests would fill our memory.)
  */
 import type { Duplex } from "node:stream";
 import { formatMs } from "../../../host/deadline";
@@ -19,7 +19,7 @@ import { OpCode } from "./records";
 export interface ClientSessionOptions extends HandshakeOptions {
   /** Milliseconds for the handshake, and for each request after it is sent. @default 15000 */
   readonly requestTimeoutMs?: number;
-  /** Unanswered requests at a time. @default 1000 */
+  /** The maximum number of unanswered requests. @default 1000 */
   readonly maxInFlight?: number;
   /** The server's `jute.maxbuffer`. Larger requests are not sent. @default 1048575 */
   readonly maxRequestBytes?: number;
@@ -32,11 +32,11 @@ export interface Reply {
 }
 
 export interface Request {
-  /** From {@link OpCode}. */
+  /** An {@link OpCode}. */
   readonly type: number;
-  /** The request as errors name it. */
-  readonly said: string;
-  /** About how long it will be, so that the buffer need not grow. */
+  /** Describes the request in error messages. */
+  readonly description: string;
+  /** The estimated size of the request, so that the buffer need not grow. */
   readonly expectedBytes?: number;
 }
 
@@ -48,11 +48,11 @@ interface Requests extends Request {
   readonly reject: (error: Error) => void;
 }
 
-/** Requests that were sent and are not all answered. */
+/** A batch of requests that was sent and is not fully answered. */
 interface Waiting {
-  /** Number of the next answer. */
+  /** The xid of the next expected reply. */
   xid: number;
-  readonly said: string;
+  readonly description: string;
   readonly count: number;
   readonly due: number;
   readonly replies: Reply[];
@@ -65,12 +65,11 @@ const PING_XID = -2;
 const AUTH_XID = -4;
 const NOTIFICATION_XID = -1;
 
-/** What a session is opened with. */
 type Terms = Granted &
   Required<Pick<ClientSessionOptions, "requestTimeoutMs" | "maxInFlight" | "maxRequestBytes">>;
 
 export class ZooKeeperSession {
-  /** As granted by the server, in milliseconds. */
+  /** The timeout that the server granted. */
   readonly sessionTimeoutMs: number;
   readonly sessionId: bigint;
   readonly password: Buffer;
@@ -103,13 +102,16 @@ export class ZooKeeperSession {
     socket.on("error", (error) => this.lose(error.message));
     socket.on("end", () => this.lose("the server closed the connection"));
     socket.on("close", () => this.lose("the connection was closed"));
-    const tick = Math.max(10, Math.min(terms.timeoutMs / 6, terms.requestTimeoutMs / 4));
-    this.clock = setInterval(() => this.tick(), tick);
-    // It may have been closed after the handshake, before these listeners were added.
+    const intervalMs = Math.max(10, Math.min(terms.timeoutMs / 6, terms.requestTimeoutMs / 4));
+    this.clock = setInterval(() => this.tick(), intervalMs);
+    // The socket may have closed between the handshake and the registration of these listeners.
     if (socket.destroyed || socket.readableEnded) this.lose("the server closed the connection");
   }
 
-  /** Opens a session over `socket`, and destroys the socket if that fails. @param host its name in errors */
+  /**
+   * Opens a session over `socket`, and destroys the socket if that fails. @param host the host's name for error
+   * messages
+   */
   static async open(
     socket: Duplex,
     host: string,
@@ -145,15 +147,15 @@ export class ZooKeeperSession {
   /** Ends the session and closes the connection. Its ephemeral znodes are removed at once. Never rejects. */
   async close(): Promise<void> {
     if (this.lost || this.closing) return;
-    const request = { type: OpCode.closeSession, said: "closeSession", count: 1, encode: () => {} };
-    // This goes out before the requests that still wait here. Those will not be sent any more.
+    const request = { type: OpCode.closeSession, description: "closeSession", count: 1, encode: () => {} };
+    // The close request bypasses the queue, and the queued requests are never sent.
     const answered = new Promise<Reply[]>((resolve, reject) => this.send({ ...request, resolve, reject }));
     this.closing = true;
     await answered.catch(() => {});
     this.lose("the session was closed");
   }
 
-  /** Closes the connection but not the session: the server keeps that until it times out. */
+  /** Closes the connection but not the session, which the server keeps until it times out. */
   abandon(): void {
     this.lose("the connection was closed");
   }
@@ -168,7 +170,7 @@ export class ZooKeeperSession {
   }
 
   private send(requests: Requests): void {
-    const { type, said, count, expectedBytes = 128, resolve, reject } = requests;
+    const { type, description, count, expectedBytes = 128, resolve, reject } = requests;
     if (this.lost) return reject(this.lost);
     if (this.closing)
       return reject(
@@ -194,14 +196,23 @@ export class ZooKeeperSession {
       this.write(packets.frame());
     } catch (error) {
       reject(error as Error);
-      return this.next();
+      return this.sendQueued();
     }
     if (!authenticates) {
       this.xid = last;
       this.unanswered += count;
     }
     const due = performance.now() + this.terms.requestTimeoutMs;
-    const waiting: Waiting = { xid: first, said, count, due, replies: [], settled: false, resolve, reject };
+    const waiting: Waiting = {
+      xid: first,
+      description,
+      count,
+      due,
+      replies: [],
+      settled: false,
+      resolve,
+      reject,
+    };
     (authenticates ? this.authentications : this.inFlight).push(waiting);
   }
 
@@ -210,7 +221,7 @@ export class ZooKeeperSession {
     if (bytes > maxRequestBytes) throw new RequestTooLarge(this.host, bytes, maxRequestBytes);
   }
 
-  /** Joins what is sent in one turn of the event loop. A thousand small writes would be slow. */
+  /** Coalesces the frames of one event loop turn, because a thousand small writes would be slow. */
   private write(frame: Buffer): void {
     if (this.outgoing.length === 0) process.nextTick(() => this.flush());
     this.outgoing.push(frame);
@@ -241,7 +252,7 @@ export class ZooKeeperSession {
     if (xid === PING_XID || xid === NOTIFICATION_XID) return;
     const due = xid === AUTH_XID ? this.authentications : this.inFlight;
     const [waiting] = due;
-    // The request stays in the list, so `lose` rejects it with all others.
+    // The request stays in the list, so `failConnection` rejects it together with the other pending requests.
     if (waiting?.xid !== xid) throw new RangeError(`answer ${xid}, expected ${waiting?.xid ?? "none"}`);
     if (due === this.inFlight) this.unanswered--;
     waiting.xid = xidAfter(xid);
@@ -249,10 +260,10 @@ export class ZooKeeperSession {
     due.shift();
     waiting.settled = true;
     waiting.resolve(waiting.replies);
-    this.next();
+    this.sendQueued();
   }
 
-  private next(): void {
+  private sendQueued(): void {
     for (let [next] = this.queue; next && this.hasRoomFor(next); [next] = this.queue) {
       this.queue.shift();
       this.send(next);
@@ -272,11 +283,11 @@ export class ZooKeeperSession {
   /** Rejects requests that are late. They stay in the list, because their answers may still come, in the same order. */
   private expire(waitings: readonly Waiting[], now: number): void {
     for (const waiting of waitings) {
-      // All have the same time limit, so the late ones come first.
+      // All requests have the same timeout, so the list is ordered by deadline.
       if (waiting.due > now) return;
       if (waiting.settled) continue;
       waiting.settled = true;
-      const reason = `no answer to ${waiting.said} within ${formatMs(this.terms.requestTimeoutMs)}`;
+      const reason = `no answer to ${waiting.description} within ${formatMs(this.terms.requestTimeoutMs)}`;
       waiting.reject(new RequestTimedOut(this.host, { code: "request-timeout", reason, fix: NEXT_SLOW }));
     }
   }
@@ -293,7 +304,7 @@ export class ZooKeeperSession {
   }
 }
 
-/** Numbers of requests begin at 1. After the highest one comes 1 again. */
+/** Xids start at 1 and wrap around to 1 after the largest int32. */
 function xidAfter(xid: number): number {
   return (xid % 0x7fffffff) + 1;
 }

@@ -1,7 +1,8 @@
 /**
  * Adler-32, the checksum in ZooKeeper's snapshots and log records (`java.util.zip.Adler32`).
  *
- * Node has no Adler-32 of its own. We reduce the sums only once per 3 800 bytes. Up to there the second sum stays below
+ * Node has no Adler-32 of its own. We reduce the sums only once per 3 800 bytes. Within that many bytes, the second sum
+ * stays below
  * 2^31, where V8 keeps plain integers. Reducing after each byte is ten times slower, and reducing later would give
  * wrong sums.
  */
@@ -9,7 +10,7 @@ const BASE = 65521;
 /** Largest multiple of 8 with 255·n·(n+1)/2 + (n+1)·(BASE−1) below 2^31. */
 const BLOCK = 3800;
 
-/** The checksum of no bytes at all. */
+/** The checksum of empty input. */
 export const ADLER32_START = 1;
 
 /**

@@ -1,16 +1,16 @@
 /**
- * Finds the places where a log does not go on in order.
+ * Finds the places where the zxids in a log are out of sequence.
  *
- * A new epoch is no break, and neither is an exact repeat. A follower of 3.7.1 that rejoins its ensemble under load may
- * go back in its log and write the same transactions again. Replaying them twice gives the same tree, for the same
- * reason as replaying them over a fuzzy snapshot that already holds them (`FileTxnSnapLog.processTransaction`). That is
- * true only if the repeat leaves nothing out, adds nothing, and reaches the place where the log was.
+ * Neither a new epoch nor an exact repeat is a break. A 3.7.1 follower that rejoins its ensemble under load may log the
+ * same transactions again. Replaying them twice gives the same tree, just like replaying them over a fuzzy snapshot
+ * that already holds them (`FileTxnSnapLog.processTransaction`). This holds only if the repeat omits nothing, adds
+ * nothing, and reaches the highest zxid that was logged before.
  */
 import type { LogVerdict, ZxidStep } from "./log";
 
 export function breaksIn({ firstZxid = 0n, lastZxid = 0n, steps }: LogVerdict): ZxidStep[] {
   const breaks: ZxidStep[] = [];
-  /** The steps forward, as they were first logged. */
+  /** The forward jumps, in the order in which they were first logged. */
   const jumps: ZxidStep[] = [];
   let highest = firstZxid;
   const wasLogged = (zxid: bigint) =>

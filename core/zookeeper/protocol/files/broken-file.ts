@@ -2,13 +2,13 @@
  * The error that all readers of ZooKeeper's files throw.
  *
  * A snapshot or a log may be damaged: the host lost power, a copy was cut short, or a disk flipped bits. The error says
- * which file, where, and what was found there. What to do next (older snapshot, other server, stop) depends on its
- * kind. Any other error from these readers is a bug of ours, or the stream's own error (the host went away), which is
- * passed on unchanged.
+ * which file, where, and what was found there. What to do next (older snapshot, other server, stop) depends on the kind
+ * of damage. Any other error from these readers is a bug of ours, or the stream's own error (such as a lost
+ * connection), which is passed on unchanged.
  */
 import { MigrationError } from "../../../engine/errors";
 
-/** Why a file cannot be used: it ends early, is not what its name says, was changed, or makes no sense. */
+/** Why a file cannot be used: it is truncated, has the wrong magic number or checksum, or cannot be decoded. */
 export type Breakage = "truncated" | "bad-magic" | "bad-checksum" | "bad-structure" | "bad-compression";
 
 export interface BrokenPlace {

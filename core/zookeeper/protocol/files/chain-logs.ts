@@ -1,10 +1,10 @@
 /**
- * Follows the logs from a snapshot on, transaction by transaction, and reports every break in the sequence.
+ * Checks that the logs after a snapshot form an unbroken sequence of transactions, and reports every break.
  *
- * It starts with the last log whose name is not above the snapshot's zxid + 1, because the log rolls before the
+ * The chain starts with the last log whose name is not above the snapshot's zxid + 1, because the log rolls before the
  * snapshot is taken, and not always exactly at its zxid. Breaks among transactions that the snapshot already holds do
- * not matter. A torn or empty log is normal only at the very end, where a power cut leaves it. In the middle we accept
- * it only if the next log continues with exactly the next zxid, because then nothing can be missing.
+ * not matter. A torn or empty log is normal only at the very end, after a power cut. In the middle of the chain, such a
+ * log is accepted only if the next log continues with exactly the next zxid, because then nothing can be missing.
  */
 import type { Problem } from "../../../engine/errors";
 import { breaksIn } from "./breaks";
@@ -32,7 +32,7 @@ export interface TornTail {
 
 export interface Chain {
   readonly logs: readonly ChainedLog[];
-  /** The last transaction covered by start and logs together. */
+  /** The last transaction covered by the snapshot and the logs together. */
   readonly lastZxid: bigint;
   readonly torn: TornTail | undefined;
   readonly types: readonly number[];
@@ -43,7 +43,7 @@ export interface Chain {
 const FIX =
   "Take the files of another server of this ensemble; a set with this break would lose writes silently.";
 
-/** @param logs in the order of their zxids */
+/** @param logs sorted by zxid */
 export function chainLogs(
   where: string,
   start: { readonly name: string; readonly zxid: bigint },
@@ -68,7 +68,7 @@ class Chaining {
   private reachedIn: string;
   /** The highest zxid in any log of the chain. */
   private logged = -1n;
-  /** A torn or empty log. The next transaction must have exactly the next zxid. */
+  /** The name of a preceding torn or empty log, after which the next transaction must have exactly the next zxid. */
   private doubtful: string | undefined;
 
   constructor(

@@ -3,7 +3,7 @@
  *
  * The newest snapshot and the newest log are not enough. A server replays from the snapshot's zxid + 1 on, silently
  * skips missing logs, and takes a truncated log for a complete one. Each of these loses writes. So we check the set:
- * from the newest whole snapshot on, the files must hold every transaction in order, up to the last one that the tree
+ * from the newest intact snapshot on, the files must hold every transaction in order, up to the last one that the tree
  * and the server itself are known to have seen.
  *
  * Pure: the verdicts come from `snapshot.ts`, `tree-summary.ts` and `log.ts`, and nothing is read here. The files alone
@@ -16,22 +16,22 @@ import { chainLogs, type ChainedLog, type LogFacts, type TornTail } from "./chai
 import { parseFileName, showZxid, zxidOf } from "./file-name";
 import { counterOf } from "./zxid-order";
 
-/** The verdict on a snapshot: whole or broken. */
+/** The result of validating a snapshot. */
 export type SnapshotFacts =
   | {
       readonly name: string;
       readonly whole: true;
       readonly maxZxid: bigint;
-      /** Uncompressed size up to the end of the tree's own seal. */
+      /** The uncompressed size up to the end of the seal that follows the tree. */
       readonly treeBytes: number;
     }
   | { readonly name: string; readonly whole: false; readonly broken: BrokenFile };
 
-/** The files in both version-2 folders of one server, or in the one folder that serves as both. */
+/** The files in a server's `version-2` directories, under both `dataDir` and `dataLogDir`. */
 export interface Listing {
-  /** Named in problems, for example `zk-old2:/var/lib/zookeeper`. */
+  /** The location for error messages, such as `zk-old2:/var/lib/zookeeper`. */
   readonly where: string;
-  /** The snapshots that were judged, from the newest back to the first whole one. */
+  /** The validated snapshots, from the newest back to the first intact snapshot. */
   readonly snapshots: readonly SnapshotFacts[];
   readonly logs: readonly LogFacts[];
   /** Whether the server was seen to have an empty tree. Then logs without a snapshot may begin in any epoch. @default false */
@@ -39,13 +39,16 @@ export interface Listing {
 }
 
 export interface FileSet {
-  /** undefined only together with {@link trustEmpty}. */
+  /** Undefined only if {@link trustEmpty} is set. */
   readonly snapshot: { readonly name: string; readonly zxid: bigint; readonly treeBytes: number } | undefined;
   /** In the order of replay. Only the first `usedBytes` of each log need to be copied. */
   readonly logs: readonly ChainedLog[];
   /** The last transaction in the set. */
   readonly lastZxid: bigint;
-  /** The set starts at the very first transaction. Load it once with -Dzookeeper.snapshot.trust.empty=true. */
+  /**
+   * Whether the set starts at the very first transaction, and must be loaded once with
+   * -Dzookeeper.snapshot.trust.empty=true.
+   */
   readonly trustEmpty: boolean;
   /** The record that was being written when the server stopped. This server never acknowledged it. */
   readonly torn: TornTail | undefined;
@@ -60,8 +63,8 @@ export type FileSetChoice =
   | { readonly ok: false; readonly problems: readonly Problem[] };
 
 /**
- * @param atLeast the highest zxid that the server is known to have reached (`srvr`), or undefined if nobody knows;
- *   without it, we cannot notice that the whole newest log is missing
+ * @param minZxid the highest zxid that the server is known to have reached (`srvr`), if any. Without this bound, a
+ * missing newest log goes unnoticed.
  */
 export function chooseSet(listing: Listing, atLeast: bigint | undefined): FileSetChoice {
   const unknown = badNames(listing);
@@ -105,7 +108,7 @@ export function chooseSet(listing: Listing, atLeast: bigint | undefined): FileSe
 
 /**
  * Chooses logs without a snapshot. That works only if they start at the very first transaction (a young 3.4 server).
- * @param listing with its logs in order
+ * @param listing its logs must be sorted by zxid
  */
 function fromNothing(listing: Listing, notes: readonly string[], atLeast: bigint | undefined): FileSetChoice {
   const { where, logs } = listing;
@@ -163,7 +166,7 @@ function reachesTree(
   ];
 }
 
-/** Checks if the logs end before the last zxid that the server has reached. */
+/** Reports a problem if the logs end before the last zxid that the server has reached. */
 export function reachesServer(
   where: string,
   lastZxid: bigint,

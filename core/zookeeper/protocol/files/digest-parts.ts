@@ -7,7 +7,7 @@
 import { crc32 } from "node:zlib";
 import type { ZnodeView } from "./znode";
 
-/** Bytes of a stat in the order in which it is digested. */
+/** The size of a stat in the layout that is digested. */
 export const DIGEST_STAT_BYTES = 60;
 
 /** Offsets of the fields in a digested stat. */
@@ -42,7 +42,7 @@ export function contentCrc(path: Buffer, data: Buffer | null): number {
   return data && data.length > 0 ? crc32(data, crc) : crc;
 }
 
-/** Znodes below /zookeeper/ are in no digest: each ensemble writes its own. */
+/** Whether the path is below /zookeeper/. Each ensemble writes these znodes itself, so digests exclude them. */
 export function isZooKeepersOwn(path: Buffer): boolean {
   return (
     path.length > ZOOKEEPER.length && path.compare(ZOOKEEPER, 0, ZOOKEEPER.length, 0, ZOOKEEPER.length) === 0

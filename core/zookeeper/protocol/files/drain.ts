@@ -1,4 +1,4 @@
-/** Runs a walk to its end without pausing. @returns the result of the walk */
+/** Runs a generator to completion, discards what it yields, and returns its result. */
 export async function drain<T>(walk: AsyncGenerator<unknown, T, void>): Promise<T> {
   for (;;) {
     const step = await walk.next();

@@ -1,8 +1,8 @@
 /**
- * Computes what a server must hold after it has loaded a snapshot, whose sums are known, and the log that follows it.
+ * Computes the checksums of the tree that a server must hold after loading a snapshot and the log that follows it.
  *
  * The log is read twice, and the snapshot once in between. The first pass collects the paths that the log changes, so
- * that we need not keep the whole snapshot in memory.
+ * that the whole snapshot need not be kept in memory.
  */
 import { BrokenFile } from "./broken-file";
 import { drain } from "./drain";
@@ -12,7 +12,7 @@ import { parentOf, ReplayedTree, type ReplayedSums, type TreeSums } from "./repl
 import { readSnapshot } from "./snapshot";
 import { changesOf, txnOf, type Txn } from "./txn";
 
-/** A file that can be read from its start, again and again. */
+/** A file that can be opened and read from its start repeatedly. */
 export interface ReadableFile {
   /** Name for error messages. */
   readonly file: string;
@@ -21,7 +21,7 @@ export interface ReadableFile {
 
 /**
  * @param before the snapshot's sums
- * @throws BrokenFile if one of the files is not whole, or the log does not continue from the snapshot
+ * @throws BrokenFile if one of the files is damaged, or the log does not continue from the snapshot
  */
 export async function computeTree(
   snapshot: ReadableFile,

@@ -1,9 +1,9 @@
 /**
- * Defines and parses the names of a `version-2` folder and of the files in it.
+ * Defines and parses the names of a `version-2` directory and of the files in it.
  *
  * The grammar is strict on purpose. ZooKeeper itself splits at dots and takes `snapshot.100000005.bak` for a snapshot
- * (`persistence.Util.getZxidFromName`). So if a name is not exactly one that a server writes, we must neither read the
- * file nor copy it to a folder from which a server will start.
+ * (`persistence.Util.getZxidFromName`). So if a name does not exactly match what a server writes, we must neither read
+ * the file nor copy it to a directory from which a server will start.
  */
 export type Compression = "none" | "gz" | "snappy";
 
@@ -26,7 +26,10 @@ export const BACKUP_PREFIX = `${VERSION_DIR}.aside-`;
 export const BACKUP_NAME_REGEX = `${VERSION_DIR}[.]aside-[[:alnum:]-]+([.][0-9]+)?`;
 
 const GRAMMAR = /^(snapshot|log)\.([0-9a-f]{1,16})(?:\.(gz|snappy))?$/;
-/** No ensemble ever reaches this zxid. A file with this name is not a log, and keeps a server from starting. */
+/**
+ * No ensemble ever reaches this zxid. A file named after it ({@link NO_LOG}) is a marker that keeps a server from
+ * starting.
+ */
 const LARGEST_ZXID = (1n << 63n) - 1n;
 export const NO_LOG = `log.${LARGEST_ZXID.toString(16)}`;
 /** A directory with the same effect as {@link NO_LOG}. It survives jobs that delete log files. */
@@ -55,7 +58,7 @@ export function zxidOf(name: string): bigint {
   return parseFileName(name)?.zxid ?? -1n;
 }
 
-/** As ZooKeeper prints zxids: `0x100000001`. */
+/** Formats a zxid as ZooKeeper prints it, such as `0x100000001`. */
 export function showZxid(zxid: bigint): string {
   return `0x${BigInt.asUintN(64, zxid).toString(16)}`;
 }

@@ -22,7 +22,7 @@ export const MAX_FIELD_BYTES = 256 * 1024 * 1024;
 const EMPTY = Buffer.alloc(0);
 
 export class JuteStream {
-  /** What has arrived; unconsumed bytes start at {@link at}. Valid until the next {@link need} or {@link fill}. */
+  /** The received bytes, unconsumed from {@link at} on. Valid until the next {@link requireBytes} or {@link fill}. */
   buffer: Buffer = EMPTY;
   at = 0;
   private readonly source: AsyncIterator<Buffer>;
@@ -122,7 +122,7 @@ export class JuteStream {
     return this.checksum;
   }
 
-  /** An error at the byte that is `offset` bytes after the next one to be consumed. */
+  /** Creates an error located `offset` bytes after the current position. */
   broken(
     kind: Breakage,
     {

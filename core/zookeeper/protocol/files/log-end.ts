@@ -1,9 +1,9 @@
 /**
- * Judges the end of a log: is the place where a server would stop reading really the end?
+ * Classifies the end of a log, to detect data beyond the place where a server would stop reading.
  *
- * A power cut leaves a cut-off record at the very end. That record was never acknowledged. But if a good record, or
- * anything except zeros, follows the damaged bytes, there are acknowledged writes that the server would silently skip.
- * So we accept a torn end only after we have looked at everything behind it.
+ * A power cut leaves a partial record at the very end, which was never acknowledged. But if a valid record, or anything
+ * except zeros, follows the damaged bytes, the log holds acknowledged writes that the server would silently skip. A
+ * torn end is therefore accepted only after the whole rest of the file has been inspected.
  */
 import { ADLER32_START, adler32 } from "./adler32";
 import type { BrokenFile } from "./broken-file";
@@ -11,15 +11,15 @@ import type { JuteStream } from "./jute-stream";
 
 /** Bytes before a record's payload: its Adler-32 and its length. */
 export const FRAME_BYTES = 12;
-/** Bytes of the smallest payload. */
+/** The size of a transaction header, which is also the smallest payload. */
 export const TXN_HEADER_BYTES = 32;
-/** The byte behind each payload. */
+/** The byte that follows each payload. */
 export const END_OF_RECORD = 0x42;
 
 export type LogEnd =
-  /** Zeros or the end of the file right behind the last record. */
+  /** The last record is followed only by zeros or by the end of the file. */
   | { readonly kind: "clean" }
-  /** Part of a record at the very end: `droppedBytes` is its size up to the last byte that is not zero. */
+  /** The log ends with a partial record. `droppedBytes` is its size up to the last non-zero byte. */
   | { readonly kind: "torn"; readonly offset: number; readonly droppedBytes: number }
   /** Shorter than a file header, for example empty. A server does not start with such a log. */
   | { readonly kind: "no-header" }
@@ -28,8 +28,8 @@ export type LogEnd =
 const ZEROS = Buffer.alloc(64 * 1024);
 
 /**
- * Judges what follows the last good record.
- * @param broken how many bytes may belong to a cut-off record; all bytes after them must be zero
+ * Classifies the bytes that follow the last valid record.
+ * @param maxTornBytes how many bytes may belong to a partial record; all later bytes must be zero
  */
 export async function endOf(reader: JuteStream, broken: number): Promise<LogEnd> {
   const offset = reader.position;
@@ -64,12 +64,11 @@ function corruptPadding(reader: JuteStream, offset: number): LogEnd {
   );
 }
 
-/** The end of a damaged log. */
 export function corrupt(broken: BrokenFile): LogEnd {
   return { kind: "corrupt", broken };
 }
 
-/** Bytes up to the last one that is not zero. */
+/** Returns the length without trailing zeros. */
 function lengthWithoutZeros(bytes: Buffer): number {
   let end = bytes.length;
   while (end >= ZEROS.length && bytes.compare(ZEROS, 0, ZEROS.length, end - ZEROS.length, end) === 0)
@@ -78,7 +77,7 @@ function lengthWithoutZeros(bytes: Buffer): number {
   return end;
 }
 
-/** Offset of a whole, good record behind the first byte; −1 when there is none. A torn end holds none. */
+/** Returns the offset of the first valid record after byte 0, or −1. A torn end contains no valid record. */
 export function findRecord(bytes: Buffer): number {
   const last = lengthWithoutZeros(bytes) - FRAME_BYTES - TXN_HEADER_BYTES - 1;
   for (let at = 1; at <= last; at++) {

@@ -1,16 +1,16 @@
 /**
- * Reads a transaction log to its end and judges it.
+ * Reads a transaction log to its end and validates it.
  *
  *     log    = "ZKLG" · int 2 · long dbid · record … · zero bytes (preallocated) or the end of the file
  *     record = long Adler-32 of the payload · int length · payload · byte 0x42
  *     payload = long clientId · int cxid · long zxid · long time · int type · txn [ digest ]
  *
  * (`FileTxnLog`, `Util.writeTxnBytes`.) If a record has no 0x42, a server takes it for the end of the log and silently
- * goes on to the next file. That is right after a power cut. Anywhere else it loses writes. So we judge the end here.
- * It is `torn` only if a piece of one record follows the last good one, with nothing but zeros after it.
+ * continues with the next file. That is correct after a power cut, but loses writes anywhere else. The end therefore
+ * counts as `torn` only if the last valid record is followed by one partial record and then only zeros.
  *
- * A later read can continue from a verdict ({@link continueLog}). If a log was judged while the server still wrote it,
- * we need to read only its tail once the server has stopped.
+ * A later read can continue from a verdict ({@link continueLog}). If a log was validated while the server was still
+ * writing it, we need to read only its tail once the server has stopped.
  */
 import { ADLER32_START, adler32 } from "./adler32";
 import { drain } from "./drain";
@@ -20,7 +20,7 @@ import { zxidIn } from "./txn";
 import { collectTypes } from "./txn-types";
 import { zxidOrder, type ZxidOrder } from "./zxid-order";
 
-/** A place where a zxid is not the previous one plus 1. */
+/** A place where a zxid is not the previous zxid plus 1. */
 export interface ZxidStep {
   readonly kind: Exclude<ZxidOrder, "next">;
   readonly offset: number;
@@ -31,26 +31,26 @@ export interface ZxidStep {
 export interface LogVerdict {
   readonly file: string;
   readonly firstZxid: bigint | undefined;
-  /** Of the last good record. */
+  /** The zxid of the last valid record. */
   readonly lastZxid: bigint | undefined;
   readonly records: number;
-  /** Offset of the last good record. Undefined if there is none. */
+  /** The offset of the last valid record, or undefined for a log without records. */
   readonly lastOffset: number | undefined;
   /** Offset of the end of the last good record. Nothing after it needs to be copied. */
   readonly usedBytes: number;
   readonly end: LogEnd;
   readonly steps: readonly ZxidStep[];
-  /** Transaction types, those inside multis included. */
+  /** The transaction types in the log, including the types inside multis. */
   readonly types: readonly number[];
 }
 
 export const HEADER_BYTES = 16;
 const MAGIC = Buffer.from("ZKLG");
 
-/** Gets every good record, in order. The payload is valid until the walk continues. */
+/** Receives every valid record, in order. The payload may be used only until the walk continues. */
 export type RecordVisitor = (payload: Buffer, offset: number) => void;
 
-/** Judges a whole log. Does not throw if the content is damaged, only if the stream itself fails. */
+/** Validates a whole log. Damage is reported in the verdict; only a failure of the stream itself throws. */
 export async function judgeLog(file: string, bytes: Bytes): Promise<LogVerdict> {
   return continueLog(unread(file), bytes);
 }
@@ -63,7 +63,7 @@ export async function continueLog(earlier: LogVerdict, tail: Bytes): Promise<Log
   return drain(walkLog(earlier, tail, () => undefined));
 }
 
-/** The verdict on a log before anything is read. With `from`, reading starts at the record at that offset. */
+/** Creates the initial verdict for a log that is to be read from the record at offset `from`. */
 export function unread(file: string, from = 0): LogVerdict {
   const nothing = { firstZxid: undefined, lastZxid: undefined, lastOffset: undefined };
   return { file, ...nothing, records: 0, usedBytes: from, end: { kind: "clean" }, steps: [], types: [] };
@@ -153,7 +153,7 @@ async function* readRecords(
   }
 }
 
-/** The verdict so far. */
+/** Accumulates a verdict while the records are read. */
 class LogState {
   usedBytes: number;
   private readonly file: string;

@@ -51,7 +51,7 @@ function olderPart(file: string, { type, body }: TxnPart, unknown: ReadonlySet<n
   }
 }
 
-/** The body of a plain create of the same znode, which is not ephemeral. */
+/** Encodes the body of a create transaction that makes the same znode as a persistent znode. */
 function asPersistent(file: string, create: TxnPart): Buffer {
   const { path, data, acl, parentCversion } = decodeTxn(file, create);
   const writer = new JuteWriter(create.body.length + 8);

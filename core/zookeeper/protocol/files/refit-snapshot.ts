@@ -1,9 +1,9 @@
 /**
  * Rewrites a compacted snapshot in the layout that every server reads, with a new seal.
  *
- * The new snapshot holds the whole tree, including sessions and ephemerals. The log that we distribute with it ends them
- * (`tail-writer.ts`), unless the new servers follow the old ones live. We seal the output only after the input's own
- * seals have been verified, so a truncated copy can never become a snapshot that loads.
+ * The new snapshot holds the whole tree, including sessions and ephemerals. The log that we distribute with it ends the
+ * sessions (`tail-writer.ts`), except in a live move. We seal the output only after the input's own seals have been
+ * verified, so a truncated copy can never become a snapshot that loads.
  */
 import { RefitWriter, type Refitted, type RefitOptions } from "./refit-writer";
 import { walkSnapshot, readSnapshot, type SnapshotSeal } from "./snapshot";
@@ -24,7 +24,7 @@ export interface SnapshotDescription {
 
 /**
  * Summarises a snapshot without writing one. Every znode counts, even ephemerals.
- * @throws BrokenFile if the snapshot is not whole
+ * @throws BrokenFile if the snapshot is damaged
  */
 export async function describeSnapshot(file: string, bytes: Bytes): Promise<SnapshotDescription> {
   const summary = new Summariser();
@@ -34,7 +34,7 @@ export async function describeSnapshot(file: string, bytes: Bytes): Promise<Snap
 
 /**
  * @param file name of the input for error messages
- * @throws BrokenFile (from `bytes`) if the input is not whole, or a node's ACL is not in it
+ * @throws BrokenFile (from `bytes`) if the input is damaged, or a node's ACL is not in it
  */
 export function refitSnapshot(file: string, bytes: Bytes, options: RefitOptions = {}): RefitSnapshot {
   let refitted: Refitted | undefined;

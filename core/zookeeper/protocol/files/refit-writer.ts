@@ -1,9 +1,10 @@
 /**
- * Builds a refitted snapshot from slices of the one that is read.
+ * Builds a rewritten snapshot from slices of the input snapshot.
  *
- * Unchanged records are not copied: neighbours are written as one slice of the input. The checksum is computed over the
- * output. The layout is the oldest one, which ends with the tree, because every version reads it. Later versions add
- * data after the tree, and it depends on a server's settings whether it reads them (`snapshot.ts`).
+ * Unchanged records are not copied: adjacent records are written as one slice of the input. The checksum is computed
+ * over the output. The output has the oldest layout, which ends with the tree and which every version reads. Later
+ * versions add data after the tree, and it depends on a server's settings whether the server reads that data
+ * (`snapshot.ts`).
  */
 import { ADLER32_START, adler32 } from "./adler32";
 import { BrokenFile } from "./broken-file";
@@ -21,11 +22,10 @@ export interface RefitOptions {
   readonly asPersistent?: ReadonlySet<ZnodeKind>;
   /** The new content of /zookeeper/config, if that znode exists. @default its old content */
   readonly membership?: string;
-  /** Changes the timeout of each session, in milliseconds. @default they stay the same */
+  /** Maps each session's timeout, in milliseconds. @default timeouts are unchanged */
   readonly mapSessionTimeout?: (timeoutMs: number) => number;
 }
 
-/** The result of rewriting a snapshot. */
 export interface Refitted {
   /** Describes the tree as written. */
   readonly written: TreeSummary;
@@ -36,15 +36,16 @@ export interface Refitted {
 }
 
 /**
- * The leader serves this znode as it was loaded. The other servers overwrite it with their own configuration
- * (`Learner.syncWithLeader`). It is in no digest.
+ * The membership znode. The leader serves it as loaded, whereas the other servers overwrite it with their own
+ * configuration (`Learner.syncWithLeader`). Digests exclude it.
  */
 const CONFIG = Buffer.from("/zookeeper/config");
 /** The first byte of a TTL znode's ephemeralOwner (`EphemeralType`). */
 const TTL_MARK = 0xff;
 
 /**
- * Visits one snapshot. Call {@link take} now and then for the output so far, then {@link finish}, and take the rest.
+ * A visitor that rewrites one snapshot. Call {@link take} periodically for the output so far, and once more after
+ * {@link finish}.
  */
 export class RefitWriter implements SnapshotVisitor {
   private readonly summary = new Summariser();
@@ -111,7 +112,7 @@ export class RefitWriter implements SnapshotVisitor {
     this.kept.push(seal);
   }
 
-  /** The output that is ready. */
+  /** Removes and returns the output produced so far. */
   take(): Buffer[] {
     this.endRun();
     for (const part of this.kept) {
@@ -136,7 +137,7 @@ export class RefitWriter implements SnapshotVisitor {
       this.madePersistent++;
       return copyOf(node, (owner) => owner.fill(0));
     }
-    // Only servers that emulate 3.5.3 know its mark, so we write the current one.
+    // Only servers that emulate 3.5.3 recognize that release's TTL marker, so it is replaced with the current marker.
     return node.kind === "ttl353" ? copyOf(node, (owner) => owner.writeUInt8(TTL_MARK)) : node;
   }
 
@@ -150,7 +151,9 @@ export class RefitWriter implements SnapshotVisitor {
   }
 }
 
-/** Changes a copy, because the checksum of the input is still computed over the original bytes. */
+/**
+ * Changes the owner in a copy of the record, because the input's checksum is still computed over the original bytes.
+ */
 function copyOf({ buffer, start, end }: ZnodeView, change: (ephemeralOwner: Buffer) => void): ZnodeView {
   const copy = new ZnodeView();
   const record = Buffer.from(buffer.subarray(start, end));
@@ -171,7 +174,7 @@ function withData({ buffer, start, pathEnd, dataEnd, end }: ZnodeView, data: Buf
   return copy;
 }
 
-/** dbid −1, as every server writes it. */
+/** Encodes the snapshot header with dbid −1, as every server writes it. */
 function header(): Buffer {
   const bytes = Buffer.alloc(16);
   bytes.write("ZKSN", "latin1");

@@ -1,11 +1,11 @@
 /**
- * Computes the sums of the tree that results from a snapshot and the log after it, without a server. It starts with the
- * sums of the snapshot, and updates them for each znode that the log changes.
+ * Computes the sums of the tree that results from a snapshot and the log after it, without a server. The computation
+ * starts with the sums of the snapshot, and updates them for each znode that the log changes.
  *
  * The rules are those of `DataTree.processTxn`. For each znode we keep only its stat, the CRC of its path and data, and
  * the CRC of its ACL. We keep only the znodes that the log touches, ephemerals, and parents of ephemerals. So memory
- * grows with the log and not with the tree. The snapshot must hold exactly one state (compacted). Every transaction after
- * it then applies as it is, and one that does not is an error.
+ * grows with the log and not with the tree. The snapshot must hold exactly one state (compacted). Every later
+ * transaction must then apply cleanly, or else it is an error.
  */
 import { showZxid } from "./file-name";
 import { crc32 } from "node:zlib";
@@ -25,15 +25,15 @@ import { OpCode } from "./txn-types";
 import { ZnodeView } from "./znode";
 
 export interface ReplayedSums extends TreeSums {
-  /** Of the last transaction that was applied; undefined when there was none. */
+  /** The zxid of the last applied transaction, or undefined if none was applied. */
   readonly lastZxid: bigint | undefined;
 }
 
 /** Sums over a whole tree, as in {@link TreeSummary}. */
 export interface TreeSums {
-  /** Counts the root once. */
+  /** The number of znodes, counting the root once. */
   readonly znodes: number;
-  /** Decimal, signed. A 3.6+ server reports the same number for the tree that it loaded. */
+  /** The tree digest in signed decimal. A 3.6+ server reports the same number for the tree that it loaded. */
   readonly digest: string;
   readonly aclDigest: string;
 }
@@ -47,7 +47,7 @@ interface Znode {
 
 const SLASH = 0x2f;
 
-/** Pass it to a snapshot as the visitor, then {@link apply} each transaction of the log, in order. */
+/** Use an instance as the visitor of a snapshot, then {@link apply} each transaction of the log, in order. */
 export class ReplayedTree implements SnapshotVisitor {
   private znodes: number;
   private lastZxid: bigint | undefined;
@@ -56,7 +56,7 @@ export class ReplayedTree implements SnapshotVisitor {
   private readonly acls = new Map<number, number>([[-1, crc32(OPEN_ACL)]]);
   private readonly kept = new Map<string, Znode>();
   private readonly ephemerals = new Map<bigint, Set<string>>();
-  /** The last znode at each depth. Snapshots are written depth first, so the last one a level above is the parent. */
+  /** The last znode seen at each depth. Snapshots are written depth first, so the entry one level up is the parent. */
   private readonly ancestors: ZnodeView[] = [];
 
   /**
@@ -214,7 +214,7 @@ export class ReplayedTree implements SnapshotVisitor {
   }
 }
 
-/** `""` is the root, as in a snapshot. */
+/** Returns the parent of a path. The root is `""`, as in a snapshot. */
 export function parentOf(path: string): string {
   return path.slice(0, Math.max(0, path.lastIndexOf("/")));
 }

@@ -18,21 +18,24 @@ import { ZNODE_TAIL_BYTES, ZnodeView } from "./znode";
 
 /** Called in the order of the file. Buffers and views are valid during the call only. */
 export interface SnapshotVisitor {
-  /** Once, before the first session. */
+  /** Called once, before the first session. */
   onSessionCount?(sessions: number): void;
   onSession?(id: bigint, timeoutMs: number): void;
-  /** Once, before the first list. */
+  /** Called once, before the first ACL list. */
   onAclCount?(lists: number): void;
-  /** `list` is the list as encoded, without its key; `record` is key and list. */
+  /** `list` is the encoded ACL list without its key, and `record` includes the key. */
   onAcl?(key: number, list: Buffer, record: Buffer): void;
   onNode?(node: ZnodeView): void;
 }
 
-/** What follows the tree. */
+/** The trailer that follows the tree in a snapshot. */
 export interface SnapshotSeal {
   /** Bytes up to the end of the tree's own seal. A file that is cut there is a snapshot that every version loads. */
   readonly treeBytes: number;
-  /** The server's own digest of the tree at `zxid`. Undefined if it wrote none. zxid 0 means that it knew none. */
+  /**
+   * The server's digest of the tree at `zxid`, if the server wrote a digest. A zxid of 0 means that no digest was
+   * known.
+   */
   readonly treeDigest?: { readonly zxid: bigint; readonly version: number; readonly digest: bigint };
 }
 
@@ -48,7 +51,7 @@ const DIGEST_BYTES = 20;
 
 /**
  * Reads a whole, uncompressed snapshot.
- * @throws BrokenFile if the file ends early, was changed or makes no sense
+ * @throws BrokenFile if the file ends early, fails a checksum or cannot be decoded
  */
 export async function readSnapshot(
   file: string,
@@ -58,7 +61,7 @@ export async function readSnapshot(
   return drain(walkSnapshot(file, bytes, visitor));
 }
 
-/** Whether a server would accept this snapshot as whole: every part has its seal, and every Adler-32 matches. */
+/** Checks whether a server would accept this snapshot: every section has its seal, and every Adler-32 matches. */
 export async function judgeSnapshot(
   file: string,
   bytes: Bytes,
@@ -100,7 +103,7 @@ export async function* walkTree(
 
 /**
  * The sessions in a snapshot, in the order of the file. Reads only the head of the file.
- * @throws BrokenFile if the head is not whole
+ * @throws BrokenFile if the head is damaged
  */
 export async function sessionsIn(file: string, bytes: Bytes): Promise<bigint[]> {
   const reader = new JuteStream(file, bytes);
@@ -151,7 +154,7 @@ async function readAcls(reader: JuteStream, visitor: SnapshotVisitor): Promise<v
   }
 }
 
-/** The size of a key and its list, in bytes. Waits until all of them have arrived. */
+/** Returns the size in bytes of the next ACL record (key and list), after waiting for the whole record to arrive. */
 async function measureAcl(reader: JuteStream): Promise<number> {
   await reader.need(12, "an ACL list");
   const entries = reader.int(8);
@@ -192,7 +195,7 @@ async function* readNodes(reader: JuteStream, visitor: SnapshotVisitor): AsyncGe
   }
 }
 
-/** Visits every node that has arrived as a whole. @returns the bytes needed to go on, 0 at the end of the nodes */
+/** Visits every fully buffered znode. @returns the number of bytes needed to continue, or 0 after the last znode */
 function readBuffered(reader: JuteStream, visitor: SnapshotVisitor, view: ZnodeView): number {
   for (;;) {
     if (!reader.have(4)) return 4;
@@ -237,7 +240,7 @@ async function readSeals(reader: JuteStream): Promise<SnapshotSeal> {
   return { treeBytes, treeDigest };
 }
 
-/** There is a digest if more follows than the last processed zxid and its seal. */
+/** Reads the tree digest, which is present if the file holds more than the last processed zxid and its seal. */
 async function readDigest(reader: JuteStream): Promise<SnapshotSeal["treeDigest"]> {
   await reader.need(DIGEST_BYTES, "the tree digest");
   const version = reader.int(8);

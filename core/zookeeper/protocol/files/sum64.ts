@@ -24,7 +24,7 @@ export class Sum64 {
     if (low < 0) this.high = (this.high - 1) >>> 0;
   }
 
-  /** Decimal and signed, as a server prints it. */
+  /** Formats the sum in signed decimal, as a server prints it. */
   toString(): string {
     return BigInt.asIntN(64, (BigInt(this.high) << 32n) | BigInt(this.low)).toString();
   }

@@ -1,9 +1,9 @@
 /**
  * Writes the transactions after a snapshot as one log. At its end, the log closes every session that is still open.
  *
- * Snapshots and logs contain sessions. If we did not close them, ephemerals of processes that are long gone would look
- * alive on the new servers until the sessions time out, and a client could reconnect with its old id. A server that
- * replays the log deletes the ephemerals as usual (`DataTree.killSession`).
+ * Snapshots and logs contain sessions. If the sessions stayed open, ephemerals of processes that are long gone would
+ * look alive on the new servers until the sessions time out, and a client could reconnect with its old id. A server
+ * that replays the log deletes the ephemerals as usual (`DataTree.killSession`).
  */
 import { ADLER32_START, adler32 } from "./adler32";
 import { END_OF_RECORD, FRAME_BYTES } from "./log-end";
@@ -20,23 +20,23 @@ export interface TailOptions {
   readonly sessions: Iterable<bigint>;
   /** Types of transactions that the servers do not know. We convert them to older types. */
   readonly unknown: ReadonlySet<number>;
-  /** When the sessions end: milliseconds since 1970. */
+  /** The timestamp of the closeSession transactions, in milliseconds since 1970. */
   readonly now: number;
 }
 
 export interface WrittenTail {
   /** The zxid in the log's name. Undefined if there is nothing to write, not even the end of a session. */
   readonly firstZxid: bigint | undefined;
-  /** The zxid of the origin's last transaction. */
+  /** The zxid of the last transaction in the input logs. */
   readonly originZxid: bigint;
   /** The zxid of the last record written. A server that has loaded the log is at this zxid. */
   readonly lastZxid: bigint;
-  /** How many transactions of the origin were written. */
+  /** The number of transactions copied from the input logs. */
   readonly records: number;
   readonly closedSessions: number;
   /** The longest record, which a server reads as a whole. */
   readonly largest: { readonly path: string; readonly bytes: number };
-  /** Created znodes of the kinds that not every server keeps. */
+  /** The containers and TTL znodes that the log creates, which not every server supports. */
   readonly created: Readonly<Record<"container" | "ttl", Sample>>;
 }
 
@@ -66,7 +66,7 @@ export class TailWriter {
     return this.first;
   }
 
-  /** Adds a record of the origin. Skips it if the snapshot already holds it. */
+  /** Adds a record from an input log, unless the snapshot already contains the transaction. */
   add(payload: Buffer): void {
     const txn = txnOf(payload);
     if (txn.zxid <= this.last) return;
@@ -88,7 +88,7 @@ export class TailWriter {
     this.open.clear();
   }
 
-  /** The output that is ready. */
+  /** Removes and returns the output produced so far. */
   take(): Buffer[] {
     return this.kept.splice(0);
   }
@@ -128,7 +128,7 @@ function sampleOf(paths: ReadonlySet<string>): Sample {
   return { count: paths.size, paths: [...paths].slice(0, SAMPLES) };
 }
 
-/** As `FileTxnLog` writes it: version 2, database 0. */
+/** Encodes the log header as `FileTxnLog` writes it: version 2, database 0. */
 function fileHeader(): Buffer {
   const header = Buffer.alloc(16);
   header.write("ZKLG", "latin1");

@@ -3,8 +3,8 @@
  *
  * The digest is the server's own (`DigestCalculator`, version 2, 3.6+): the signed 64-bit sum of CRC-32(path ‖ data ‖
  * stat) over all nodes except those below /zookeeper/. So we can compare it with "Snapshot loaded … digest is N" in a
- * server's log. It does not cover ACLs. They get a sum of the same kind over CRC-32(ACL list ‖ path). Both are as
- * strong as the server's own check: they find accidents, not forgeries.
+ * server's log. That digest does not cover ACLs, so ACLs get a sum of the same kind over CRC-32(ACL list ‖ path). Both
+ * are as strong as the server's own check: they find accidents, not forgeries.
  */
 import { crc32 } from "node:zlib";
 import { JuteReader } from "../client/jute";
@@ -20,12 +20,15 @@ export interface Sample {
 }
 
 export interface TreeSummary {
-  /** Records in the snapshot, the root once. A server's zk_znode_count is one more: it holds the root twice. */
+  /**
+   * The number of znodes, counting the root once. A server's zk_znode_count is one higher, because it counts the root
+   * twice.
+   */
   readonly znodes: number;
   readonly dataBytes: number;
-  /** As the server prints it: decimal, signed. */
+  /** The tree digest in signed decimal, as the server prints it. */
   readonly digest: string;
-  /** Decimal, signed. Leaves out nodes below /zookeeper/, as {@link digest} does. */
+  /** The ACL digest in signed decimal. Like {@link digest}, it excludes znodes below /zookeeper/. */
   readonly aclDigest: string;
   /** Highest czxid, mzxid or pzxid in the tree. In a fuzzy snapshot, it may be above the zxid in the file's name. */
   readonly maxZxid: bigint;
@@ -43,7 +46,7 @@ export interface TreeSummary {
 }
 
 const SAMPLES = 5;
-/** These work on every server, and from every address. */
+/** ACL schemes that work on every server and from every client address. */
 const USUAL_SCHEMES: ReadonlySet<string> = new Set(["world", "auth", "digest"]);
 
 /** Visits a snapshot and summarises it. ACL lists must come first. Nodes may come in any order. */
@@ -65,7 +68,9 @@ export class Summariser implements SnapshotVisitor {
     ttl353: new MutableSample(),
   };
   private readonly missing = new MutableSample();
-  /** By the key of the ACL. We count only schemes that a znode uses, because servers before 3.4.7 keep unused lists. */
+  /**
+   * Keyed by ACL key. Only schemes that a znode uses are reported, because servers before 3.4.7 keep unused ACL lists.
+   */
   private readonly unusualSchemes = new Map<number, readonly string[]>();
   private readonly schemes = new Map<string, MutableSample>();
   private readonly stat = Buffer.alloc(DIGEST_STAT_BYTES);
@@ -137,10 +142,10 @@ export class Summariser implements SnapshotVisitor {
 }
 
 const PZXID = 52;
-/** czxid, mzxid, pzxid within the stat. */
+/** The offsets of czxid, mzxid and pzxid within a stat. */
 const ZXIDS = [0, 8, PZXID] as const;
 
-/** Each scheme once. list = int n, n × {int permissions, ustring scheme, ustring id} */
+/** Returns the distinct schemes in an encoded ACL list: `int n, n × {int permissions, ustring scheme, ustring id}`. */
 function schemesIn(list: Buffer): string[] {
   const fields = new JuteReader(list);
   const schemes = new Set<string>();
@@ -166,7 +171,7 @@ class MutableSample {
   }
 }
 
-/** Whether the tree has znodes that a leader deletes by its own clock. */
+/** Whether the tree has containers or TTL znodes, which a leader deletes on its own timer. */
 export function hasExpiring({ containers, ttls, ttls353 }: TreeSummary): boolean {
   return containers.count + ttls.count + ttls353.count > 0;
 }

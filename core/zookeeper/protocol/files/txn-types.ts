@@ -32,7 +32,7 @@ export const TXN_LAYOUTS: ReadonlyMap<number, readonly TxnField[]> = new Map<num
   [OpCode.check, ["path", "version"]],
   [OpCode.multi, ["parts"]],
   [OpCode.createSession, ["timeoutMs"]],
-  // From 3.6 on, closeSession lists the ephemerals that are deleted. They follow from the session.
+  // From 3.6 on, closeSession lists the deleted ephemerals. The list is ignored, because the session id determines it.
   [OpCode.closeSession, []],
   [OpCode.error, ["errorCode"]],
 ]);
@@ -41,7 +41,7 @@ const NAMES = new Map<number, string>(
   Object.entries(OpCode).flatMap(([name, type]) => (TXN_LAYOUTS.has(type) ? [[type, name]] : [])),
 );
 
-/** ZooKeeper's own name, or `type N`. */
+/** Returns ZooKeeper's name for a transaction type, or `type N` for an unknown type. */
 export function txnName(type: number): string {
   return NAMES.get(type) ?? `type ${type}`;
 }

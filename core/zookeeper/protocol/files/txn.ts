@@ -17,7 +17,7 @@ export interface Txn {
   /** Milliseconds since 1970. */
   readonly time: bigint;
   readonly type: number;
-  /** What follows the header. */
+  /** The bytes after the header. */
   readonly body: Buffer;
 }
 
@@ -26,10 +26,10 @@ export type TxnPart = Pick<Txn, "type" | "body">;
 
 /** A decoded body. Fields that its type does not have are empty, zero or false. */
 export interface TxnFields {
-  /** In UTF-8. */
+  /** The path in UTF-8. */
   path: Buffer | null;
   data: Buffer | null;
-  /** As encoded: count and entries. */
+  /** The encoded ACL list: a count followed by the entries. */
   acl: Buffer;
   ephemeral: boolean;
   /** −1 in logs of 3.3, which lack the field. */
@@ -49,7 +49,7 @@ export type Change =
       readonly kind: "create";
       readonly path: string;
       readonly data: Buffer | null;
-      /** As encoded: count and entries. */
+      /** The encoded ACL list: a count followed by the entries. */
       readonly acl: Buffer;
       readonly ephemeralOwner: bigint;
       /** −1 in logs of 3.3: the parent's cversion then goes up by one. */
@@ -90,7 +90,7 @@ export function txnOf(payload: Buffer): Txn {
 }
 
 /**
- * The changes in the order in which a server makes them. Creating or closing a session is not one of them.
+ * Lists the changes that a transaction makes to the tree, in order. Creating or closing a session yields no change.
  * @throws BrokenFile if the body does not match its type
  */
 export function changesOf(file: string, txn: Txn): readonly Change[] {
@@ -108,7 +108,7 @@ export function decodeTxn(file: string, { type, body }: TxnPart): Readonly<TxnFi
   try {
     return readFields(type, new JuteReader(body));
   } catch (error) {
-    // Not with instanceof: in tests, the reader's own errors come from another realm than Buffer's.
+    // Compared by name, because under Jest, Buffer's RangeError comes from another realm and fails instanceof.
     if ((error as Error).name !== "RangeError") throw error;
     const found = `a transaction of ${body.length} bytes that ends early`;
     throw new BrokenFile({ file, kind: "bad-structure", offset: 0, found, expected: "all of its fields" });
@@ -158,7 +158,7 @@ function readEncodedAcl(reader: JuteReader): Buffer {
 
 /** `EphemeralType.CONTAINER_EPHEMERAL_OWNER`. */
 const CONTAINER_OWNER = -(1n << 63n);
-/** `EphemeralType.TTL`: its mark in the upper byte, milliseconds in the lower five. */
+/** The marker of `EphemeralType.TTL` in the owner's top byte. The lower five bytes hold the TTL in milliseconds. */
 const TTL_MARK = BigInt.asIntN(64, 0xffn << 56n);
 
 /** Types that do not change the tree. */

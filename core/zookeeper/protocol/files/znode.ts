@@ -12,7 +12,7 @@
 /** Bytes after the data: the ACL key and the stat. */
 export const ZNODE_TAIL_BYTES = 68;
 
-/** A znode's stat, as ZooKeeper stores it. cversion is the internal one, which only counts creates. */
+/** A znode's stat, as ZooKeeper stores it. cversion is the internal counter, which counts only creates. */
 export interface StatPersisted {
   readonly czxid: bigint;
   readonly mzxid: bigint;
@@ -31,7 +31,7 @@ export interface StatPersisted {
  */
 export type ZnodeKind = "persistent" | "ephemeral" | "container" | "ttl" | "ttl353";
 
-/** Valid only during the call of the visitor that gets it. */
+/** A reusable view of one znode record, valid only during the visitor call that receives it. */
 export class ZnodeView {
   /** The bytes that hold the record, from {@link start} to {@link end}. */
   buffer: Buffer = Buffer.alloc(0);
@@ -52,17 +52,17 @@ export class ZnodeView {
     this.end = this.dataEnd + ZNODE_TAIL_BYTES;
   }
 
-  /** `""` is the root. */
+  /** The znode's path. The root is `""`. */
   get path(): string {
     return this.buffer.toString("utf8", this.start + 4, this.pathEnd);
   }
 
-  /** A view, not a copy. */
+  /** The encoded path, as a view into the buffer rather than a copy. */
   get pathBytes(): Buffer {
     return this.buffer.subarray(this.start + 4, this.pathEnd);
   }
 
-  /** A view, not a copy. null and empty data are different in the file. */
+  /** The data, as a view into the buffer rather than a copy. The file distinguishes null from empty data. */
   get data(): Buffer | null {
     if (this.buffer.readInt32BE(this.pathEnd) === -1) return null;
     return this.buffer.subarray(this.dataStart, this.dataEnd);
@@ -72,7 +72,9 @@ export class ZnodeView {
     return this.dataEnd - this.dataStart;
   }
 
-  /** −1 is the open ACL. The other keys count up from 1, so they fit into a number. */
+  /**
+   * The key of the znode's ACL list, where −1 is the open ACL. Other keys count up from 1, so they fit into a number.
+   */
   get aclKey(): number {
     return this.buffer.readInt32BE(this.dataEnd) * 0x1_0000_0000 + this.buffer.readUInt32BE(this.dataEnd + 4);
   }

@@ -32,7 +32,7 @@ export interface EpochEvidence {
   readonly snapshotZxids: readonly bigint[];
   /**
    * Demands proof that nothing is missing, instead of only looking for a missing transaction. The relay needs this,
-   * because it moves between the logs of different servers and passes on whatever it reads. `hasLast` is whether this
+   * because it moves between the logs of different servers and forwards whatever it reads. `hasLast` is whether this
    * server's log contains `last`, which another server may have logged without ever committing it.
    */
   readonly strict?: { readonly hasLast: boolean };

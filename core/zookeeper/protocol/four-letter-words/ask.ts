@@ -40,7 +40,7 @@ export interface AskOptions {
   readonly signal?: AbortSignal;
 }
 
-/** No real answer is that long: `cons` with 60 000 clients is about 15 MiB. */
+/** An upper bound for an answer. `cons` with 60 000 clients is about 15 MiB. */
 const LIMIT = 64 * 1024 * 1024;
 
 /**
@@ -76,7 +76,6 @@ export async function ask(endpoint: Endpoint, word: Word, options: AskOptions = 
   }
 }
 
-/** What kind of answer a text is. */
 export function judge(text: string): Answer {
   if (text.trim() === "") return { kind: "silent" };
   if (/^This ZooKeeper instance is not currently serving requests/.test(text)) return { kind: "notServing" };

@@ -1,6 +1,6 @@
 /**
- * Parses the answers to four-letter words. It knows the formats of 3.4.14 and 3.7.1, with and without the Prometheus
- * provider (`org.apache.zookeeper.server.command`; in 3.4 `NIOServerCnxn`).
+ * Parses the answers to four-letter words. The parsers know the formats of 3.4.14 and 3.7.1, with and without the
+ * Prometheus provider (`org.apache.zookeeper.server.command`; in 3.4 `NIOServerCnxn`).
  *
  * Unknown lines are ignored. A missing value is undefined and never 0, so that callers notice it.
  */
@@ -19,7 +19,7 @@ export interface Srvr {
   readonly outstanding: number | undefined;
   readonly received: number | undefined;
   readonly sent: number | undefined;
-  /** Milliseconds. The average is whole in 3.4 and has decimals since 3.6. */
+  /** Request latency in milliseconds. The average is an integer in 3.4 and has decimals from 3.6 on. */
   readonly latency: { readonly min: number; readonly avg: number; readonly max: number } | undefined;
 }
 
@@ -54,12 +54,12 @@ export interface Mntr {
   readonly approximateDataSize: number | undefined;
   readonly outstandingRequests: number | undefined;
   readonly aliveConnections: number | undefined;
-  /** Leader only. */
+  /** Reported only by the leader. */
   readonly followers: number | undefined;
   readonly syncedFollowers: number | undefined;
   /** The number of voters. 3.5 and later. */
   readonly quorumSize: number | undefined;
-  /** 3.6 and later. Older servers do not have it: undefined does not mean 0. */
+  /** Reported only by 3.6 and later, so undefined does not mean 0. */
   readonly digestMismatches: number | undefined;
 }
 
@@ -93,7 +93,7 @@ export interface Client {
   readonly port: number;
   /** Signed, as in transactions. Undefined for a connection without a session, such as our own. */
   readonly sessionId: bigint | undefined;
-  /** Milliseconds. */
+  /** The session timeout in milliseconds. */
   readonly timeout: number | undefined;
   readonly queued: number | undefined;
   readonly received: number | undefined;
@@ -103,7 +103,7 @@ export interface Client {
   readonly lastZxid: bigint | undefined;
 }
 
-/** ` /10.0.0.1:53124[1](queued=0,recved=12,sent=12,sid=0x1…,lop=PING,est=…,to=30000,…)`, one line each. */
+/** Parses one client per line: ` /10.0.0.1:53124[1](queued=0,recved=12,sent=12,sid=0x1…,lop=PING,est=…,to=30000,…)`. */
 export function parseCons(text: string): Client[] {
   return text.split("\n").flatMap((line) => {
     const found = /^\s*\/?(\S+):(\d+)\[\d+\]\((.*)\)\s*$/.exec(line);
@@ -143,7 +143,7 @@ function fields(text: string, pattern: RegExp): Map<string, string> {
   return new Map(found);
 }
 
-/** A whole number, 0 or more. The Prometheus provider prints it as `7.0`. */
+/** Parses a non-negative count, which the Prometheus provider prints as `7.0`. */
 function count(text: string | undefined): number | undefined {
   return text === undefined ? undefined : finite(numberOf(text));
 }

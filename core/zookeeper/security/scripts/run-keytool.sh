@@ -5,22 +5,22 @@
 : "${store_type?}" "${pid?}" "${export_password?}"
 
 IFS= read -r STORE_PASSWORD; export STORE_PASSWORD; unset JAVA_TOOL_OPTIONS
-folder=$(mktemp -d -p /dev/shm 2>/dev/null || mktemp -d) || exit 1
-trap 'rm -rf "$folder"' EXIT; trap 'exit 1' HUP PIPE TERM
-cat >"$folder/store"
+directory=$(mktemp -d -p /dev/shm 2>/dev/null || mktemp -d) || exit 1
+trap 'rm -rf "$directory"' EXIT; trap 'exit 1' HUP PIPE TERM
+cat >"$directory/store"
 java=$(readlink -f "${JAVA_HOME:+$JAVA_HOME/bin/java}" || readlink -f "$(command -v java)") user=$(id -un)
 # Prefer the server's own Java, unless an update has removed it. It runs as the server's user, who may be able to replace it.
 if [ -n "$pid" ] && [ "/proc/$pid/root" -ef / ] && own=$(readlink "/proc/$pid/exe") && [ -x "${own%/*}/keytool" ]; then
-  java=$own user=$(stat -c %U "/proc/$pid/") && chown "$user" "$folder/store" "$folder" || exit 1
+  java=$own user=$(stat -c %U "/proc/$pid/") && chown "$user" "$directory/store" "$directory" || exit 1
 fi
 keytool=${java%/*}/keytool PATH=$PATH:/usr/sbin:/sbin
-tool() { runuser -u "$user" -- "$keytool" -J-Duser.language=en -J-XX:TieredStopAtLevel=1 "$@" 2>&1 </dev/null; }
+run_keytool() { runuser -u "$user" -- "$keytool" -J-Duser.language=en -J-XX:TieredStopAtLevel=1 "$@" 2>&1 </dev/null; }
 
 if [ -z "$export_password" ]; then
-  tool -list -rfc -keystore "$folder/store" -storetype "$store_type" -storepass:env STORE_PASSWORD
+  run_keytool -list -rfc -keystore "$directory/store" -storetype "$store_type" -storepass:env STORE_PASSWORD
 else
-  output=$(tool -importkeystore -noprompt -srckeystore "$folder/store" -srcstoretype "$store_type" \
-    -srcstorepass:env STORE_PASSWORD -destkeystore "$folder/out" -deststoretype PKCS12 \
+  output=$(run_keytool -importkeystore -noprompt -srckeystore "$directory/store" -srcstoretype "$store_type" \
+    -srcstorepass:env STORE_PASSWORD -destkeystore "$directory/out" -deststoretype PKCS12 \
     -deststorepass "$export_password" -destkeypass "$export_password") || { echo "$output"; exit 1; }
-  runuser -u "$user" -- base64 "$folder/out"
+  runuser -u "$user" -- base64 "$directory/out"
 fi

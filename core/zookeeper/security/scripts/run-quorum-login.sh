@@ -10,10 +10,10 @@ trap '' HUP PIPE
 [ "/proc/$pid/root" -ef / ] || { echo "it runs in a container"; exit; }
 jars=$(tr '\0' '\n' <"/proc/$pid/cmdline" | sed -n '/^-\(cp\|classpath\)$/{n;p;q}')
 [ -n "$jars" ] || jars=$(tr '\0' '\n' <"/proc/$pid/environ" | sed -n 's/^CLASSPATH=//p')
-folder=$(mktemp -d) || exit 1
-trap 'rm -rf "$folder"' EXIT
-echo "$class" | base64 -d >"$folder/QuorumLogin.class"
-echo '<configuration/>' >"$folder/logback.xml"; : >"$folder/log4j.properties"
-chmod -R a+rX "$folder"
-runuser -u "$user" -- "${java% (deleted)}" -Xmx64m -XX:TieredStopAtLevel=1 -cp "$folder:$jars" "$@" </dev/null 2>"$folder/errors" |
-  grep --line-buffered '^login=' || { grep -v '^[[:space:]]' "$folder/errors" | tail -n 1; echo "no reason given"; }
+directory=$(mktemp -d) || exit 1
+trap 'rm -rf "$directory"' EXIT
+echo "$class" | base64 -d >"$directory/QuorumLogin.class"
+echo '<configuration/>' >"$directory/logback.xml"; : >"$directory/log4j.properties"
+chmod -R a+rX "$directory"
+runuser -u "$user" -- "${java% (deleted)}" -Xmx64m -XX:TieredStopAtLevel=1 -cp "$directory:$jars" "$@" </dev/null 2>"$directory/errors" |
+  grep --line-buffered '^login=' || { grep -v '^[[:space:]]' "$directory/errors" | tail -n 1; echo "no reason given"; }

@@ -53,7 +53,7 @@ it.each([
   ],
   ["3.7.1", ["snapshot.0", "snapshot.39", "snapshot.51"], ["log.1", "log.3a"], ["log.3a"], 0x51n],
 ] as const)(
-  "takes what belongs together from a real %s folder",
+  "chooses the matching snapshot and logs from a real %s directory",
   async (version: Version, snaps, logNames, expected, last) => {
     const snapshots: SnapshotFacts[] = [];
     for (const name of snaps) {
@@ -101,13 +101,13 @@ describe("with a chain of three logs", () => {
     expect(choose([whole(5n)], [a, await log(corrupt, "log.b"), c])).toContain("bad-checksum");
   });
 
-  it("does not care about breaks below the snapshot", async () => {
+  it("ignores breaks before the snapshot's zxid", async () => {
     const gap = await log(logOf(1n, 2n, 8n, 9n, 10n));
     expect(names(choose([whole(8n)], [gap, await log(second)]))).toEqual(["log.1", "log.b"]);
     expect(choose([whole(6n)], [gap, await log(second)])).toContain("0x8 directly after 0x2");
   });
 
-  it("allows a torn end in the newest log only, and says what was dropped", async () => {
+  it("allows a torn end in the newest log only, and reports what was dropped", async () => {
     const torn = await log(third.subarray(0, third.length - 5));
     const set = choose([whole(10n)], [await log(second), torn]);
     expect(set).toMatchObject({
@@ -122,7 +122,7 @@ describe("with a chain of three logs", () => {
     expect(choose([whole(10n)], [await log(second), torn], 30n)).toContain("transactions up to 0x1d");
   });
 
-  it("lets a torn middle pass where the next log goes on with the very next zxid", async () => {
+  it("accepts a torn middle log if the next log continues with the very next zxid", async () => {
     const torn = await log(range(11n, 21n).subarray(0, -5));
     expect(names(choose([whole(10n)], [torn, await log(third)]))).toEqual(["log.b", "log.15"]);
     const epoch = await log(logOf(0x2_0000_0001n));
@@ -134,7 +134,7 @@ describe("with a chain of three logs", () => {
     expect(names(choose([whole(15n, 21n)], [await log(second), await log(third)]))).toHaveLength(2);
   });
 
-  it("falls back on an older snapshot, and says so", async () => {
+  it("falls back to an older snapshot, and notes the skipped snapshot", async () => {
     const logs = [await log(first), await log(second), await log(third)];
     const set = choose([whole(5n), broken("snapshot.19")], logs);
     expect(names(set)).toHaveLength(3);
@@ -147,7 +147,7 @@ describe("with a chain of three logs", () => {
 });
 
 describe("epochs", () => {
-  it("may change between logs, which is told", async () => {
+  it("may change between logs, which is noted", async () => {
     const set = choose(
       [whole(5n)],
       [await log(range(1n, 10n)), await log(range(0x2_0000_0001n, 0x2_0000_0003n))],
@@ -179,14 +179,14 @@ describe("epochs", () => {
   });
 });
 
-describe("a log that goes back", () => {
+describe("a log whose zxids go backwards", () => {
   const E2 = 0x2_0000_0000n;
   const chosen = async (...zxids: bigint[]) => choose([whole(0n)], [await log(logOf(...zxids))]);
 
   it.each([
     ["one transaction", [1n, 2n, 2n, 3n], 3n],
-    ["several, at its end", [1n, 2n, 3n, 2n, 3n], 3n],
-    ["the same ones twice", [1n, 2n, 2n, 3n, 4n, 2n, 3n, 4n, 5n], 5n],
+    ["several transactions at its end", [1n, 2n, 3n, 2n, 3n], 3n],
+    ["the same transactions twice", [1n, 2n, 2n, 3n, 4n, 2n, 3n, 4n, 5n], 5n],
     ["a change of epoch", [1n, 2n, E2 + 1n, E2 + 2n, 2n, E2 + 1n, E2 + 2n, E2 + 3n], E2 + 3n],
   ])("is accepted if it repeats %s", async (_, zxids, lastZxid) => {
     expect(await chosen(...zxids)).toMatchObject({ lastZxid });
@@ -194,12 +194,24 @@ describe("a log that goes back", () => {
 
   it.each([
     ["ends before it has caught up", [1n, 2n, 3n, 4n, 2n, 3n], "0x2 directly after 0x4"],
-    ["leaves one out", [1n, 2n, 3n, 4n, 2n, 4n, 5n], "0x4 directly after 0x2"],
+    ["omits a transaction", [1n, 2n, 3n, 4n, 2n, 4n, 5n], "0x4 directly after 0x2"],
     ["leaves out the end of an epoch", [1n, 2n, E2 + 1n, 1n, E2 + 1n], "0x200000001 directly after 0x1"],
-    ["gives up an epoch", [1n, 2n, E2 + 1n, 2n, 0x3_0000_0001n], "0x300000001 directly after 0x2"],
-    ["adds one to an old epoch", [1n, 2n, E2 + 1n, 2n, 3n, E2 + 1n], "0x200000001 directly after 0x3"],
-    ["adds one and goes back again", [1n, 2n, E2 + 1n, 2n, 3n, 2n, E2 + 1n], "0x2 directly after 0x3"],
-    ["starts at one that it never had", [1n, 2n, E2 + 1n, 3n, E2 + 1n], "0x3 directly after 0x200000001"],
+    ["abandons an epoch", [1n, 2n, E2 + 1n, 2n, 0x3_0000_0001n], "0x300000001 directly after 0x2"],
+    [
+      "adds a transaction to an old epoch",
+      [1n, 2n, E2 + 1n, 2n, 3n, E2 + 1n],
+      "0x200000001 directly after 0x3",
+    ],
+    [
+      "adds a transaction and goes back again",
+      [1n, 2n, E2 + 1n, 2n, 3n, 2n, E2 + 1n],
+      "0x2 directly after 0x3",
+    ],
+    [
+      "restarts at a transaction that it never logged",
+      [1n, 2n, E2 + 1n, 3n, E2 + 1n],
+      "0x3 directly after 0x200000001",
+    ],
   ])("is refused if it %s", async (_, zxids, found) => {
     expect(await chosen(...zxids)).toContain(found);
   });
@@ -213,7 +225,7 @@ it("needs a snapshot unless the logs begin with the very first transaction", asy
   expect(choose([], [])).toContain("neither snapshot nor log");
 });
 
-it("takes a name for what it is, strictly", () => {
+it("accepts only file names that a server writes", () => {
   expect(parseFileName("snapshot.1a.gz")).toMatchObject({ kind: "snapshot", zxid: 0x1an, compression: "gz" });
   expect(parseFileName("log.100000001")).toMatchObject({ kind: "log", zxid: 0x1_0000_0001n });
   for (const name of [

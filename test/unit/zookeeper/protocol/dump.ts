@@ -1,9 +1,8 @@
 /**
- * Every znode of a snapshot as plain data, to look at it or to compare two snapshots znode by znode.
+ * Dumps every znode of a snapshot as plain data, so that tests can inspect or compare snapshots znode by znode.
  *
- * This is much slower than a summary. Sort two dumps before you compare them, because a server writes children in the
- * order of its hash tables. To find out whether two trees are equal, use `tree-summary.ts`. To find out where they
- * differ, use this.
+ * This is much slower than `tree-summary.ts`, but shows where two trees differ. Sort two dumps before comparing them,
+ * because a server writes children in the order of its hash tables.
  */
 import { createHash } from "node:crypto";
 import { walkSnapshot, type SnapshotVisitor } from "../../../../core/zookeeper/protocol/files/snapshot";
@@ -17,18 +16,20 @@ export interface Acl {
 }
 
 export interface DumpedZnode {
-  /** `/` is the root. */
+  /** The znode's path. The root is `/`. */
   readonly path: string;
   readonly kind: ZnodeKind;
   /** Hex SHA-256. null if the znode's data is null. */
   readonly dataSha256: string | null;
   readonly dataBytes: number;
-  /** undefined if the file lacks the list. */
+  /** Undefined if the snapshot lacks the znode's ACL list. */
   readonly acl: readonly Acl[] | undefined;
   readonly stat: StatPersisted;
 }
 
-/** @throws BrokenFile where the snapshot stops making sense. Do not trust the znodes before that place either */
+/**
+ * @throws BrokenFileError if the snapshot is damaged, in which case the znodes already yielded cannot be trusted either
+ */
 export async function* dumpSnapshot(file: string, bytes: Bytes): AsyncGenerator<DumpedZnode, void, void> {
   const dump = new Dump();
   for await (const _ of walkSnapshot(file, bytes, dump)) yield* dump.nodes.splice(0);

@@ -17,7 +17,7 @@ const file = (name: string, bytes: Buffer) => ({ file: name, open: async () => i
 const summaryOf = async (version: Version, name: string) =>
   (await describeSnapshot(name, plain(version, name))).summary;
 
-/** The tree that a recorded snapshot and a log lead to. */
+/** Computes the tree that results from a recorded snapshot and a log. */
 async function treeFrom(version: Version, snapshot: string, log: Buffer) {
   const { znodes, digest, aclDigest } = await summaryOf(version, snapshot);
   const before = { znodes, digest, aclDigest };
@@ -25,7 +25,7 @@ async function treeFrom(version: Version, snapshot: string, log: Buffer) {
   return computeTree({ file: snapshot, open }, before, file("log", log));
 }
 
-/** The tail of a recorded log after a recorded snapshot, as we hand it over. */
+/** Writes the part of a recorded log that follows a recorded snapshot, as it is distributed to the destination. */
 async function tailOf(
   version: Version,
   snapshot: string,
@@ -45,7 +45,9 @@ async function tailOf(
   return { bytes: Buffer.concat(writer.take()), tail: writer.result() };
 }
 
-/** Exact states. The recorded 3.4.14 snapshot that follows a log is fuzzy, so the journeys test that version. */
+/**
+ * Snapshots that hold exact states. The recorded 3.4.14 snapshot is fuzzy, so the end-to-end tests cover that version.
+ */
 const RECORDED = [
   ["3.7.1", "snapshot.0", "log.1", "snapshot.39"],
   ["3.7.1", "snapshot.39", "log.3a", "snapshot.51"],
@@ -59,18 +61,21 @@ const RECORDED = [
   ["3.9.3-no-digest", "snapshot.19", "log.1a", "snapshot.2c"],
 ] as const;
 
-test.each(RECORDED)("%s: %s and %s come to %s, digests and all", async (version, snapshot, log, next) => {
-  const expected = await summaryOf(version, next);
-  // Leaves out what the snapshot already has, as a server does when it replays the log.
-  const zxid = BigInt(`0x${snapshot.split(".")[1]}`);
-  const found = await treeFrom(version, snapshot, trimmed(recorded(version, log), zxid));
-  expect(found).toEqual({
-    znodes: expected.znodes,
-    digest: expected.digest,
-    aclDigest: expected.aclDigest,
-    lastZxid: BigInt(`0x${next.split(".")[1]}`),
-  });
-});
+test.each(RECORDED)(
+  "%s: %s and %s produce the tree and digests of %s",
+  async (version, snapshot, log, next) => {
+    const expected = await summaryOf(version, next);
+    // Leaves out what the snapshot already has, as a server does when it replays the log.
+    const zxid = BigInt(`0x${snapshot.split(".")[1]}`);
+    const found = await treeFrom(version, snapshot, trimmed(recorded(version, log), zxid));
+    expect(found).toEqual({
+      znodes: expected.znodes,
+      digest: expected.digest,
+      aclDigest: expected.aclDigest,
+      lastZxid: BigInt(`0x${next.split(".")[1]}`),
+    });
+  },
+);
 
 test.each(RECORDED)(
   "%s: %s and the tail of %s end every session of %s",
@@ -88,7 +93,7 @@ test.each(RECORDED)(
   },
 );
 
-test("in the terms of 3.4, nothing is left that it does not know, and the tree is the same but for its kinds", async () => {
+test("a log downgraded for 3.4 has no unknown types, and gives the same tree except for the znode kinds", async () => {
   const { bytes, tail } = await tailOf("3.7.1", "snapshot.0", "log.1", UNKNOWN_TO_34);
   const types = new Set<number>();
   for await (const _ of walkLog(unread("tail"), inChunks(bytes), (payload) =>
@@ -105,7 +110,7 @@ test("in the terms of 3.4, nothing is left that it does not know, and the tree i
   expect(older?.digest).not.toBe(newer?.digest);
 });
 
-test("a log that does not go on from the snapshot is refused, with the path", async () => {
+test("a log that does not continue from the snapshot is refused, with the path", async () => {
   const wrong = treeFrom("3.7.1", "snapshot.51", recorded("3.7.1", "log.3a"));
   await expect(wrong).rejects.toThrow(BrokenFile);
   await expect(wrong).rejects.toThrow(/creates \/.*, which is there|a change of \/.*, which does not exist/);
@@ -117,7 +122,7 @@ test("a log that is cut short is refused", async () => {
   await expect(treeFrom("3.7.1", "snapshot.39", cut)).rejects.toThrow("part of a record");
 });
 
-/** The records later than `after`, following the file's header. */
+/** Returns the log's header, followed by the records whose zxid is greater than `after`. */
 function trimmed(log: Buffer, after: bigint): Buffer {
   const parts = [log.subarray(0, 16)];
   for (let at = 16; at + 12 <= log.length;) {
@@ -129,7 +134,7 @@ function trimmed(log: Buffer, after: bigint): Buffer {
   return Buffer.concat(parts);
 }
 
-test("a reconfiguration of the ensemble that is left changes nothing on the one that is joined", () => {
+test("a reconfiguration of the old ensemble changes nothing on the destination", () => {
   const texts = ["/zookeeper/config", "server.1=old"].flatMap((text) => [
     encodeInt(text.length),
     Buffer.from(text),

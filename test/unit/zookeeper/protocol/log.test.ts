@@ -19,7 +19,7 @@ describe("a log of each version", () => {
     }
   });
 
-  it("goes on from an earlier verdict with the tail alone", async () => {
+  it("continues from an earlier verdict by reading only the tail", async () => {
     const bytes = recorded("3.7.1", "log.3a");
     const whole = await judge(bytes);
     for (const cut of [0, 10, 16, 500, 1234, 2452, 9000]) {
@@ -49,7 +49,7 @@ describe("damage", () => {
     }
   });
 
-  it("is torn as well where zeros follow the cut", async () => {
+  it("is a torn end if zeros follow the cut", async () => {
     const cut = Buffer.concat([bytes.subarray(0, used - 20), Buffer.alloc(9000)]);
     const verdict = await judge(cut, 300);
     expect(verdict).toMatchObject({ records: 10, lastZxid: 0x4an, end: { kind: "torn" } });
@@ -96,13 +96,13 @@ describe("damage", () => {
     );
   });
 
-  it("says so of a file that is no log", async () => {
+  it("is reported as bad-magic for a file that is not a log", async () => {
     const verdict = await judge(recorded("3.7.1", "snapshot.0"));
     expect(verdict.end).toMatchObject({ kind: "corrupt", broken: { kind: "bad-magic" } });
   });
 });
 
-it("tells gaps, repeats and new epochs", async () => {
+it("reports gaps, repeats and new epochs", async () => {
   const verdict = await judge(logOf(1n, 2n, 5n, 5n, 0x1_0000_0001n, 0x3_0000_0001n, 0x4_0000_0002n));
   expect(verdict.steps.map(({ kind, found }) => [kind, found])).toEqual([
     ["gap", 5n],

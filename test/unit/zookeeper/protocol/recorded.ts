@@ -1,4 +1,4 @@
-/** Gives tests the recorded files of real servers (see ../recorded/README.md), and chops them up. */
+/** Helpers that read the recorded files of real servers (see ../recorded/README.md) and stream them in chunks. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
@@ -11,12 +11,12 @@ export function recorded(version: Version, name: string): Buffer {
   return gunzipSync(readFileSync(join(__dirname, "..", "recorded", version, `${name}.recorded.gz`)));
 }
 
-/** What is in a recorded snapshot, which its server may have compressed. */
+/** Streams a recorded snapshot, decompressed if its server compressed it. */
 export function plain(version: Version, name: string): AsyncIterable<Buffer> {
   return unpacked(name, inChunks(recorded(version, name), 500));
 }
 
-/** The bytes in chunks of a size that splits every field sooner or later. */
+/** Streams the bytes in chunks, so that tests can make fields straddle chunk boundaries. */
 export async function* inChunks(bytes: Buffer, size = 64 * 1024): AsyncGenerator<Buffer, void, void> {
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
 }

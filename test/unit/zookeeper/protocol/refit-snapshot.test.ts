@@ -10,7 +10,7 @@ async function dump(bytes: Buffer): Promise<DumpedZnode[]> {
   return nodes;
 }
 
-describe("a refitted snapshot", () => {
+describe("a rewritten snapshot", () => {
   it.each([500, 65536])("holds every znode and session, unchanged (chunks of %d)", async (size) => {
     const bytes = recorded("3.7.1", "snapshot.51");
     const refit = refitSnapshot("s", inChunks(bytes, size));
@@ -26,12 +26,12 @@ describe("a refitted snapshot", () => {
     expect(await sessionsIn("refit", inChunks(written, size))).toEqual(
       await sessionsIn("s", inChunks(bytes)),
     );
-    // Logged by a 3.7.1 that loaded this very snapshot.
+    // A real 3.7.1 server logged this digest when it loaded the same snapshot.
     expect(summary.digest).toBe("144500511864");
   });
 });
 
-it("names the servers that load it, and tells whom it named before", async () => {
+it("replaces the membership, and returns the previous membership", async () => {
   const refit = refitSnapshot("s", inChunks(recorded("3.7.1", "snapshot.51")), {
     membership: "server.1=new",
   });
@@ -42,7 +42,7 @@ it("names the servers that load it, and tells whom it named before", async () =>
   expect(refit.result().written.digest).toBe("144500511864");
 });
 
-it("keeps its sessions for as long as it is told to", async () => {
+it("applies mapSessionTimeout to each session", async () => {
   const timeoutsIn = async (bytes: AsyncIterable<Buffer>) => {
     const timeouts: number[] = [];
     await readSnapshot("s", bytes, { onSession: (_, timeoutMs) => void timeouts.push(timeoutMs) });
@@ -54,14 +54,14 @@ it("keeps its sessions for as long as it is told to", async () => {
   expect(await timeoutsIn(doubled.bytes)).toEqual([2 * before]);
 });
 
-it("of a 3.4.14 snapshot, refitted twice, is the same", async () => {
+it("rewriting a 3.4.14 snapshot a second time changes nothing", async () => {
   const once = refitSnapshot("s", inChunks(recorded("3.4.14", "snapshot.4a")));
   const first = await collect(once.bytes);
   const twice = refitSnapshot("s", inChunks(first));
   expect((await collect(twice.bytes)).equals(first)).toBe(true);
 });
 
-it("is never sealed when the input was cut short", async () => {
+it("the output is never sealed when the input was cut short", async () => {
   const bytes = recorded("3.7.1", "snapshot.51");
   const refit = refitSnapshot("s", inChunks(bytes.subarray(0, bytes.length - 1)));
   await expect(collect(refit.bytes)).rejects.toThrow(BrokenFile);

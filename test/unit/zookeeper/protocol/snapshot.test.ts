@@ -25,14 +25,14 @@ describe("digest", () => {
     ["3.7.1-snappy", "snapshot.2e.snappy"],
     ["3.9.3-gz", "snapshot.1a.gz"],
     ["3.9.3-gz", "snapshot.2e.gz"],
-  ] as const)("of %s, %s is the one that its server wrote behind the tree", async (version, name) => {
+  ] as const)("of %s, %s equals the digest that its server wrote after the tree", async (version, name) => {
     const { summary, seal } = await describeSnapshot(name, plain(version, name));
     expect(seal.treeDigest?.digest.toString()).toBe(summary.digest);
   });
 });
 
 describe("a snapshot of each version", () => {
-  it("is summed up: 3.7.1", async () => {
+  it("is summarized: 3.7.1", async () => {
     const { summary, seal } = await describeSnapshot("s", inChunks(recorded("3.7.1", "snapshot.51"), 1000));
     expect(seal).toMatchObject({ treeBytes: 206984, treeDigest: { zxid: 0x51n } });
     expect(summary).toMatchObject({
@@ -47,7 +47,7 @@ describe("a snapshot of each version", () => {
     expect(summary.ephemerals.count).toBe(5);
   });
 
-  it("is summed up: 3.4.14, fuzzy", async () => {
+  it("is summarized: 3.4.14, fuzzy", async () => {
     const { summary, seal } = await describeSnapshot("s", inChunks(recorded("3.4.14", "snapshot.4a")));
     expect(seal.treeDigest).toBeUndefined();
     expect(summary).toMatchObject({ znodes: 66, sessions: 2, maxZxid: 0x4bn });
@@ -80,14 +80,14 @@ describe("a snapshot of each version", () => {
     );
   });
 
-  it("takes for ephemerals what 3.4.5 writes, whose sessions look like TTLs at first finding", async () => {
+  it("recognizes the ephemerals of 3.4.5, whose session ids resemble TTL markers", async () => {
     const { summary } = await describeSnapshot("s", inChunks(recorded("3.4.5", "snapshot.16")));
     expect(summary).toMatchObject({ ephemerals: { count: 3 }, ttls: { count: 0 }, sessions: 1 });
     const sessions = await sessionsIn("s", inChunks(recorded("3.4.5", "snapshot.16")));
     expect(sessions.map((id) => BigInt.asUintN(64, id) >> 56n)).toEqual([0xffn]);
   });
 
-  it("is read to its end where 3.9 writes no digest, and cut behind its tree it is one of 3.4", async () => {
+  it("is read to its end if 3.9 wrote no digest, and is a valid 3.4 snapshot when cut after its tree", async () => {
     const bytes = recorded("3.9.3-no-digest", "snapshot.2c");
     const { summary, seal } = await describeSnapshot("s", inChunks(bytes));
     expect(seal).toEqual({ treeBytes: bytes.length - 21, treeDigest: undefined });
@@ -99,7 +99,7 @@ describe("a snapshot of each version", () => {
     ["3.9.3-gz", "snapshot.2e.gz"],
     ["3.7.1-snappy", "snapshot.2e.snappy"],
   ] as const)(
-    "is compressed by %s: where that is cut short or damaged, it is said",
+    "is reported as broken if its compressed form (%s) is truncated or damaged",
     async (version, name) => {
       const bytes = recorded(version, name);
       const read = (packed: Buffer) => judgeSnapshot(name, unpacked(name, inChunks(packed, 500)));
@@ -113,7 +113,7 @@ describe("a snapshot of each version", () => {
 });
 
 describe("damage", () => {
-  it("is found at every length but the whole and the one that 3.4 would have written", async () => {
+  it("is found at every truncation, except at the length that 3.4 would have written", async () => {
     const bytes = recorded("3.7.1", "snapshot.0");
     for (let length = 0; length < bytes.length; length++) {
       const verdict = await judge(bytes.subarray(0, length));
@@ -135,7 +135,7 @@ describe("damage", () => {
     }
   });
 
-  it("never makes the reader throw anything else, or allocate what it was told to", async () => {
+  it("never makes the reader throw anything else, or allocate a length read from the file", async () => {
     const bytes = recorded("3.4.14", "snapshot.3f").subarray(0, 4000);
     const damage = fc.array(fc.tuple(fc.nat(3999), fc.integer({ min: 0, max: 255 })), {
       minLength: 1,
@@ -151,7 +151,7 @@ describe("damage", () => {
     );
   });
 
-  it("names a foreign file and a length beyond reason", async () => {
+  it("is reported for a file of another type and for an implausible length", async () => {
     expect(await judge(recorded("3.7.1", "log.3a"))).toMatchObject({
       broken: { kind: "bad-magic", offset: 0 },
     });
@@ -161,7 +161,7 @@ describe("damage", () => {
   });
 });
 
-it("sums Adler-32 as defined, in pieces too", () => {
+it("computes Adler-32 as defined, also incrementally", () => {
   const bytes = fc.uint8Array({ maxLength: 9000 }).map((array) => Buffer.from(array));
   fc.assert(
     fc.property(bytes, fc.nat(), (buffer, cut) => {
@@ -183,7 +183,7 @@ it.each([
   ["container", 0x8000000000000000n],
   ["ttl", 0xff00000000000001n],
   ["ttl353", 0x80000000000003e8n],
-] as const)("takes for %s what owner %s says", (kind, owner) => {
+] as const)("classifies a znode as %s if its owner is %s", (kind, owner) => {
   const signed = BigInt.asIntN(64, owner);
   expect(kindOf(Number(signed >> 32n), Number(BigInt.asIntN(32, signed)))).toBe(kind);
 });

@@ -1,4 +1,4 @@
-/** What a summary says about ACLs. snapshot.test.ts compares everything else with real snapshots. */
+/** Tests the ACL fields of a tree summary. snapshot.test.ts compares the other fields with real snapshots. */
 import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
 import { Summariser } from "../../../../core/zookeeper/protocol/files/tree-summary";
 import { ZnodeView } from "../../../../core/zookeeper/protocol/files/znode";
@@ -19,7 +19,7 @@ function znode(path: string, aclKey: number): ZnodeView {
   return node;
 }
 
-test("unusual schemes are told, where a znode has them", () => {
+test("reports the unusual ACL schemes that znodes use", () => {
   const summary = new Summariser();
   summary.onAcl(1, acl(["world", "anyone"], ["digest", "u:hash"], ["ip", "10.0.0.1"]));
   summary.onAcl(2, acl(["sasl", "clickhouse"], ["sasl", "admin"], ["x509", "CN=admin"]));

@@ -14,7 +14,7 @@ function tryWithoutForwarding(port: number, before?: string) {
 test.each([
   ["bash", ""],
   ["perl", 'command() { [ "$2" = perl ]; }'],
-])("%s tells an open port from a closed one", async (_, before) => {
+])("%s distinguishes an open port from a closed port", async (_, before) => {
   const server = createServer((socket) => socket.destroy()).listen(0, "127.0.0.1");
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;

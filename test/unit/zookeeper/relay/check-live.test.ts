@@ -1,4 +1,4 @@
-/** If an ensemble cannot be followed live, we say so before anything is changed. */
+/** The preflight refuses a live move between ensembles that cannot replicate, before anything is changed. */
 import type { Sample, TreeSummary } from "../../../../core/zookeeper/protocol/files/tree-summary";
 import {
   checkQuorumPort,
@@ -26,7 +26,7 @@ const plain: TreeSummary = {
 };
 const withScheme = (scheme: string) => ({ ...plain, aclSchemes: new Map([[scheme, some("/secret")]]) });
 
-test("two ordinary ensembles can follow each other", () => {
+test("two ordinary ensembles can replicate each other", () => {
   expect(checkQuorumPort(ensemble())).toEqual([]);
   expect(checkQuotas(found(), ensemble())).toEqual([]);
   expect(checkSchemes("zk-old1", plain, ensemble())).toEqual([]);
@@ -38,7 +38,7 @@ test("a target with one server is refused", () => {
   ]);
 });
 
-test("a source that nobody can join cannot follow in a rollback", () => {
+test("a standalone source cannot replicate in a rollback", () => {
   expect(whyCannotFollow(source)).toBeUndefined();
   expect(whyCannotFollow(source.only(["zk-old1"]))).toContain("single server");
 });

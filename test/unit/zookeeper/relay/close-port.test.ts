@@ -1,4 +1,4 @@
-/** When a move is undone, we let the clients in again, but never to a server that still has a copy and runs. */
+/** Undoing a move reopens the client port, except on a server that is still running with the copied data. */
 import type { Step } from "../../../../core/engine/step";
 import { removeRulesScript } from "../../../../core/host/firewall";
 import { closePort, closePortStep, holdClientsStep } from "../../../../core/zookeeper/steps/fence/close-port";
@@ -12,7 +12,7 @@ import { fakeDataDirectory } from "../../data-files";
 const side = ensembleOf("target", ensemble());
 const server = side.servers[0]!;
 
-/** Whether clients are let in. */
+/** Undoes the step, and returns whether the firewall rules were removed. */
 async function letsIn(step: Step, listener?: number): Promise<boolean> {
   const runtime = new FakeRuntime([server.name]).having({ ensemble: () => side });
   const host = fakeDataDirectory(fakeEmptyFirewall(runtime.host(server.name)));
@@ -21,16 +21,16 @@ async function letsIn(step: Step, listener?: number): Promise<boolean> {
   return host.callsTo(removeRulesScript).length > 0;
 }
 
-test("the server was stopped", async () => {
+test("the port is reopened once the server has stopped", async () => {
   await expect(letsIn(closePortStep(server))).resolves.toBe(true);
 });
 
-test("the server could not be stopped: they stay out", async () => {
+test("the port stays closed if the server could not be stopped", async () => {
   await expect(letsIn(closePortStep(server), 7)).rejects.toThrow(
     `${server.name}: ZooKeeper still runs there, so no client is let in. Stop it.`,
   );
 });
 
-test("clients that wait at servers which go on are let go, no matter who listens", async () => {
+test("held clients are released even though their server is still running", async () => {
   await expect(letsIn(holdClientsStep(server), 7)).resolves.toBe(true);
 });

@@ -1,4 +1,4 @@
-/** Reading what a source commits, when its leader reports less than was already read. */
+/** Tests the log tailer against a leader that reports a lower zxid than was already read. */
 import { Committed } from "../../../../core/zookeeper/relay/committed";
 import { fakeEnsemble, FakeRuntime } from "../../runtime";
 import { SRVR_3_4_14 } from "../../host/fourlw-recorded";

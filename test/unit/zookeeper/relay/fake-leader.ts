@@ -18,7 +18,7 @@ jest.mock("../../../../core/zookeeper/relay/status", () => ({
   statusOf: async (_peers: unknown, seed: bigint) => readStatus(seed),
 }));
 
-/** Reset before each test. */
+/** The fake leader's state, which is reset before each test. */
 export const leader = {
   log: [] as Buffer[],
   /** Changes a transaction before it is committed, as a tree that has diverged would. */

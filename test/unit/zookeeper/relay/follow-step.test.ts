@@ -1,7 +1,7 @@
-/** What is said while the new ensemble follows the old one. */
+/** Tests the progress line that is logged during replication. */
 import { formatProgress } from "../../../../core/zookeeper/steps/cutover/follow-step";
 
-test("how far it is behind, how fast it relays, and how long that takes: writers go on meanwhile", () => {
+test("shows the lag and the relay's rate, and the remaining time only while the lag shrinks", () => {
   const before = { at: 1000, behind: 20_000, verified: 0 };
   expect(formatProgress(before, { at: 3000, behind: 10_000, verified: 16_000 })).toBe(
     "10000 transactions behind, 8000 a second, about 2 s left",

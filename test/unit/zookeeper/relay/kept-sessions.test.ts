@@ -31,7 +31,7 @@ const clickHouseAt = (own: string, peer: string): FakeProcess => ({
   sockets: [[own, peer]],
 });
 
-/** A live move whose steps that ask for sessions can be run one by one. */
+/** Sets up a live move whose session-listing steps can be run individually. */
 function setUpMove(options: object, side: ActiveSide = "target", sourceVersion = "3.4.14") {
   const args = parseMigration({ source: existing, target: ensembleInput(), ...options });
   const runtime = new FakeRuntime([]).having(argumentsOf(args));
@@ -168,7 +168,7 @@ describe("with forwarding", () => {
     expect(move.selectKept(1, 2)).toEqual([2]);
   });
 
-  test("keeps every session of a consumer's host that cannot be reached, and says so", async () => {
+  test("keeps every session of a consumer's host that is unreachable, and logs a warning", async () => {
     const move = setUpMove({ consumers: [CLICKHOUSE], forwardClientPort: true }, "source");
     move.setCons("zk-new1", formatCons({ 1: "10.0.0.31:40001" }));
     move.runtime.host("ck1").down = "no route";

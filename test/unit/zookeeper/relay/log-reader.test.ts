@@ -55,7 +55,7 @@ async function zxidsOf(reading: AsyncIterable<readonly Buffer[]>): Promise<bigin
   return zxids;
 }
 
-test("over several logs and an election, and no further than what is committed", async () => {
+test("reads across several logs and an election, and stops at the committed zxid", async () => {
   const files = {
     "log.500000001": log(E5, 1, 9),
     "log.50000000a": log(E5, 10, 12),
@@ -67,7 +67,7 @@ test("over several logs and an election, and no further than what is committed",
   expect(reader.position).toEqual({ log: "log.600000001", bytes: files["log.600000001"].length });
 });
 
-test("a log that grows byte by byte, and rolls between two looks", async () => {
+test("reads a log that grows by a few bytes at a time and rolls between two polls", async () => {
   const whole = log(E5, 1, 4);
   const fake = new FakeServer({});
   let written = 16;
@@ -79,7 +79,7 @@ test("a log that grows byte by byte, and rolls between two looks", async () => {
   expect(await zxidsOf(new LogReader(fake.server, E5).upTo(E5 + 6n))).toEqual(range(E5, 1, 6));
 });
 
-test("a log that is longer than one read, and a record that is", async () => {
+test("reads a log and a record that are each longer than one read", async () => {
   const payload = Buffer.alloc(3_000_000, 1);
   payload.writeBigInt64BE(E5 + 30_001n, 12);
   const frame = Buffer.alloc(12);
@@ -95,7 +95,7 @@ test("transactions that are logged twice are read once", async () => {
   expect(await zxidsOf(reader.upTo(E5 + 6n))).toEqual(range(E5, 2, 6));
 });
 
-test("what was not committed is not read, so a log may be truncated behind us", async () => {
+test("uncommitted transactions are not read, so the server may truncate them", async () => {
   const fake = new FakeServer({ "log.500000001": log(E5, 1, 9) });
   const reader = new LogReader(fake.server, E5);
   expect(await zxidsOf(reader.upTo(E5 + 3n))).toEqual(range(E5, 1, 3));
@@ -103,14 +103,14 @@ test("what was not committed is not read, so a log may be truncated behind us", 
   expect(await zxidsOf(reader.upTo(E6 + 2n))).toEqual([E5 + 4n, ...range(E6, 1, 2)]);
 });
 
-test("an epoch that has no transaction yet ends with the one before", async () => {
+test("reading up to an empty epoch stops at the end of the previous epoch", async () => {
   for (const later of [[], [E6 + 1n]]) {
     const reader = readerOf({ "log.500000001": logOf(...range(E5, 1, 3), ...later) }, E5 + 2n);
     expect(await zxidsOf(reader.upTo(E6))).toEqual([E5 + 3n]);
   }
 });
 
-test("a log that is purged when we are at its end is not missed", async () => {
+test("continues with the next log if a fully read log is purged", async () => {
   const fake = new FakeServer({ "log.500000001": log(E5, 1, 3) });
   const reader = new LogReader(fake.server, E5);
   await zxidsOf(reader.upTo(E5 + 3n));
@@ -146,15 +146,15 @@ describe.each([
     "only later snapshots",
   ],
   [
-    "logged by another leader in vain",
+    "logged by another leader but never committed",
     { ...AROUND_ELECTION, "log.500000001": log(E5, 1, 1) },
     "a log that does not have that one",
   ],
   ["damaged", { ...AROUND_ELECTION, "log.500000001": log(E5, 1, 5).fill(7, 140, 141) }, "Adler-32"],
 ])("transactions that were %s", (_, files, found) => {
-  test("are missed while the server serves", () =>
+  test("are reported as missing while the server is running", () =>
     expect(zxidsOf(readerOf(files, E5 + 2n).upTo(E7 + 3n))).rejects.toThrow(found));
-  test("are missed once it is stopped", () =>
+  test("are reported as missing once the server is stopped", () =>
     expect(zxidsOf(readerOf(files, E5 + 2n).rest())).rejects.toThrow(found));
 });
 
@@ -184,7 +184,7 @@ describe("an ensemble", () => {
 
   const LAGGED = { ...AROUND_ELECTION, "snapshot.0": SNAPSHOT, "snapshot.500000005": SNAPSHOT };
 
-  test("what its leader's log lacks is read from a follower's", async () => {
+  test("reads from a follower's log what the leader's log lacks", async () => {
     const whole = { ...AROUND_ELECTION, "log.500000001": log(E5, 1, 5) };
     expect(await readUpTo(ensemble(LAGGED, LAGGED, whole), E7 + 3n)).toEqual([
       ...range(E5, 3, 5),
@@ -192,6 +192,6 @@ describe("an ensemble", () => {
     ]);
   });
 
-  test("what no log has is refused", () =>
+  test("refuses if no server's log has the next transaction", () =>
     expect(readUpTo(ensemble(LAGGED, LAGGED), E7 + 3n)).rejects.toThrow(/^zk-old1:.*\[live-log-gap\]$/));
 });

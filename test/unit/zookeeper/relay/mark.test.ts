@@ -4,7 +4,7 @@ import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
 
 const zxid = (epoch: number, counter: number) => (BigInt(epoch) << 32n) | BigInt(counter);
 
-test("a mark is the next zxid that has it", () => {
+test("a mark decodes to the next zxid that has this mark", () => {
   const near = fc.record({
     epoch: fc.nat(9999),
     counter: fc.nat(2 ** 31),
@@ -33,31 +33,35 @@ function payload(clientId: bigint, cxid: number, type: number): Buffer {
 const relayed = (of: bigint, type: number = OpCode.create) => payload(77n, markOf(of), type);
 const milestone = (at: bigint) => payload(milestoneAt(at).session, milestoneAt(at).cxid, OpCode.error);
 
-function trail(...payloads: readonly Buffer[]): Trail {
+function readCheckpoints(...payloads: readonly Buffer[]): Trail {
   const trail = new Trail();
   for (const one of payloads) trail.add(one);
   return trail;
 }
 
-describe("the new ensemble's log says how far the relay got", () => {
+describe("the relay's position in the destination's log", () => {
   const [a, b, c] = [zxid(3, 0xfffffe), zxid(3, 0x1000001), zxid(4, 1)];
 
   it.each([
-    ["nobody was there", [], undefined],
-    ["only marks, which say too little", [relayed(a), relayed(b)], undefined],
-    ["a milestone", [relayed(a), milestone(b)], b],
-    ["what came behind it", [milestone(a), relayed(b)], b],
-    ["what failed does not count", [milestone(a), relayed(b), relayed(c, OpCode.error)], b],
-    ["a new epoch", [milestone(a), relayed(b), relayed(c)], c],
-    ["a milestone of a relay that began anew", [milestone(a), relayed(b), milestone(b), relayed(c)], c],
+    ["is unknown in an empty log", [], undefined],
+    ["is unknown if the log has marks but no milestone", [relayed(a), relayed(b)], undefined],
+    ["is set by a milestone", [relayed(a), milestone(b)], b],
+    ["advances with the marks after a milestone", [milestone(a), relayed(b)], b],
+    ["ignores failed requests", [milestone(a), relayed(b), relayed(c, OpCode.error)], b],
+    ["advances into a new epoch", [milestone(a), relayed(b), relayed(c)], c],
+    [
+      "continues after the milestone of a restarted relay",
+      [milestone(a), relayed(b), milestone(b), relayed(c)],
+      c,
+    ],
   ])("%s", (_, payloads, position) => {
-    expect(trail(...payloads)).toMatchObject({ position, foreign: [] });
+    expect(readCheckpoints(...payloads)).toMatchObject({ position, foreign: [] });
   });
 
-  it("and who else wrote", () => {
+  it("is reported together with the transactions of other writers", () => {
     const [write, expiry] = [payload(5n, 3, OpCode.setData), payload(77n, 0, OpCode.closeSession)];
     const harmless = [payload(5n, 0, OpCode.createSession), payload(5n, 4, OpCode.error)];
-    expect(trail(milestone(a), write, ...harmless, relayed(b), expiry)).toMatchObject({
+    expect(readCheckpoints(milestone(a), write, ...harmless, relayed(b), expiry)).toMatchObject({
       position: b,
       foreign: [write, expiry],
     });

@@ -15,7 +15,7 @@ function transaction(zxid: bigint): Buffer {
 
 interface Scene {
   readonly observer: Promise<Observer>;
-  /** The leader's end. */
+  /** The leader's end of the socket. */
   readonly leader: Duplex;
 }
 
@@ -58,37 +58,41 @@ async function zxidsOf({ observer, leader }: Scene): Promise<number[]> {
 describe("transactions come once and in order", () => {
   it.each([
     [
-      "while it catches up",
+      "while the observer catches up",
       [proposal(EPOCH + 2n), commit(EPOCH + 2n), proposal(EPOCH + 3n), commit(EPOCH + 3n)],
       [2, 3],
     ],
-    ["that it has already", [proposal(EPOCH + 1n), commit(EPOCH + 1n), inform(EPOCH + 2n)], [2]],
-    ["that 3.4.5 proposes before it says what is committed", [proposal(EPOCH + 2n), inform(EPOCH + 2n)], [2]],
-    ["but none that is only proposed", [inform(EPOCH + 2n), proposal(EPOCH + 3n)], [2]],
-    ["of a new epoch", [inform(EPOCH + 2n), inform((6n << 32n) + 1n)], [2, 2 ** 32 + 1]],
+    [
+      "without those that the observer already has",
+      [proposal(EPOCH + 1n), commit(EPOCH + 1n), inform(EPOCH + 2n)],
+      [2],
+    ],
+    ["when 3.4.5 sends both a proposal and an inform", [proposal(EPOCH + 2n), inform(EPOCH + 2n)], [2]],
+    ["without those that are only proposed", [inform(EPOCH + 2n), proposal(EPOCH + 3n)], [2]],
+    ["across a change of epoch", [inform(EPOCH + 2n), inform((6n << 32n) + 1n)], [2, 2 ** 32 + 1]],
   ])("%s", async (_, packets, zxids) => {
     expect(await zxidsOf(join(EPOCH + 1n, diff, ...packets))).toEqual(zxids);
   });
 
-  it("and one that is missing is a gap", async () => {
+  it("and a missing transaction is reported as a gap", async () => {
     await expect(zxidsOf(join(EPOCH + 1n, diff, inform(EPOCH + 3n)))).rejects.toThrow("after 0x500000001");
   });
 });
 
-test("a leader that has forgotten some says how far it is", async () => {
+test("a leader that no longer has the transactions in memory causes a gap error with its zxid", async () => {
   const { observer } = join(EPOCH + 1n, encodePacket({ type: PacketType.snap, zxid: EPOCH + 900n }));
   const gap = (await observer.catch((error: unknown) => error)) as Gap;
   expect(gap).toBeInstanceOf(Gap);
   expect(gap).toMatchObject({ after: EPOCH + 1n, leaderAt: EPOCH + 900n });
 });
 
-test("a leader that lacks what we have is refused, but for the beginning of an epoch", async () => {
+test("a leader that is behind the observer is refused, except at the start of an epoch", async () => {
   const cut = encodePacket({ type: PacketType.trunc, zxid: EPOCH - 3n });
   await expect(join(EPOCH + 4n, cut).observer).rejects.toThrow(Ahead);
   expect(await zxidsOf(join(EPOCH, cut, inform(EPOCH + 1n)))).toEqual([1]);
 });
 
-test("it acknowledges the two packets that say where it is, and no proposal", async () => {
+test("the observer acknowledges newLeader and upToDate, but never a proposal", async () => {
   const packets = [
     proposal(EPOCH + 2n),
     encodePacket({ type: PacketType.newLeader, zxid: EPOCH }),

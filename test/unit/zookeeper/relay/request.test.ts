@@ -14,7 +14,7 @@ const bytesOf = (fill: (to: JuteWriter) => void) => {
 const acls = (to: JuteWriter) => to.int(1).int(31).string("world").string("anyone");
 const DIGEST = (to: JuteWriter) => to.int(2).long(0x1234567890n);
 
-/** A transaction as a leader sends it. Those of 3.6 and later have a digest. */
+/** Encodes a transaction as a leader sends it. From 3.6 on, a digest is appended. */
 function payload(type: number, body: (to: JuteWriter) => void, digest = false): Buffer {
   return bytesOf((to) => {
     to.long(0x77n).int(5).long(0x100000009n).long(1_700_000_000_000n).int(type);
@@ -27,7 +27,7 @@ type Write = (to: JuteWriter) => void;
 const node = (to: JuteWriter) => acls(to.string("/a/b-0000000007").buffer(Buffer.from("x")));
 const parts = (to: JuteWriter, ...list: [number, Write][]) =>
   to.vector(list, ([type, body]) => to.int(type).buffer(bytesOf(body)));
-const request = (to: JuteWriter, type: number, body: Write) => {
+const writeMultiPart = (to: JuteWriter, type: number, body: Write) => {
   to.int(type).boolean(false).int(-1);
   body(to);
 };
@@ -35,58 +35,58 @@ const request = (to: JuteWriter, type: number, body: Write) => {
 type Part = readonly [number, Write];
 
 interface Row {
-  readonly said: string;
+  readonly title: string;
   readonly txn: Part;
-  /** The request to a 3.4, and also to 3.5 and later unless `newer` is set. */
+  /** The expected request for a 3.4 server, and also for 3.5 and later unless `newer` is set. */
   readonly request: Part;
   readonly newer?: Part;
 }
 
 const TABLE: Row[] = [
   {
-    said: "a znode",
+    title: "a znode",
     txn: [OpCode.create, (to) => node(to).boolean(false).int(3)],
     request: [OpCode.create, (to) => node(to).int(0)],
   },
   {
-    said: "an ephemeral",
+    title: "an ephemeral",
     txn: [OpCode.create, (to) => node(to).boolean(true).int(3)],
     request: [OpCode.create, (to) => node(to).int(1)],
   },
   {
-    said: "create2",
+    title: "create2",
     txn: [OpCode.create2, (to) => node(to).boolean(true).int(3)],
     request: [OpCode.create, (to) => node(to).int(1)],
   },
   {
-    said: "a container",
+    title: "a container",
     txn: [OpCode.createContainer, (to) => node(to).int(3)],
     request: [OpCode.create, (to) => node(to).int(0)],
     newer: [OpCode.createContainer, (to) => node(to).int(4)],
   },
   {
-    said: "a znode with a time to live",
+    title: "a znode with a time to live",
     txn: [OpCode.createTTL, (to) => node(to).int(3).long(5000n)],
     request: [OpCode.create, (to) => node(to).int(0)],
     newer: [OpCode.createTTL, (to) => node(to).int(5).long(5000n)],
   },
   {
-    said: "delete",
+    title: "delete",
     txn: [OpCode.delete, (to) => to.string("/a")],
     request: [OpCode.delete, (to) => to.string("/a").int(-1)],
   },
   {
-    said: "a container that is over",
+    title: "the deletion of an empty container",
     txn: [OpCode.deleteContainer, (to) => to.string("/a")],
     request: [OpCode.delete, (to) => to.string("/a").int(-1)],
   },
   {
-    said: "data",
+    title: "data",
     txn: [OpCode.setData, (to) => to.string("/a").buffer(null).int(8)],
     request: [OpCode.setData, (to) => to.string("/a").buffer(null).int(7)],
   },
   {
-    said: "a version that wraps",
+    title: "a version that wraps",
     txn: [
       OpCode.setData,
       (to) =>
@@ -105,32 +105,32 @@ const TABLE: Row[] = [
     ],
   },
   {
-    said: "ACLs",
+    title: "ACLs",
     txn: [OpCode.setACL, (to) => acls(to.string("/a")).int(1)],
     request: [OpCode.setACL, (to) => acls(to.string("/a")).int(0)],
   },
   {
-    said: "a session",
+    title: "a session",
     txn: [OpCode.createSession, (to) => to.int(180_000)],
     request: [OpCode.createSession, (to) => to.int(180_000)],
   },
   {
-    said: "a brief session",
+    title: "a session with a short timeout",
     txn: [OpCode.createSession, (to) => to.int(4_000)],
     request: [OpCode.createSession, (to) => to.int(124_001)],
   },
   {
-    said: "the end of a session",
+    title: "the end of a session",
     txn: [OpCode.closeSession, () => {}],
     request: [OpCode.closeSession, () => {}],
   },
   {
-    said: "the end of a session, with its ephemerals",
+    title: "the end of a session, with its ephemerals",
     txn: [OpCode.closeSession, (to) => to.int(1).string("/e")],
     request: [OpCode.closeSession, () => {}],
   },
   {
-    said: "a multi",
+    title: "a multi",
     txn: [
       OpCode.multi,
       (to) =>
@@ -145,10 +145,10 @@ const TABLE: Row[] = [
     request: [
       OpCode.multi,
       (to) => {
-        request(to, OpCode.create, (part) => node(part).int(0));
-        request(to, OpCode.check, (part) => part.string("/a").int(3));
-        request(to, OpCode.setData, (part) => part.string("/a").buffer(Buffer.from("y")).int(4));
-        request(to, OpCode.delete, (part) => part.string("/b").int(-1));
+        writeMultiPart(to, OpCode.create, (part) => node(part).int(0));
+        writeMultiPart(to, OpCode.check, (part) => part.string("/a").int(3));
+        writeMultiPart(to, OpCode.setData, (part) => part.string("/a").buffer(Buffer.from("y")).int(4));
+        writeMultiPart(to, OpCode.delete, (part) => part.string("/b").int(-1));
         to.int(-1).boolean(true).int(-1);
       },
     ],
@@ -156,7 +156,7 @@ const TABLE: Row[] = [
 ];
 
 describe("the request that leads to a transaction", () => {
-  it.each(TABLE)("$said", ({ txn: [type, body], request, newer = request }) => {
+  it.each(TABLE)("$title", ({ txn: [type, body], request, newer = request }) => {
     for (const [knowsContainers, [requestType, requestBody]] of [
       [false, request],
       [true, newer],
@@ -176,7 +176,7 @@ describe("the request that leads to a transaction", () => {
       OpCode.multi,
       (to) => parts(to, [OpCode.error, (part) => part.int(0)], [OpCode.error, (part) => part.int(-103)]),
     ],
-  ])("there is none for %s", (_, type, body) => {
+  ])("no request is sent for %s", (_, type, body) => {
     for (const knowsContainers of [false, true]) {
       expect(isFailed(inTermsOf(knowsContainers, payload(type, body, true)))).toBe(true);
     }
@@ -188,7 +188,7 @@ test.each([
   ["3.7.1", "log.1"],
   ["3.7.1", "log.3a"],
 ] as const)(
-  "every transaction of a real %s %s has one, and loses its digest alone",
+  "every transaction of a real %s %s converts to a request, and loses only its digest",
   async (version, name) => {
     const payloads: Buffer[] = [];
     const walk = walkLog(

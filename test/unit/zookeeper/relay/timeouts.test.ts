@@ -13,7 +13,7 @@ const EXTENSIONS = fc.constantFrom<(typeof SESSION_MS | typeof FIRST_SESSION_MS)
 );
 const ROUND_TIMEOUTS = fc.integer({ min: 1, max: 150_000 }).map((tens) => 10 * tens);
 
-test("a client's own timeout can be read back from the extended one", () => {
+test("a client's own timeout can be read back from the extended timeout", () => {
   fc.assert(
     fc.property(ROUND_TIMEOUTS, EXTENSIONS, (ownMs, extensionMs) => {
       const storedMs = extendTimeout(ownMs, extensionMs);
@@ -25,7 +25,7 @@ test("a client's own timeout can be read back from the extended one", () => {
   );
 });
 
-test("extending twice changes nothing more, so a transaction equals its echo", () => {
+test("extending twice equals extending once, so a replayed transaction equals its original", () => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 1_500_000 }), (ms) => {
       const once = extendTimeout(ms, SESSION_MS);

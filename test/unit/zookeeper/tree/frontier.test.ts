@@ -1,11 +1,11 @@
-/** The frontier visits every znode once, parents first, and never has much of the tree at a time. */
+/** The frontier visits every znode once, parents first, and holds only a small part of the tree at a time. */
 import { Frontier, type Directory, type Group, type Visitor } from "../../../../core/zookeeper/tree/frontier";
 
 interface Sized extends Directory {
   readonly depth: number;
 }
 
-/** A tree in which each directory has `fan` children, `depth` levels down. */
+/** Walks a tree of `depth` levels in which each directory has `fan` children. */
 async function walk(fan: number, depth: number, batch: number, workers: number) {
   const frontier = new Frontier<Sized>({ batch, workers });
   const seen = new Set<string>([""]);
@@ -49,7 +49,7 @@ test.each([
   [1, 40, 10, 3],
   [3000, 1, 500, 4],
 ])(
-  "fan %i, depth %i, batches of %i, %i workers: each once, parents first",
+  "fan %i, depth %i, batches of %i, %i workers: visits each znode once, parents first",
   async (fan, depth, batch, workers) => {
     let expected = 0;
     for (let level = 1; level <= depth; level++) expected += fan ** level;
@@ -57,7 +57,7 @@ test.each([
   },
 );
 
-test("it knows a few directories at a time, not a level of the tree", async () => {
+test("the frontier holds a few directories at a time, not a level of the tree", async () => {
   const { visited, most } = await walk(20, 4, 50, 4);
   expect(visited).toBe(168_420);
   expect(most).toBeLessThan(1_000);
@@ -77,7 +77,7 @@ test("the first failure ends the walk, after all workers have stopped", async ()
   expect(running).toBe(0);
 });
 
-test("what was put aside is done before the walk ends", async () => {
+test("deferred work is done before the walk ends", async () => {
   const frontier = new Frontier<Directory>({ batch: 2, workers: 2 });
   frontier.addChildren({ path: "", size: 3 }, ["a", "b", "c"]);
   let aside = 0;

@@ -2,7 +2,7 @@
 import { FakeRuntime, type FakeHost } from "../../runtime";
 import { keepDump } from "../../../../core/zookeeper/steps/tree/keep-dump";
 
-/** A host whose files can be looked for, and written as a stream. */
+/** Extends a fake host with file existence checks and streamed writes. */
 function writable(host: FakeHost): FakeHost {
   return Object.assign(host, {
     run: async ([, , path]: readonly string[]) => ({
@@ -22,7 +22,7 @@ async function* dumpOf(text: string): AsyncGenerator<Buffer> {
   yield Buffer.from(text);
 }
 
-test("each gets a name of its own, which is the one that is told", async () => {
+test("each dump gets a unique name, which is returned", async () => {
   const runtime = new FakeRuntime(["zk-old1"]);
   const host = writable(runtime.host("zk-old1"));
   const texts = ["the user's", "left by the first try", "by the second"];

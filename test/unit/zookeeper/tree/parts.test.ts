@@ -10,13 +10,13 @@ import type { Stat } from "../../../../core/zookeeper/protocol/client";
 const world = (perms: number) => ({ perms, scheme: "world", id: "anyone" });
 const digest = (id: string, perms = 31) => ({ perms, scheme: "digest", id });
 
-test("pieces keep the order and both limits; what is too large goes alone", () => {
+test("batches keep the order and both limits, and an oversized item gets its own batch", () => {
   const cut = pieces([3, 3, 3, 20, 1, 1, 1, 1], { bytes: 7, count: 3 }, (each) => each);
   expect(cut).toEqual([[3, 3], [3], [20], [1, 1, 1], [1]]);
   expect(pieces([], { bytes: 7, count: 3 }, () => 1)).toEqual([]);
 });
 
-test("ACLs: masked digests, who may create, what opens, equality in any order", () => {
+test("ACL helpers detect masked digests and create rights, build temporary ACLs, and ignore order", () => {
   expect(isMasked([world(1), digest("owner:x")])).toBe(true);
   expect(isMasked([digest("owner:Vj++wdU3sMAbt+g9TyKj1BT+usI="), { ...world(1), id: "host:x" }])).toBe(false);
   expect(letsIn([world(1)], [])).toBe(false);
@@ -39,7 +39,7 @@ test.each([
   expect(everCreated(stat as Stat)).toBe(expected);
 });
 
-test("paths: the top, chroots, and whose /zookeeper is", () => {
+test("path helpers handle the root and chroots, and reserve only the top-level /zookeeper", () => {
   expect([splitPath("/"), splitPath("/a"), splitPath("/a/b")]).toEqual([
     { parent: "", name: "" },
     { parent: "/", name: "a" },
@@ -63,7 +63,7 @@ test("paths: the top, chroots, and whose /zookeeper is", () => {
   expect(() => namespaceOn({ name: "zk", servers: [], chroot: "c" })).toThrow(/found the chroot c; expected/);
 });
 
-test("progress: the end is reported, with the count and the rate", () => {
+test("the final progress is reported with the count and the rate", () => {
   const told: TreeProgress[] = [];
   const meter = new Meter((progress) => told.push(progress));
   meter.znodes = 3;

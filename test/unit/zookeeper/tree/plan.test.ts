@@ -1,4 +1,4 @@
-/** What a move over the wire can do without. */
+/** A tree move is planned without the servers that are not serving. */
 import { moveTo } from "../../../../core/engine/operation";
 import { stepsOf } from "../../../../core/engine/step";
 import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
@@ -15,7 +15,7 @@ const move = {
   fence: { check: [], stop: [] },
 } as const;
 
-test("servers that do not serve are neither asked nor waited for, and are named", () => {
+test("servers that do not serve are left out of the steps, and are named in the title", () => {
   const silent = new Set(["zk-old1", "zk-new1"]);
   const plan = planTreeMove({ ...move, roots: ["/pegasus/lab"], silent });
   expect(plan.title).toBe(
@@ -27,14 +27,14 @@ test("servers that do not serve are neither asked nor waited for, and are named"
   expect(told).not.toMatch(/zk-(old|new)1/);
 });
 
-test("where nothing is copied, it does not matter who serves of the ensemble that is left", () => {
+test("if nothing is copied, no server of the old ensemble has to be serving", () => {
   const silent = new Set(["zk-old1", "zk-old2", "zk-old3"]);
   expect(planTreeMove({ ...move, roots: [], silent }).title).toBe(
     "move no data from zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3",
   );
 });
 
-test("what compares the sides copies before: where they differ, going on begins with it", () => {
+test("the plan ends with the copy, followed by its verification", () => {
   const steps = stepsOf(planTreeMove({ ...move, roots: ["/pegasus/lab"] }));
   const kinds = steps.map(({ kind }) => kind);
   expect(kinds.slice(kinds.indexOf("tree.copy"))).toEqual(["tree.copy", "tree.verifyCopy"]);

@@ -1,4 +1,4 @@
-/** How znodes are read from servers that do not know every request. */
+/** Tests reading znodes from old servers that do not support multiRead. */
 import { Code } from "../../../../core/zookeeper/protocol/client";
 import { serverAt } from "../../../../core/zookeeper/protocol/client/connect";
 import { OpCode } from "../../../../core/zookeeper/protocol/client/records";
