@@ -1,4 +1,4 @@
-/** The files in which a consumer names ZooKeeper's servers, and what the preview shows and checks of them. */
+/** Reads, edits, diffs and checks the files in which a consumer lists ZooKeeper servers. */
 import { createHash } from "node:crypto";
 import { unifiedDiff, type FindSecrets } from "../editors/edit";
 import { EditError } from "../editors/errors";
@@ -11,29 +11,35 @@ import type { RuntimeContext } from "../zookeeper/steps/definition/runtime";
 import type { Ensemble, FromTo } from "../zookeeper/server/ensemble";
 import { sidesOn } from "./connected";
 
-/** How one file is read and written. Servers are `host:port`, or only `host` if the file has them so. */
+/** Describes how to read and write one file. Servers are `host:port`, or just `host` if the file omits ports. */
 export interface ConfigFile {
   readonly path: string;
-  /** If the driver has read it already. */
+  /** Set if the driver has already read the file. */
   readonly content?: Buffer;
-  /** The settings that hold a list of servers, by any names that `read` and `write` know. */
+  /** The names of the settings that hold a list of servers, as understood by `read` and `write`. */
   readonly settings: readonly string[];
-  /** @throws EditError */
+  /**
+   * Returns the servers in a setting.
+   * @throws EditError
+   */
   read(content: Buffer, setting: string): readonly string[];
-  /** Changes no other byte. @throws EditError */
+  /**
+   * Replaces the servers in a setting, and leaves every other byte unchanged.
+   * @throws EditError
+   */
   write(content: Buffer, setting: string, servers: readonly string[]): Buffer;
-  /** What a diff must not show. */
+  /** Locates the secrets that must be masked in a diff. */
   readonly findSecrets: FindSecrets;
-  /** Lines around each change in a diff. @default 3 */
+  /** The number of context lines around each change in a diff. @default 3 */
   readonly context?: number;
 }
 
-/** Without `content` if there is no such file. */
+/** A file as read from a host. `content` is absent if the file does not exist. */
 export interface FoundFile extends ConfigFile {
   readonly host: string;
 }
 
-/** By setting. */
+/** The list of servers in each setting, keyed by setting name. */
 export type Servers = ReadonlyMap<string, readonly string[]>;
 
 export interface OnHost {
@@ -58,7 +64,7 @@ export function loadFiles({ runtime, host }: OnHost, files: readonly ConfigFile[
   );
 }
 
-/** `ck1:/etc/metrika.xml` */
+/** For example, `ck1:/etc/metrika.xml`. */
 export function placeOf({ host, path }: Pick<FoundFile, "host" | "path">): string {
   return `${host}:${path}`;
 }
@@ -81,7 +87,10 @@ export function diffOf(file: ConfigFile, before: Buffer, after: Buffer): string[
   return unifiedDiff(file.path, change, file.findSecrets);
 }
 
-/** By `host:path`. A file that is missing, cannot be edited or stays as it is has none: a problem names the first two. */
+/**
+ * Returns the planned diff of each file, keyed by `host:path`. Unchanged files are omitted, as are missing and
+ * uneditable files, which the checks report.
+ */
 export function diffsOf(files: readonly FoundFile[] = [], to: Ensemble): Record<string, string[]> {
   const diffs = files.map(({ content, ...file }) => {
     const path = placeOf(file);
@@ -93,7 +102,7 @@ export function diffsOf(files: readonly FoundFile[] = [], to: Ensemble): Record<
   return Object.fromEntries(diffs.filter(([, diff]) => diff.length > 0));
 }
 
-/** By `host:path`. A reviewed plan is not carried out if a file has changed since. */
+/** Returns checksums keyed by `host:path`. A reviewed plan is refused if a file has changed since the review. */
 export function checksumsOf(files: readonly FoundFile[] = []): Record<string, string> {
   const sum = (content: Buffer) => `sha256 ${createHash("sha256").update(content).digest("hex")}`;
   return Object.fromEntries(
@@ -101,7 +110,7 @@ export function checksumsOf(files: readonly FoundFile[] = []): Record<string, st
   );
 }
 
-/** Undefined if an editor refuses. */
+/** Runs `edit`, and returns undefined if it throws an EditError. */
 export function unlessBroken<Value>(edit: () => Value): Value | undefined {
   try {
     return edit();
@@ -119,13 +128,13 @@ export const missingFile = defineProblem("config-file-missing", (file: FoundFile
 }));
 
 export interface FileProblems {
-  /** What keeps the file from being edited. */
+  /** Problems that prevent editing the file. */
   readonly unwritable: readonly Problem[];
-  /** Settings that name anything but servers of `from`. */
+  /** Settings that name servers outside the ensemble `from`. */
   readonly foreign: readonly Problem[];
 }
 
-/** For a driver whose files are not checked against what its servers have loaded. */
+/** Checks a file on its own, for drivers that cannot query which configuration their servers have loaded. */
 export async function checkFile(context: OnHost & FromTo, file: FoundFile): Promise<FileProblems> {
   const { host, from, to } = context;
   const { content } = file;

@@ -1,4 +1,4 @@
-/** Finds out which ensemble of the migration some servers mean, and which one a host is connected to. */
+/** Determines which ensemble a list of servers refers to, and which ensemble a host is connected to. */
 import type { Observation } from "../engine/step";
 import type { NamedSides } from "../journal/originals";
 import type { Host } from "../host/contract";
@@ -6,15 +6,15 @@ import { connectionsOf } from "../host/sockets";
 import type { Ensemble } from "../zookeeper/server/ensemble";
 import { isLoopback, readOwnAddresses, resolveServers, splitServer } from "../host/addresses";
 
-/** The ensemble that a consumer leaves, and the one that it joins. */
+/** The addresses of the ensemble that a consumer leaves (`from`) and of its destination (`to`). */
 export type Sides = Readonly<Record<"from" | "to", Pick<Ensemble, "addresses">>>;
 
-/** Stands for every loopback address. */
+/** The canonical form of every loopback address. */
 export const LOOPBACK = "127.0.0.1";
 
 /**
- * Every `host:port` under which a program on that host may know each server: as given, by its addresses, and by
- * {@link LOOPBACK} if it runs on the same host.
+ * Returns a function that lists every `host:port` by which a program on `host` may know a server: the given name, its
+ * resolved addresses, and {@link LOOPBACK} if the server runs on the same host.
  */
 export async function aliasesOn(
   host: Host,
@@ -29,8 +29,9 @@ export async function aliasesOn(
 }
 
 /**
- * @param servers all that the function will be asked about. One without a port counts with either ensemble's: its
- * program has the port in another setting.
+ * Returns a function that reports whether a list of servers names `from`, `to`, or both.
+ * @param servers every server that will be passed to the returned function. A server without a port matches the ports
+ * of both ensembles, because some programs keep the port in a separate setting.
  */
 export async function sidesOn(
   host: Host,
@@ -49,10 +50,10 @@ export async function sidesOn(
 }
 
 /**
- * Done if the host is connected to a server of the side that is joined, and to none of the side that is left. We read
- * the connections in its kernel, since the configuration file says nothing about the running process.
- * @param uid looks only at the connections of this user
- * @returns also the host's own ports of the connections to `to`
+ * The observation is done if the host is connected to a server of `to` and to no server of `from`. Connections are read
+ * from the kernel, because a configuration file says nothing about the running process.
+ * @param uid considers only this user's connections
+ * @returns the observation, with the local ports of the connections to `to`
  */
 export async function connected(
   host: Host,

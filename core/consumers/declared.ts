@@ -1,11 +1,11 @@
-/** Reads from a consumer's arguments what its schema marks: hosts, commands, accepted losses and the stack's secrets. */
+/** Extracts the arguments that a consumer's schema marks as hosts, commands, accepted losses or stack secrets. */
 import { z } from "zod";
 import { onEach } from "../arguments/hosts";
 import { aboutOf, isMap, meantFor, type About } from "../arguments/place";
 import type { Hosts, UserCommand } from "../host/contract";
 
 interface Field extends About {
-  /** `["writers", "pause"]` */
+  /** The path of the argument, such as `["writers", "pause"]`. */
   readonly path: readonly string[];
   readonly value: unknown;
 }
@@ -19,15 +19,15 @@ function fieldsOf(schema: unknown, value: unknown, path: readonly string[] = [])
 }
 
 export interface Declared {
-  /** The hosts of its servers, which are connected to the ensemble. */
+  /** The hosts of the consumer's servers, which connect to the ensemble. */
   readonly hosts: Hosts;
-  /** The user's own commands, by the argument that has them. */
+  /** The user's commands, keyed by argument path. */
   readonly commands: Readonly<Record<string, readonly UserCommand[]>>;
-  /** The arguments with which the user has accepted that something is lost. */
+  /** The paths of the arguments with which the user has accepted a loss of data. */
   readonly accepted: readonly string[];
-  /** The arguments that say what is done, and not only how. A run is resumed only if they are the same. */
+  /** The arguments that determine what a run does, as opposed to how. A run is resumed only if these are unchanged. */
   readonly choices: Readonly<Record<string, unknown>>;
-  /** Those of them that name the files that are edited. */
+  /** The subset of `choices` that names the edited files. */
   readonly places: Readonly<Record<string, unknown>>;
 }
 
@@ -53,7 +53,10 @@ function byPath(fields: readonly Field[]): Record<string, unknown> {
   return Object.fromEntries(fields.map(({ path, value }) => [path.join("."), value]));
 }
 
-/** The secrets that the stack's configuration has for all consumers with this schema, and where each belongs. */
+/**
+ * Lists the stack secrets that apply to every consumer with this schema, each with the path of the argument that it
+ * fills.
+ */
 export function stackSecretsOf(schema: z.ZodType) {
   return fieldsOf(schema, undefined).flatMap(({ stackSecret, path }) =>
     stackSecret ? [{ ...stackSecret, path }] : [],

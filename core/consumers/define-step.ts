@@ -1,4 +1,4 @@
-/** Defines the kinds of steps of one kind of consumer. See `definition/define-step.ts`. */
+/** Builds the step definer for one kind of consumer. See `definition/define-step.ts`. */
 import { z } from "zod";
 import { MigrationError, UnknownHost } from "../engine/errors";
 import {
@@ -12,16 +12,19 @@ import type { Between, ConsumerArgs, ConsumerSchema } from "./driver";
 import { dialledBy } from "./secure";
 
 export interface Subject<Args> extends Between<Args> {
-  /** Something found on the hosts that params cannot hold, such as a path. Only a new plan has it, for its texts. */
+  /**
+   * An observed value, such as a path, that appears in the step's description but must not be stored in its params.
+   * Available only while planning.
+   */
   readonly shown?: string;
 }
 
-/** What a consumer's step works with. */
 export type ConsumerStepContext<Args, Params = unknown> = StepContext<Params> & Between<Args>;
 
 /**
- * The steps' params get `consumer` and `to`, and their context has that consumer's current arguments and both ensembles.
- * @example const defineToyStep = consumerStepDefiner(toySchema);
+ * Returns a step definer that adds `consumer` and `to` to each step's params, and resolves them to the consumer's
+ * current arguments and both ensembles when the step runs.
+ * @example const defineToyStep = createConsumerStepDefiner(toySchema);
  */
 export function consumerStepDefiner<Args extends ConsumerArgs>(schema: ConsumerSchema<Args>) {
   return stepDefiner({
@@ -37,7 +40,7 @@ export function consumerStepDefiner<Args extends ConsumerArgs>(schema: ConsumerS
       const from = args.ensemble(to === "target" ? "source" : "target");
       return { consumer: consumer as Args, ...dialledBy(consumer, { from, to: args.ensemble(to) }) };
     },
-    // A journal must not have a consumer's command run on any other host.
+    // A forged journal must not be able to run a consumer's command on an unrelated host.
     checkHost({ consumer }, host) {
       const names = Object.keys(readDeclared(schema, consumer).hosts);
       if (!names.includes(host)) throw new UnknownHost(host, names);

@@ -1,9 +1,9 @@
 /**
- * What a migration asks of a program that uses ZooKeeper (a consumer).
+ * The interface between a migration and a program that uses ZooKeeper (a consumer).
  *
- * Each kind of consumer has a folder that exports one {@link ConsumerDriver}, and a line in `drivers.ts`. `generic/` is
- * the smallest. The migration itself pauses and resumes the `writers`, and runs the user's `verify` commands. From the
- * driver's files it makes diffs and checksums, and from its edit steps it finds drift.
+ * Each kind of consumer has a directory that exports one {@link ConsumerDriver}, and an entry in `drivers.ts`;
+ * `generic/` is the smallest example. The migration itself pauses and resumes the `writers`, runs the user's `verify`
+ * commands, derives diffs and checksums from the driver's files, and detects drift with the driver's edit steps.
  */
 import type { z } from "zod";
 import type { Problem } from "../engine/errors";
@@ -24,55 +24,68 @@ export interface ConsumerArgs {
   readonly kind: string;
   readonly name: string;
   readonly writers?: Writers;
-  /** See `secure.ts`. */
+  /** Whether the consumer connects to the ensembles' TLS ports. See `secure.ts`. */
   readonly secure?: boolean;
 }
 
-/** @typeParam Facts what `observe` finds. They are never stored. */
+/** @typeParam Facts the result of `observe`, which is never stored */
 export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object> {
-  /** Its hosts, commands, secrets and accepted losses are marked in it: see `About` in `arguments/place.ts`. */
+  /**
+   * The schema marks the consumer's hosts, commands, secrets and accepted losses. See `About` in `arguments/place.ts`.
+   */
   readonly schema: ConsumerSchema<Args>;
-  /** Every kind of step that its plans may have. */
+  /** The definition of every kind of step that the driver's plans may contain. */
   readonly steps: readonly { readonly kind: string; readonly handler: DefinedHandler }[];
-  /** The files on one host that name the ensemble. Steps ask again, so that no path comes from a journal. */
+  /**
+   * Lists the files on one host that name the ensemble. Steps call this again when they run, so that no path comes from
+   * a journal.
+   */
   configFiles(context: HostContext<Args, Facts>): Promise<readonly ConfigFile[]>;
-  /** Of the processes on one of its hosts that are connected to the ensemble: its own. The others are foreign clients. */
+  /**
+   * Selects the consumer's own processes among the ZooKeeper clients on one of its hosts. The rest are foreign clients.
+   */
   selectOwn(programs: readonly Program[], consumer: Args): readonly Program[];
-  /** Changes nothing. What is wrong with a host is a fact, not an error. */
+  /** Gathers facts without changing anything. A problem with a host is returned as a fact rather than thrown. */
   observe(context: ConsumerContext<Args>): Promise<Facts & Recovering>;
-  /** @param healthMatters true before a move of a consumer that works, false to rescue one */
+  /** @param healthMatters true when moving a working consumer, false when rescuing a broken or fenced consumer */
   check(move: ConsumerMove<Args, Facts> & { readonly facts: Facts }, healthMatters: boolean): Problem[];
-  /** Before a move forward: tries the edits and the consumer's own work. Leaves nothing behind. */
+  /** Plans a rehearsal of the edits and a test of the consumer before a migration. The steps leave nothing behind. */
   planPreflight(move: ConsumerMove<Args, Facts>): Stage[];
-  /** Stops its writes, in the phase `fence`. Stages of the phase `prepare` are last checks before that. */
+  /**
+   * Plans the stages that stop the consumer's writes, in the phase `fence`. Stages in the phase `prepare` are final
+   * checks.
+   */
   planFence(move: ConsumerMove<Args, Facts>): Stage[];
   /**
-   * Edits the files, restarts the servers and verifies that they work. The writers resume at the end, or earlier after
-   * stages of the phase `release`.
+   * Plans the stages that edit the files, restart the servers and verify them. The writers resume at the end, or
+   * earlier if the plan has stages in the phase `release`.
    */
   planRepoint(move: ConsumerMove<Args, Facts>): Stage[];
 
   /**
-   * For `init`: the arguments of a consumer with that process. Changes nothing.
+   * Derives a consumer's arguments from a running process, for `init`. Changes nothing.
    * @returns undefined if the process is not of this kind
    * @default no process is recognised
    */
   recognize?(program: Program, host: Host): Promise<Recognized | undefined>;
-  /** For the reviewer. @default nothing */
+  /** Describes the consumer and the expected impact, for the preview. @default no description */
   describe?(move: ConsumerMove<Args, Facts>): ConsumerDescription;
-  /** Whether it goes on in its session through a forwarded port, until it is restarted. @default false */
+  /** Whether the consumer keeps its session through a forwarded port until it is restarted. @default false */
   keepsSession?(consumer: Args): boolean;
   /** Znodes that are never copied. @default none */
   excludedPaths?(state: ConsumerState<Args, Facts>): readonly string[];
   /**
-   * Whether one of its servers may have written to `to`, although it was not repointed there. This happens if its
-   * host has started it while it was fenced.
+   * Detects a server that its host restarted while it was fenced, and that may have written to `to` before being
+   * repointed.
    * @default false
    */
   mayHaveWritten?(context: ConsumerContext<Args>): Promise<boolean>;
   /** Whether an interrupted repointing must be planned again from the beginning. @default false */
   mustReplan?(interrupted: Run): boolean;
-  /** The part of a repointing that corrects drift. The writers are not paused for it. @default all of it */
+  /**
+   * Selects the stages of a repointing that repair drift. The writers are not paused during a repair.
+   * @default all stages
+   */
   selectRepair?(stages: readonly Stage[], driftedHosts: readonly string[]): Stage[];
 }
 
@@ -81,12 +94,12 @@ export type ConsumerSchema<Args> = z.ZodType<Args> & {
 };
 
 export interface Recognized {
-  /** The argument that has its hosts. */
+  /** The name of the argument that lists the consumer's hosts. */
   readonly hostsKey: string;
   /** Processes are grouped into one consumer if these arguments are equal, unless `cluster` tells them apart. */
   readonly args: JsonObject;
   readonly cluster?: ClusterIdentity;
-  /** Arguments that only its owners know, each with the question for it. */
+  /** The arguments that could not be discovered, each with the question to ask the operator. */
   readonly questions?: Readonly<Record<string, string>>;
 }
 
@@ -99,21 +112,21 @@ export interface ClusterIdentity {
 }
 
 interface Recovering {
-  /** False if waiting cannot make it healthy, as after a refused password. @default true */
+  /** False if waiting cannot make the consumer healthy, for example after a rejected password. @default true */
   readonly mayRecover?: boolean;
 }
 
-/** A consumer, and what is known of it. An offline plan has only the arguments. */
+/** A consumer's arguments, history and observed state. An offline plan has only the arguments. */
 export interface ConsumerState<Args = ConsumerArgs, Facts = object> {
   readonly consumer: Args;
   readonly past?: Past;
   readonly facts?: Facts & Recovering;
   readonly files?: readonly FoundFile[];
-  /** For the offline plan of the rollback: the facts from before the move forward. */
+  /** The facts observed before the migration, used to plan the rollback offline. */
   readonly earlierFacts?: Facts;
 }
 
-/** A consumer between the ensemble that it leaves and the one that it joins. */
+/** A consumer, the ensemble that it leaves (`from`), and its destination (`to`). */
 export interface Between<Args> extends FromTo {
   readonly consumer: Args;
 }
@@ -126,43 +139,46 @@ export interface ConsumerMove<Args = ConsumerArgs, Facts = object>
 export interface ConsumerContext<Args> extends Between<Args> {
   readonly runtime: RuntimeContext;
   readonly past: Past;
-  /** What is being planned. Writers wait for the plan of a repointing, so it should ask only what it needs. */
+  /**
+   * The operation being planned. Writers are paused while a repointing is planned, so observe only what that plan
+   * needs.
+   */
   readonly operation: "move" | "repoint";
 }
 
 export interface HostContext<Args, Facts = never> extends Between<Args> {
   readonly runtime: RuntimeContext;
   readonly host: Host;
-  /** Given when planning, so that nothing is asked twice. A step has none. */
+  /** Set during planning, to avoid querying the host twice. Absent when a step runs. */
   readonly facts?: Facts;
 }
 
 export interface ConsumerDescription {
-  /** What was found on its hosts. */
+  /** Lines that describe what was observed on the consumer's hosts. */
   readonly found?: readonly string[];
-  /** What its own clients will notice. */
+  /** Lines that describe what the consumer's clients will notice. */
   readonly impact?: readonly string[];
 }
 
-/** What the journal says about one consumer. */
+/** What the journal records about one consumer. */
 export interface Past {
   readonly worked: Worked;
-  /** Id of the last finished move, if the consumer was not repointed after it. That move left it fenced. */
+  /** The id of the last finished move, if that move fenced the consumer and no repointing has followed. */
   readonly fencedBy?: string;
-  /** The result of the step with that id when it was last done, in any run. */
+  /** Returns the most recent result of a step, from any run. */
   readonly lastDone: (step: string) => LastDone | undefined;
 }
 
-/** The side that a consumer's servers have worked with. What they keep on the other side is older. */
+/** The side that a consumer's servers last used. Their data on the other side is older. */
 export interface Worked {
   readonly on: ActiveSide;
-  /** They may have worked with this side since then, in a repointing that did not finish. */
+  /** The destination of an unfinished repointing, which the servers may have used since. */
   readonly perhapsOn?: ActiveSide;
 }
 
 export interface LastDone {
   readonly result: JsonObject;
-  /** False after its run was undone or started over: the result may be out of date. */
+  /** False if the step's run was undone or started over, so that the result may be stale. */
   readonly stands: boolean;
 }
 
@@ -170,12 +186,15 @@ export function isRollback({ to }: Pick<FromTo, "to">): boolean {
   return to.side === "source";
 }
 
-/** Whether a server may join `to` as soon as that serves. It keeps the addresses that it started with. */
+/**
+ * Whether a server might connect to `to` as soon as that ensemble serves, because a server keeps the addresses that it
+ * started with.
+ */
 export function mayJoin({ past, facts, to }: ConsumerMove<unknown>): boolean {
   return facts !== undefined && (past?.worked.on === to.side || past?.worked.perhapsOn === to.side);
 }
 
-/** The last edit on each host. */
+/** Returns the last edit step of each host. */
 export function editsIn(stages: readonly Stage[]): Step[] {
   const edits = stepsOf({ stages }).filter(({ role }) => role === "edit");
   return [...new Map(edits.map((step) => [step.host, step])).values()];

@@ -1,4 +1,4 @@
-/** All kinds of consumers. To add one, create a folder that exports a `ConsumerDriver`, and add it to this list. */
+/** All kinds of consumers. To add one, create a directory that exports a `ConsumerDriver`, and add it to this list. */
 import { z } from "zod";
 import { handlersOf } from "../zookeeper/steps/definition/define-step";
 import { clickhouse } from "./clickhouse/driver";
@@ -24,7 +24,10 @@ export const consumerSchema = z.discriminatedUnion(
 
 export type Consumer = z.output<typeof consumerSchema>;
 
-/** A driver only ever gets the arguments of its own kind, and the facts that it has observed. */
+/**
+ * Erasing the types is safe, because a driver only receives arguments of its own kind and facts that it observed
+ * itself.
+ */
 const ALL: readonly ConsumerDriver<ConsumerArgs, object>[] = DRIVERS;
 
 export function driverOf({ kind }: ConsumerArgs): ConsumerDriver<ConsumerArgs, object> {

@@ -10,14 +10,14 @@ export const secureSchema = z
   .optional()
   .describe("whether it dials the TLS port of the ensembles (it does if the source has no other)");
 
-/** The two ensembles as that consumer dials them. */
+/** Returns both ensembles with the ports, plain or TLS, that the consumer dials. */
 export function dialledBy(consumer: ConsumerArgs, { from, to }: FromTo): FromTo {
   return isSecure(consumer, sourceOf({ from, to }))
     ? { from: from.overTls(), to: to.overTls() }
     : { from, to };
 }
 
-/** Whether it dials the TLS ports. */
+/** Whether the consumer dials the TLS ports. */
 export function isSecure(consumer: ConsumerArgs, source: ClientPorts): boolean {
   return consumer.secure === true || usesTls(source);
 }

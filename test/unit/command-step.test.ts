@@ -1,4 +1,4 @@
-/** The user's own commands, and those that undo them. Each one runs by itself. */
+/** Tests the steps that run the user's commands, and their undo. */
 import { commandSteps, userCommand } from "../../core/consumers/steps/command";
 import { CommandFailed, HostUnreachable, UnknownHost } from "../../core/engine/errors";
 import type { UserCommand } from "../../core/host/contract";
@@ -14,7 +14,10 @@ const RESUME = [
 ];
 const consumer = { kind: "toy", name: "toy", writers: { pause: PAUSE, resume: RESUME } };
 
-/** Undoes the first of two pauses, which resumes both. @param fails hosts on which a command fails, and the error */
+/**
+ * Undoes the first of two pauses, which runs both resume commands.
+ * @param fails the error to throw on each failing host
+ */
 async function resumeAll(fails: Readonly<Record<string, Error>>) {
   const [step] = commandSteps({ consumer }, "pause");
   const ran: string[] = [];
@@ -39,7 +42,7 @@ async function resumeAll(fails: Readonly<Record<string, Error>>) {
   return { ran, said, failed };
 }
 
-test("every command runs, also where one fails, and the failure is told", async () => {
+test("the undo runs every resume command even if one fails, and reports the failure", async () => {
   const gone = new HostUnreachable("ck2", { code: "ssh-unreachable", reason: "no route", fix: "Start it." });
   expect(await resumeAll({ ck2: gone })).toEqual({
     ran: ["resume on ck1"],
@@ -50,7 +53,7 @@ test("every command runs, also where one fails, and the failure is told", async 
   expect(await resumeAll({ ck1: refused })).toMatchObject({ ran: ["resume on ck2"], failed: refused });
 });
 
-test("on a host that was removed from the arguments it is not run, and that is no failure", async () => {
+test("a command for a host that was removed from the arguments is skipped without failing", async () => {
   expect(await resumeAll({ ck2: new UnknownHost("ck2", ["ck1"]) })).toEqual({
     ran: ["resume on ck1"],
     said: ["not run, ck2 was removed from the arguments: resume"],
@@ -58,12 +61,12 @@ test("on a host that was removed from the arguments it is not run, and that is n
   });
 });
 
-test("a bug of ours is not held back", async () => {
+test("an unexpected error is rethrown immediately", async () => {
   const bug = new Error("undefined is not a function");
   expect(await resumeAll({ ck2: bug })).toEqual({ ran: [], said: [], failed: bug });
 });
 
-test("a step names its command, and holds none", () => {
+test("a step refers to its command by index, and does not store the command's text", () => {
   expect(commandSteps({ consumer }, "resume").map(({ host, params, role }) => [host, role, params])).toEqual([
     ["ck2", "resume", { consumer: "toy", list: "resume", index: 0 }],
     ["ck1", "resume", { consumer: "toy", list: "resume", index: 1 }],

@@ -1,4 +1,4 @@
-/** A consumer between two ensembles of one server each, for tests of its plans and steps. */
+/** Fixtures for testing a consumer's plans and steps, with one server in each ensemble. */
 import type { Between, ConsumerArgs, Past } from "../../core/consumers/driver";
 import type { ActiveSide } from "../../core/engine/operation";
 import type { Route } from "../../core/engine/route";
@@ -12,7 +12,7 @@ export function ensembleAt(side: ActiveSide, address: string): Ensemble {
 
 const [SOURCE, TARGET] = [ensembleAt("source", "10.0.0.11"), ensembleAt("target", "10.0.0.21")];
 
-/** A snapshot of the whole ensemble, unless `route` says something else. */
+/** The move defaults to a migration of the whole ensemble by snapshot. `route` overrides any part of that. */
 export function moving<Args>(consumer: Args, route: Partial<Route> = {}): Between<Args> & { route: Route } {
   const { to = "target" } = route;
   return {
@@ -24,7 +24,7 @@ export function moving<Args>(consumer: Args, route: Partial<Route> = {}): Betwee
 
 export const NEVER_MOVED: Past = { worked: { on: "source" }, lastDone: () => undefined };
 
-/** Fake hosts, and the arguments that the steps of that move name. */
+/** Returns a runtime with fake hosts that resolves the consumer and the ensembles of the given move. */
 export function runtimeOf(
   { consumer, from, to }: Between<ConsumerArgs>,
   hosts: readonly string[],

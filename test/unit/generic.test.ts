@@ -1,4 +1,4 @@
-/** The generic consumer on a fake host: what it refuses, in which order it acts, and what counts as restarted. */
+/** Tests the generic consumer on a fake host: what it refuses, the order of its steps, and what counts as a restart. */
 import { diffsOf, loadFiles } from "../../core/consumers/config-files";
 import type { ConsumerMove } from "../../core/consumers/driver";
 import { consumerHandlers, declaredBy } from "../../core/consumers/drivers";
@@ -35,7 +35,7 @@ function scene(quorum: string, { peers = [OLD], args = {}, route = {} } = {}) {
   const runtime = runtimeOf(move, ["app1", "zk-old1"]);
   const host = runtime.host("app1");
   const commands = host.userCommands;
-  /** What each command does. */
+  /** The side effect of each user command, keyed by the command's text. */
   const effects: Record<string, () => void> = {};
   host.files.set(PATH, Buffer.from(site(quorum)));
   fakeSockets(host, { peers });
@@ -107,7 +107,7 @@ describe("the preview", () => {
   });
 });
 
-describe("the order", () => {
+describe("the order of the steps", () => {
   const ids = (stages: readonly Stage[]) =>
     stages.map(({ steps }) => steps.map(({ id }) => id.replace(" app ", " ")).join(", "));
   function planned(args: object, route: Partial<Route>, more: Pick<ConsumerMove, "past"> = {}) {
@@ -120,7 +120,7 @@ describe("the order", () => {
   }
   const AT_ONCE = ["edit a, edit b", "restart a, restart b", "healthy a, healthy b"];
 
-  test("one by one only while the old ensemble is stopped", () => {
+  test("restarts the hosts one by one only while the old ensemble is stopped", () => {
     expect(planned({}, {})).toEqual(["edit a, edit b", "restart a", "healthy a", "restart b", "healthy b"]);
     expect(planned({ rollout: "allAtOnce" }, {})).toEqual(AT_ONCE);
     expect(planned({}, { fromKeepsServing: true })).toEqual([
@@ -130,7 +130,7 @@ describe("the order", () => {
     ]);
   });
 
-  test("stopped if the user wants it, or if a host may join an ensemble that is not verified yet", () => {
+  test("stops all hosts if the user asks for it, or if a host might join an unverified ensemble", () => {
     expect(planned({ fence: "stopped" }, {})).toEqual(["stop a, stop b", ...AT_ONCE]);
     const past = { ...NEVER_MOVED, fencedBy: "run-1" };
     expect(planned({}, { to: "source" }, { past })).toEqual(["stop a, stop b", ...AT_ONCE]);
@@ -152,7 +152,7 @@ describe("the steps", () => {
     await expect(apply("generic.restart")).rejects.toMatchObject({ code: "service-not-reconnected" });
   });
 
-  test("a reload that works needs no restart, and one that fails is followed by it", async () => {
+  test("restarts the service only if the reload fails", async () => {
     for (const works of [true, false]) {
       const { apply, commands, effects, peers } = scene(NEW, { peers: [], args: { reload: "reload it" } });
       effects["restart it"] = () => peers.push(NEW);
@@ -173,7 +173,7 @@ describe("the steps", () => {
     });
   });
 
-  test("a journal cannot have the consumer's command run on another host", async () => {
+  test("a forged journal cannot run the consumer's command on another host", async () => {
     const { stepOf, runtime } = scene(OLD, { args: { fence: "stopped" } });
     const forged = { ...stepOf("generic.stop"), host: "zk-old1" };
     await expect(consumerHandlers[forged.kind]!.apply(contextOf(forged, runtime))).rejects.toThrow(

@@ -1,4 +1,7 @@
-/** A ClickHouse replica set as a consumer of ZooKeeper: where its configuration is and how to query it. */
+/**
+ * The arguments of a ClickHouse consumer: where its configuration is, how to control its servers, and how to query
+ * them.
+ */
 import { z } from "zod";
 import { absolutePath, port, secretText, serviceCommand, shortName } from "../../arguments/fields";
 import { hostsSchema } from "../../arguments/hosts";
@@ -32,11 +35,13 @@ export const clickhouseSchema = z
       .default("systemctl stop clickhouse-server")
       .describe("the command that stops a server on its own host"),
     /**
-     * What the servers do while no ensemble serves them. `readOnly`: they go on answering SELECTs. `stopped`: they are
-     * stopped before their ensemble is. A server that has lost its ensemble takes up to 5 s longer to stop, since its
-     * DDLWorker sleeps that long between two tries to reconnect. If the server must be restarted anyway, those seconds
-     * add to the write pause. With the migration's fence `consumersOnly`, the firewall keeps a server from its ensemble.
-     * Before version 20.10, or where that cannot be done, the server is stopped.
+     * What the servers do while no ensemble serves them: `readOnly` keeps answering SELECTs, and `stopped` stops the
+     * servers before their ensemble. A server that has lost its ensemble takes up to 5 s longer to stop, because its
+     * DDLWorker sleeps that long between reconnection attempts. If the server must be restarted anyway, those seconds
+     * add to the write pause.
+     *
+     * With the migration's fence `consumersOnly`, the firewall blocks a server from its ensemble. Before version 20.10,
+     * or if the firewall cannot be used, the server is stopped instead.
      */
     fence: z
       .enum(["readOnly", "stopped"])
@@ -65,7 +70,7 @@ export const clickhouseSchema = z
           .default(false)
           .describe("for https, whether any certificate is accepted")
           .meta(CORRECTABLE),
-        user: z.string().default("default").describe("the user that asks").meta(CORRECTABLE),
+        user: z.string().default("default").describe("the user that runs the queries").meta(CORRECTABLE),
         password: secretText
           .optional()
           .describe("that user's password")
@@ -81,7 +86,7 @@ export const clickhouseSchema = z
           .string()
           .regex(/^[\w.-]+$/, "the name of a cluster in remote_servers")
           .optional()
-          .describe("the cluster on which the canary tries distributed DDL (if it is left out, it does not)"),
+          .describe("the cluster on which the canary tests distributed DDL (not tested if it is left out)"),
       })
       .refine(
         ({ https, caFile, serverName, insecureSkipVerify }) =>
@@ -89,7 +94,7 @@ export const clickhouseSchema = z
         { path: ["https"], error: "true, since caFile, serverName or insecureSkipVerify is set" },
       )
       .prefault({})
-      .describe("how ClickHouse is asked"),
+      .describe("how ClickHouse is queried"),
     canary: z
       .boolean()
       .default(true)

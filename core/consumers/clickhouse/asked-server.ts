@@ -1,4 +1,4 @@
-/** The ClickHouse server that is queried. */
+/** Builds the connection settings for querying a ClickHouse server from the consumer's arguments. */
 import { readFileSync } from "node:fs";
 import { Refusal } from "../../engine/errors";
 import type { Host } from "../../host/contract";
@@ -14,7 +14,7 @@ export function serverOf(on: { readonly host: Host; readonly consumer: ClickHous
   return { host: on.host, port: portOf(on.consumer), user, password, tls: https ? tlsOf(query) : undefined };
 }
 
-/** Of HTTP or HTTPS. The server listens on it while it runs. */
+/** The port of the HTTP or HTTPS interface, which is open whenever the server runs. */
 export function portOf({ query: { port, https } }: ClickHouseArgs): number {
   return port ?? (https ? 8443 : 8123);
 }

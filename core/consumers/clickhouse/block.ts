@@ -1,9 +1,9 @@
 /**
- * Rules in a host's firewall that keep ClickHouse from an ensemble. The server goes on answering SELECTs, and its inserts
- * wait as if that ensemble were stopped.
+ * Firewall rules that cut a ClickHouse server off from an ensemble. The server keeps answering SELECTs, and its inserts
+ * wait as if the ensemble were stopped.
  *
- * The rules apply only to the user that ClickHouse runs as, so other programs on the host still reach the ensemble. They
- * are gone after a reboot.
+ * The rules match only the user that ClickHouse runs as, so other programs on the host still reach the ensemble. The
+ * rules do not survive a reboot.
  */
 import { createHash } from "node:crypto";
 import { isIP } from "node:net";
@@ -17,7 +17,7 @@ import type { Rule, Ruleset } from "../../host/firewall/ruleset";
 import { splitServer } from "../../host/addresses";
 import { aliasesOn, LOOPBACK } from "../connected";
 
-/** The rules for one consumer and one ensemble. */
+/** Identifies the rules that block one consumer from one ensemble on one host. */
 export interface Block {
   readonly host: Host;
   readonly migration: string;
@@ -25,7 +25,7 @@ export interface Block {
   readonly side: ActiveSide;
 }
 
-/** The user that ClickHouse runs as, or why the firewall cannot keep it from an ensemble. */
+/** The uid that ClickHouse runs as, or the reason why the firewall cannot block the server. */
 export type Blockable = { readonly uid: number } | { readonly whyNot: string };
 
 export async function observeBlockable(server: Endpoint<Host>): Promise<Blockable> {
@@ -50,7 +50,7 @@ export async function observeBlockable(server: Endpoint<Host>): Promise<Blockabl
   }
 }
 
-/** @param servers `host:port` each */
+/** @param servers the `host:port` of each ZooKeeper server to block */
 export async function addBlock(block: Block, uid: number, servers: readonly string[]): Promise<void> {
   const { host } = block;
   const aliases = new Set(servers.flatMap(await aliasesOn(host, servers)));

@@ -1,9 +1,10 @@
 /**
- * Checks that ClickHouse and ZooKeeper work together. It creates a replicated table on every replica, inserts on one,
- * reads on all, drops a partition and a column, and drops the table. If a cluster is named, it also tries distributed
- * DDL, whose queue is in ZooKeeper.
+ * Checks that ClickHouse and ZooKeeper work together. The canary creates a replicated table on every replica, inserts
+ * on one replica, reads on all, drops a partition and a column, and drops the table. If a cluster is named, the canary
+ * also tests distributed DDL, whose queue is in ZooKeeper.
  *
- * It can run again at once after a kill. Each try has a table of its own, and first drops those of earlier tries.
+ * The canary can be rerun immediately after a crash: each attempt has its own table, and first drops the tables of
+ * earlier attempts.
  */
 import { randomBytes } from "node:crypto";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
@@ -16,11 +17,11 @@ const TIMEOUT_MS = 60_000;
 
 export interface CanaryOptions {
   readonly database: string;
-  /** Cluster for distributed DDL. If it is missing, distributed DDL is not tried. */
+  /** The cluster on which to test distributed DDL. Without a cluster, that test is skipped. */
   readonly cluster?: string;
-  /** ClickHouse's name for the ensemble to use. @default the main one */
+  /** ClickHouse's name for the ensemble to use. @default the main ensemble */
   readonly ensemble?: string;
-  /** Is part of the table's name, so that no table of another migration is dropped. */
+  /** The migration's name goes into the table name, so that the canary never drops another migration's table. */
   readonly migration: string;
 }
 
@@ -29,7 +30,7 @@ const REPLICATED = "Replicated";
 
 interface Replica {
   readonly server: ClickHouseServer;
-  /** Of the database. */
+  /** The engine of the canary's database on this server. */
   readonly engine: string;
 }
 
@@ -51,10 +52,11 @@ export async function runCanary(
   await dropAll();
   const table = { database, name: `${prefix}${randomBytes(4).toString("hex")}` };
   const found = await exercise(replicas, table, options).catch(async (error: unknown) => {
-    // A statement waits for a replica that is gone. Otherwise the first error has the cause.
+    // A statement times out if a replica is unreachable, so report the unreachable host if there is one. Otherwise the
+    // original error is the cause.
     const [answers] = await Promise.allSettled([
       Promise.all(servers.map((server) => query(server, "SELECT 1"))),
-      // What is left is dropped by the next try.
+      // If this cleanup fails, the next attempt drops the remaining tables.
       dropAll(),
     ]);
     throw answers.status === "rejected" && answers.reason instanceof HostUnreachable ? answers.reason : error;
@@ -63,7 +65,7 @@ export async function runCanary(
   return found;
 }
 
-/** Undefined if there is no such database. */
+/** Returns undefined if the database does not exist. */
 export async function readEngine(server: ClickHouseServer, database: string): Promise<string | undefined> {
   return (
     await query(server, `SELECT engine FROM system.databases WHERE name = ${literal(database)}`)
@@ -78,7 +80,7 @@ async function exercise(
   const name = `${table.database}.${table.name}`;
   await onEach(replicas, ({ server, engine }) => {
     const path = `${ensemble === MAIN ? "" : `${ensemble}:`}/clickhouse/${table.name}`;
-    // A Replicated database refuses a path of ours.
+    // A Replicated database rejects an explicit ZooKeeper path.
     const where = engine === REPLICATED ? "" : `(${literal(path)}, ${literal(server.host.name)})`;
     const sql = `(day Date, id UInt64, spare UInt8) ENGINE = ReplicatedMergeTree${where} PARTITION BY toYYYYMM(day) ORDER BY id`;
     return query(server, `CREATE TABLE IF NOT EXISTS ${name} ${sql}`, TIMEOUT_MS);
@@ -92,7 +94,8 @@ async function exercise(
     await expectCount(members, name, 1);
   }
   const leaders = shards.map(({ leader }) => leader);
-  // In a Replicated database with two shards, this took 50 s. Its queue has carried the CREATE already.
+  // Skip DROP COLUMN in a Replicated database, where it took 50 s with two shards. CREATE TABLE has already exercised
+  // that database's DDL queue.
   const altering = replicas.some(({ engine }) => engine === REPLICATED) ? [] : leaders;
   for (const leader of altering) await query(leader, `ALTER TABLE ${name} DROP COLUMN spare`, TIMEOUT_MS);
   if (cluster !== undefined) await tryDistributed(replicas, `${name}_ddl`, cluster);
@@ -105,7 +108,10 @@ async function exercise(
   };
 }
 
-/** At the same time. But replicas of a Replicated database take turns, since the first does the work of the others. */
+/**
+ * Runs the action on all replicas concurrently. Replicas of a Replicated database run one at a time instead, because
+ * the first replica's statement also takes effect on the others.
+ */
 async function onEach(
   replicas: readonly Replica[],
   act: (replica: Replica) => Promise<unknown>,
@@ -115,7 +121,7 @@ async function onEach(
   for (const one of settled) if (one.status === "rejected") throw one.reason;
 }
 
-/** Drops the tables whose names begin so. */
+/** Drops the tables whose names start with `name`. */
 async function dropTables({ server, engine }: Replica, { database, name }: Table): Promise<void> {
   const sql = `SELECT name FROM system.tables WHERE database = ${literal(database)} AND match(name, '^${name}[0-9a-z_]+$')`;
   for (const [table] of await query(server, sql))
@@ -123,8 +129,8 @@ async function dropTables({ server, engine }: Replica, { database, name }: Table
 }
 
 /**
- * Without SYNC, a table's znodes stay for 8 minutes (`database_atomic_delay_before_drop_table_sec`). Versions that have
- * only the engine Ordinary do not know that word.
+ * Without SYNC, a dropped table's znodes remain for 8 minutes (`database_atomic_delay_before_drop_table_sec`). Versions
+ * that only have the Ordinary engine do not support the keyword.
  */
 function syncFor(engine: string): string {
   return engine === "Ordinary" ? "" : " SYNC";
@@ -136,8 +142,9 @@ interface Shard {
 }
 
 /**
- * Groups the servers by the table's path in ZooKeeper: a Replicated database has one for each shard. Before 20.6, only
- * one replica leads. Any other forwards DROP PARTITION to it, as the user `default` without a password.
+ * Groups the servers by the table's ZooKeeper path, because a Replicated database has one path per shard, and finds
+ * each group's leader. Before 20.6 only one replica leads, and the other replicas forward DROP PARTITION to the leader
+ * as the user `default` without a password.
  */
 async function findShards(servers: readonly ClickHouseServer[], { database, name }: Table): Promise<Shard[]> {
   const sql = `SELECT is_leader, zookeeper_path FROM system.replicas WHERE database = '${database}' AND table = '${name}'`;
@@ -161,7 +168,7 @@ async function findShards(servers: readonly ClickHouseServer[], { database, name
   );
 }
 
-/** Every host of the cluster must run the statement. If one does not, the server's error names it. */
+/** Every host of the cluster must run the statement. ClickHouse's own error names any host that does not. */
 async function tryDistributed(replicas: readonly Replica[], table: string, cluster: string): Promise<void> {
   const [first] = replicas;
   if (!first) return;
@@ -169,7 +176,7 @@ async function tryDistributed(replicas: readonly Replica[], table: string, clust
     query(first.server, `${verb} ${table} ON CLUSTER '${cluster}'${rest}`, TIMEOUT_MS);
   const drop = () => onCluster("DROP TABLE IF EXISTS", syncFor(first.engine));
   await drop();
-  // It allows no CREATE TABLE … ON CLUSTER. But the DROP has gone through the queue.
+  // A Replicated database rejects CREATE TABLE … ON CLUSTER, but the DROP above has already exercised the queue.
   if (first.engine === REPLICATED) return;
   try {
     await onCluster("CREATE TABLE", " (id UInt8) ENGINE = Memory");

@@ -1,6 +1,7 @@
 /**
- * Compares what a ClickHouse server uses with the files that would be edited. Every ensemble that names the source must
- * come whole from one place in one file. Otherwise the edit would leave some nodes behind, or have no effect. Pure.
+ * Compares the configuration that a ClickHouse server has loaded with the files that would be edited. All nodes of an
+ * ensemble that names the source must come from a single element in a single file. Otherwise the edit would miss some
+ * nodes, or have no effect. Pure.
  */
 import { EditError } from "../../editors/errors";
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
@@ -10,13 +11,14 @@ import type { ClickHouseArgs } from "./args";
 import { elementOf, ensembleOf } from "./loaded";
 import type { Preflight } from "./observe";
 
-/** One server. */
 export interface Configured {
   readonly name: string;
   readonly configuration: Configuration;
 }
 
-/** What keeps the nodes from being written. This counts in both directions, however the server is. */
+/**
+ * Finds the problems that prevent writing the nodes. Applies to migrations and rollbacks, whatever the server's health.
+ */
 export function checkEditable({ name, configuration }: Configured): Problem[] {
   return configuration.edited.flatMap(({ path, content, elements }) => {
     if (!content) return [missing(`${name}:${path}`)];
@@ -24,13 +26,13 @@ export function checkEditable({ name, configuration }: Configured): Problem[] {
   });
 }
 
-/** For a server whose files name neither ensemble. */
+/** Explains why none of a server's files names an ensemble of the migration. */
 export function noPlace({ name, configuration: { loaded, files } }: Configured, side: string): Problem {
   if (!loaded) {
     return {
       code: "clickhouse-nodes-not-found",
       where: name,
-      found: `a server that does not tell its configuration, and no server of the ${side} in ${files.map(({ path }) => path).join(", ")}`,
+      found: `a server that does not report its configuration, and no server of the ${side} in ${files.map(({ path }) => path).join(", ")}`,
       expected: "the file that holds the ZooKeeper nodes",
       fix: "Start ClickHouse, or set configPath and element.",
     };
@@ -50,7 +52,7 @@ export function noPlace({ name, configuration: { loaded, files } }: Configured, 
 
 const ADDRESS_ADVICE = "If it is the same server, set its address to the one that ClickHouse uses.";
 
-/** A reload takes all files or none, and a server does not start with a broken one. */
+/** Every file must parse, because a reload is all-or-nothing and a server does not start with a broken file. */
 export function checkFiles({ name, configuration }: Configured, { unloaded }: Preflight): Problem[] {
   if (!configuration.loaded) return [];
   const isEdited = ({ path }: ParsedFile) => configuration.edited.some((one) => one.path === path);
@@ -75,13 +77,16 @@ export function checkFiles({ name, configuration }: Configured, { unloaded }: Pr
   );
 }
 
-/** Before a move to the target: the server works with the source, and the edit will move all that does. */
+/**
+ * Checks, before a migration, that the server uses the source and that the edit covers every reference to the source.
+ */
 export function checkUsesSource(server: Configured, preflight: Preflight): Problem[] {
   const { name, configuration } = server;
   const { loaded, unread, sidesOf } = configuration;
   if (!loaded) return unread instanceof Refusal ? [...unread.problems] : [];
   const { sessions, unconnected, aliased } = preflight;
-  // `hide_in_preprocessed` takes an ensemble out of the loaded configuration. Its session still shows it.
+  // `hide_in_preprocessed` removes an ensemble from the loaded configuration, but the server's sessions still reveal
+  // it.
   const hidden = sessions.filter(({ ensemble, isOnFrom }) => isOnFrom && !loaded.ensembles.has(ensemble));
   const moving = new Map([
     ...[...loaded.ensembles].filter(([, nodes]) => sidesOf(nodes).isFrom),
@@ -151,7 +156,10 @@ function checkCovered(
   ];
 }
 
-/** If two files hold the same nodes, these may be loaded twice. Editing one file does not change those of the other. */
+/**
+ * Returns the loaded nodes that the file does not account for. Duplicates count, because two files with the same nodes
+ * may both be loaded, and editing one file leaves the other's nodes in place.
+ */
 function surplusOf(loaded: readonly Node[], nodes: readonly Node[]): Node[] {
   const expected = serversOf(nodes);
   return loaded.filter((node) => {
@@ -161,7 +169,7 @@ function surplusOf(loaded: readonly Node[], nodes: readonly Node[]): Node[] {
   });
 }
 
-/** `configPath` and `element` must name a place that ClickHouse has loaded, and that is edited. */
+/** `configPath` and `element` must name a location that ClickHouse has loaded and that the migration edits. */
 export function checkClaims(
   { name, configuration: { loaded, edited, files } }: Configured,
   { configPath, element }: ClickHouseArgs,

@@ -1,4 +1,4 @@
-/** The reasons not to move a ClickHouse replica set. Pure. */
+/** Preflight checks for a ClickHouse replica set. Pure. */
 import { isDeepStrictEqual } from "node:util";
 import { isRollback, type Between } from "../driver";
 import type { Problem } from "../../engine/errors";
@@ -69,14 +69,14 @@ function checkServer(
   const files = [
     ...checkEditable(configured),
     ...changedIn(configuration, move).flatMap((path) => server.obstacles?.get(path) ?? []),
-    // A rollback of a server that does not work is tried all the same.
+    // A rollback is attempted even if the server is unhealthy.
     ...(preflight && (healthMatters || isWell(server)) ? checkFiles(configured, preflight) : []),
   ];
   const isUnexplained = configuration.edited.length === 0 && uses.length + files.length === 0;
   return [...uses, ...files, ...(isUnexplained ? [noPlace(configured, move.from.side)] : []), ...health];
 }
 
-/** The paths of the edited files, without those that already name the wanted servers. */
+/** Returns the paths of the edited files that do not yet name the destination's servers. */
 function changedIn({ edited, files, sidesOf }: Configuration, { to }: FromTo): string[] {
   const mustChange = (path: string, element: string) => {
     const nodes = files.find((file) => file.path === path)?.elements.get(element) ?? [];

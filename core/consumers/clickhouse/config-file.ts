@@ -1,6 +1,6 @@
 /**
- * Reads and changes the ZooKeeper nodes in a ClickHouse configuration file. ClickHouse loads both XML and YAML files,
- * and tells them apart by their names. We do the same.
+ * Reads and edits the ZooKeeper nodes in a ClickHouse configuration file. Like ClickHouse, this module tells XML from
+ * YAML by the file extension.
  */
 import type { Edit } from "../../editors/edit";
 import { lineSecrets, xmlSecrets } from "../../editors/secrets";
@@ -21,7 +21,7 @@ export interface Node {
   readonly port: number;
 }
 
-/** Where the nodes are written. */
+/** The file and element that hold a list of ZooKeeper nodes. */
 export interface ConfigLocation {
   readonly path: string;
   /** `zookeeper-servers`, or a path such as `auxiliary_zookeepers/cold`. */
@@ -29,22 +29,22 @@ export interface ConfigLocation {
 }
 
 /**
- * The nodes of each element that has some, by its path below the root.
- * @throws EditError when the file does not parse
+ * Returns the nodes of every element that has any, keyed by the element's path below the root.
+ * @throws EditError if the file does not parse
  */
 export function listNodes(config: Buffer, path: string): ReadonlyMap<string, readonly Node[]> {
   const { text } = decodeText(config);
   return isYaml(path) ? listYamlEnsembles(text) : listEnsembles(text);
 }
 
-/** @throws EditError when the file, or the place in it, cannot be read */
+/** @throws EditError if the file or the element cannot be read */
 function readNodes(config: Buffer, { path, element }: ConfigLocation): Node[] {
   const { text } = decodeText(config);
   const nodes = isYaml(path) ? findYamlEnsemble(text, element) : readZooKeeperNodes(text, element).nodes;
   return nodes.map(({ host, port }) => ({ host, port }));
 }
 
-/** @throws EditError when the nodes cannot be written there */
+/** @throws EditError if the nodes cannot be written to that element */
 export function writeNodes(
   config: Buffer,
   { path, element }: ConfigLocation,
@@ -55,7 +55,7 @@ export function writeNodes(
   return editBytes(config, edit);
 }
 
-/** A file that is edited. */
+/** A configuration file, and the elements in it that the migration edits. */
 export interface EditedConfig {
   readonly path: string;
   /** Absent if the file is gone. */
@@ -78,7 +78,11 @@ export function configFileOf({ path, content, elements }: EditedConfig): ConfigF
 
 export type SidesOf = (nodes: readonly Node[]) => NamedSides;
 
-/** @param nodes all that the function will be asked about */
+/**
+ * Returns a function that reports whether a list of nodes names `from`, `to`, or both. Host names are resolved on
+ * `host`.
+ * @param nodes every node that will be passed to the returned function
+ */
 export async function sidesOfNodes(host: Host, sides: Sides, nodes: readonly Node[]): Promise<SidesOf> {
   const sidesOf = await sidesOn(host, sides, serversOf(nodes));
   return (some) => sidesOf(serversOf(some));
@@ -88,7 +92,7 @@ export function formatNodes(nodes: readonly Node[]): string {
   return serversOf(nodes).join(", ");
 }
 
-/** Each as `host:port`. */
+/** Formats each node as `host:port`. */
 export function serversOf(nodes: readonly Node[]): string[] {
   return nodes.map(({ host, port }) => `${host}:${port}`);
 }

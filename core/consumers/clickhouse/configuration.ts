@@ -1,8 +1,9 @@
 /**
- * Finds the places in a server's files that name an ensemble of the migration. All of them are edited.
+ * Finds every element in a server's configuration files that names an ensemble of the migration. All such elements are
+ * edited.
  *
- * The server tells which files it has loaded. It may be down when it is repointed, so the preflight also leaves a record
- * of the places on the same host. No path comes from the journal.
+ * A running server reports which files it has loaded. Because the server may be down when it is repointed, the
+ * preflight also records the locations on the server's host. No path is ever taken from the journal.
  */
 import { z } from "zod";
 import { EditError } from "../../editors/errors";
@@ -29,21 +30,21 @@ export interface ParsedFile {
   readonly path: string;
   /** Absent if there is no such file. */
   readonly content?: Buffer;
-  /** The nodes of each element that has some, by its path below the root. */
+  /** The nodes of every element that has any, keyed by the element's path below the root. */
   readonly elements: ReadonlyMap<string, readonly Node[]>;
-  /** Why it does not parse. */
+  /** Set if the file does not parse. */
   readonly error?: EditError;
 }
 
 export interface Configuration {
-  /** Absent if it cannot be read. */
+  /** Absent if the server's merged configuration cannot be read. */
   readonly loaded?: Loaded;
-  /** Why not. */
+  /** The reason why `loaded` is absent. */
   readonly unread?: MigrationError;
-  /** The files that the server has loaded, or else the recorded ones. */
+  /** The files that the server has loaded or, if those are unknown, the files recorded by the preflight. */
   readonly files: readonly ParsedFile[];
   readonly edited: readonly EditedConfig[];
-  /** Which ensembles some nodes of these files name, with names resolved on that host. */
+  /** Reports which ensembles a list of nodes from these files names. Host names are resolved on the server's host. */
   readonly sidesOf: SidesOf;
 }
 
@@ -52,7 +53,7 @@ type Search = Omit<HostContext<ClickHouseArgs>, "facts">;
 /** The defaults of `configPath` and `element`. */
 const METRIKA: ConfigLocation = { path: "/etc/clickhouse-server/metrika.xml", element: "zookeeper-servers" };
 
-/** `configPath` and `element` are the user's claims. They count only while the server is down and there is no record. */
+/** The arguments `configPath` and `element` are trusted only if the server is down and no locations were recorded. */
 export async function readConfiguration(search: Search): Promise<Configuration> {
   const { host } = search;
   const { migration } = search.runtime;
@@ -72,7 +73,7 @@ export async function readConfiguration(search: Search): Promise<Configuration> 
       return isTo || isFrom ? [{ path: file.path, element: name }] : [];
     }),
   );
-  // A place that we know stays ours if its file is damaged, or if somebody has put other servers into every place.
+  // Keep editing a known location if its file is damaged, or if no element names either ensemble any more.
   const changed = known.filter(
     (one) => named.length === 0 || files.some((file) => file.path === one.path && isLost(file)),
   );
@@ -123,7 +124,7 @@ export async function writeRecord(search: Search, edited: readonly EditedConfig[
   await host.writeFile(recordOf(search), `${JSON.stringify(places)}\n`, { mode: "0600" });
 }
 
-/** A damaged record counts as none. The next preflight writes it again. */
+/** A damaged record is treated as missing, and the next preflight rewrites it. */
 async function readRecord(search: Search): Promise<ConfigLocation[] | undefined> {
   const file = await search.host.readFile(recordOf(search));
   try {

@@ -51,7 +51,7 @@ export const clickhouse = {
 function describeImpact(move: Move): string[] {
   const { fence, writers } = move.consumer;
   const servers = serversIn(move);
-  // Whether the servers must be kept from an ensemble that serves.
+  // Servers must be blocked or stopped if an ensemble that they could write to is serving during the move.
   const isKeptOut = isShared(move.route) || mayJoin(move);
   if (fence === "stopped") return ["inserts and SELECTs fail while writes are paused"];
   const stopped = servers.filter(({ blockable }) => isKeptOut && !(blockable && "uid" in blockable));

@@ -1,4 +1,4 @@
-/** The state of a server's replicated tables: what is wrong with them, and which replicas they have. */
+/** Reads the state of a server's replicated tables, and explains their problems. */
 import type { Problem, MigrationError } from "../../engine/errors";
 import { HostUnreachable } from "../../engine/errors";
 import { DialFailed } from "../../host/contract";
@@ -19,8 +19,9 @@ export interface ReplicaFacts {
 }
 
 /**
- * The replicated tables that the server has.
- * @param staying names of its ensembles that do not move. Their tables are left out, if this version tells which they are.
+ * Lists the server's replicated tables.
+ * @param staying names of the ensembles that do not move. Their tables are omitted if the version has the column
+ * `zookeeper_name`.
  */
 export async function readReplicas(
   server: ClickHouseServer,
@@ -44,9 +45,9 @@ export async function readReplicas(
 }
 
 /**
- * `system.replicas` leaves out the tables that the user may not see, without an error. Only a user who may see all
- * tables may ask for one in a database that does not exist.
- * @throws QueryFailed for any other user
+ * Verifies that the user can see all tables, because `system.replicas` silently omits the others. The probe asks for a
+ * table in a nonexistent database, which requires a global grant.
+ * @throws QueryFailed if the user lacks that grant
  */
 export async function checkSeesAllTables(server: ClickHouseServer): Promise<void> {
   try {
@@ -58,7 +59,9 @@ export async function checkSeesAllTables(server: ClickHouseServer): Promise<void
 
 type Trouble = Pick<Problem, "code" | "found" | "fix">;
 
-/** What is wrong with the replicated tables, and what to do about it. Tables with the same problem count once. */
+/**
+ * Lists the problems of the replicated tables, with a fix for each. Tables with the same problem are reported together.
+ */
 export function problemsOf(replicas: readonly ReplicaFacts[]): Trouble[] {
   const byProblem = new Map<string, { tables: string[]; first: Trouble }>();
   for (const replica of replicas) {
@@ -82,7 +85,7 @@ function problemOf({ table, isReadonly, isExpired, active, total }: ReplicaFacts
   if (isReadonly) return { code: "clickhouse-table-read-only", found: "is read-only", fix: repair };
   if (isExpired)
     return { code: "clickhouse-session-lost", found: "has lost its ZooKeeper session", fix: repair };
-  // A server that has just been started shows no replicas until it has asked ZooKeeper for them.
+  // A freshly started server reports zero replicas until it has queried ZooKeeper.
   if (active === total && total > 0) return undefined;
   return {
     code: "clickhouse-replica-inactive",
@@ -93,9 +96,9 @@ function problemOf({ table, isReadonly, isExpired, active, total }: ReplicaFacts
   };
 }
 
-/** Why a server could not be asked, and what to do about it. */
+/** Why a server could not be queried, and how to fix that. */
 export interface Silence extends Trouble {
-  /** Whether it may soon answer by itself, for example because it has just been started. */
+  /** Whether the problem may resolve itself, for example because the server is still starting. */
   readonly mayPass: boolean;
 }
 

@@ -1,18 +1,21 @@
 /**
- * Says what ClickHouse's clients will notice, from the servers' own settings and query logs.
+ * Predicts the impact of the write pause on ClickHouse's clients, from the servers' settings and query logs.
  *
- * An insert that cannot reach ZooKeeper waits and is retried by the server. Statements that depend on one session cannot
- * be made safe from outside, since the session always ends. Only those need `writers.pause`.
+ * The server retries an insert that cannot reach ZooKeeper. Statements that depend on a single session cannot be
+ * protected, because the session always ends. Only those statements need `writers.pause`.
  */
 import { MigrationError } from "../../engine/errors";
 import { query, QueryFailed, type ClickHouseServer } from "./query";
 
 export interface Impact {
-  /** The settings of `query.user`, by name. They are those of the default profile, unless that user has others. */
+  /** The settings of `query.user`, by name. They come from the default profile unless the user overrides them. */
   readonly settings: ReadonlyMap<string, number>;
-  /** Profiles, users and roles with another number of retries. Or why that cannot be read. */
+  /** The profiles, users and roles that override the number of retries, or the reason why they cannot be read. */
   readonly profiles: readonly { readonly name: string; readonly retries: number }[] | string;
-  /** The users that have sent each kind of statement at risk, since yesterday. Or why that cannot be read. */
+  /**
+   * For each kind of at-risk statement, the users that have sent it since yesterday; or the reason why the log cannot
+   * be read.
+   */
   readonly atRisk: ReadonlyMap<string, readonly string[]> | string;
 }
 
@@ -26,7 +29,7 @@ const NO_TABLE = "there is none";
 const AT_RISK: Readonly<Record<string, string>> = {
   "quorum inserts": "query_kind = 'Insert' AND Settings['insert_quorum'] NOT IN ('', '0', '1')",
   "inserts without retries": `query_kind = 'Insert' AND Settings['${RETRIES}'] = '0'`,
-  // Each host runs such a statement with this comment, also in a Replicated database.
+  // Each host prefixes a distributed DDL statement with this comment, also in a Replicated database.
   "ON CLUSTER": "startsWith(query, '/* ddl_entry=')",
   "ALTER of replicated tables":
     "query_kind = 'Alter' AND hasAny(tables, (SELECT groupArray(concat(database, '.', table)) FROM system.replicas))",
@@ -35,7 +38,7 @@ const AT_RISK: Readonly<Record<string, string>> = {
     "AND (SELECT count() FROM system.user_directories WHERE type = 'replicated') > 0",
 };
 
-/** Only for a version that retries inserts. */
+/** Requires a ClickHouse version that retries inserts. */
 export async function observeImpact(server: ClickHouseServer): Promise<Impact> {
   const names = [RETRIES, FIRST_BACKOFF, MAX_BACKOFF, ASYNC_TIMEOUT].map((name) => `'${name}'`).join(", ");
   const [settings, profiles, atRisk] = await Promise.all([
@@ -78,8 +81,8 @@ async function orWhyNot<T>(asked: Promise<T>): Promise<T | string> {
 }
 
 /**
- * @param impacts by host
- * @param pauses whether the user has commands that pause the writers
+ * @param impacts keyed by host name
+ * @param pauses whether the consumer has `writers.pause` commands
  */
 export function formatImpact(impacts: ReadonlyMap<string, Impact>, pauses: boolean): string[] {
   const all = [...impacts.values()];
@@ -100,7 +103,7 @@ function formatWait(all: readonly Impact[]): string {
   return `inserts wait and do not fail, for up to ${seconds} s${async}, if their clients wait as long`;
 }
 
-/** Seconds that an insert waits in all. The backoff doubles up to its limit (ZooKeeperRetriesControl). */
+/** The total time for which an insert is retried. The backoff doubles up to its limit (ZooKeeperRetriesControl). */
 function waitOf({ settings }: Impact, retries: number): number {
   const limit = settings.get(MAX_BACKOFF) ?? 0;
   let [backoff, total, left] = [settings.get(FIRST_BACKOFF) ?? 0, 0, retries];

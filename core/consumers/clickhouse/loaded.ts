@@ -1,8 +1,9 @@
 /**
- * Asks a ClickHouse server what it uses.
+ * Queries a ClickHouse server for its effective ZooKeeper configuration and sessions.
  *
- * ClickHouse merges config.xml, everything in config.d and the file of `include_from`. It keeps the result in the folder
- * preprocessed_configs of its data folder (ConfigProcessor). That shows what it has read. Its sessions show what it uses.
+ * ClickHouse merges config.xml, everything in config.d and the `include_from` file, and saves the result in
+ * preprocessed_configs under its data directory (ConfigProcessor). That file shows what the server has read, while the
+ * sessions show which ZooKeeper servers are in use.
  */
 import { EditError } from "../../editors/errors";
 import { decodeText } from "../../editors/text";
@@ -14,11 +15,14 @@ import type { Node } from "./config-file";
 import { ifKnown, query, type ClickHouseServer } from "./query";
 
 export interface Loaded {
-  /** Nodes of each ensemble, by ClickHouse's name for it: {@link MAIN}, or the name of an auxiliary one. */
+  /**
+   * The nodes of each ensemble, keyed by ClickHouse's name for the ensemble: {@link MAIN_ENSEMBLE} or an auxiliary
+   * name.
+   */
   readonly ensembles: ReadonlyMap<string, readonly Node[]>;
-  /** The znode below which the server works in each of these ensembles: its `<root>`, or `/`. */
+  /** The server's root znode in each ensemble: the `<root>` setting, or `/`. */
   readonly roots: ReadonlyMap<string, string>;
-  /** The files that were merged. The main one is the first. */
+  /** The files that were merged, starting with the main configuration. */
   readonly files: readonly string[];
 }
 
@@ -27,12 +31,15 @@ export const MAIN = "default";
 
 const AUXILIARY = "auxiliary_zookeepers/";
 
-/** The element in which ClickHouse looks for the ensemble of that name. */
+/** Returns the path of the element that configures the named ensemble. */
 export function elementOf(ensemble: string): string {
   return ensemble === MAIN ? "zookeeper" : `${AUXILIARY}${ensemble}`;
 }
 
-/** The reverse. Undefined for any other element: ClickHouse uses that only where `incl` names it. */
+/**
+ * The inverse of {@link toElementPath}. Returns undefined for other elements, which ClickHouse uses only through
+ * `incl`.
+ */
 export function ensembleOf(element: string): string | undefined {
   if (element === elementOf(MAIN)) return MAIN;
   return element.startsWith(AUXILIARY) ? element.slice(AUXILIARY.length) : undefined;
@@ -42,14 +49,14 @@ export function ensembleOf(element: string): string | undefined {
 const REWRITE_TIMEOUT_MS = 2_000;
 
 /**
- * @param dataFolder with a trailing slash. By default the server is asked for it.
+ * @param dataDirectory with a trailing slash; by default, the server is queried for the path
  * @throws MigrationError if the server does not answer; Refusal if the merged configuration stays unreadable
  */
 export async function readLoaded(server: ClickHouseServer, dataFolder?: string): Promise<Loaded> {
-  const folder = `${dataFolder ?? (await readDataFolder(server))}preprocessed_configs`;
+  const directory = `${dataFolder ?? (await readDataFolder(server))}preprocessed_configs`;
   const { loaded } = await waitFor(
     async () => {
-      const loaded = await readMerged(server, folder);
+      const loaded = await readMerged(server, directory);
       return { done: !(loaded instanceof Refusal), found: "the merged configuration", loaded };
     },
     { timeoutMs: REWRITE_TIMEOUT_MS },
@@ -58,9 +65,12 @@ export async function readLoaded(server: ClickHouseServer, dataFolder?: string):
   return loaded;
 }
 
-/** @returns a Refusal if the file is incomplete, which may pass @throws Refusal if there is no file */
-async function readMerged({ host }: ClickHouseServer, folder: string): Promise<Loaded | Refusal> {
-  const path = (await host.query(findMergedConfig, { folder })) ?? `${folder}/config.xml`;
+/**
+ * @returns a Refusal if the file is incomplete, which may be temporary
+ * @throws Refusal if the file does not exist
+ */
+async function readMerged({ host }: ClickHouseServer, directory: string): Promise<Loaded | Refusal> {
+  const path = (await host.query(findMergedConfig, { directory })) ?? `${directory}/config.xml`;
   const unreadable = (found: string) =>
     new Refusal([{ code: "clickhouse-config-unreadable", where: `${host.name}:${path}`, found, ...NEEDED }]);
   const file = await host.readFile(path);
@@ -87,7 +97,7 @@ const NEEDED = {
   fix: "Set sudo: true for this host. If ClickHouse runs in a container, its data and configuration need the same paths on the host.",
 };
 
-/** With a slash at its end. `system.disks` came in 19.15. */
+/** Returns the path with a trailing slash. Versions before 19.15 lack `system.disks`. */
 async function readDataFolder(server: ClickHouseServer): Promise<string> {
   const disks = await query(server, "SELECT path FROM system.disks WHERE name = 'default'").catch(ifKnown);
   const rows = disks ?? (await query(server, "SELECT data_path FROM system.databases WHERE name = 'system'"));
@@ -95,7 +105,7 @@ async function readDataFolder(server: ClickHouseServer): Promise<string> {
   return disks ? path : path.replace(/data\/system\/$/, "");
 }
 
-export const findMergedConfig = defineScript<{ folder: string }>(
+export const findMergedConfig = defineScript<{ directory: string }>(
   __dirname,
   "scripts/find-merged-config.sh",
 ).returning(({ stdout }) => stdout.trim() || undefined);
@@ -107,14 +117,16 @@ function filesOf(text: string): string[] {
 }
 
 export interface Session {
-  /** See {@link Loaded.ensembles}. */
+  /** ClickHouse's name for the ensemble, as in {@link LoadedConfig.ensembles}. */
   readonly ensemble: string;
-  /** Where it is connected. The session with an auxiliary ensemble still names its last server once it has expired. */
+  /**
+   * The ZooKeeper server of the session. An expired session with an auxiliary ensemble still reports its last server.
+   */
   readonly node: Node;
 }
 
 /**
- * One for each ensemble that the server has used. The query itself connects to the main ensemble.
+ * Returns one session for each ensemble that the server has used. The query itself connects to the main ensemble.
  * @returns undefined for versions without `system.zookeeper_connection`
  * @throws QueryFailed if the main ensemble does not answer
  */

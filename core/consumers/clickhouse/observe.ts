@@ -1,4 +1,4 @@
-/** Looks at a ClickHouse replica set: its configuration, its version, and the state of its replicas. */
+/** Observes a ClickHouse replica set: its configuration, its version, and the state of its replicas. */
 import { dirname, extname } from "node:path";
 import { namesOf } from "../../arguments/hosts";
 import { connected } from "../connected";
@@ -24,44 +24,44 @@ import { query, QueryFailed, type ClickHouseServer } from "./query";
 import { findUndeclaredReplicas, type UndeclaredReplica } from "./undeclared-replicas";
 import { readVersion, reloadsZooKeeper, retriesInserts } from "./version";
 
-/** A plan that is only shown has only the name. */
+/** What was observed on one server. An offline plan has only `name`. */
 export interface ReplicaServerFacts {
   readonly name: string;
   readonly unreachable?: string;
   readonly configuration?: Configuration;
-  /** What keeps each edited file from being replaced, by its path. */
+  /** The problems that prevent replacing each edited file, keyed by path. */
   readonly obstacles?: ReadonlyMap<string, readonly Problem[]>;
-  /** Version of the running server. If it does not answer, that of the installed binary. */
+  /** The version of the running server or, if the server does not answer, of the installed binary. */
   readonly version?: string;
-  /** ClickHouse's names for its ensembles that name a side of the migration, and for the others. */
+  /** ClickHouse's names for the ensembles that belong to the migration (`moving`) and for all others (`staying`). */
   readonly moving?: readonly string[];
   readonly staying?: readonly string[];
-  /** Its replicated tables that move; undefined when the server does not answer, or was not asked. */
+  /** The replicated tables on the moving ensembles. Undefined if the server did not answer or was not queried. */
   readonly replicas?: readonly ReplicaFacts[];
-  /** Why it does not answer. */
+  /** Set if the server could not be queried. */
   readonly silence?: Silence;
-  /** Before a move, for a version that reloads. */
+  /** Observed only before a move, and only for versions that can reload their ZooKeeper configuration. */
   readonly blockable?: Blockable;
-  /** Before a move of a server that answers, and is not fenced. */
+  /** Observed only before a move, and only if the server answers and is not fenced. */
   readonly preflight?: Preflight;
-  /** The same, for a version that retries inserts. */
+  /** Observed together with `preflight`, but only for versions that retry inserts. */
   readonly impact?: Impact;
 }
 
 export interface Preflight {
   /** Files that the next reload or start would merge, but that are not loaded. */
   readonly unloaded: readonly ParsedFile[];
-  /** The loaded file that `configPath` is, perhaps by a link. Absent if it is none of them. */
+  /** The loaded file that `configPath` refers to, possibly through a link. Absent if no loaded file matches. */
   readonly claimed?: string;
-  /** Each with whether it is on the side that is left. Empty for versions that do not tell. */
+  /** `isOnFrom` marks the sessions with the ensemble `from`. Empty for versions that do not report sessions. */
   readonly sessions: readonly (Session & { readonly isOnFrom: boolean })[];
-  /** Why the server is not shown to work with the side that is left. */
+  /** Set to an explanation if the server's connection to `from` could not be confirmed. */
   readonly unconnected?: string;
-  /** Ensembles that seem to stay, but name a server of the side that is left by another of its addresses. */
+  /** Ensembles that appear unrelated to the migration, but name a server of `from` by an alternative address. */
   readonly aliased: readonly string[];
-  /** Of `query.database`. Absent if there is no such database. */
+  /** The engine of `query.database`. Absent if the database does not exist. */
   readonly engine?: string;
-  /** Those of remote_servers. Read only if `query.cluster` names one. */
+  /** The cluster names in `remote_servers`. Read only if `query.cluster` is set. */
   readonly clusters?: readonly string[];
 }
 
@@ -83,7 +83,7 @@ export async function observeClickHouse(context: Context): Promise<ClickHouseFac
     const replicas = servers[at]?.replicas;
     return replicas ? [{ server, replicas }] : [];
   });
-  // If a server of the set does not answer, nobody can tell which replicas are missing.
+  // Undeclared replicas can only be identified if every declared server answers.
   const canTell = context.operation === "move" && answering.length === servers.length;
   return {
     servers,
@@ -111,7 +111,8 @@ async function observeServer(server: ClickHouseServer, context: Context): Promis
         configuration.edited.map(async ({ path }) => [path, await checkReplace(host, path)] as const),
       ),
       operation === "move" && reloadsZooKeeper(version) ? observeBlockable(server) : undefined,
-      // Writers are paused while a repointing is planned, and that plan does not depend on the tables.
+      // Skip the tables when planning a repointing: the writers are paused, and that plan does not depend on the
+      // tables.
       operation === "repoint" ? {} : askServer(server, known, context),
     ]);
     return { ...known, obstacles: new Map(obstacles), blockable, ...answers };
@@ -183,7 +184,7 @@ async function observePreflight(
   };
 }
 
-/** What ClickHouse merges into its main configuration (ConfigProcessor::getConfigMergeFiles). */
+/** Lists the files that ClickHouse would merge into its main configuration (ConfigProcessor::getConfigMergeFiles). */
 async function listMerged(host: Host, main: string | undefined): Promise<string[]> {
   if (main === undefined) return [];
   const folders = [`${main.slice(0, main.length - extname(main).length)}.d`, `${dirname(main)}/conf.d`];
@@ -223,7 +224,7 @@ async function observeConnection(
       return { sessions: sessions.map((one) => ({ ...one, isOnFrom: sidesOf([one.node]).isFrom })) };
     }
     if (!moving.includes(MAIN)) return { sessions: [] };
-    // A server without replicated tables connects only when it is asked to.
+    // A server without replicated tables connects to ZooKeeper lazily, so force a connection.
     await query(server, "SELECT count() FROM system.zookeeper WHERE path = '/'");
     const { isFrom, found } = await connected(server.host, sides);
     return { sessions: [], unconnected: isFrom ? undefined : `that it is ${found} of the migration` };

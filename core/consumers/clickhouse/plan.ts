@@ -1,15 +1,14 @@
 /**
- * Plans how a ClickHouse replica set is repointed to another ZooKeeper ensemble, and what it does before and after the
- * data moves.
+ * Plans what a ClickHouse replica set does before and after the data moves.
  *
- * Order: edit every file → reload or restart every server → verify → resume the writers. The ensemble that is left stays
- * fenced all the time. So the replica set is never split. A replica on another ensemble would accept inserts that the
- * other replicas never see.
+ * The repointing edits every file, reloads or restarts every server, verifies the tables, and resumes the writers. The
+ * abandoned ensemble stays fenced throughout, so the replica set is never split: a replica on a different ensemble
+ * would accept inserts that the other replicas never see.
  *
- * Since 20.10 a server loads a changed file within 2 s, so the edit is the point of no return. It comes only after the
- * joined ensemble is open: a server that finds it closed stays with the old addresses.
+ * Since 20.10 a server loads a changed file within 2 s, so the edit is the point of no return. The edit must wait until
+ * the destination is open, because a server that fails to connect keeps the old addresses.
  *
- * Pure: facts come from `observe.ts`, steps are run by `engine/execute.ts`.
+ * Pure: facts come from `observe.ts`, and `engine/execute.ts` runs the steps.
  */
 import { namesOf } from "../../arguments/hosts";
 import { isShared } from "../../engine/route";
@@ -31,13 +30,15 @@ import { reloadsZooKeeper } from "./version";
 
 export type Move = ConsumerMove<ClickHouseArgs, ClickHouseFacts>;
 
-/** In an offline plan, nothing is known of their tables. */
+/**
+ * Falls back to earlier facts, or to host names alone, for an offline plan. The state of the tables is then unknown.
+ */
 export function serversIn({ consumer, facts, earlierFacts }: Move): readonly ReplicaServerFacts[] {
   const earlier = earlierFacts?.servers.map((server) => ({ ...server, replicas: undefined }));
   return facts?.servers ?? earlier ?? namesOf(consumer.hosts).map((name) => ({ name }));
 }
 
-/** Tries what the repointing will do, before anything is copied. If this fails, nobody has been fenced yet. */
+/** Rehearses the repointing before any data is copied, so that a failure happens before anything is fenced. */
 export function planPreflight(move: Move): Stage[] {
   const servers = serversIn(move);
   return [
@@ -58,8 +59,9 @@ function tryFiles(move: Move, servers: readonly ReplicaServerFacts[], when: When
 }
 
 /**
- * Stops what must not run while the data moves. The servers are also kept from the old ensemble if that goes on serving
- * others. And from the new one, if they may join it as soon as it starts: nobody may write there before it is verified.
+ * Stops or blocks the servers while the data moves. Servers are blocked from `from` if that ensemble keeps serving
+ * other clients, and from `to` if they might connect as soon as it starts, because nothing may write to the destination
+ * before it is verified.
  */
 export function planFence(move: Move): Stage[] {
   const { consumer, from, to, route, past } = move;
@@ -71,8 +73,8 @@ export function planFence(move: Move): Stage[] {
       return closed.map((side) => blockServerStep(move, server, { side, ...blockable }));
     return consumer.fence === "stopped" || closed.length > 0 ? [stopServerStep(move, server.name)] : [];
   };
-  // The files are tried again, in both directions: the copy may have taken hours. A server that does not work is left
-  // out, so that it cannot stop a rollback.
+  // Repeat the file trials, also in a rollback, because the copy may have taken hours. Unhealthy servers are skipped so
+  // that they cannot block a rollback.
   const working = servers.filter((one) => isWell(one) && one.configuration?.loaded);
   return [
     ...(past?.fencedBy === undefined ? tryFiles(move, working, "again") : []),
@@ -81,10 +83,10 @@ export function planFence(move: Move): Stage[] {
 }
 
 /**
- * Makes every server work only with `to`, and verifies it.
+ * Repoints every server to `to`, and verifies the result.
  *
- * If the ensemble that is left goes on serving, a host's boot may start its server there again. That server writes what
- * the copy does not have. We stop the server and the repointing, since only rolling back keeps what it wrote.
+ * If `from` keeps serving, a host reboot may start a fenced server, which then writes data that the copy lacks. In that
+ * case the server is stopped and the repointing fails, because only a rollback preserves those writes.
  */
 export function planRepoint(move: Move): Stage[] {
   const { consumer, route, past } = move;

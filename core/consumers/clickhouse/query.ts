@@ -6,14 +6,14 @@ import { MigrationError } from "../../engine/errors";
 import type { Endpoint, Host } from "../../host/contract";
 import { getText, type TlsOptions } from "../../host/http";
 
-/** A server's HTTP port, and the user who queries it. */
+/** A server's HTTP endpoint, and the credentials for querying it. */
 export interface ClickHouseServer extends Endpoint<Host> {
   readonly user: string;
   readonly password?: string;
   readonly tls?: TlsOptions;
 }
 
-/** The server answered with an error, or not at all. */
+/** The server answered a query with an error status. */
 export class QueryFailed extends MigrationError {
   constructor(
     readonly host: string,
@@ -42,13 +42,15 @@ const CODES = {
   AUTHENTICATION_FAILED: 516,
 } as const;
 
-/** For `catch`: undefined if this version does not have the table or the column. */
+/**
+ * A `catch` handler that returns undefined if this ClickHouse version lacks the table or column, and rethrows other
+ * errors.
+ */
 export function ifKnown(error: unknown): undefined {
   if (error instanceof QueryFailed && error.is("UNKNOWN_TABLE", "UNKNOWN_IDENTIFIER")) return undefined;
   throw error;
 }
 
-/** A string literal of SQL. */
 export function literal(text: string): string {
   return `'${text.replace(/[\\']/g, "\\$&")}'`;
 }
@@ -72,7 +74,10 @@ export async function query(server: ClickHouseServer, sql: string, timeoutMs = 1
   return lines.map((line) => line.split("\t").map(unescapeCell));
 }
 
-/** Makes the server load its files. @returns why it has failed, if it has */
+/**
+ * Runs SYSTEM RELOAD CONFIG.
+ * @returns the error if the reload failed
+ */
 export async function reload(server: ClickHouseServer): Promise<MigrationError | undefined> {
   try {
     await query(server, "SYSTEM RELOAD CONFIG", 60_000);

@@ -1,4 +1,4 @@
-/** Tells ClickHouse among the clients of an ensemble. */
+/** Recognizes a ClickHouse server among the clients of an ensemble, for `init`. */
 import { ifKnown } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import type { Program } from "../../host/programs";

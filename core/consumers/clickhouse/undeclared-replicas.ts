@@ -9,7 +9,7 @@ import { literal, query, type ClickHouseServer } from "./query";
 export interface UndeclaredReplica {
   readonly table: string;
   readonly replica: string;
-  /** Its host, as the replica itself reports it. */
+  /** The host name that the replica has registered in ZooKeeper. */
   readonly host: string;
 }
 
@@ -18,12 +18,15 @@ interface Answering {
   readonly replicas: readonly ReplicaFacts[];
 }
 
-/** Finds the undeclared replicas of the first table that has any. The other tables mostly have the same ones. */
+/**
+ * Returns the undeclared replicas of the first table that has any. Other tables usually have the same undeclared
+ * replicas.
+ */
 export async function findUndeclaredReplicas(servers: readonly Answering[]): Promise<UndeclaredReplica[]> {
   const all = servers.flatMap(({ server, replicas }) => replicas.map((replica) => ({ server, replica })));
   const found = all.find(({ replica: { path, active, total } }) => {
     const declared = new Set(all.filter((one) => one.replica.path === path).map((one) => one.replica.name));
-    // There is a separate problem about inactive replicas.
+    // Inactive replicas are reported as a separate problem.
     return active === total && total > declared.size;
   });
   if (!found) return [];
@@ -37,7 +40,7 @@ export async function findUndeclaredReplicas(servers: readonly Answering[]): Pro
   try {
     const names = await query(server, childrenOf(`${replica.path}/replicas`));
     const others = names.flatMap(([name = ""]) => (declared.includes(name) ? [] : [name]));
-    // The query asks the main ensemble, and the table may be on an auxiliary one.
+    // `system.zookeeper` reads the main ensemble, so it finds nothing for a table on an auxiliary ensemble.
     if (others.length === 0) return [unknown];
     return await Promise.all(
       others.map(async (name) => ({

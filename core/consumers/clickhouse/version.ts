@@ -1,9 +1,12 @@
-/** What depends on the version of ClickHouse. */
+/** Detects the ClickHouse version and the features that depend on it. */
 import { MigrationError } from "../../engine/errors";
 import { defineScript } from "../../host/script";
 import { query, type ClickHouseServer } from "./query";
 
-/** After an upgrade of its package, a server keeps running the old version until it is restarted. So we ask it first. */
+/**
+ * Prefers the running server's version to the installed binary's, because an upgraded package takes effect only after a
+ * restart.
+ */
 export async function readVersion(server: ClickHouseServer): Promise<string | undefined> {
   try {
     return (await query(server, "SELECT version()"))[0]?.[0];

@@ -1,4 +1,4 @@
-/** Any program that reads a connect string from a file: where that is, and how the program is run. */
+/** The arguments of a generic consumer: any program that reads a connect string from a file. */
 import { z } from "zod";
 import { absolutePath, serviceCommand, shortName } from "../../arguments/fields";
 import { hostsSchema } from "../../arguments/hosts";

@@ -1,8 +1,9 @@
 /**
- * Any program that reads a connect string from a file.
+ * The driver for any program that reads a connect string from a file.
  *
- * Its hosts must never work with two ensembles. While the old one is stopped, a host that is not restarted yet cannot
- * write, so they may be restarted one by one. If the old port is forwarded, they even work meanwhile. In all other cases every host is stopped before the data moves.
+ * The program's hosts must never use two ensembles at once. While `from` is stopped, a host that has not been restarted
+ * yet cannot write, so the hosts may be restarted one by one. If the old port is forwarded, those hosts even keep
+ * working. In all other cases, every host is stopped before the data moves.
  */
 import { namesOf } from "../../arguments/hosts";
 import { defineProblem, MigrationError, type Problem } from "../../engine/errors";
@@ -18,23 +19,23 @@ import { genericSchema, type GenericArgs } from "./args";
 import { filesNamedIn } from "./files";
 
 export interface Facts {
-  /** What keeps a host from being repointed. */
+  /** Problems that prevent repointing a host. */
   readonly obstacles: readonly Problem[];
-  /** Signs that a host does not work with the ensemble that it leaves. */
+  /** Signs that a host is not using the ensemble `from`, or is unhealthy. */
   readonly doubts: readonly Problem[];
-  /** The host that is restarted last. @default the last by its name */
+  /** The host to restart last. @default the last in alphabetical order */
   readonly last?: string;
 }
 
 type ProgramArgs = ServiceArgs & Pick<GenericArgs, "hosts"> & Partial<Pick<GenericArgs, "rollout" | "fence">>;
 
-/** What one kind of program has of its own. */
+/** The parts of the driver that differ between kinds of programs. */
 interface ProgramKind<Args> {
   filesOf(consumer: Args): ConfigFile[];
   readonly health: Health<Args>;
-  /** What only this kind can find out. @default nothing */
+  /** Additional observations that are specific to this kind. @default none */
   observe?(context: ConsumerContext<Args>): Promise<Omit<Facts, "obstacles">>;
-  /** Whether it cannot be restarted while it has no ZooKeeper. Then it is stopped before. @default false */
+  /** Whether the program needs ZooKeeper to shut down, and must therefore be stopped before the move. @default false */
   readonly needsZooKeeperToStop?: boolean;
 }
 
@@ -49,7 +50,7 @@ export const generic = defineGenericDriver<GenericArgs, typeof genericSchema>(ge
   },
 });
 
-/** Makes this driver for a kind with a schema of its own. Its steps are named after that kind. */
+/** Builds a generic driver for a kind with its own schema. The step kinds are prefixed with the consumer's kind. */
 export function defineGenericDriver<Args extends ProgramArgs, Schema>(
   schema: Schema & ConsumerSchema<Args>,
   { filesOf, health, observe, needsZooKeeperToStop }: ProgramKind<Args>,
@@ -77,7 +78,7 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
     configFiles: files.configFiles,
     selectOwn(programs, { runAs }) {
       if (runAs !== undefined) return programs.filter(({ user }) => user === runAs);
-      // Of two programs, we cannot tell which is meant.
+      // Without `runAs`, there is no way to tell which of several programs is the consumer.
       return new Set(programs.map(({ name, user }) => `${name} ${user}`)).size === 1 ? programs : [];
     },
     async observe(context) {
@@ -132,7 +133,7 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
           : `${goesOn(move) ? "is forwarded" : "without ZooKeeper"} until it is restarted, ${move.consumer.rollout === "allAtOnce" ? "on all hosts at once" : "one host after the other"}`,
       ],
     }),
-    // The program works meanwhile. So only hosts with a changed file are restarted, and those one by one.
+    // The program keeps working during a repair, so only the hosts with a changed file are restarted, one by one.
     selectRepair: (stages, hosts) =>
       hosts.flatMap((host) => {
         const isThere = (step: Step) => step.host === host && step.kind.startsWith(`${kind}.`);

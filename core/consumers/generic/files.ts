@@ -1,4 +1,4 @@
-/** The files that the arguments name. */
+/** Builds the editable configuration files from a generic consumer's `files` argument. */
 import { extname } from "node:path";
 import { allBut, readServers, setServers, type Place } from "../../editors/connect-string/connect-string";
 import type { Format } from "../../editors/connect-string/find-setting";

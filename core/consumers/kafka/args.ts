@@ -1,4 +1,4 @@
-/** The brokers of a Kafka cluster that keeps its metadata in ZooKeeper. */
+/** The arguments of a Kafka consumer: the brokers of a cluster that keeps its metadata in ZooKeeper. */
 import { z } from "zod";
 import { absolutePath, serviceCommand, shortName } from "../../arguments/fields";
 import { genericSchema } from "../generic/args";

@@ -1,6 +1,6 @@
 /**
- * Reads the state of a Kafka cluster from ZooKeeper, as its controller does (`ZkData.scala`). That needs none of Kafka's
- * own logins: everybody may read these znodes, also with `zookeeper.set.acl`.
+ * Reads the state of a Kafka cluster from ZooKeeper, as Kafka's controller does (`ZkData.scala`). No Kafka credentials
+ * are needed, because these znodes are world-readable even with `zookeeper.set.acl`.
  */
 import { z } from "zod";
 import { readProperties } from "../../editors/properties/parse-properties";
@@ -12,7 +12,7 @@ import { isLed } from "../../zookeeper/protocol/srvr";
 
 export interface Broker {
   readonly id: string;
-  /** Of `zookeeper.connect`. Empty if it has none. */
+  /** The chroot in `zookeeper.connect`, or an empty string. */
   readonly chroot: string;
 }
 
@@ -20,21 +20,25 @@ export interface Cluster {
   /** Ids of the brokers that are registered. */
   readonly brokers: readonly string[];
   readonly controller?: string;
-  /** `orders-3` */
+  /** Partition names such as `orders-3`. */
   readonly underReplicated: readonly string[];
 }
 
-/** An id that Kafka has generated is only in its data folder. @throws MigrationError if there is none */
+/**
+ * Falls back to the data directory, because Kafka stores a generated broker id only there.
+ * @throws MigrationError if no id is found
+ */
 export async function readBroker(host: Host, configPath: string): Promise<Broker> {
   const read = async (path: string) => readProperties(String((await host.readFile(path)) ?? ""));
   const config = await read(configPath);
-  const [folder = ""] = (config.get("log.dirs") ?? config.get("log.dir") ?? "/tmp/kafka-logs").split(",");
+  const [directory = ""] = (config.get("log.dirs") ?? config.get("log.dir") ?? "/tmp/kafka-logs").split(",");
   const written = config.get("broker.id")?.trim() ?? "-1";
-  const id = written === "-1" ? (await read(`${folder.trim()}/meta.properties`)).get("broker.id") : written;
+  const id =
+    written === "-1" ? (await read(`${directory.trim()}/meta.properties`)).get("broker.id") : written;
   if (id === undefined)
     throw new MigrationError(
       "kafka-broker-id-missing",
-      `${host.name}: found no broker.id in ${configPath}, nor in ${folder}`,
+      `${host.name}: found no broker.id in ${configPath}, nor in ${directory}`,
     );
   return { id, chroot: /\/.*/.exec(config.get("zookeeper.connect") ?? "")?.[0].trim() ?? "" };
 }
@@ -87,7 +91,7 @@ async function findUnderReplicated(client: ZooKeeperClient): Promise<string[]> {
   });
 }
 
-/** @returns undefined for a znode that is not there */
+/** Returns the parsed data of each znode, or undefined for a znode that does not exist. */
 async function readAll<Value>(
   client: ZooKeeperClient,
   paths: readonly string[],
@@ -106,7 +110,10 @@ async function readAll<Value>(
   });
 }
 
-/** Why no further broker may be stopped. Undefined if that one is back, and every replica is in sync. */
+/**
+ * Returns the reason why the next broker must not be stopped yet, or undefined if this broker is registered and every
+ * replica is in sync.
+ */
 export function whyUnhealthy(
   { id }: Broker,
   { brokers, controller, underReplicated }: Cluster,

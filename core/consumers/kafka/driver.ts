@@ -1,7 +1,7 @@
 /**
- * Kafka's brokers. With `forwardClientPort`, they go on working, and are restarted one at a time: each when no partition
- * is under-replicated, and the controller last, so that it moves only once. Without it, they are stopped for the move,
- * because a controlled shutdown needs ZooKeeper.
+ * The driver for Kafka brokers. With `forwardClientPort`, the brokers keep working and are restarted one at a time,
+ * each once no partition is under-replicated. The controller goes last, so that its role moves only once. Without
+ * forwarding, the brokers are stopped before the move, because a controlled shutdown needs ZooKeeper.
  */
 import { posix } from "node:path";
 import { namesOf } from "../../arguments/hosts";
@@ -68,7 +68,7 @@ const unhealthy = defineProblem("kafka-unhealthy", (name: string, found: string)
   fix: "Repair the cluster first: see kafka-topics.sh --describe --under-replicated-partitions. Or correct hosts and configPath.",
 }));
 
-/** `java … kafka.Kafka server.properties`. With `--override`, the file may not say what the broker uses. */
+/** Recognizes `java … kafka.Kafka server.properties`, unless `--override` replaces the connect string in that file. */
 async function recognize({ name, args, pid, user }: Program, host: Host): Promise<Recognized | undefined> {
   const [file, ...overrides] = args.slice(args.indexOf(MAIN_CLASS) + 1);
   if (
@@ -77,10 +77,10 @@ async function recognize({ name, args, pid, user }: Program, host: Host): Promis
     overrides.some((arg) => arg.includes("zookeeper.connect="))
   )
     return undefined;
-  const { stdout: folder } = await host.run(["readlink", `/proc/${pid}/cwd`]);
+  const { stdout: directory } = await host.run(["readlink", `/proc/${pid}/cwd`]);
   const supervisor = ifKnown(await supervisorOf(host, pid));
   const { restart, stop } = supervisor ? commandsOf(supervisor) : {};
-  const configPath = posix.resolve(folder.trim(), file);
+  const configPath = posix.resolve(directory.trim(), file);
   const broker = await readBroker(host, configPath).catch((error: unknown) => {
     if (error instanceof MigrationError) return undefined;
     throw error;

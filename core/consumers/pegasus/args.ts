@@ -1,4 +1,7 @@
-/** A Pegasus cluster as a consumer of ZooKeeper: its meta servers, how its owners run them, and how it moves. */
+/**
+ * The arguments of a Pegasus consumer: its meta servers, the commands that control them, and the method of moving the
+ * metadata.
+ */
 import { z } from "zod";
 import { absolutePath, command, serviceCommand, shortName } from "../../arguments/fields";
 import { hostsSchema } from "../../arguments/hosts";
@@ -10,7 +13,7 @@ export const pegasusSchema = z
   .strictObject({
     kind: z.literal("pegasus").describe("what the consumer is"),
     name: shortName.default("pegasus").describe("the name of the consumer in plans and journals"),
-    /** Replica servers need no connection: they are never touched. */
+    /** Replica servers are not listed, because the migration never touches them. */
     metas: hostsSchema.describe("the hosts of the meta servers, each by a short name"),
     configPath: absolutePath
       .describe("the config.ini of the meta servers, the same path on every host")
@@ -22,9 +25,8 @@ export const pegasusSchema = z
       .describe("the command that stops a meta server on its own host")
       .meta({ examples: ["/usr/local/bin/stop-meta"] }),
     /**
-     * The command includes `--cluster`, and reads what to do from standard input. A string runs on a meta's host, or on
-     * the next meta's host if that one cannot be reached. `{ run }` runs on the operator's machine, `{ run, on }` on
-     * that host.
+     * The command includes `--cluster` and reads its input from stdin. A string runs on the first reachable meta host.
+     * `{ run }` runs on the operator's machine, and `{ run, on }` runs on the named host.
      */
     shell: z
       .union([
@@ -45,18 +47,21 @@ export const pegasusSchema = z
       .optional()
       .describe("the znode of the metadata (Pegasus is asked for it if it is left out)")
       .meta({ examples: ["/pegasus/onebox"] }),
-    /** `recover -b` */
+    /** Passes `-b` to `recover`. */
     skipBadNodes: acceptsLoss.describe(
-      "whether a recovery goes on without replica servers that do not answer",
+      "whether a recovery continues without replica servers that do not answer",
     ),
-    /** `recover -l` */
+    /** Passes `-l` to `recover`. */
     skipLostPartitions: acceptsLoss.describe("whether partitions of which no replica is left become empty"),
     /**
-     * With `recover`, go on although duplications, backup policies and the like will not come back. With `copy`, go on
-     * although the tables differ from those that were recorded before the metas stopped.
+     * With `recover`, continue although duplications, backup policies and the like will be lost. With `copy`, continue
+     * although the tables differ from the record made before the metas stopped.
      */
-    acceptLost: acceptsLoss.describe("whether something of the metadata may be lost"),
-    /** Off by default: Pegasus keeps the record of a dropped table, and its replicas until the level is `lively`. */
+    acceptLost: acceptsLoss.describe("whether parts of the metadata may be lost"),
+    /**
+     * Off by default, because Pegasus keeps the record of a dropped table, and keeps its replicas until the level is
+     * `lively`.
+     */
     canary: z
       .boolean()
       .default(false)

@@ -1,11 +1,11 @@
 /**
- * Checks that the metas, the replica servers and ZooKeeper work together. It creates a table (`create`), waits until
- * every partition is fully healthy, configures the table (`set_app_envs`) and drops it (`drop`).
+ * Checks that the metas, the replica servers and ZooKeeper work together. The canary creates a table (`create`), waits
+ * until every partition is fully healthy, configures the table (`set_app_envs`) and drops it (`drop`).
  *
- * Only what `ls -a -d` shows afterwards counts, not what the commands print. The canary is off by default, because it
- * leaves traces in Pegasus. The record of a dropped table stays in the metadata, and its replicas stay on disk until
- * the level is `lively` (`server_state::on_config_sync`). So a later recovery brings the table back. The next canary
- * drops it again, and the verification ignores it.
+ * Each command is verified with `ls -a -d` rather than by its own output. The canary is off by default because it
+ * leaves traces: a dropped table's record stays in the metadata, and its replicas stay on disk until the level is
+ * `lively` (`server_state::on_config_sync`). A later recovery therefore restores the table, which the verification
+ * ignores and the next canary drops again.
  */
 import { MigrationError } from "../../engine/errors";
 import type { JsonObject } from "../../engine/step";
@@ -18,15 +18,15 @@ import { readNodes } from "./read/nodes";
 import { askShell, type ShellPlace } from "./shell";
 
 /**
- * Metas refuse keys that they do not know, so this is a known key with its default value. Not `default_ttl`: it crashed
- * every replica server of 2.6.0-SNAPSHOT.
+ * Metas reject unknown keys, so the canary sets a known key to its default value. `default_ttl` is avoided because it
+ * crashed every replica server of 2.6.0-SNAPSHOT.
  */
 const ENV = { key: "manual_compact.disabled", value: "false" };
 /** `create` waits until every partition has its replicas. */
 const CREATE_WITHIN_SECONDS = 120;
 const HEALTHY_WITHIN_MS = 60_000;
 const HEARD_BEFORE = ["ERR_APP_EXIST", "ERR_APP_NOT_EXIST", "ERR_APP_DROPPED"];
-/** The default of Pegasus; fewer if there are fewer servers. */
+/** Pegasus's default replica count. The canary uses fewer replicas if fewer servers are alive. */
 const REPLICAS = 3;
 
 /** @throws MigrationError that names the failed command, or the expected result that did not appear */
@@ -67,7 +67,7 @@ class Cluster {
     private readonly shell: ShellPlace,
   ) {}
 
-  /** Drops the canaries of this run, of interrupted runs, and those that a recovery brought back. */
+  /** Drops all canary tables, including those left by interrupted runs or restored by a recovery. */
   async dropCanaries(): Promise<void> {
     const left = async () => (await this.tables()).filter((app) => isCanary(app) && app.status !== "DROPPED");
     const found = await left();
@@ -102,7 +102,7 @@ class Cluster {
       read: () => undefined,
       timeoutSeconds: CREATE_WITHIN_SECONDS,
     });
-    // No one else uses this table. So these errors mean that the command was carried out, and its answer was lost.
+    // Only the canary uses this table, so these errors mean that an earlier attempt succeeded and its reply was lost.
     if (answer.ok || (answer.failure.kind === "server-error" && HEARD_BEFORE.includes(answer.failure.code)))
       return;
     const said = command.replaceAll("\n", "; ");

@@ -1,4 +1,4 @@
-/** The reasons not to move a Pegasus cluster, and what the reviewer reads about it. Pure. */
+/** Preflight checks for a Pegasus cluster, and its description in the preview. Pure. */
 import { defineProblem, type Problem } from "../../engine/errors";
 import { movesAll, type Route } from "../../engine/route";
 import { checkConfig, chrootOf, lockPathOf, readSettings } from "./config";
@@ -11,7 +11,7 @@ import { PATIENCE_SECONDS } from "./restart-command";
 export function checkPegasus({ consumer, facts, route }: Pegasus, healthMatters: boolean): Problem[] {
   return [
     ...facts.metas.flatMap((meta) => checkMeta(consumer, meta)),
-    // In a rollback, the file may already be as wanted.
+    // A rollback ignores these obstacles, because the file may not need to change.
     ...(healthMatters ? facts.metas.flatMap(({ obstacles = [] }) => obstacles) : []),
     ...checkRoot(consumer, facts),
     ...checkStrategy(consumer, facts, route),
@@ -20,7 +20,7 @@ export function checkPegasus({ consumer, facts, route }: Pegasus, healthMatters:
   ];
 }
 
-/** A recovery clears the root on the side that it joins. A wrong one would be the znodes of somebody else. */
+/** A recovery clears the root on the destination, so a wrong root would delete another application's znodes. */
 function checkRoot({ name, clusterRoot }: PegasusArgs, { cluster }: PegasusFacts): Problem[] {
   const [given, real] = [clusterRoot, cluster?.info.zookeeperRoot].map((root) => root?.replace(/\/+$/, ""));
   if (given === undefined || real === undefined || given === real) return [];
@@ -60,7 +60,7 @@ export function describeImpact({ method }: PegasusArgs, leases: WithoutMeta): st
   const { servesFor, stoppedAfter } = leases;
   const assumed = leases.isAssumed
     ? [
-        "the replica servers do not tell their leases (that needs Pegasus 2.5 and HTTP): these times are from a meta's config.ini",
+        "the replica servers do not report their leases (needs Pegasus 2.5 and HTTP): these times are from a meta's config.ini",
       ]
     : [];
   if (method === "copy")
@@ -76,7 +76,7 @@ export function describeImpact({ method }: PegasusArgs, leases: WithoutMeta): st
   ];
 }
 
-/** What happens if the machine that runs Pulumi is lost while the metas are stopped. */
+/** Describes what happens if the machine that runs Pulumi is lost while the metas are stopped. */
 export function formatIfLost({ method }: PegasusArgs, route: Route): string {
   const lost = "if this program is lost while the meta servers are stopped";
   if (method === "copy" && !movesAll(route))
@@ -159,7 +159,7 @@ function checkStrategy(consumer: PegasusArgs, facts: PegasusFacts, route: Route)
   ];
 }
 
-/** Until the recovery is finished, the root that the metas join is empty. A meta would write default tables there. */
+/** The destination's root is empty until the recovery finishes, so a meta started there would create default tables. */
 const halfRecovered = defineProblem("pegasus-recovery-half-done", (where: string) => ({
   where,
   found: "copy, while a recovery is half done",
@@ -186,11 +186,14 @@ function checkHealth(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
     where: consumer.name,
     found,
     expected: "every node ALIVE and every partition fully healthy before the move begins",
-    fix: "Fix it first: after the move nobody could tell what caused the problem, and a recovery would lose what only that node has.",
+    fix: "Fix it first: after the move its cause would be unclear, and a recovery would lose what only that node has.",
   }));
 }
 
-/** Why a cluster cannot be moved, in words; empty when it is healthy. @param metas short names of their hosts */
+/**
+ * Lists the health problems that prevent a move; empty if the cluster is healthy.
+ * @param metas the short names of the meta hosts
+ */
 export function findTroubles(cluster: ClusterState, metas: readonly string[]): string[] {
   return [
     ...(cluster.primary === undefined
@@ -209,16 +212,19 @@ export function findTroubles(cluster: ClusterState, metas: readonly string[]): s
 }
 
 const UNKNOWN_LOSS =
-  "no metadata to read on the ensemble that is left, so it is unknown what a recovery would lose";
+  "no metadata to read on the ensemble being left, so it is unknown what a recovery would lose";
 
-/** What the next recovery would lose, in either direction. One that is under way has its own step for this. */
+/**
+ * Lists what the next recovery would lose, in either direction. A recovery in progress checks this in
+ * `saveTableSettings` instead.
+ */
 function findLosses({ method }: PegasusArgs, facts: PegasusFacts): string[] {
   const isUnderWay = facts.fencedBy !== undefined && facts.record?.recovers === true;
   if (method !== "recover" || !facts.leftHasNewest || isUnderWay || facts.returning === undefined) return [];
   return [...(facts.uncarried ?? [UNKNOWN_LOSS]), ...facts.returning];
 }
 
-/** What the reviewer must know about the metadata, if it is recovered. */
+/** Describes, for the preview, how a recovery affects the metadata. */
 export function formatRecovered(consumer: PegasusArgs, facts: PegasusFacts): string[] {
   if (consumer.method !== "recover") return [];
   return [
@@ -260,7 +266,10 @@ export function znodesOf(
   };
 }
 
-/** The queue for the metas' lock. It is never copied: a lock without an owner would keep every meta from leading. */
+/**
+ * Excludes the queue of the metas' lock from the copy, because an ownerless lock node would prevent every meta from
+ * leading.
+ */
 export function excludedOf(consumer: PegasusArgs, facts: PegasusFacts): string[] {
   const znodes = znodesOf(consumer, facts);
   return znodes ? [znodes.queue] : [];

@@ -1,4 +1,4 @@
-/** Reads the settings that we need from a meta's config.ini, by the rules of Pegasus's own parser, and writes them. */
+/** Reads and writes settings in a meta's config.ini, following the rules of Pegasus's own parser. */
 import { EditError } from "../../editors/errors";
 import { setIniValues } from "../../editors/ini/set-ini-values";
 import { getIniValue, type IniChange } from "../../editors/ini/parse-ini";
@@ -37,13 +37,13 @@ export function writeSettings(config: Buffer, settings: ZooKeeperSettings): Buff
   return editBytes(config, (text) => setIniValues(text, changes).edits);
 }
 
-/** The new servers under the chroot that the old list had. */
+/** Returns a `hosts_list` with the new servers and the chroot of the current list. */
 export function hostsListFor(servers: string, current: string): string {
   const slash = current.indexOf("/");
   return slash < 0 ? servers : `${servers}${current.slice(slash).trim()}`;
 }
 
-/** `/pegasus` of `a:1,b:1/pegasus`; empty if there is none. */
+/** Returns `/pegasus` for `a:1,b:1/pegasus`, or an empty string if the list has no chroot. */
 export function chrootOf(hostsList: string): string {
   const slash = hostsList.indexOf("/");
   return slash < 0 ? "" : hostsList.slice(slash).trim().replace(/\/+$/, "");
@@ -62,7 +62,7 @@ export function explicitNameOf(config: Buffer): string | undefined {
   return getIniValue(decodeText(config).text, "network", "explicit_host_address");
 }
 
-/** What keeps the file from being edited, or from being loaded by the server. */
+/** Finds the problems that prevent editing the file, or would prevent the server from loading it. */
 export function checkConfig(config: Buffer, where: string): Problem[] {
   try {
     writeSettings(config, { hostsList: "probe:2181", recover: "true" });

@@ -91,21 +91,21 @@ export const pegasus = {
   excludedPaths: (state) => excludedOf(state.consumer, factsOf(state)),
   async mayHaveWritten(context) {
     const { runtime, consumer, past } = context;
-    // A meta that was started for a recovery only waits.
+    // A meta that was started for a recovery writes nothing until it receives `recover`.
     if (consumer.method !== "copy") return false;
     const ensemble = { ...joinedEnsemble(context), consumer: consumer.name, since: past.fencedBy };
     return (await findMetasOn(runtime, await observeMetas(runtime, consumer), ensemble)).length > 0;
   },
-  /** Pegasus reports only once what a recovery could not bring back. If that was not recorded, we must ask again. */
+  /** Pegasus reports a recovery's losses only once. If the journal lacks that report, the recovery must be repeated. */
   mustReplan({ begunSteps, entries }) {
     const lastOf = (id: string) => entries.findLast((entry) => "step" in entry && entry.step === id);
     return begunSteps.some(({ id, kind }) => kind === recoverMetadata.kind && lastOf(id)?.event === "intent");
   },
-  // A meta server reads its file only when it starts, so those that run are left alone.
+  // A meta server reads its file only on start, so a repair edits the files and leaves running metas alone.
   selectRepair: (stages) => stagesOf("repoint", editsIn(stages)),
 } satisfies ConsumerDriver<PegasusArgs, PegasusFacts>;
 
-/** If the move was undone, the metas were started again, and tables may have been created since. */
+/** The record is marked `older` if its move was undone, because the restarted metas may have created tables since. */
 function lastRecord({ name }: PegasusArgs, { lastDone }: Past): ClusterRecord | undefined {
   const last = lastDone(recordId(name));
   return last && { ...recordCluster.resultOf(last), ...(last.stands ? {} : { older: true }) };
@@ -115,7 +115,7 @@ function withFacts(move: ConsumerMove<PegasusArgs, PegasusFacts>): Pegasus {
   return { ...move, facts: factsOf(move) };
 }
 
-/** An offline plan knows only the leases. */
+/** Returns the observed facts or, for an offline plan, placeholder facts with only the lease duration. */
 function factsOf({
   consumer,
   facts,

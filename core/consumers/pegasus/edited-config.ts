@@ -1,7 +1,7 @@
 /**
- * Says how an edit changes config.ini, and when the present file must be kept as the original. We change only two
- * values. Rolling back restores the original byte for byte. If somebody has edited the file since, only the two values
- * are restored.
+ * Computes the edit of config.ini, and decides when the current file must be saved as the original. The edit changes
+ * only two values. A rollback restores the original byte for byte or, if the user has edited the file since, restores
+ * only those two values.
  */
 import { isDeepStrictEqual } from "node:util";
 import { EditError } from "../../editors/errors";
@@ -32,16 +32,19 @@ export async function editedConfig(edit: ConfigEdit, current: Buffer): Promise<B
     : write(edit, current, { hostsList: theirs.hostsList, recover: theirs.recover ?? recover });
 }
 
-/** Whether the present file must be kept as the original. */
+/** Whether the current file must be saved as the original before it is edited. */
 export async function isOriginal(edit: ConfigEdit, current: Buffer): Promise<boolean> {
-  // In a rollback, a file may be edited for the first time, to turn the recovery on.
+  // A rollback may be the first to edit a file, in order to enable the recovery.
   if (edit.restore) return (await readUsersConfig(edit.host, edit.migration, edit))?.equals(current) === true;
   if (!(await isToBeKept(edit, await sidesInList(edit.host, readSettings(current).hostsList, edit))))
     return false;
   return !(await isHalfRestored(edit, current));
 }
 
-/** If a rollback was interrupted during a recovery, the file is the original with the recovery's switch still on. */
+/**
+ * Detects a rollback that was interrupted during a recovery: the file equals the original, except that the recovery
+ * flag is still on.
+ */
 async function isHalfRestored(edit: ConfigEdit, current: Buffer): Promise<boolean> {
   const original = await readOriginal(edit);
   if (!original) return false;

@@ -1,6 +1,6 @@
 /**
- * Which ensemble a meta server works with. Files name the same servers in different ways: we write their addresses,
- * users may write host names, or only some of the servers.
+ * Determines which ensemble a meta server uses. Files may name the same ensemble differently: the migration writes
+ * addresses, while users may write host names or list only some of the servers.
  */
 import { isRollback, type Between } from "../driver";
 import { ifReachable } from "../../engine/errors";
@@ -15,23 +15,23 @@ import { namesServers, sameZooKeeperHosts } from "./read/judge";
 import type { MetaPort } from "./running";
 import { readUsersConfig } from "./users-config";
 
-/** The ensemble that the metas will work with. */
+/** The ensemble that the metas are repointed to. */
 export interface JoinedEnsemble {
   /** Path of config.ini. */
   readonly path: string;
-  /** `10.0.0.1:2181,10.0.0.2:2181` */
+  /** The destination's connect string, such as `10.0.0.1:2181,10.0.0.2:2181`. */
   readonly servers: string;
-  /** The servers of the ensemble that the metas leave, in the same form. */
+  /** The connect string of the ensemble that the metas leave. */
   readonly left: string;
-  /** Whether the metas roll back to the source. Each user's own file may name the source in its own way. */
+  /** Whether this is a rollback, in which each meta's original file may name the source differently. */
   readonly restore: boolean;
 }
 
-/** An ensemble that no meta may work with. */
+/** An ensemble that no meta is allowed to use. */
 export type ForbiddenEnsemble = JoinedEnsemble & {
   /** Name of the consumer. */
   readonly consumer: string;
-  /** Id of the move that stopped the metas; absent if they work. */
+  /** The id of the move that stopped the metas; absent if they are not fenced. */
   readonly since?: string;
 };
 
@@ -45,8 +45,8 @@ export function joinedEnsemble({ consumer, from, to }: Between<PegasusArgs>): Jo
 }
 
 /**
- * @param hostsList what a meta has loaded
- * @param on the meta's host
+ * @param hostsList the list that a meta has loaded
+ * @param on the host of that meta
  */
 export async function namesEnsemble(
   hostsList: string,
@@ -60,9 +60,9 @@ export async function namesEnsemble(
 }
 
 /**
- * Finds the metas that work with that ensemble, whatever their files say, and those that their hosts are about to start
- * there. A meta that was started there unexpectedly and stopped again also counts, until what it wrote is copied. A meta
- * whose host is out of reach is left out.
+ * Finds the metas that use the ensemble, regardless of their current files, or that are about to be auto-restarted
+ * against it. A meta that ran there unexpectedly and was stopped again also counts until its writes are copied. Metas
+ * on unreachable hosts are omitted.
  */
 export async function findMetasOn(
   runtime: RuntimeContext,
@@ -85,7 +85,7 @@ async function listsOf(
 ): Promise<string[]> {
   const host = runtime.host(name);
   const meta = { runtime, host, args: { port } };
-  // This comes first: a start that ends meanwhile is then seen by the other looks.
+  // Check for a pending restart first, so that a restart that completes meanwhile is caught by the observations below.
   const file = (await isComingBack(meta)) ? await host.readFile(ensemble.path) : undefined;
   const [loaded, cameBack, starts] = await Promise.all([
     observeLoaded(host, { ...ensemble, port }),

@@ -1,15 +1,15 @@
 /**
- * How long replica servers serve while no meta runs: until their lease has run out. So clients do not notice if the
- * metas are away for a short time. A recovery has to wait until the leases have run out: a replica server that still
- * serves by the old metadata ignores the new one, or crashes.
+ * Computes how long replica servers keep serving without a meta, which is until their leases expire. Clients therefore
+ * do not notice a short absence of the metas. A recovery must wait for the leases to expire, because a replica server
+ * that still serves from the old metadata ignores the new metadata, or crashes.
  *
- * A lease begins with the last beacon that a meta acknowledged. The replica server gives it up one check before it runs
- * out. Source: Pegasus `failure_detector::check_all_records`.
+ * A lease begins with the last beacon that a meta acknowledged, and the replica server gives it up one check interval
+ * early. Source: Pegasus `failure_detector::check_all_records`.
  *
- * A replica server also needs time to find a meta that is back. It tries them in turn, and each that does not answer
- * costs two thirds of the beacon interval and one more second. Source: Pegasus
- * `slave_failure_detector_with_multimaster::end_ping`. Real servers with two metas kept their leases for 11.9 s each
- * time, and lost them after 12.7 s.
+ * A replica server also needs time to find a restarted meta. It tries the metas in turn, and each unresponsive meta
+ * costs two thirds of the beacon interval plus one second. Source: Pegasus
+ * `slave_failure_detector_with_multimaster::end_ping`. Real servers with two metas always kept their leases for 11.9 s,
+ * and lost them after 12.7 s.
  */
 import { z } from "zod";
 import type { Host } from "../../host/contract";
@@ -18,7 +18,10 @@ import { decodeText } from "../../editors/text";
 import { askConfig } from "./ask-config";
 import type { ReplicaServer } from "./read/nodes";
 
-/** Values of the configuration that comes with Pegasus. The defaults in its code are shorter; longer ones are safe. */
+/**
+ * The values in Pegasus's stock configuration. The defaults in its code are shorter, and assuming the longer values is
+ * safe.
+ */
 const SHIPPED = {
   fd_lease_seconds: 20,
   fd_grace_seconds: 22,
@@ -27,7 +30,7 @@ const SHIPPED = {
 } as const;
 /** Settings of one replica server, in seconds. */
 export type Lease = Readonly<Record<Key, number>> & {
-  /** The server has not told them, so they are those of a meta. @default false */
+  /** Whether the values were taken from a meta's file because the server did not report its own. @default false */
   readonly isAssumed?: boolean;
 };
 type Key = keyof typeof SHIPPED;
@@ -38,22 +41,25 @@ export const leaseSchema = z.record(z.enum(KEYS), z.number());
 /** How long a replica server waits before it tries the next meta. */
 const NEXT_META_SECONDS = 1;
 
-/** A check may be late on a busy server, which then stops its replicas one by one. */
+/** A busy server may run its lease check late, and then stops its replicas one by one. */
 const LATE_SECONDS = 1;
 
-/** Seconds since the last meta stopped. */
+/** The deadlines that follow from the leases, in seconds after the last meta stops. */
 export interface WithoutMeta {
-  /** No replica server stops serving if a meta leads again by then. By default 9 with two metas, and 6 with three. */
+  /**
+   * All replica servers keep serving if a meta leads again within this time. Defaults to 9 with two metas, and 6 with
+   * three.
+   */
   readonly servesFor: number;
-  /** By then every replica server has stopped serving. By default 23. */
+  /** After this time, every replica server has stopped serving. Defaults to 23. */
   readonly stoppedAfter: number;
-  /** Whether a replica server has not told its settings. @default false */
+  /** Whether any replica server failed to report its settings. @default false */
   readonly isAssumed?: boolean;
 }
 
 /**
- * @param leases of the replica servers; without any, the defaults are used
- * @param metas how many meta servers the cluster has
+ * @param leases the replica servers' settings; if empty, the defaults are used
+ * @param metas the number of meta servers
  */
 export function withoutMeta(leases: readonly Lease[], metas: number): WithoutMeta {
   const known: readonly Lease[] = leases.length > 0 ? leases : [SHIPPED];
@@ -62,7 +68,8 @@ export function withoutMeta(leases: readonly Lease[], metas: number): WithoutMet
     const search = metas * ((2 * beacon) / 3 + NEXT_META_SECONDS);
     return lease.fd_lease_seconds - lease.fd_check_interval_seconds - beacon - search;
   });
-  // Whatever a server's own lease is, Pegasus requires it to be shorter than the metas' grace period.
+  // Pegasus requires a server's lease to be shorter than the metas' grace period, which therefore bounds an unknown
+  // lease.
   const longest = known.map(
     (lease) =>
       Math.max(lease.fd_lease_seconds, lease.isAssumed ? lease.fd_grace_seconds : 0) +
@@ -75,7 +82,10 @@ export function withoutMeta(leases: readonly Lease[], metas: number): WithoutMet
   };
 }
 
-/** Reads them from a config.ini, which metas and replica servers usually share. Without one, the defaults are used. */
+/**
+ * Reads the lease settings from a config.ini, which metas and replica servers usually share. Returns the defaults
+ * without a file.
+ */
 export function leaseIn(config: Buffer | undefined): Lease {
   if (!config) return SHIPPED;
   const { text } = decodeText(config);
@@ -83,9 +93,9 @@ export function leaseIn(config: Buffer | undefined): Lease {
 }
 
 /**
- * Asks each live replica server for the values that it runs with.
- * @param through a host that can connect to them
- * @param otherwise what is used for a server that does not tell them, such as one before Pegasus 2.5
+ * Queries each live replica server for its lease settings.
+ * @param through a host that can connect to the replica servers
+ * @param fallback used for a server that does not report its settings, as before Pegasus 2.5
  */
 export async function observeLeases(
   through: Host,

@@ -1,4 +1,4 @@
-/** The meta level of a cluster: which changes its metas allow. */
+/** Reads and sets a cluster's meta level, which determines the changes that its metas allow. */
 import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
@@ -19,7 +19,7 @@ export async function isLevel(
   return { done: answer.value === level, found: `level ${answer.value}` };
 }
 
-/** Waits until a meta leads, and sets the level if the meta has started with another one. */
+/** Waits until a meta leads, and then sets the level if it differs. */
 export async function returnToLevel(
   runtime: RuntimeContext,
   shell: ShellPlace,
@@ -37,7 +37,7 @@ export async function returnToLevel(
 }
 
 export async function setLevel(runtime: RuntimeContext, shell: ShellPlace, level: MetaLevel): Promise<void> {
-  // The level may come from a journal, and the shell would run a second line in it.
+  // The level may come from a forged journal, and a line break in it would inject a shell command.
   if (!META_LEVELS.includes(level)) {
     throw new MigrationError(
       "pegasus-level-forged",

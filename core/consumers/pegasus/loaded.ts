@@ -1,9 +1,9 @@
 /**
- * Finds out which ensemble the process of a meta server works with. We ask its host and not the server: `/config` knows
- * `hosts_list` only since Pegasus 2.5, and the HTTP server may be off.
+ * Determines which ensemble a running meta server uses. The host is inspected instead of the server, because `/config`
+ * reports `hosts_list` only since Pegasus 2.5, and HTTP may be disabled.
  *
- * A connection to one of the two ensembles settles it. Without one, config.ini does, unless it has changed since the
- * process began. A meta reads that file only when it starts.
+ * A connection to either ensemble is conclusive. Without a connection, config.ini decides, unless the file has changed
+ * since the process started: a meta reads the file only on start.
  */
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
@@ -11,7 +11,10 @@ import { connectionsOfProcesses, listenersOn } from "../../host/sockets";
 import { isRecoveryEnabled, readSettings } from "./config";
 import { sidesInList } from "./users-config";
 
-/** A meta server, and the two ensembles that it may work with, each as `10.0.0.1:2181,10.0.0.2:2181`. */
+/**
+ * A meta server and the connect strings of the destination (`servers`) and of the ensemble that the meta leaves
+ * (`left`).
+ */
 export interface MetaBetween {
   readonly port: number;
   /** Path of config.ini. */
@@ -21,11 +24,16 @@ export interface MetaBetween {
 }
 
 export interface Loaded {
-  /** The ensemble that it is connected to. If there is none, what its file says. */
+  /**
+   * The connect string of the ensemble that the meta is connected to or, without a connection, the list in its file.
+   */
   readonly hostsList: string;
-  /** False if it is connected to neither ensemble, and its file has changed. It may then have loaded another list. */
+  /**
+   * False if the meta is connected to neither ensemble and its file has changed, so that it may have loaded a different
+   * list.
+   */
   readonly isCertain: boolean;
-  /** Its `recover_from_replica_server`. Undefined if its file has changed since it began. */
+  /** The loaded `recover_from_replica_server`. Undefined if the file has changed since the process started. */
   readonly recover?: boolean;
 }
 
@@ -34,7 +42,7 @@ export async function observeLoaded(host: Host, meta: MetaBetween): Promise<Load
   const pids = (await listenersOn({ host, port: meta.port })).map(({ pid }) => pid);
   const [pid] = pids;
   if (pid === undefined) return undefined;
-  // The file is read before its age, so that a change in between counts as a change.
+  // Read the file before checking its age, so that a modification in between is detected.
   const [config, connections] = await Promise.all([
     host.readFile(meta.path),
     connectionsOfProcesses(host, pids),

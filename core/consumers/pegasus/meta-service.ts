@@ -1,9 +1,9 @@
 /**
- * Starts and stops a meta server with the user's own commands.
+ * Starts and stops a meta server with the user's commands.
  *
- * Whatever ends with a start is one detached command on the meta's host (`restart-command.ts`), so it does not depend
- * on this program. The last meta of a `copy` is stopped by such a command too. That one waits between stop and start for
- * as long as we keep telling it to.
+ * Every operation that ends with a start runs as one detached command on the meta's host (`restart-command.ts`), so
+ * that it completes even if this process dies. With the method `copy`, the last meta is also stopped by such a command,
+ * which waits between stop and start for as long as this process keeps sending `hold`.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { MigrationError, type Problem, formatOutput } from "../../engine/errors";
@@ -17,8 +17,8 @@ import { readSettings } from "./config";
 import * as restart from "./restart-command";
 
 /**
- * Time within which a meta must lead. It is longer than the session time-out of the largest clusters, since the lock
- * node of a killed meta lives that long.
+ * The time within which a meta must become leader. This exceeds the session timeout of the largest clusters, because
+ * the lock node of a killed meta lives that long.
  */
 export const LEAD_TIMEOUT_MS = 120_000;
 const HOLD_EVERY_MS = 1000;
@@ -31,7 +31,7 @@ export interface MetaService {
   /** The user's commands. */
   readonly start: string;
   readonly stop: string;
-  /** Whether its host starts it again if this program is lost while it is stopped. @default false */
+  /** Whether the host restarts the stopped meta automatically if this process dies. @default false */
   readonly comesBack?: boolean;
 }
 
@@ -44,7 +44,7 @@ export interface Meta<Args = MetaService> {
 
 type MetaAtPort = Meta<Pick<MetaService, "port">>;
 
-/** For the reviewer, after the stop command of a meta that {@link MetaService.comesBack}. */
+/** Appended to the description of a stop step if {@link MetaService.comesBack} is set. */
 export const COMES_BACK = `its host starts it again if this program is silent for ${restart.PATIENCE_SECONDS} s`;
 
 export const findMissingTools = defineScript<{ args: readonly string[] }>(
@@ -52,7 +52,7 @@ export const findMissingTools = defineScript<{ args: readonly string[] }>(
   "scripts/find-missing-tools.sh",
 ).returning(({ stdout }) => stdout.split("\n").filter(Boolean));
 
-/** Looks for the programs that a start, and the look at a process, need on the host. */
+/** Checks that the host has the programs needed to restart a meta and inspect its process. */
 export async function checkTools(host: Host): Promise<Problem[]> {
   const missing = await host.query(findMissingTools, { args: ["setsid", "flock", "timeout", "getconf"] });
   if (missing.length === 0) return [];
@@ -68,8 +68,8 @@ export async function checkTools(host: Host): Promise<Problem[]> {
 }
 
 /**
- * Whether the meta is stopped, and stays so. A start that is under way is awaited first. One that still waits is held
- * back until this operation ends if the meta `comesBack`, and is cancelled otherwise.
+ * Observes whether the meta is stopped, and prevents a pending restart. A start in progress is awaited first. A restart
+ * that is still waiting is held until this operation ends if `comesBack` is set, and is cancelled otherwise.
  */
 export async function keepStopped(meta: Meta): Promise<Observation<never>> {
   const { host, args } = meta;
@@ -79,15 +79,15 @@ export async function keepStopped(meta: Meta): Promise<Observation<never>> {
 }
 
 /**
- * Ends the meta and waits until its process is gone. Call {@link keepStopped} right after it.
- * @throws MigrationError when it does not end
+ * Stops the meta and waits until its process has exited. Call {@link keepStopped} immediately afterwards.
+ * @throws MigrationError if the process does not exit
  */
 export async function stopService(meta: Meta): Promise<void> {
   const { host, args } = meta;
   await tell(meta, "cancel");
   if (args.comesBack) return launch(meta, "stop and wait");
   await stopServer({ host, port: args.port }, args.stop, { seconds: restart.STOP_SECONDS, detach: true });
-  await host.exec(restart.removeRestartFolder, { folder: folderFor(meta) });
+  await host.exec(restart.removeRestartFolder, { directory: folderFor(meta) });
 }
 
 /** Starts the meta unless it runs, and waits until it listens. @throws MigrationError when the start fails */
@@ -97,20 +97,23 @@ export async function startService(meta: Meta): Promise<void> {
   else if ((await isFree({ host: meta.host, port: meta.args.port })).done) await launch(meta, "start");
 }
 
-/** Stops and starts the meta, and waits until it listens. @throws MigrationError when one of the two fails */
+/**
+ * Stops and starts the meta, and waits until it listens.
+ * @throws MigrationError if the stop or the start fails
+ */
 export async function restartService(meta: Meta): Promise<void> {
   await tell(meta, "cancel");
   await launch(meta, "stop and start");
 }
 
-/** Whether its host is about to start the meta. Changes nothing. */
+/** Whether a detached restart command is running on the meta's host. Changes nothing. */
 export async function isComingBack(meta: MetaAtPort): Promise<boolean> {
   return (await tell(meta, "look")) !== "none";
 }
 
 /**
- * The `hosts_list` with which its host has started the meta because this program was silent. It may have ended since.
- * Undefined if that has not happened since we last stopped or started it.
+ * Returns the `hosts_list` with which the host auto-restarted the meta, which may have exited again since. Returns
+ * undefined if no auto-restart has happened since the last explicit stop or start.
  */
 export async function readCameBackWith(meta: MetaAtPort): Promise<string | undefined> {
   const config = await meta.host.readFile(`${folderFor(meta)}/${restart.CAME_BACK_WITH}`);
@@ -122,21 +125,25 @@ async function keepHolding(meta: Meta): Promise<void> {
     do await pause(HOLD_EVERY_MS, undefined, { ref: false });
     while (!meta.runtime.ending.aborted && (await tell(meta, "hold again")) === "waits");
   } catch {
-    // The host no longer hears us, so it starts the meta. The next look finds that, or reports the host.
+    // Without `hold` signals, the host restarts the meta. The next observation detects that, or reports the host as
+    // unreachable.
   }
 }
 
 async function launch(meta: Meta, task: restart.Task): Promise<void> {
-  const folder = folderFor(meta);
-  const restartScript = restart.renderRestart(folder, task, meta.args);
-  throwFailure(meta, await meta.host.exec(restart.launchRestart, { folder, restartScript }, UNTIL_IT_ENDS));
+  const directory = folderFor(meta);
+  const restartScript = restart.renderRestart(directory, task, meta.args);
+  throwFailure(
+    meta,
+    await meta.host.exec(restart.launchRestart, { directory, restartScript }, UNTIL_IT_ENDS),
+  );
 }
 
 function tell(meta: MetaAtPort, word: restart.Word): Promise<string> {
-  return meta.host.exec(restart.signalRestart, { folder: folderFor(meta), word }, UNTIL_IT_ENDS);
+  return meta.host.exec(restart.signalRestart, { directory: folderFor(meta), word }, UNTIL_IT_ENDS);
 }
 
-/** @param said `waits`, or the result of `scripts/restart-meta.sh` */
+/** @param output `waits`, or the result of `scripts/restart-meta.sh` */
 function throwFailure({ host, args }: Meta, said: string): void {
   const [what = "", ...rest] = said.split("\n");
   const details = rest.join("; ");
@@ -145,14 +152,14 @@ function throwFailure({ host, args }: Meta, said: string): void {
     "not stopped": `still runs ${restart.STOP_SECONDS} s after "${args.stop}": ${details}`,
     "not started": `"${args.start}" ended with exit code ${rest[0]}, expected 0. ${printed(rest.slice(1))}`,
     "too slow": `"${args.start}" did not end within ${restart.START_SECONDS} s. It must leave the server in the background. ${printed(rest)}`,
-    "not listening": `nobody listens on ${args.port} ${restart.START_SECONDS} s after "${args.start}". Check its log. ${printed(rest)}`,
+    "not listening": `nothing listens on ${args.port} ${restart.START_SECONDS} s after "${args.start}". Check its log. ${printed(rest)}`,
   };
   if (what === "waits" || what === "done") return;
   const lost = `the command that stops and starts the meta server has ended without a result (${said}). Something may have killed it. Run the same command again.`;
   throw new MigrationError("pegasus-meta-service-failed", `${host.name}: ${failures[what] ?? lost}`);
 }
 
-/** The port may come from a journal, so it is made a number. */
+/** The port may come from a forged journal, so it is coerced to an integer before it goes into a path. */
 function folderFor({ runtime, args }: MetaAtPort): string {
   return `${folderOf(runtime.migration)}/meta-${Math.trunc(args.port)}`;
 }

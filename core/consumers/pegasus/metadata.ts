@@ -1,5 +1,5 @@
 /**
- * The metadata below a cluster's root, as far as a recovery concerns it. Source: Pegasus's `meta_service::start`,
+ * The metadata below a cluster's root, as far as it matters for a recovery. Source: Pegasus's `meta_service::start`,
  * `server_state.cpp` and `app_info` in `dsn.layer2.thrift`.
  *
  *   apps/<id>                     the table, as JSON
@@ -15,12 +15,16 @@ import { isCanary } from "./read/judge";
 import type { TableSettings } from "./table-settings";
 
 /**
- * A child of the root, from the moment when it is emptied until the tables have their settings again. Until then its
- * envs are not the user's, whatever a journal says. Pegasus does not look at it.
+ * The name of a child of the root that exists from the moment the root is emptied until the table settings are
+ * restored. While the marker exists, the envs are not the user's, regardless of the journal. Pegasus ignores the
+ * marker.
  */
 export const RECOVERING = "pulumi-zookeeper-recovering";
 
-/** Runs `use` with the first server that serves, once it has caught up. @throws the last server's error if none does */
+/**
+ * Runs `use` with a synced client of the first reachable server.
+ * @throws the last server's error if no server is reachable
+ */
 export async function withEnsemble<T>(
   { servers }: Ensemble,
   use: (client: ZooKeeperClient) => Promise<T>,
@@ -55,7 +59,10 @@ const appSchema = z.looseObject({
   atomic_idempotent: z.number().optional(),
 });
 
-/** The other fields of a table. They never change, replicas store them, or they go with what is named as lost. */
+/**
+ * Table fields that need no restoring, because they never change, are stored by the replicas, or belong to a feature
+ * that is reported as lost.
+ */
 const OTHER_FIELDS = [
   ...["app_type", "app_id", "is_stateful", "create_second", "init_partition_count"],
   ...["expire_second", "drop_second", "duplicating", "is_bulk_loading"],
@@ -66,7 +73,7 @@ export interface TableZnode {
   readonly id: number;
   readonly path: string;
   readonly version: number;
-  /** Absent if its data is not a table. */
+  /** Absent if the znode's data does not parse as a table. */
   readonly app?: z.infer<typeof appSchema>;
 }
 
@@ -87,20 +94,20 @@ export function isDropped({ status }: { readonly status: string }): boolean {
   return status.endsWith("DROPPED");
 }
 
-/** What a root holds. */
+/** A summary of the metadata below a cluster's root. */
 export interface Metadata {
   readonly holdsTables: boolean;
-  /** Whether a recovery has begun there, and has not restored the settings. Then the lists below are empty. */
+  /** Whether a recovery has begun and has not yet restored the settings. If so, `tables` and `lost` are empty. */
   readonly isRecovering: boolean;
   /** Includes dropped tables. */
   readonly tables: readonly TableSettings[];
-  /** What a recovery would not bring back, in words. */
+  /** Descriptions of everything that a recovery would lose. */
   readonly lost: readonly string[];
 }
 
 /**
- * @param where `lock`: the path below which the metas queue
- * @returns undefined if no server tells
+ * @param where the cluster's `root`, and the path below which the metas queue for their `lock`
+ * @returns undefined if no server can be read
  */
 export async function observeMetadata(
   ensemble: Ensemble,
@@ -146,7 +153,10 @@ async function readMetadata(
   return { holdsTables, isRecovering: false, tables: znodes.flatMap(settingsIn), lost };
 }
 
-/** A split doubles `partition_count` first, and adds the znode of each new partition when that one is ready. */
+/**
+ * Finds a table's duplications, unfinished splits and unknown data. A split doubles `partition_count` first, and adds
+ * each new partition's znode once that partition is ready.
+ */
 async function readBelow(client: ZooKeeperClient, { id, path, app }: TableZnode) {
   const children = await childrenOf(client, path);
   const duplications = children.includes("duplication")
@@ -168,17 +178,20 @@ async function readBelow(client: ZooKeeperClient, { id, path, app }: TableZnode)
   };
 }
 
-/** @returns nothing if the znode does not hold a table */
+/** Returns an empty list if the znode does not hold a table. */
 export function settingsIn({ id, app }: TableZnode): TableSettings[] {
   if (!app) return [];
   const atomicIdempotent = app.atomic_idempotent === undefined ? undefined : app.atomic_idempotent !== 0;
   return [{ id, isDropped: isDropped(app), envs: app.envs, name: app.app_name, atomicIdempotent }];
 }
 
-/** A recovery fills each gap between the ids with such a dropped table. It has no replicas. */
+/** A recovery fills each gap in the table ids with a dropped table of this name, which has no replicas. */
 const PLACEHOLDER = "__drop_holder__";
 
-/** The user's dropped tables, in words. Replicas do not know that their table was dropped. */
+/**
+ * Describes the user's dropped tables, which a recovery would restore because replicas do not record that their table
+ * was dropped.
+ */
 export function findReturning(tables: readonly Pick<TableSettings, "id" | "name" | "isDropped">[]): string[] {
   return tables.flatMap(({ id, name = "", isDropped: dropped }) =>
     dropped && !isCanary({ name }) && !name.startsWith(PLACEHOLDER)

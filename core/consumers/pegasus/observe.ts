@@ -1,7 +1,7 @@
 /**
- * Looks at a Pegasus cluster: the configuration of each meta, and the tables and nodes as the leading meta lists them.
+ * Observes a Pegasus cluster: the configuration of each meta, and the tables and nodes that the leading meta reports.
  *
- * Metas are asked only through the shell. Over HTTP, a meta that is starting would crash.
+ * Metas are queried only through the shell, because an HTTP request would crash a meta that is starting.
  */
 import { namesOf } from "../../arguments/hosts";
 import type { Problem } from "../../engine/errors";
@@ -30,17 +30,17 @@ export interface MetaFacts {
   readonly unreachable?: string;
   /** Bytes of config.ini; absent when there is none. */
   readonly config?: Buffer;
-  /** What keeps that file from being replaced, or the meta from being restarted. */
+  /** Problems that prevent replacing config.ini or restarting the meta. */
   readonly obstacles?: readonly Problem[];
   readonly port: number;
-  /** Whether its host is about to start it again. */
+  /** Whether the host is about to restart the meta automatically. */
   readonly isComingBack?: boolean;
-  /** The names that the cluster's own answers may use for it. */
+  /** Every `host:port` by which Pegasus may refer to this meta. */
   readonly names: readonly string[];
 }
 
 export interface ClusterState extends Cluster {
-  /** Short host name of the leading meta; undefined when it is none of ours. */
+  /** The short host name of the leading meta; undefined if the leader is not a declared meta. */
   readonly primary?: string;
 }
 
@@ -51,32 +51,35 @@ export interface PegasusFacts {
   readonly cluster?: ClusterState;
   /** Why there is no {@link cluster}. */
   readonly silent?: string;
-  /** Why the leading meta did not tell the tables' envs. They are asked for only to try it before the fence. */
+  /**
+   * Set if the leading meta did not return the tables' envs. The query is a trial, so that a failure shows before the
+   * fence.
+   */
   readonly envsUnread?: string;
-  /** How long replica servers go on serving without a meta. */
+  /** How long replica servers keep serving without a meta. */
   readonly withoutMeta: WithoutMeta;
-  /** What a recovery would not bring back, in words; undefined if we could not look. */
+  /** Descriptions of what a recovery would lose; undefined if the metadata could not be read. */
   readonly uncarried?: readonly string[];
-  /** The dropped tables that a recovery would restore, in words; undefined if no host was asked. */
+  /** Descriptions of the dropped tables that a recovery would restore; undefined in an offline plan. */
   readonly returning?: readonly string[];
-  /** Whether the side that is left has the newest metadata. If not, the metadata on the other side is still valid. */
+  /** Whether `from` has the newest metadata. If not, the destination's metadata is still valid. */
   readonly leftHasNewest: boolean;
   /** The last record in the journal. */
   readonly record?: ClusterRecord;
-  /** Id of the move that left the cluster fenced; absent if it works. */
+  /** The id of the move that left the cluster fenced; absent if the cluster is not fenced. */
   readonly fencedBy?: string;
 }
 
-/** What the user wants for a cluster, and what we found. Its steps are planned from both. */
+/** A cluster's arguments and observed facts, from which its steps are planned. */
 export type Pegasus = ConsumerMove<PegasusArgs, PegasusFacts> & { readonly facts: PegasusFacts };
 
-/** What the journal says about a cluster. */
+/** What the journal records about a cluster. */
 export interface FromJournal {
-  /** The side that is left. */
+  /** The ensemble that the metas leave. */
   readonly from: Ensemble;
   /**
-   * Which side has the newest metadata. That is the side where a meta led last. `unknown` means that a repointing
-   * stopped halfway. Then the root on the side that is left tells.
+   * The side on which a meta last led: `left` is `from`, and `joined` is the destination. After an interrupted
+   * repointing the value is `unknown`, and the contents of the root on `from` decide.
    */
   readonly newest: "left" | "joined" | "unknown";
   readonly fencedBy?: string;
@@ -99,7 +102,7 @@ export async function observePegasus(
   const leases =
     seen && configured ? await observeLeases(runtime.host(configured.name), seen.nodes, lease) : [lease];
   const settings = seen && (await observeSettings(runtime, shell, seen.apps));
-  // Only for a recovery: a copy takes everything along, and clients may be waiting.
+  // Only a recovery needs the metadata to be inspected: a copy loses nothing, and clients may be waiting.
   const left =
     consumer.method === "recover" && root !== undefined && config
       ? await observeMetadata(from, { root, lock: lockPathOf(config, root) })
@@ -111,7 +114,7 @@ export async function observePegasus(
     silent: typeof cluster === "string" ? cluster : undefined,
     envsUnread: typeof settings === "string" ? settings : undefined,
     withoutMeta: withoutMeta(leases, metas.length),
-    // A cluster has tables. A root without them has lost its metadata, or is not the cluster's.
+    // Every cluster has tables, so a root without tables has lost its metadata or is the wrong root.
     uncarried: left?.holdsTables ? left.lost : undefined,
     returning: findReturning(
       seen?.apps.map((app) => ({ ...app, isDropped: isDropped(app) })) ?? left?.tables ?? [],
@@ -185,8 +188,8 @@ export async function observeCluster(
 }
 
 /**
- * Facts for a plan that is only shown. No host is asked.
- * @param leaseSeconds as known from before; if it is missing, the value that Pegasus comes with is used
+ * Builds placeholder facts for an offline plan, without contacting any host.
+ * @param leaseSeconds the previously observed lease; defaults to the value in Pegasus's stock configuration
  */
 export function offlinePegasus(consumer: PegasusArgs, leaseSeconds?: number): PegasusFacts {
   const metas = namesOf(consumer.metas).map((name) => ({

@@ -1,4 +1,4 @@
-/** A move by copy must not overwrite what a meta server wrote on the other ensemble after the last move. */
+/** Prevents a copy from overwriting what a meta server has written to the destination since the last move. */
 import { z } from "zod";
 import { Refusal } from "../../engine/errors";
 import { movesAll } from "../../engine/route";
@@ -9,11 +9,11 @@ import { findMetasOn, joinedEnsemble } from "./joined-ensemble";
 import type { Pegasus } from "./observe";
 import type { MetaPort } from "./running";
 
-/** What the steps before a copy need to know. */
+/** The params of the steps that check for overwriting before a copy. */
 export const overwritingParams = z.object({
   /** False if nothing is overwritten, or if the user accepts the loss. */
   copiesOver: z.boolean(),
-  /** Id of the move that stopped the metas; absent if they work. */
+  /** The id of the move that stopped the metas; absent if they are not fenced. */
   since: nameParam.optional(),
 });
 type Overwriting = z.output<typeof overwritingParams>;
@@ -25,7 +25,10 @@ export function overwritingOf({ consumer, facts, route }: Pegasus): Overwriting 
   };
 }
 
-/** Call it before metas are recorded, stopped or copied. @throws Refusal that names the metas that wrote there */
+/**
+ * Call this before the metas are recorded, stopped or copied.
+ * @throws Refusal that names the metas that have used the destination
+ */
 export async function refuseOverwriting(
   context: ConsumerStepContext<PegasusArgs, Overwriting>,
   metas: readonly MetaPort[],

@@ -1,22 +1,23 @@
 /**
- * Plans what a Pegasus cluster does before and after its metadata moves. There are two published methods.
+ * Plans what a Pegasus cluster does before and after its metadata moves, following Pegasus's two published methods.
  *
- * Method "copy": (bulk copy) → blind → stop the backup metas → stop the primary → (the difference, verification) → edit →
- * start the primary, and the backups right behind it → restore the level. Replica servers go on serving until their lease runs out. So
- * the metas are stopped as briefly as possible, and everything that takes time comes before. The level is set while
- * every meta runs, since the shell may pick any of them. Blind does not stop every write, so nothing counts as copied
- * before the primary has stopped. If a host's boot has started a meta since, we copy again what it wrote.
+ * Method `copy`: (bulk copy) → set the level to blind → stop the backup metas → stop the primary → (copy the difference
+ * and verify) → edit the files → start the primary, then the backups → restore the level.
  *
- * If this program is lost while the metas are stopped, the primary's host starts it again (`meta-service.ts`). So the
- * edit of the primary's file is the cutover, and comes last. This needs an ensemble that serves on both sides.
+ * Replica servers keep serving until their leases expire, so all slow work is done before the metas stop. The level is
+ * set while every meta runs, because the shell may pick any of them. The level `blind` does not prevent every write, so
+ * the copy is final only once the primary has stopped. If a host reboot has started a meta since, the copy is repeated.
+ * If this process dies while the metas are stopped, the primary's host restarts the primary (`meta-service.ts`), which
+ * requires both ensembles to be serving. The edit of the primary's file is therefore the cutover, and comes last.
  *
- * Method "recover": stop every meta → wait until every replica server's lease has run out, and meanwhile empty the root
- * and set `hosts_list` and `recover_from_replica_server = true` in one edit (a meta with only one of them would write
- * default tables into an empty root, or end) → start one meta → `recover` → stop it → restore the tables' envs →
- * `false` again → start all. Nothing starts before the leases have run out, since a replica server that still serves by
- * the old metadata ignores the new one, or ends.
+ * Method `recover`: stop every meta → wait for the leases to expire, and meanwhile empty the root and edit the files →
+ * start one meta → `recover` → stop that meta → restore the tables' envs → disable the recovery flag → start all metas.
  *
- * Replica servers are never touched. Pure: facts come from `observe.ts`, steps are run by `engine/execute.ts`.
+ * One edit sets both `hosts_list` and `recover_from_replica_server = true`, because a meta with only one of the two
+ * changes would create default tables in an empty root, or exit. No meta starts before the leases have expired, because
+ * a replica server that still serves from the old metadata ignores the new metadata, or exits.
+ *
+ * Replica servers are never touched. Pure: facts come from `observe.ts`, and `engine/execute.ts` runs the steps.
  */
 import { movesAll } from "../../engine/route";
 import { stagesOf, type Stage, type Step } from "../../engine/step";
@@ -48,7 +49,9 @@ import { tryCanarySteps } from "./steps/try-canary";
 import { unlockBackupsSteps } from "./steps/unlock-backups";
 import { waitForLeasesStep } from "./steps/wait-for-leases";
 
-/** Tries to edit each file, and runs the canary on the present ensemble. If this fails, the move has not begun. */
+/**
+ * Plans a trial write of each file and a canary on the current ensemble. A failure here happens before the move begins.
+ */
 export function planPreflight(pegasus: Pegasus): Stage[] {
   const { consumer, facts } = pegasus;
   return stagesOf(
@@ -107,8 +110,8 @@ export function planRepoint(pegasus: Pegasus): Stage[] {
 }
 
 /**
- * Edits the files. If the primary comes back by itself, its file is edited only once no other meta can work with the
- * ensemble that is left. Steps in the same list run at the same time.
+ * Plans the edits, as lists of concurrent steps. If the primary restarts automatically, its file is edited only after
+ * no other meta can use the abandoned ensemble.
  */
 function cutoverSteps(pegasus: Pegasus, primary: MetaFacts): Step[][] {
   const edits = editConfigSteps(pegasus, { recover: false });
@@ -125,7 +128,7 @@ function cutoverSteps(pegasus: Pegasus, primary: MetaFacts): Step[][] {
   ];
 }
 
-/** Steps in the same list run at the same time. */
+/** Returns one list of concurrent steps per stage. */
 function rebuildSteps(pegasus: Pegasus, primary: MetaFacts): Step[][] {
   return [
     [
@@ -142,20 +145,21 @@ function rebuildSteps(pegasus: Pegasus, primary: MetaFacts): Step[][] {
   ];
 }
 
-/** If no meta ever led on the side that is left, the other side's metadata is still valid and needs no recovery. */
+/** If no meta ever led on `from`, the destination's metadata is still valid and needs no recovery. */
 function needsRecovery({ consumer, facts }: Pegasus): boolean {
   return consumer.method === "recover" && facts.leftHasNewest;
 }
 
 /**
- * Whether the copy may be outdated because a meta was started after it. This may even be a meta that never led on the
- * side that is left, since its file may be half edited. A recovery only uses what the replica servers hold.
+ * Whether a meta that was started after the copy could have made the copy stale. This applies even if no meta ever led
+ * on `from`, because the files may be only partly edited. A recovery is unaffected, since it uses only the replica
+ * servers' data.
  */
 function mayBeOutdated({ consumer, route }: Pegasus): boolean {
   return consumer.method === "copy" && route.fromKeepsServing;
 }
 
-/** The metas, beginning with the one that leads or led. */
+/** The primary is the current leader or, if no meta runs, the meta that led last. */
 function orderOf(facts: PegasusFacts): MetaFacts[] {
   const primary =
     facts.cluster?.primary ?? facts.metas.find((meta) => meta.isComingBack)?.name ?? facts.record?.primary;

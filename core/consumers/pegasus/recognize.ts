@@ -1,4 +1,4 @@
-/** Tells a meta server among the clients of an ensemble. */
+/** Recognizes a Pegasus meta server among the clients of an ensemble, for `init`. */
 import { posix } from "node:path";
 import { getIniValue } from "../../editors/ini/parse-ini";
 import { decodeText } from "../../editors/text";
@@ -10,7 +10,7 @@ import { findProcessOwner, quoteCommandAs } from "../../zookeeper/discovery/proc
 import { commandsOf, supervisorOf } from "../../zookeeper/discovery/supervisor";
 import type { Recognized } from "../driver";
 
-/** `pegasus_server config.ini -app_list meta`. No other role connects to ZooKeeper. */
+/** Matches `pegasus_server config.ini -app_list meta`. No other Pegasus role connects to ZooKeeper. */
 export function isMeta({ name, args }: Program): boolean {
   return name === "pegasus_server" || args.includes("-app_list");
 }

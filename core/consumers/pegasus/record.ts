@@ -1,6 +1,7 @@
 /**
- * The state of a cluster just before its metas stopped. It is the backup that the published procedure asks for (`ls`,
- * `nodes`), and the verification afterwards compares with it. It is kept in the journal, and in a file beside it.
+ * The state of a cluster just before its metas stopped. The record is the backup that Pegasus's published procedure
+ * requires (`ls`, `nodes`), and the baseline for the later verification. It is stored in the journal and in a file next
+ * to the journal.
  */
 import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
@@ -11,9 +12,12 @@ import type { ReplicaServer } from "./read/nodes";
 export interface ClusterRecord {
   /** Short host name of the meta that led. */
   readonly primary: string;
-  /** The level that was set. */
+  /** The configured meta level, which may differ from the effective level. */
   readonly level: MetaLevel;
-  /** Whether the level in force was `freezed`: too few replica servers were ALIVE. It may be so afterwards, too. */
+  /**
+   * Whether the effective level was `freezed` because too few replica servers were ALIVE. If so, the verification
+   * accepts that level.
+   */
   readonly freezed: boolean;
   /** `zookeeper_root` of `cluster_info`. */
   readonly root: string;
@@ -22,15 +26,17 @@ export interface ClusterRecord {
   readonly apps: readonly App[];
   /** `zookeeper_hosts` of `cluster_info`, without a chroot. */
   readonly hostsList: string;
-  /** Whether the metas have worked since this record, and could not be asked again. There may be new tables. */
+  /**
+   * Whether the metas have run since this record was made and could not be queried again, so that new tables may exist.
+   */
   readonly older?: boolean;
-  /** Whether the metadata is recovered on the other side, and not copied there. */
+  /** Whether the metadata is recovered on the destination instead of being copied. */
   readonly recovers: boolean;
   /** Seconds without a meta after which every replica server is INACTIVE. */
   readonly leaseSeconds: number;
 }
 
-/** What reaches Pegasus's shell or ZooKeeper. The rest of a record is only compared. */
+/** Validates the fields that are passed to Pegasus's shell or to ZooKeeper. The other fields are only compared. */
 const used = z.object({
   level: z.enum(META_LEVELS),
   root: z.string().startsWith("/"),
@@ -40,7 +46,10 @@ const used = z.object({
 
 export const recordSchema = z.custom<ClusterRecord>((record) => used.safeParse(record).success);
 
-/** For a step that runs after the metas stopped. @throws MigrationError if there was no record when the move was planned */
+/**
+ * Returns the record for a step that runs after the metas have stopped.
+ * @throws MigrationError if no record existed when the step was planned
+ */
 export function recordIn({ record }: { readonly record?: ClusterRecord }): ClusterRecord {
   if (record) return record;
   throw new MigrationError(

@@ -1,4 +1,7 @@
-/** Finds out which meta servers run. We ask their hosts, since asking a stopped meta ends only with a time-out. */
+/**
+ * Determines which meta servers are running by inspecting their hosts, because a query to a stopped meta ends only with
+ * a timeout.
+ */
 import { HostUnreachable, ifDeclared, UnknownHost } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -7,7 +10,7 @@ import { isFree } from "../../zookeeper/server/stop-server";
 import { splitServer } from "../../host/addresses";
 
 export interface MetaPort {
-  /** Name of its host. */
+  /** The name of the meta's host. */
   readonly name: string;
   readonly port: number;
 }
@@ -21,8 +24,8 @@ export async function allDown(runtime: RuntimeContext, metas: readonly MetaPort[
 }
 
 /**
- * The metas that the shell may ask: those that run. If we find none, we take the metas on hosts that we cannot reach,
- * if they answer to another meta's host. Without this the shell would try for minutes to reach a stopped meta.
+ * Selects the running metas, because the shell would try for minutes to reach a stopped meta. If none is known to run,
+ * falls back to the metas on unreachable hosts that accept connections from another meta's host.
  */
 export async function thatMayAnswer<M extends MetaPort & { readonly names: readonly string[] }>(
   runtime: RuntimeContext,
@@ -38,7 +41,7 @@ export async function thatMayAnswer<M extends MetaPort & { readonly names: reado
   return unseen.filter((_, at) => answers[at]);
 }
 
-/** @param names `host:port`; the host may know the meta by any of them */
+/** Tries each of the meta's `names` (`host:port`), because the host may resolve only some of them. */
 async function answersTo(
   host: Host,
   { port, names }: { readonly port: number; readonly names: readonly string[] },

@@ -1,13 +1,13 @@
 /**
- * Asks a Pegasus cluster through its shell.
+ * Queries a Pegasus cluster through its shell.
  *
- * The shell picks a meta of its `--cluster` at random, up to three times. If it picks a stopped one, it can hang until
- * its time-out: with every meta stopped, an answer took 31 to 75 s on a real cluster, longer than the replica servers'
- * lease. So the shell is only given the metas that run, and is not started if there are none. After a time-out the
- * question is repeated.
+ * The shell picks a meta from `--cluster` at random, up to three times, and can hang until its timeout on a stopped
+ * meta. With every meta stopped, an answer took 31 to 75 s on a real cluster, which is longer than the replica servers'
+ * lease. The shell is therefore given only the running metas, and is not started if there are none. A query that times
+ * out is retried.
  *
- * The command is sent on standard input. Only the text of the answer counts: the shell always ends with exit code 0.
- * HTTP under `/meta/` is never used, since a meta that is still starting would crash.
+ * The command is sent on stdin, and only the output is interpreted, because the shell always exits with code 0. HTTP
+ * under `/meta/` is never used, because it crashes a meta that is still starting.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { namesOf } from "../../arguments/hosts";
@@ -25,23 +25,23 @@ import { thatMayAnswer } from "./running";
 export interface ShellPlace {
   readonly run: string;
   readonly on?: string;
-  /** Other hosts that it can be run on; none if the user has chosen the place. */
+  /** Fallback hosts; absent if the user has chosen where the shell runs. */
   readonly others?: readonly string[];
-  /** The cluster's metas. */
   readonly metas: readonly AskedMeta[];
 }
 
 export interface AskedMeta {
-  /** Name of its host. */
+  /** The name of the meta's host. */
   readonly name: string;
   readonly port: number;
-  /** The names that `--cluster` may use for it, as `host:port`. */
+  /** Every `host:port` by which `--cluster` may refer to this meta. */
   readonly names: readonly string[];
 }
 
 /**
- * A shell that is given as a string runs on a meta's host. We list them all, since one may die during the plan.
- * @param first the one to try first
+ * A `shell` given as a string runs on a meta's host. All meta hosts are listed, because any host may fail during the
+ * run.
+ * @param first the host to try first
  */
 export function placeOf(
   { shell, metas: hosts }: PegasusArgs,
@@ -54,31 +54,31 @@ export function placeOf(
 }
 
 /**
- * Enough for three commands that each pick a stopped meta three times and hang for 10 s each time. This can happen if a
- * user's script hides its `--cluster` from us.
+ * Allows for three commands that each pick a stopped meta three times and hang for 10 s each time, which can happen if
+ * `--cluster` is hidden inside the user's script.
  */
 const ANSWER_WITHIN_SECONDS = 100;
 const TRIES = 5;
 const AGAIN_AFTER_MS = 300;
-/** The shell has picked a meta that is stopped, or still starting: ask again. */
+/** These codes mean that the shell picked a meta that is stopped or still starting. */
 const NO_VERDICT = ["ERR_TIMEOUT", "ERR_NETWORK_FAILURE", "ERR_HANDLER_NOT_FOUND"];
 
 interface Question<T> {
   /** One line, or several if `read` can tell their answers apart. `use TABLE` applies to the lines after it. */
   readonly command: string;
   readonly read: Reader<T>;
-  /** @default 100 */
+  /** How long the shell may run. @default 100 */
   readonly timeoutSeconds?: number;
   /** Content of a file that the command reads, under the name `FILE`. It is removed afterwards. */
   readonly file?: string;
-  /** The host of the only meta to ask. A backup passes the question on to the leader. @default any meta that runs */
+  /** The host of the only meta to query. A backup forwards the query to the leader. @default any running meta */
   readonly through?: string;
 }
 
 /**
- * Asks again if a meta did not answer. Only for commands that may be repeated.
- * @throws HostUnreachable when the shell can run on no host, or the connection is lost. Whatever the shell prints is an
- * answer
+ * Retries if a meta did not answer, so the command must be idempotent. Errors printed by the shell are returned rather
+ * than thrown.
+ * @throws HostUnreachable if no host can run the shell, or the connection is lost
  */
 export async function askShell<T>(
   runtime: RuntimeContext,
@@ -125,7 +125,10 @@ export const runShell = defineScript<ShellParams>(__dirname, "scripts/run-shell.
 
 const CLUSTER = /(--cluster(?:=|\s+)["']?)([\w.,:[\]-]+)/g;
 
-/** The command without these metas in its `--cluster`. Unchanged if it has no such list, or the list would be empty. */
+/**
+ * Removes the metas from the command's `--cluster` list. Returns the command unchanged if it has no such list, or the
+ * list would become empty.
+ */
 export function withoutMetas(run: string, metas: readonly Pick<AskedMeta, "names">[]): string {
   const gone = new Set(metas.flatMap(({ names }) => names));
   return run.replace(CLUSTER, (whole, option: string, list: string) => {
@@ -146,16 +149,16 @@ async function runScript(
   try {
     return await runtime.command({ run: renderCommand(runShell, params), timeoutSeconds });
   } catch (error) {
-    // As on a host, the shell's output says why it ended.
+    // Return a failure as output, as `host.exec` does, so that the reader can explain why the shell exited.
     if (error instanceof CommandFailed) return { code: error.exitCode, stdout: error.output, stderr: "" };
     throw error;
   }
 }
 
 /**
- * The first host that can be reached. If its connection is lost later, the command is not run again on the next host:
- * Pegasus may have received it.
- * @throws HostUnreachable if no host can be reached, or none is declared any more
+ * Returns the first reachable host. If the connection is lost later, the caller does not retry on the next host,
+ * because Pegasus may have received the command.
+ * @throws HostUnreachable if no host is reachable or still declared
  */
 async function firstOf(runtime: RuntimeContext, names: readonly string[]): Promise<Host> {
   const found: string[] = [];

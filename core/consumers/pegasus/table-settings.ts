@@ -1,11 +1,11 @@
 /**
- * The settings of each table: its envs, its name and `atomic_idempotent`. A recovery takes them from a replica's own
- * record, which has the envs of the replica's creation and gets the rest only with the next config sync (Pegasus:
- * `replica::on_config_sync`). So they are saved before the metas stop, restored after a recovery, and compared after
- * every move.
+ * Saves and compares the settings of each table: its envs, its name and `atomic_idempotent`. A recovery takes these
+ * from a replica's own record, which has the envs from the replica's creation and receives the rest only with the next
+ * config sync (Pegasus: `replica::on_config_sync`). The settings are therefore saved before the metas stop, restored
+ * after a recovery, and compared after every move.
  *
- * Envs decide who may use a table. So their values are never shown, and are not in the journal, which root on any
- * ZooKeeper host can write. They are in a file on each meta's host.
+ * Envs control access to a table, so their values are never shown. They are stored in a file on each meta's host rather
+ * than in the journal, which root on any ZooKeeper host can write.
  */
 import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
@@ -18,16 +18,16 @@ import { isCanary } from "./read/judge";
 import { askShell, type ShellPlace } from "./shell";
 
 const savedSchema = z.object({
-  /** False if the metas have worked since, and could not be asked again. */
+  /** False if the metas have run since the settings were saved, and could not be queried again. */
   isCurrent: z.boolean(),
   tables: z.array(
     z.object({
       id: z.number(),
       isDropped: z.boolean(),
       envs: envsSchema,
-      /** Absent where the replicas know it better. */
+      /** Absent if the replicas may have a newer name. */
       name: z.string().optional(),
-      /** Since 2.6. */
+      /** Exists since Pegasus 2.6. */
       atomicIdempotent: z.boolean().optional(),
     }),
   ),
@@ -36,7 +36,7 @@ const savedSchema = z.object({
 export type SavedSettings = z.infer<typeof savedSchema>;
 export type TableSettings = SavedSettings["tables"][number];
 
-/** Whose settings they are, and the hosts that keep them. */
+/** The consumer that owns the settings, and the hosts that store them. */
 export interface SettingsPlace {
   readonly consumer: string;
   readonly metas: readonly { readonly name: string }[];
@@ -60,7 +60,10 @@ export async function saveSettings(
   );
 }
 
-/** Undefined if no meta's host has the file. @throws MigrationError if it is damaged */
+/**
+ * Returns undefined if no meta's host has the file.
+ * @throws MigrationError if the file is damaged
+ */
 export async function loadSettings(
   runtime: RuntimeContext,
   place: SettingsPlace,
@@ -84,9 +87,10 @@ export async function loadSettings(
 const TABLES_PER_RUN = 200;
 
 /**
- * Asks the leading meta. It does not tell the envs of dropped tables, so these tables are left out.
- * @param apps as `ls` has just listed them
- * @returns the reason if there is no answer
+ * Queries the leading meta for the table settings. Dropped tables are omitted, because the meta does not report their
+ * envs.
+ * @param apps the current result of `ls`
+ * @returns the settings, or the reason why the query failed
  */
 export async function observeSettings(
   runtime: RuntimeContext,
@@ -112,7 +116,7 @@ export async function observeSettings(
   }));
 }
 
-/** These failures quote lines of the output. */
+/** Omits the text of failures that quote the shell's output, which may contain envs. */
 function formatWithoutEnvs(failure: ShellFailure): string {
   if (failure.kind === "server-error") return failure.code;
   if (failure.kind === "aborted") return `the shell ended early with exit code ${failure.exitCode}`;
@@ -120,12 +124,15 @@ function formatWithoutEnvs(failure: ShellFailure): string {
 }
 
 /**
- * A meta that starts writes these by itself: what Ranger says now, and that a change of the replica count is finished
- * (Pegasus: `sync_policies_to_app_envs`, `recover_from_max_replica_count_env`).
+ * Envs that a starting meta rewrites by itself: the current Ranger policies, and the completion of a replica count
+ * change (Pegasus: `sync_policies_to_app_envs`, `recover_from_max_replica_count_env`).
  */
 const WRITTEN_BY_METAS = ["replica_access_controller.ranger_policies", "max_replica_count.update"];
 
-/** Lists what differs in the tables that both have. Names the envs, but not their values. Pure. */
+/**
+ * Lists the changed settings of the tables that are in both lists. Names the changed envs, but never their values.
+ * Pure.
+ */
 export function findChangedSettings(
   before: readonly TableSettings[],
   after: readonly TableSettings[],
@@ -138,7 +145,7 @@ export function findChangedSettings(
     const changes = keys
       .filter((key) => was.envs[key] !== now.envs[key])
       .map((key) => `the env ${key} ${formatChange(was.envs[key], now.envs[key])}`);
-    // A server that does not know the setting does not show it, and behaves as if it were off.
+    // A server that does not support the setting omits it, and behaves as if it were off.
     if (was.atomicIdempotent !== undefined && was.atomicIdempotent !== (now.atomicIdempotent ?? false))
       changes.push(`atomic_idempotent was ${was.atomicIdempotent}, is ${now.atomicIdempotent}`);
     return changes.map((change) => `table ${now.name} (${now.id}): ${change}`);

@@ -1,13 +1,13 @@
-/** Finds a meta's config.ini as the user had it on the source. It may use host names, or name only some servers. */
+/** Finds the user's original config.ini for the source, which may use host names or list only some of the servers. */
 import { readOriginal, type NamedSides, sidesNamed } from "../../journal/originals";
 import type { Host } from "../../host/contract";
 import { isRecoveryEnabled, readSettings } from "./config";
 
 /**
- * This is the original that was kept before the first edit. If there is none, either the file was never edited, or the
- * meta was added after the move and its file names the target. So the present file counts only if its servers are the
- * source's.
- * @param options `servers` and `left`: the servers that the rollback joins and leaves
+ * Returns the original that was saved before the first edit. Without an original, either the file was never edited, or
+ * the meta was added after the move and its file names the target. The current file is therefore returned only if it
+ * names the source.
+ * @param options the connect strings of the source (`servers`) and the target (`left`)
  */
 export async function readUsersConfig(
   host: Host,
@@ -20,7 +20,7 @@ export async function readUsersConfig(
   const file = await host.readFile(path);
   if (!file) return undefined;
   const settings = readSettings(file);
-  // Only our own edits turn the recovery on, so this is not the user's file.
+  // Only the migration enables the recovery flag, so a file with the flag is not the user's original.
   if (isRecoveryEnabled(settings)) return undefined;
   const named = await sidesInList(host, settings.hostsList, options);
   return named.isTo && !named.isFrom ? file : undefined;

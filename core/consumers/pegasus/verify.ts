@@ -1,8 +1,9 @@
 /**
- * Verifies that a cluster works on its new ensemble and is what it was before: what every meta has loaded, which one
- * leads, the level, the nodes, the tables with their envs, and the health of every partition.
+ * Verifies that a cluster works on the destination and is unchanged: each meta's loaded configuration, the leader, the
+ * level, the nodes, the tables with their envs, and the health of every partition.
  *
- * The quick questions come first, since each start of the shell takes a second. The first wrong answer ends the verification.
+ * The cheap checks run first, because each start of the shell takes a second. The first failed check ends the
+ * verification.
  */
 import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
@@ -31,18 +32,20 @@ import {
   type TableSettings,
 } from "./table-settings";
 
-/** The state that a cluster must have. */
 export interface Expected extends JoinedEnsemble {
   readonly consumer: string;
   readonly shell: ShellPlace;
   readonly metas: readonly MetaPort[];
-  /** Its state before its metas stopped. */
+  /** The cluster's state before its metas stopped. */
   readonly record?: ClusterRecord;
-  /** Whether dropped tables may be there again, as after a recovery. */
+  /** Whether dropped tables may reappear, as they do after a recovery. */
   readonly mayReturn: boolean;
   /** Whether tables may have changed; absent for a recovery. */
   readonly mayChange?: boolean;
-  /** Whether replica servers may be missing, as after `recover -b`. The others must hold every replica. @default false */
+  /**
+   * Whether replica servers may be missing, as after `recover -b`. The remaining servers must hold every replica.
+   * @default false
+   */
   readonly mayLackNodes?: boolean;
 }
 
@@ -60,7 +63,9 @@ export type ClusterVerification = {
 
 /** If `done`, the result is what was compared. Otherwise `found` says what is wrong. */
 export type ClusterObservation = Observation<ClusterVerification> & {
-  /** Set if waiting cannot remove the difference: somebody has to change a table or restart a meta server. */
+  /**
+   * Set if waiting cannot remove the difference, because the operator has to change a table or restart a meta server.
+   */
   readonly isPermanent?: boolean;
 };
 
@@ -85,7 +90,7 @@ export async function verifyCluster(
   if (stopped.length > 0) return toFailure(stopped);
   const cluster = await observeCluster(runtime, expected.shell, []);
   if (typeof cluster === "string") return toFailure([cluster]);
-  // The leading meta reports the list in its own file, and each file may name the servers in its own way.
+  // The leading meta reports the list from its own file, and each meta's file may name the servers differently.
   const namesThem = await Promise.all(
     expected.metas.map(({ name }) =>
       namesEnsemble(cluster.info.zookeeperHosts, expected, { runtime, host: runtime.host(name) }),
@@ -104,9 +109,10 @@ export async function verifyCluster(
     ...(namesThem.includes(true) ? [] : [`zookeeper_hosts is ${cluster.info.zookeeperHosts}`]),
   ];
   if (wrongEnsemble.length > 0) return toPermanentFailure(wrongEnsemble);
-  // Pegasus keeps the znode of a dropped table. So a table that only the first record has was lost, and stays expected.
+  // Pegasus keeps the znode of a dropped table, so a table that appears only in the first record was lost and is still
+  // expected.
   const tables = new Map([...before.apps, ...recordedAgain].map((table) => [table.id, table]));
-  // A recovery brings dropped tables back. The user has accepted that.
+  // A recovery restores dropped tables, which the user has accepted.
   const hasReturned = ({ id }: App) => expected.mayReturn && tables.get(id)?.status === "DROPPED";
   const allowsNewTables = before.older === true || workedSince;
   const apps = cluster.apps.filter((app) => !hasReturned(app) && (!allowsNewTables || tables.has(app.id)));
@@ -148,7 +154,7 @@ export async function verifyCluster(
   return { done: true, found: text, result: verification };
 }
 
-/** The expected level. If it was `freezed` before, it may still be: no more nodes must be ALIVE than before. */
+/** Accepts `freezed` if the cluster was freezed before the move, because no more nodes need to be ALIVE than before. */
 function levelFor({ level, freezed }: ClusterRecord, inForce: MetaLevel): MetaLevel {
   return freezed && inForce === "freezed" ? inForce : level;
 }
@@ -161,7 +167,10 @@ function toPermanentFailure(differences: readonly string[]): ClusterObservation 
   return { ...toFailure(differences), isPermanent: true };
 }
 
-/** A supervisor may still start a stopped meta. A running one never reads its configuration again. */
+/**
+ * Separates stopped metas, which a supervisor may still start, from misconfigured metas, which never reread their
+ * configuration.
+ */
 async function observeMetaProcesses(runtime: RuntimeContext, expected: Expected) {
   const metas = await Promise.all(
     expected.metas.map(async ({ name, port }) => {
@@ -180,8 +189,8 @@ async function observeMetaProcesses(runtime: RuntimeContext, expected: Expected)
 }
 
 /**
- * `ls` says only how many envs a table has, so the leading meta is asked for their values.
- * @returns undefined if they are as saved
+ * Queries the leading meta for the env values, because `ls` reports only their number.
+ * @returns undefined if the settings match the saved settings
  */
 async function compareSettings(
   runtime: RuntimeContext,

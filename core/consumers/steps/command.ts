@@ -1,8 +1,8 @@
 /**
- * Runs the user's own commands. They pause the writers, resume them, and check what the business needs.
+ * Runs the user's commands that pause the writers, resume the writers, or verify the application.
  *
- * Nothing on a host shows whether such a command has run. Only the journal knows. So a resumed run may run a command a
- * second time, and the documentation asks for commands that can be repeated.
+ * Only the journal records whether such a command has run, so a resumed run may repeat a command. The documentation
+ * therefore asks for idempotent commands.
  */
 import { z } from "zod";
 import { isTakenOut, MigrationError } from "../../engine/errors";
@@ -11,13 +11,13 @@ import type { UserCommand } from "../../host/contract";
 import { nameParam, runsOnce, stepDefiner } from "../../zookeeper/steps/definition/define-step";
 import type { ConsumerArgs } from "../driver";
 
-/** A consumer, and the user's checks of it. */
+/** A consumer and the user's `verify` commands for that consumer. */
 interface Commands {
   readonly consumer: ConsumerArgs;
   readonly verify?: readonly UserCommand[];
 }
 
-/** `preflight` has the commands of `verify`, before the move. */
+/** The list `preflight` runs the `verify` commands before the move. */
 const LISTS = ["pause", "resume", "verify", "preflight"] as const;
 type List = (typeof LISTS)[number];
 
@@ -51,7 +51,7 @@ export const userCommand = defineCommandStep({
   result: z.object({ exitCode: z.int(), expected: z.string().optional(), matched: z.string().optional() }),
   describe(step) {
     const { list, index } = step.params;
-    // Steps are undone in reverse order. So the undo of the first pause runs last, and resumes everything.
+    // Steps are undone in reverse order, so the undo of the first pause runs last and can resume all writers.
     const undo = list === "pause" && index === 0 ? commandsIn(step, "resume") : [];
     return {
       role: ROLES[list],
@@ -66,11 +66,11 @@ export const userCommand = defineCommandStep({
     const { code, stdout } = await context.runtime.command(command);
     const { expect } = command;
     if (expect === undefined) return { exitCode: code };
-    // Only the part of the output that matched is kept. The rest is the user's own.
+    // Store only the matched part of the output, because the rest may be private.
     const matched = (new RegExp(expect).exec(stdout)?.[0] ?? "").slice(0, 200);
     return { exitCode: code, expected: `/${expect}/`, matched };
   },
-  // If one command fails, run the others too: a host that is gone must not keep the writers of other hosts paused.
+  // Continue after a failed command, so that one lost host does not keep the writers on other hosts paused.
   async undo({ runtime, consumer, params, say }) {
     if (params.list !== "pause" || params.index > 0) return;
     const failures: Error[] = [];

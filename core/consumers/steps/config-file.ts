@@ -1,7 +1,7 @@
 /**
- * Edits a consumer's files so that they name the other ensemble, and restores them. If only the servers have changed
- * since, the original is restored byte for byte. If somebody has edited the file by hand, those edits are kept and only
- * the servers are restored.
+ * Edits a consumer's files to name the destination, and restores them. If only the servers have changed since, the
+ * original is restored byte for byte. If the user has edited a file by hand, those edits are kept and only the servers
+ * are restored.
  */
 import { z } from "zod";
 import { EditError } from "../../editors/errors";
@@ -30,13 +30,17 @@ import type { FromTo } from "../../zookeeper/server/ensemble";
 interface Files<Args> {
   readonly schema: ConsumerSchema<Args>;
   configFiles(context: HostContext<Args>): Promise<readonly ConfigFile[]>;
-  /** For the reviewer: the paths, as far as the arguments have them. */
+  /** Describes the files for the preview, using only the consumer's arguments. */
   formatFiles(consumer: Args): string;
-  /** For a server that loads its files by itself: makes it do so now, since its clients wait. It may fail in silence. */
+  /**
+   * Makes a server that watches its files load them immediately, because its clients are waiting. May fail silently.
+   */
   loadNow?(context: HostContext<Args>): Promise<unknown>;
 }
 
-/** Defines the step that edits all files of one host. Its `loads` says when the server takes a changed file. */
+/**
+ * Defines the step that edits all files of one host. The param `loads` says when the server picks up a changed file.
+ */
 export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: Files<Args>) {
   const changesOn = async (context: HostContext<Args>, direction: Direction) =>
     readChanges(context, await files.configFiles(context), direction);
@@ -57,7 +61,7 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: F
       };
     },
     async observe(context) {
-      // Clients are waiting, and files that are right already are not written.
+      // Skip the first observation, because clients are waiting and `apply` leaves correct files untouched.
       if (context.params.loads === "atOnce" && !context.applied && !context.has(context.step.id))
         return { done: false, found: "not edited yet" };
       const all = await Promise.all((await planned(context)).map(observationOf));
@@ -70,7 +74,7 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: F
     },
     async undo(context) {
       const changes = await changesOn(context, { from: context.to, to: context.from, restores: true });
-      // The original is kept before the first edit. If there is none, nothing was edited.
+      // The original is saved before the first edit, so a file without an original was never edited.
       await write(changes.filter(({ hasOriginal }) => hasOriginal));
     },
     canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
@@ -78,8 +82,8 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: F
 }
 
 /**
- * Defines the step that writes each file of one host with its present content, in the same way as the later edit. So we
- * find a file that cannot be replaced before any writer is fenced.
+ * Defines the step that rewrites each file of one host with its current content, using the same mechanism as the later
+ * edit. A file that cannot be replaced is thus detected before any writer is fenced.
  */
 export function defineTrialWriteStep<Args extends ConsumerArgs>(kind: string, files: Files<Args>) {
   return consumerStepDefiner(files.schema)({
@@ -88,7 +92,7 @@ export function defineTrialWriteStep<Args extends ConsumerArgs>(kind: string, fi
     preview: { name: "a trial write of the consumers' files", runs: "never" },
     params: z.object({}),
     describe: ({ consumer, shown = files.formatFiles(consumer) }) => ({
-      action: `write ${shown} as it is: whether it can be replaced`,
+      action: `rewrite ${shown} unchanged, to test write access`,
     }),
     observe: runsOnce("it was written", "not tried yet"),
     async apply(context) {
@@ -99,11 +103,11 @@ export function defineTrialWriteStep<Args extends ConsumerArgs>(kind: string, fi
 }
 
 interface Direction extends FromTo {
-  /** Whether each file gets what the user had there. */
+  /** Whether each file is restored to the user's original. */
   readonly restores: boolean;
 }
 
-/** What one file has. */
+/** The current content of one file, and the servers that it names. */
 interface Current {
   readonly file: FoundFile;
   readonly stored: EditedFile;
@@ -111,20 +115,20 @@ interface Current {
   readonly servers: Servers;
 }
 
-/** And what it should have. */
+/** A file's current state together with its desired content. */
 interface Change extends Current {
   readonly after: Buffer;
   readonly wanted: Servers;
   readonly hasOriginal: boolean;
-  /** Whether it is the file that a rollback must restore. */
+  /** Whether the current content must be saved as the original, for a rollback to restore. */
   readonly isOriginal: boolean;
 }
 
 async function observationOf({ file, stored, servers, wanted }: Change): Promise<Observation<never>> {
   const where = placeOf(file);
   if (await readCutOff(stored)) return { done: false, where, found: "an interrupted write" };
-  const lists = file.settings.map((one) => [servers, wanted].map((all) => all.get(one)?.join(", ")));
-  const [has, should] = lists.find(([one, other]) => one !== other) ?? lists[0] ?? [];
+  const lists = file.settings.map((setting) => [servers, wanted].map((all) => all.get(setting)?.join(", ")));
+  const [has, should] = lists.find(([actual, desired]) => actual !== desired) ?? lists[0] ?? [];
   return { done: has === should, where, found: `it names ${has}${has === should ? "" : `, not ${should}`}` };
 }
 
@@ -141,7 +145,7 @@ async function write(changes: readonly Change[]): Promise<EditResult> {
   };
 }
 
-/** @throws Refusal if one of the files cannot be edited. Then none is. */
+/** @throws Refusal if any file cannot be edited, before any file is written */
 async function readChanges(
   on: OnHost,
   files: readonly ConfigFile[],
@@ -170,8 +174,8 @@ async function editing(current: Current, sides: FromTo): Promise<Change> {
 }
 
 /**
- * If the original named the source, its servers come back as the user wrote them (names, order). Any other setting stays
- * as it is, unless it names `from`.
+ * Restores each setting whose original named the source exactly as the user wrote it, including names and order. Any
+ * other setting is changed only if it names `from`.
  */
 async function restoring(current: Current, sides: FromTo): Promise<Change> {
   const { file, stored, before, servers } = current;

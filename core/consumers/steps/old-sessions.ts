@@ -1,8 +1,8 @@
 /**
  * Closes the sessions that a restarted process has left behind on ZooKeeper 3.4.
  *
- * Such a server keeps a session that came through a live move for up to ten minutes (`protocol/timeouts.ts`). Many
- * programs do not close their session on SIGTERM, so the new process would wait that long for the old one's locks.
+ * A 3.4 server keeps a session that came through a live move for up to ten minutes (`protocol/timeouts.ts`). Many
+ * programs do not close their session on SIGTERM, so the new process would wait that long for the old process's locks.
  */
 import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
@@ -20,10 +20,10 @@ export const oldSessionsParam = z.array(z.object({ session: zxidParam, pid: z.in
 type OldSessions = z.output<typeof oldSessionsParam>;
 
 interface CloseOptions {
-  /** Where the processes ran. */
+  /** The host on which the processes ran. */
   readonly host: Host;
   readonly ensemble: Ensemble;
-  /** How long to wait for a process to exit. The session of one that still runs is left open. */
+  /** How long to wait for a process to exit. The session of a process that still runs is left open. */
   readonly exitTimeoutMs: number;
   readonly log: (line: string) => void;
 }

@@ -1,8 +1,8 @@
 /**
- * Stops, restarts and checks a service of which we know only the user's commands, and its host's connections.
+ * Stops, restarts and checks a service using only the user's commands and the connections of the service's host.
  *
- * Connections may also be those of another program. So they can show that a step is not done, but never that it need not
- * be applied.
+ * A connection may belong to another program, so connections can show that a step is not done, but never that the step
+ * can be skipped.
  */
 import { z } from "zod";
 import { NeedsDecision } from "../../engine/advice";
@@ -21,7 +21,7 @@ import { closeOldSessions, oldSessionsParam } from "./old-sessions";
 /** Each command runs on the service's own host. */
 export interface ServiceArgs extends ConsumerArgs {
   readonly stop: string;
-  /** It also starts a service that is stopped. */
+  /** The command must also start a service that is stopped. */
   readonly restart: string;
   readonly reload?: string;
   readonly healthTimeoutSeconds: number;
@@ -29,7 +29,7 @@ export interface ServiceArgs extends ConsumerArgs {
   readonly runAs?: string;
 }
 
-/** For a command that stops or restarts a server. */
+/** The timeout of a command that stops or restarts a server. */
 export const SERVICE_TIMEOUT_MS = 120_000;
 const RELOAD_TIMEOUT_MS = 10_000;
 const RECONNECT_MS = 10_000;
@@ -42,23 +42,30 @@ type Context = ConsumerStepContext<ServiceArgs>;
 interface RestartOptions {
   /** Whether `reload` is tried first. @default false */
   readonly mayReload?: boolean;
-  /** Sessions of any consumer and host. Each is closed once its process has exited. @default none */
+  /**
+   * The sessions of all consumers and hosts. Each step closes its own host's sessions once their processes have exited.
+   * @default none
+   */
   readonly oldSessions?: readonly ConsumerSession[];
 }
 
-/** How a kind of consumer tells that it works. */
+/** The health check of one kind of consumer. */
 export interface Health<Args> {
-  /** What is waited for, in a few words. */
+  /** Describes the check in a few words, for the plan. */
   describe(consumer: Args): string;
-  /** Looks once, at one host. @param serving the ensemble that serves it now @throws MigrationError counts as "not yet" */
+  /**
+   * Runs the check once on one host.
+   * @param serving the ensemble that currently serves the consumer
+   * @throws MigrationError which is treated as "not healthy yet"
+   */
   observe(context: HostContext<Args>, serving: Ensemble): Promise<Observation<never>>;
 }
 
-/** How a kind of consumer tells that a service is stopped. */
+/** How one kind of consumer describes its stop step and detects a stopped service. */
 interface StopDriver<Args> {
   describe(consumer: Args): { readonly action: string; readonly undo: string };
   observeStopped(context: ConsumerStepContext<Args>): Promise<Observation<never>>;
-  /** For a service that may outlive its stop command. */
+  /** Waits for a service that may outlive its stop command. */
   awaitStopped?(context: ConsumerStepContext<Args>): Promise<unknown>;
 }
 
@@ -139,7 +146,8 @@ export function defineServiceSteps<Args extends ServiceArgs>(
     },
     async observe(context) {
       if (isAhead(context)) return NOT_YET;
-      // A program may end its first session, and open another. Kafka makes its chroot in one.
+      // Allow time to reconnect, because a program may close its first session and open another, as Kafka does to
+      // create its chroot.
       return waitFor(() => connectionsOfService(context), { timeoutMs: context.applied ? RECONNECT_MS : 0 });
     },
     async apply(context) {
@@ -178,7 +186,7 @@ export function defineServiceSteps<Args extends ServiceArgs>(
       brief: health.describe(consumer),
       verifies: `${consumer.name} is healthy`,
     }),
-    // Once is enough: a second look may fail by chance.
+    // Trust the check in `apply`, because a second check could fail intermittently.
     observe: async ({ applied }) => (applied ? { done: true, found: "healthy" } : NOT_YET),
     async apply(context) {
       const { consumer, params, from, to, maxWaitMs = Infinity } = context;
@@ -222,16 +230,19 @@ export function defineServiceSteps<Args extends ServiceArgs>(
     kinds: [stop.definition, stayedStopped, restart, healthy],
     healthyBefore: ((subject, host) =>
       healthy.step(subject, { ...on("healthy", subject, host), params: { beforeMove: true } })) satisfies On,
-    /** After the cutover, for a service that was not restarted. */
+    /** Checks the health of a service that keeps running through the cutover, before it is restarted. */
     stillHealthy: ((subject, host) => healthy.step(subject, on("still healthy", subject, host))) satisfies On,
     stop: stop.plan,
-    /** For an ensemble that keeps serving: a host's boot may have started the service there again. */
+    /** Detects a service that a host reboot has reconnected to `from`, if that ensemble keeps serving. */
     stayedStopped: ((subject, host) =>
       stayedStopped.step(subject, {
         ...on("stayed stopped", subject, host),
         holdsUntil: idOf("restart", subject, host),
       })) satisfies On,
-    /** Restarts one group of hosts after the other, each until it is healthy. @returns the steps of each stage */
+    /**
+     * Restarts the groups of hosts in order, and waits for each group to become healthy.
+     * @returns the steps of each stage
+     */
     rolling: (subject: Between<Args>, groups: readonly (readonly string[])[], options: RestartOptions = {}) =>
       groups.flatMap((hosts) => [
         hosts.map((host) => restartOn(subject, host, options)),

@@ -1,11 +1,11 @@
-/** The statements of the canary, on fake servers. */
+/** Tests the SQL statements that the canary sends to fake servers. */
 import { runCanary } from "../../../core/consumers/clickhouse/canary";
 import { FakeHost } from "../runtime";
 import { play } from "./scene";
 
 const LEFT_OVER = "pulumi_zookeeper_canary_1_0badf00d";
 
-/** @returns the statements that ck1 and ck2 got, without the SELECTs. Only ck2 leads. */
+/** Returns the statements, other than SELECTs, that ck1 and ck2 received. Only ck2 is a leader. */
 async function statements(version: string, ensemble?: string): Promise<string[][]> {
   let rows = 0;
   const fakes = ["ck1", "ck2"].map((name) => {
@@ -27,7 +27,7 @@ async function statements(version: string, ensemble?: string): Promise<string[][
   return fakes.map(({ fake }) => fake.asked.filter((sql) => !sql.startsWith("SELECT")));
 }
 
-test("the leader alters, whichever host comes first: any other would ask it, as a user without a password", async () => {
+test("runs ALTER only on the leader, because another replica would forward it without a password", async () => {
   const alters = (await statements("18.16.1")).map(
     (asked) => asked.filter((sql) => sql.startsWith("ALTER")).length,
   );
@@ -37,7 +37,7 @@ test("the leader alters, whichever host comes first: any other would ask it, as 
 test.each([
   ["18.16.1", ""],
   ["25.8.2.1", " SYNC"],
-])("%s drops the table of an earlier try first, and its own one last", async (version, sync) => {
+])("on %s, drops an earlier attempt's table first and its own table last", async (version, sync) => {
   for (const [first, create = "", ...rest] of await statements(version)) {
     const table = /default\.\w+/.exec(create)?.[0];
     expect(first).toBe(`DROP TABLE IF EXISTS default.${LEFT_OVER}${sync}`);
@@ -46,7 +46,7 @@ test.each([
   }
 });
 
-test("if only an auxiliary ensemble moves, the table is made there", async () => {
+test("creates the table on the auxiliary ensemble if only that ensemble moves", async () => {
   const [[, create] = []] = await statements("25.8.2.1", "cold");
   expect(create).toContain("ReplicatedMergeTree('cold:/clickhouse/pulumi_zookeeper_canary_1_");
 });

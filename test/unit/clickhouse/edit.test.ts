@@ -1,4 +1,7 @@
-/** Which places are edited, and which originals are kept and restored, also if a run was killed around its edit. */
+/**
+ * Tests which elements are edited and which originals are saved and restored, including after a run was killed during
+ * its edit.
+ */
 import { editConfigStep } from "../../../core/consumers/clickhouse/steps/edit-config";
 import { consumerHandlers } from "../../../core/consumers/drivers";
 import { tryEditStep } from "../../../core/consumers/clickhouse/steps/try-edit";
@@ -30,8 +33,8 @@ function scene(files: Record<string, string>) {
 }
 
 /**
- * Applies or undoes the edit, without a look before.
- * @param original the copy that was kept before the first edit, if there is one
+ * Applies or undoes the edit without observing first.
+ * @param original the copy saved before the first edit, if any
  */
 async function after(verb: "apply" | "undo", config: string, original?: string) {
   const { host, kept, read, run } = scene({ [PATH]: config });
@@ -40,23 +43,23 @@ async function after(verb: "apply" | "undo", config: string, original?: string) 
   return { config: read(PATH), original: read(kept) };
 }
 
-test("the first edit keeps the file", async () => {
+test("the first edit saves the original file", async () => {
   expect(await after("apply", OLD)).toEqual({ config: NEW, original: OLD });
 });
 
-test("killed before the original was kept: nothing was edited, and nothing is when it is undone", async () => {
+test("undo changes nothing if the run was killed before the original was saved", async () => {
   expect(await after("undo", OLD)).toEqual({ config: OLD });
 });
 
-test("a run that starts over, and edits without a look, keeps the original that there is", async () => {
+test("a run that starts over keeps the existing original", async () => {
   expect(await after("apply", NEW, OLD)).toEqual({ config: NEW, original: OLD });
 });
 
-test("a file that already names the target is not kept, even if there is no original", async () => {
+test("a file that already names the target is not saved as the original", async () => {
   expect(await after("apply", NEW)).toEqual({ config: NEW, original: undefined });
 });
 
-test("a node that was changed after the move is put right, and the original stays", async () => {
+test("a node that was changed after the move is corrected, and the original is kept", async () => {
   expect(await after("apply", configOf("10.9.9.9"), OLD)).toEqual({ config: NEW, original: OLD });
 });
 
@@ -64,7 +67,7 @@ test("a file that has always named other servers is never edited", async () => {
   await expect(after("apply", configOf("10.9.9.9"))).rejects.toThrow("expected every replica to work with");
 });
 
-test("killed after the original was kept, before or after the edit: the original is there", async () => {
+test("undo restores a saved original, whether or not the edit was written", async () => {
   expect(await after("undo", OLD, OLD)).toMatchObject({ config: OLD });
   expect(await after("undo", NEW, OLD)).toMatchObject({ config: OLD });
 });
@@ -78,7 +81,7 @@ describe("several ensembles", () => {
     );
   const BEFORE = naming("10.0.0.11", "zk-old1", "10.9.9.9");
 
-  test("those on the source are edited, and come back as they were written", async () => {
+  test("only the ensembles on the source are edited, and a rollback restores their original spelling", async () => {
     const { read, run } = scene({ [FILE]: BEFORE });
     await run(EDIT);
     expect(read(FILE)).toBe(naming("10.0.0.21", "10.0.0.21", "10.9.9.9"));
@@ -86,7 +89,7 @@ describe("several ensembles", () => {
     expect(read(FILE)).toBe(BEFORE);
   });
 
-  test("one that somebody has pointed to the target since is rolled back too", async () => {
+  test("an ensemble that the user has pointed to the target since is also rolled back", async () => {
     const { host, read, run } = scene({ [FILE]: BEFORE });
     await run(EDIT);
     host.files.set(FILE, Buffer.from(naming("10.0.0.21", "10.8.8.8", "10.0.0.21")));
@@ -94,7 +97,7 @@ describe("several ensembles", () => {
     expect(read(FILE)).toBe(naming("10.0.0.11", "10.8.8.8", "10.0.0.11"));
   });
 
-  test("a server that is down by now is edited by the record of the preflight", async () => {
+  test("a stopped server is edited at the locations that the preflight recorded", async () => {
     const { server, read, run } = scene({ [FILE]: BEFORE });
     server.running = false;
     await expect(run(EDIT)).rejects.toThrow("Start ClickHouse, or set configPath and element.");
@@ -110,6 +113,6 @@ test.each([
   ["18.16.1", undefined],
   ["25.8.2.1", true],
   [undefined, true],
-])("version %s: whether the edit is the point of no return", (version, expected) => {
+])("on version %s, the edit is the point of no return: %s", (version, expected) => {
   expect(editConfigStep(FORWARD, { name: "ck1", version }).pointOfNoReturn).toBe(expected);
 });

@@ -1,4 +1,4 @@
-/** What the preview says that writers will feel. */
+/** Tests the preview's description of the impact on writers. */
 import { formatImpact, type Impact } from "../../../core/consumers/clickhouse/impact";
 
 function impact(retries: number, more: Partial<Impact> = {}): Impact {
@@ -18,7 +18,7 @@ test.each([
   [20, "inserts wait and do not fail, for up to 143 s (async inserts: 120 s)"],
   [5, "inserts wait and do not fail, for up to 4 s, if"],
   [0, "inserts fail during the pause, since insert_keeper_max_retries is 0"],
-])("%d retries on one of the servers", (retries, expected) => {
+])("reports the shortest wait if one server has %d retries", (retries, expected) => {
   expect(said(impact(20), impact(retries))).toContain(expected);
 });
 
@@ -31,7 +31,7 @@ test("a profile with fewer retries is named", () => {
   expect(said(impact(20, { profiles }))).not.toContain("patient");
 });
 
-test("only logs that were read can show that no pause is needed", () => {
+test("says that no pause is needed only if every query log could be read", () => {
   expect(said(impact(20), impact(20))).toContain("no writers.pause is needed");
   const unknown = said(impact(20), impact(20, { atRisk: "no grant" }));
   expect(unknown).toContain("system.query_log cannot be read on ck2 (no grant)");

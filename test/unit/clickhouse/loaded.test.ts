@@ -1,9 +1,12 @@
-/** What a server has loaded. It rewrites that file in place, so a reader may find only the first part of it. */
+/**
+ * Tests reading a server's merged configuration. ClickHouse rewrites that file in place, so a reader may see a
+ * truncated file.
+ */
 import { MAIN, readLoaded, readSessions } from "../../../core/consumers/clickhouse/loaded";
 import { FakeRuntime } from "../runtime";
 import { ensemble, play } from "./scene";
 
-/** A fake server whose file ends before `text`, the first `times` that it is read. */
+/** Returns a fake server whose file is truncated just before `text` for the first `times` reads. */
 function rewriting(text: string, times: number) {
   const host = new FakeRuntime(["ck1"]).host("ck1");
   play(host, { loaded: `<!-- a comment -->${ensemble("zookeeper", "10.0.0.11")}` });

@@ -1,4 +1,4 @@
-/** What a preview finds out about a fake server, and what it refuses. */
+/** Tests what a preview observes on a fake server, and what it refuses. */
 import { checkClickHouse } from "../../../core/consumers/clickhouse/check";
 import { observeClickHouse } from "../../../core/consumers/clickhouse/observe";
 import { formatProblem } from "../../../core/engine/errors";
@@ -41,7 +41,7 @@ async function preview({ files = { [FILE]: xml(MAIN) }, args, prepare, ...server
 test.each<[string, Case, string[]]>([
   ["config.d", {}, [`${FILE} zookeeper`]],
   [
-    "18.16, with a data folder named data",
+    "18.16, with a data directory named data",
     { version: "18.16.1", peers: ["10.0.0.11:2181"] },
     [`${FILE} zookeeper`],
   ],
@@ -120,7 +120,7 @@ test.each<[string, Case, string]>([
     "it uses 10.9.9.9:2181, which is not a server of the source",
   ],
   [
-    "the same on 18.16",
+    "a connection elsewhere on 18.16",
     { version: "18.16.1", peers: ["10.9.9.9:2181"] },
     "connected to no ZooKeeper server of the migration",
   ],
@@ -176,7 +176,7 @@ test.each<[string, Case, string]>([
   expect((await preview(given)).refused).toEqual([expect.stringContaining(expected)]);
 });
 
-test("300 read-only tables are one reason, with what to do", async () => {
+test("300 read-only tables are reported as one problem, with a fix", async () => {
   const rows = Array.from({ length: 300 }, (_, at) => `db\tt${at}\t1\t0\t0\t0\t/t${at}\tck1\n`).join("");
   const { refused } = await preview({
     answer: (sql) => (sql.startsWith("SELECT database, table") ? rows : undefined),
@@ -186,7 +186,7 @@ test("300 read-only tables are one reason, with what to do", async () => {
   ]);
 });
 
-test("the version is that of the running server, or else that of the installed one", async () => {
+test("reports the running server's version, and falls back to the installed version", async () => {
   const upgraded = (sql: string) => (sql === "SELECT version()" ? "24.8.4.1\n" : undefined);
   expect(await preview({ answer: upgraded })).toMatchObject({ version: "24.8.4.1" });
   expect(await preview({ running: false })).toMatchObject({ version: "25.8.2.1" });

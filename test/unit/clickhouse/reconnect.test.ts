@@ -1,4 +1,4 @@
-/** Whether a server reloads or is restarted, what counts as the proof that it did, and how it is fenced. */
+/** Tests whether a server is reloaded or restarted, how the reconnection is verified, and how the server is fenced. */
 import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/observe";
 import { planFence, type Move } from "../../../core/consumers/clickhouse/plan";
 import { reconnect, reconnectStep } from "../../../core/consumers/clickhouse/steps/reconnect";
@@ -23,7 +23,7 @@ function scene(given: Partial<FakeServer>, direction = FORWARD) {
   };
 }
 
-/** Each look at the clock is a minute later, so that the waits end at once. */
+/** Advances the clock by a minute on every reading, so that waits end immediately. */
 function hurried<T>(act: () => Promise<T>): Promise<T> {
   let now = 0;
   const clock = jest.spyOn(performance, "now").mockImplementation(() => (now += 60_000));
@@ -42,7 +42,7 @@ test.each([
   });
 });
 
-test("only sessions prove it: a configuration that was read is not enough", async () => {
+test("a loaded configuration does not count as reconnected until the sessions are on the target", async () => {
   const { server, observe } = scene({ ...ON_SOURCE });
   expect(await observe()).toEqual({ done: false, found: "it has loaded 10.0.0.11:2181 as zookeeper" });
   server.loaded = ON_TARGET.loaded;
@@ -53,7 +53,7 @@ test("only sessions prove it: a configuration that was read is not enough", asyn
   expect(await observe()).toEqual({ done: true, found: "connected to 10.0.0.21:2181" });
 });
 
-test("18.16 is judged by its host's sockets, with names as that host resolves them", async () => {
+test("18.16 is verified by its host's sockets, with names resolved on that host", async () => {
   const direction = {
     ...FORWARD,
     from: ensembleAt("source", "old.example"),
@@ -98,7 +98,7 @@ test("a reload that never works is reported with the server's reason", async () 
   await expect(hurried(scene({ ...ON_SOURCE, answer }).apply)).rejects.toThrow("Code: 347. drop.xml");
 });
 
-test("a server that does not come up after its restart is reported as that", async () => {
+test("a server that does not come up after its restart is reported as not answering", async () => {
   const { host, apply } = scene({ running: false, version: "18.16.1" });
   host.onUserCommand = () => "";
   await expect(hurried(apply)).rejects.toThrow(
@@ -108,7 +108,7 @@ test("a server that does not come up after its restart is reported as that", asy
 
 test.each<[string, string, Partial<Move>, string[]]>([
   ["the source stops", "readOnly", {}, []],
-  ["the user wants them stopped", "stopped", {}, ["stop clickhouse ck1", "stop clickhouse ck2"]],
+  ["the user wants the servers stopped", "stopped", {}, ["stop clickhouse ck1", "stop clickhouse ck2"]],
   [
     "the source serves others",
     "readOnly",
@@ -116,12 +116,12 @@ test.each<[string, string, Partial<Move>, string[]]>([
     ["block clickhouse ck1 from the source", "stop clickhouse ck2"],
   ],
   [
-    "they may join what is not verified",
+    "the servers might join an unverified ensemble",
     "readOnly",
     { past: { ...NEVER_MOVED, worked: { on: "source", perhapsOn: "target" } } },
     ["block clickhouse ck1 from the target", "stop clickhouse ck2"],
   ],
-])("the fence, if %s", (_, fence, how, expected) => {
+])("plans the fence for the case that %s", (_, fence, how, expected) => {
   const servers: ReplicaServerFacts[] = [
     { name: "ck1", blockable: { uid: 101 } },
     { name: "ck2", blockable: { whyNot: "no firewall" } },

@@ -1,4 +1,4 @@
-/** A fake ClickHouse server, made of a FakeHost. Its answers have the form that 25.8 and 18.16 give. */
+/** A fake ClickHouse server on a FakeHost, which answers in the formats of 25.8 and 18.16. */
 import { Duplex } from "node:stream";
 import { clickhouseSchema, type ClickHouseArgs } from "../../../core/consumers/clickhouse/args";
 import { findMergedConfig } from "../../../core/consumers/clickhouse/loaded";
@@ -30,33 +30,33 @@ export const BACK = moving(args(), { to: "source" });
 
 const CONFIG_XML = "/etc/clickhouse-server/config.xml";
 
-/** `<name>` with one node for each host. */
+/** Builds the element `<name>` with one node for each host. */
 export function ensemble(name: string, ...hosts: string[]): string {
   return `<${name}>${hosts.map((host) => `<node><host>${host}</host><port>2181</port></node>`).join("")}</${name}>`;
 }
 
 export const xml = (...elements: string[]) => `<clickhouse>${elements.join("")}</clickhouse>\n`;
 
-/** A test may change all of it at any time. */
+/** The state of a fake server, which a test may change at any time. */
 export interface FakeServer {
   running: boolean;
   version: string;
   /** The content of the merged configuration. Absent if its file is missing. */
   loaded?: string;
-  /** The host that each ensemble's session is with. */
+  /** The ZooKeeper host of each ensemble's session. */
   sessions: Record<string, string>;
-  /** Whom its host is connected to. */
+  /** The `address:port` of each connection from the server's host. */
   peers: string[];
-  /** The addresses of each name. */
+  /** The addresses that each host name resolves to. */
   resolves: Record<string, string[]>;
-  /** Its answer to a statement, instead of the usual one. An Error is a refusal. */
+  /** Overrides the default answer to a statement. An Error is sent as HTTP status 500. */
   answer?: (sql: string) => string | Error | undefined;
   readonly asked: string[];
 }
 
 /**
- * Makes the host act as a server that {@link RESTART} starts.
- * @param files those that it has loaded, by path
+ * Makes the host act as a ClickHouse server, which the command {@link RESTART} starts.
+ * @param files the loaded configuration files, keyed by path
  */
 export function play(
   host: FakeHost,
@@ -135,7 +135,7 @@ function speaking(answer: (sql: string) => string | Error): Duplex {
   });
 }
 
-/** A server that gives the same answer over HTTP, whatever the request. */
+/** Returns a connection that answers every HTTP request with the same body. */
 export function httpSaying(body: string): Duplex {
   const head = `HTTP/1.1 200 OK\r\ncontent-length: ${Buffer.byteLength(body)}\r\nconnection: close\r\n\r\n`;
   return new Duplex({

@@ -1,4 +1,4 @@
-/** If a server ran that had to stay down, the repointing stops. Otherwise it continues, even if the run starts over. */
+/** Tests that the repointing fails if a fenced server has run, and otherwise continues, even if the run starts over. */
 import {
   checkNoneWasStarted,
   checkNoneWasStartedStep,
@@ -7,7 +7,7 @@ import { runtimeOf } from "../consumer-scene";
 import { contextOf } from "../runtime";
 import { FORWARD } from "./scene";
 
-/** @param ranOn what we saw of each server that had to be stopped again */
+/** @param ranOn the observed connections of each server that had to be stopped again */
 function contextAfter(ranOn: Readonly<Record<string, string>>) {
   const step = checkNoneWasStartedStep(FORWARD);
   const results = new Map(
@@ -19,11 +19,11 @@ function contextAfter(ranOn: Readonly<Record<string, string>>) {
 const apply = async (ranOn: Readonly<Record<string, string>>) =>
   checkNoneWasStarted.handler.apply(contextAfter(ranOn));
 
-test("all were down: carried out without a look, as by a run that starts over, it lets the run go on", async () => {
+test("passes if all servers stayed down, even when applied without observing first", async () => {
   await expect(apply({})).resolves.toBeUndefined();
 });
 
-test("one ran on what is left: it is named, with what it was connected to and the rollback", async () => {
+test("names a server that ran on the abandoned ensemble, and its connection", async () => {
   const refused = expect(apply({ ck2: "connected to 10.0.0.11:2181" })).rejects;
   await refused.toThrow("ck2 (connected to 10.0.0.11:2181) was started after it was fenced");
 });

@@ -1,4 +1,4 @@
-/** How Kafka is recognised, and when the next broker may be restarted. The host is a fake. */
+/** Tests how a Kafka broker is recognised on a fake host, and when the next broker may be restarted. */
 import { readBroker, whyUnhealthy } from "../../../core/consumers/kafka/cluster";
 import { recognizeConsumer } from "../../../core/consumers/drivers";
 import { FakeHost, FakeRuntime } from "../runtime";
@@ -7,7 +7,7 @@ import { moving, NEVER_MOVED } from "../consumer-scene";
 import { hosts } from "../zookeeper/samples";
 import { findSupervisorScript } from "../../../core/zookeeper/discovery/supervisor";
 
-test("a broker's id is in its file, or else in its data folder", async () => {
+test("reads a broker's id from its file, or else from its data directory", async () => {
   const host = new FakeHost("kafka1");
   await host.writeFile(
     "/etc/k.properties",
@@ -23,7 +23,7 @@ test.each([
   [{ brokers: ["2"] }, "no broker 1 among those that are registered"],
   [{ controller: undefined }, "no controller"],
   [{ underReplicated: ["orders-3", "orders-4"] }, "2 under-replicated partitions, for example orders-3"],
-])("a cluster with %j", (change, why) => {
+])("explains the health of a cluster with %j", (change, why) => {
   const cluster = { brokers: ["1", "2"], controller: "2", underReplicated: [], ...change };
   expect(whyUnhealthy({ id: "1", chroot: "" }, cluster)).toBe(why);
 });

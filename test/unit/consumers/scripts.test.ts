@@ -24,12 +24,12 @@ import { renderCommand } from "../../../core/host/script";
 import { shellHost } from "../shell";
 
 const host = shellHost("app1", "systemctl() { return 3; }");
-let folder: string;
-beforeEach(() => (folder = mkdtempSync(join(tmpdir(), "consumer scripts-"))));
-afterEach(() => rmSync(folder, { recursive: true }));
+let directory: string;
+beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "consumer scripts-"))));
+afterEach(() => rmSync(directory, { recursive: true }));
 
 function createFile(name: string, content = ""): string {
-  const path = join(folder, name);
+  const path = join(directory, name);
   writeFileSync(path, content, { mode: 0o755 });
   return path;
 }
@@ -41,7 +41,7 @@ test("tells a running process from one that has exited", async () => {
 
 describe("ClickHouse", () => {
   test("reads the version of the installed binary", async () => {
-    const installed = shellHost("ck1", `PATH="${folder}:$PATH"`);
+    const installed = shellHost("ck1", `PATH="${directory}:$PATH"`);
     createFile("clickhouse-server", "#!/bin/sh\necho 'ClickHouse server version 25.8.2.1 (official build).'");
     expect(await installed.query(readInstalledVersion, {})).toBe("25.8.2.1");
     createFile("clickhouse-server", "#!/bin/sh\nexit 127");
@@ -50,22 +50,22 @@ describe("ClickHouse", () => {
 
   test("finds the merged server configuration among other files", async () => {
     createFile("users.xml", "<clickhouse><users/></clickhouse>");
-    expect(await host.query(findMergedConfig, { folder })).toBeUndefined();
+    expect(await host.query(findMergedConfig, { directory })).toBeUndefined();
     const main = createFile("main.xml", "<clickhouse><http_port>8123</http_port></clickhouse>");
-    expect(await host.query(findMergedConfig, { folder })).toBe(main);
+    expect(await host.query(findMergedConfig, { directory })).toBe(main);
   });
 
   test("lists regular files, and recognizes a file through a link", async () => {
     const files = [createFile("a.xml"), createFile("b.xml")];
-    mkdirSync(join(folder, "c.xml"));
-    expect(await host.query(listFiles, { args: [folder, join(folder, "missing")] })).toEqual(files);
-    const path = join(folder, "link");
+    mkdirSync(join(directory, "c.xml"));
+    expect(await host.query(listFiles, { args: [directory, join(directory, "missing")] })).toEqual(files);
+    const path = join(directory, "link");
     symlinkSync("b.xml", path);
     expect(await host.query(findSameFiles, { path, args: files })).toEqual([files[1]]);
   });
 
   test("finds the init script and the open status file", async () => {
-    expect(await host.query(findService, { initScript: join(folder, "init") })).toBeUndefined();
+    expect(await host.query(findService, { initScript: join(directory, "init") })).toBeUndefined();
     expect(await host.query(findService, { initScript: createFile("init") })).toBe("script");
     const status = createFile("status");
     const descriptor = openSync(status, "r");

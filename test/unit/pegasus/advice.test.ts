@@ -1,4 +1,6 @@
-/** Why two errors of Pegasus do not advise the other side. The planner is real, and the hosts are fakes. */
+/**
+ * Tests why two Pegasus errors do not recommend moving to the other side. The planner is real, and the hosts are fakes.
+ */
 import { fake, migration, moved, NEW, runs } from "../migration/fake-migration";
 import { stepsOf } from "../../../core/engine/step";
 import { recordUnexpectedStart } from "../../../core/journal/unexpected-starts";

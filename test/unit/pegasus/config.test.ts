@@ -1,4 +1,7 @@
-/** The two values that a migration changes. After a move there and back, the file is the same to the byte. */
+/**
+ * Tests editing the two values that a migration changes. A migration and a rollback must leave the file byte for byte
+ * unchanged.
+ */
 import fc from "fast-check";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,15 +15,18 @@ function thereAndBack(original: Buffer): { moved: Buffer; back: Buffer } {
   return { moved, back: writeSettings(moved, before) };
 }
 
-test.each(["pegasus-config.ini", "pegasus-config.min.ini"])("the shipped %s", (name) => {
-  const original = readFileSync(join(__dirname, "../editors/recorded", name));
-  const { moved, back } = thereAndBack(original);
-  expect(readSettings(moved).hostsList).toBe(NEW);
-  expect(moved.equals(original)).toBe(false);
-  expect(back.equals(original)).toBe(true);
-});
+test.each(["pegasus-config.ini", "pegasus-config.min.ini"])(
+  "the stock %s is restored byte for byte",
+  (name) => {
+    const original = readFileSync(join(__dirname, "../editors/recorded", name));
+    const { moved, back } = thereAndBack(original);
+    expect(readSettings(moved).hostsList).toBe(NEW);
+    expect(moved.equals(original)).toBe(false);
+    expect(back.equals(original)).toBe(true);
+  },
+);
 
-test("any file: the new list is loaded, nothing else is another, and the rollback leads back", () => {
+test("in any file, the edit changes only the two values, and the rollback restores every byte", () => {
   const blank = fc.constantFrom("", " ", "\t", "   ");
   const filler = fc.constantFrom(
     "",
@@ -53,11 +59,11 @@ test("any file: the new list is loaded, nothing else is another, and the rollbac
     fc.property(file, (original) => {
       const { moved, back } = thereAndBack(original);
       expect(readSettings(moved)).toEqual({ hostsList: NEW, recover: "true" });
-      const changed = lines(moved).filter((line, at) => line !== lines(original)[at]);
+      const changed = splitLines(moved).filter((line, at) => line !== splitLines(original)[at]);
       expect(changed.every((line) => /hosts_list|recover_from_replica_server/.test(line))).toBe(true);
       expect(back.toString()).toBe(original.toString());
     }),
   );
 });
 
-const lines = (bytes: Buffer) => bytes.toString().split("\n");
+const splitLines = (bytes: Buffer) => bytes.toString().split("\n");

@@ -1,4 +1,4 @@
-/** Whether the copy is brought up to date depends on which meta servers were started since. */
+/** Tests whether the copy is repeated, depending on which meta servers were started after the first copy. */
 import { recordUnexpectedStart } from "../../../core/journal/unexpected-starts";
 import { findMetasOn } from "../../../core/consumers/pegasus/joined-ensemble";
 import { DialFailed } from "../../../core/host/contract";
@@ -31,13 +31,14 @@ function contextAfter(ranOn: Readonly<Record<string, string>>, acceptLost = fals
 }
 
 test.each([
-  ["none was started", {}, true],
-  ["one was, on the side that is joined", { m1: JOINED }, true],
-  ["one was, on the side that is left", { m1: `${LEFT}/chroot` }, false],
-  ["one was, and did not tell on which", { m2: "unknown" }, false],
+  ["nothing is copied if no meta was started", {}, true],
+  ["nothing is copied if a meta was started on the destination", { m1: JOINED }, true],
+  ["the copy is repeated if a meta was started on the abandoned ensemble", { m1: `${LEFT}/chroot` }, false],
+  ["the copy is repeated if a meta was started on an unknown ensemble", { m2: "unknown" }, false],
 ])("%s", async (_, ranOn, done) => {
   expect(await handler.observe(contextAfter(ranOn))).toMatchObject({ done });
-  // A run that has started over applies without a look. It must copy nothing then: this test's runtime cannot copy.
+  // A run that has started over applies without observing. This runtime cannot copy, so any attempt to copy fails the
+  // test.
   if (done) expect(await handler.apply(contextAfter(ranOn))).toEqual({});
 });
 
@@ -48,13 +49,13 @@ test("two metas on two ensembles: nothing is copied, and both are named", async 
     `m1 ran on ${LEFT} and m2 on ${JOINED} at the same time`,
   );
   await expect(handler.apply(context)).rejects.toThrow("Leave active as it is");
-  // If the loss is accepted, we continue with the side that is joined, as it is.
+  // If the loss is accepted, the run continues with the destination's metadata unchanged.
   const accepting = contextAfter({ m1: LEFT, m2: JOINED }, true);
   const { runtime } = accepting;
   for (const [host, on] of Object.entries({ m1: LEFT, m2: JOINED }))
     await recordUnexpectedStart(runtime, { host, consumer: "pegasus", since: "move-1" }, on);
   expect(await handler.apply(accepting)).toEqual({ leftBehind: ["m1"] });
-  // If we are killed before a meta server leads there, rolling back must still know that one did.
+  // If the run is killed before the repointing finishes, a rollback must still know that a meta ran on the destination.
   const metas = ["m1", "m2"].map((name) => ({ name, port: 34601 }));
   const onEnsemble = (servers: string) =>
     ({

@@ -1,4 +1,7 @@
-/** When we keep an original, and what we put back if a run was killed before, between or after its edits. */
+/**
+ * Tests when the original config.ini is saved, and what is restored if a run was killed before, between or after its
+ * edits.
+ */
 import { folderOf } from "../../../core/journal/folder";
 import { FakeRuntime } from "../runtime";
 import { handlers, stepIn, type Stepping } from "./scene";
@@ -7,7 +10,7 @@ import { fakeNames } from "../sockets";
 const PATH = "/pegasus/bin/config.ini";
 const SOURCE = "zk-old1:2181,zk-old2:2181";
 const TARGET = "zk-new1:2181,zk-new2:2181";
-/** What the meta's host resolves names to. */
+/** The address that each host name resolves to on the meta's host. */
 const RESOLVED = {
   "zk-old1": "10.0.0.1",
   "zk-old2": "10.0.0.2",
@@ -19,7 +22,7 @@ function configOf(servers: string, recover = ""): string {
   return `[meta_server]\ncluster_root = /pegasus/c\n${recover}[zookeeper]\nhosts_list = ${servers}\n`;
 }
 
-/** A meta server's host with its file, and with the original if one was kept. It can write files and keep originals. */
+/** Returns a meta's host with its config.ini and, optionally, a saved original. */
 function hostWith(config: string, original?: string) {
   const runtime = new FakeRuntime(["pg-meta1"]);
   const host = runtime.host("pg-meta1");
@@ -40,7 +43,7 @@ const toTarget = (recover?: string): Stepping => ({
 const contextOf = (step: Stepping, runtime: FakeRuntime) => stepIn(runtime, "pg.edit", step);
 const { "pg.edit": edit } = handlers;
 
-test("the first edit keeps the file; undoing it gives the very bytes", async () => {
+test("the first edit saves the original, and undo restores it byte for byte", async () => {
   const host = hostWith(configOf(SOURCE));
   await edit?.apply(contextOf(toTarget(), host.runtime));
   expect(host.config()).toBe(configOf(TARGET));
@@ -49,20 +52,20 @@ test("the first edit keeps the file; undoing it gives the very bytes", async () 
   expect(host.config()).toBe(configOf(SOURCE));
 });
 
-test("killed before the original was kept: nothing was edited, and nothing is when it is undone", async () => {
+test("undo changes nothing if the run was killed before the original was saved", async () => {
   const host = hostWith(configOf(SOURCE));
   await edit?.undo?.(contextOf(toTarget(), host.runtime));
   expect(host.config()).toBe(configOf(SOURCE));
 });
 
-test("what an interrupted rollback left, with the recovery's switch on, is not taken for an original", async () => {
+test("a file left by an interrupted rollback, with the recovery flag on, is not saved as the original", async () => {
   const host = hostWith(configOf(SOURCE, "recover_from_replica_server = true\n"), configOf(SOURCE));
   await edit?.apply(contextOf(toTarget("true"), host.runtime));
   expect(host.config()).toBe(configOf(TARGET, "recover_from_replica_server = true\n"));
   expect(host.original()).toBe(configOf(SOURCE));
 });
 
-test("a file that somebody changed since is the new original", async () => {
+test("a file that the user has changed since becomes the new original", async () => {
   const changed = configOf(SOURCE).replace("/pegasus/c", "/pegasus/d");
   const host = hostWith(changed, configOf(SOURCE));
   await edit?.apply(contextOf(toTarget(), host.runtime));
@@ -73,13 +76,16 @@ test.each([
   ["a server of the target is mistyped", "10.9.9.9:2181,zk-new2:2181"],
   ["it names both ensembles", "zk-old1:2181,zk-new2:2181"],
   ["it names neither", "10.9.9.9:2181"],
-])("a list that was changed after the move is put right, and the original stays: %s", async (_, servers) => {
-  const host = hostWith(configOf(servers), configOf(SOURCE));
-  await edit?.apply(contextOf(toTarget(), host.runtime));
-  expect([host.config(), host.original()]).toEqual([configOf(TARGET), configOf(SOURCE)]);
-});
+])(
+  "a list that was changed after the move is corrected, and the original is kept: %s",
+  async (_, servers) => {
+    const host = hostWith(configOf(servers), configOf(SOURCE));
+    await edit?.apply(contextOf(toTarget(), host.runtime));
+    expect([host.config(), host.original()]).toEqual([configOf(TARGET), configOf(SOURCE)]);
+  },
+);
 
-test("the first edit also keeps a file that names the source by a load balancer", async () => {
+test("the first edit also saves a file that names the source through a load balancer", async () => {
   const host = hostWith(configOf("10.9.9.9:2181"));
   await edit?.apply(contextOf(toTarget(), host.runtime));
   expect(host.original()).toBe(configOf("10.9.9.9:2181"));
@@ -93,7 +99,7 @@ test("with method recover, an edit without a recovery also turns the recovery of
   expect(host.config()).toBe(configOf(TARGET, "recover_from_replica_server = false\n"));
 });
 
-describe("put back where no original was kept", () => {
+describe("a rollback without a saved original", () => {
   const ADDRESSES = "10.0.0.1:2181,10.0.0.2:2181";
   const TARGET_ADDRESSES = "10.0.1.1:2181,10.0.1.2:2181";
   const toSource = (recover?: string) => ({
@@ -103,7 +109,7 @@ describe("put back where no original was kept", () => {
     target: TARGET_ADDRESSES,
   });
 
-  test("a file that was never edited is the user's, whichever way it names the source", async () => {
+  test("leaves a file that was never edited unchanged, however it names the source", async () => {
     const host = hostWith(configOf(SOURCE));
     for (const step of [toSource(), toSource("false")]) {
       expect(await edit?.observe(contextOf(step, host.runtime))).toMatchObject({ done: true });
@@ -112,7 +118,7 @@ describe("put back where no original was kept", () => {
     }
   });
 
-  test("a recovery's switch goes into it and out again", async () => {
+  test("adds the recovery flag to the user's file, and removes it again", async () => {
     const host = hostWith(configOf(SOURCE));
     await edit?.apply(contextOf(toSource("true"), host.runtime));
     expect(host.config()).toContain("recover_from_replica_server = true");
@@ -125,17 +131,14 @@ describe("put back where no original was kept", () => {
     ["all of the target, by addresses", TARGET_ADDRESSES],
     ["all of the target, by names", TARGET],
     ["one server of the target, by its name", "zk-new2:2181"],
-  ])(
-    "a file that names %s came later, or has lost its original: it gets the source's addresses",
-    async (_, list) => {
-      const host = hostWith(configOf(list));
-      await edit?.apply(contextOf(toSource(), host.runtime));
-      expect(host.config()).toBe(configOf(ADDRESSES));
-      expect(host.original()).toBeUndefined();
-    },
-  );
+  ])("writes the source's addresses into a file that names %s", async (_, list) => {
+    const host = hostWith(configOf(list));
+    await edit?.apply(contextOf(toSource(), host.runtime));
+    expect(host.config()).toBe(configOf(ADDRESSES));
+    expect(host.original()).toBeUndefined();
+  });
 
-  test("one that came later gets a recovery's switch, and loses it again", async () => {
+  test("turns the recovery flag on and off for a meta that was added after the move", async () => {
     const host = hostWith(configOf(TARGET));
     await edit?.apply(contextOf(toSource("true"), host.runtime));
     expect(host.config()).toBe(configOf(ADDRESSES, "recover_from_replica_server = true\n"));

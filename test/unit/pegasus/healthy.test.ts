@@ -1,4 +1,6 @@
-/** The verification after a repointing. A cluster is freezed while too few replica servers are ALIVE. */
+/**
+ * Tests the verification after a repointing. A cluster's level is `freezed` while too few replica servers are ALIVE.
+ */
 import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { saveSettings } from "../../../core/consumers/pegasus/table-settings";
 import type { JsonObject } from "../../../core/engine/step";
@@ -42,16 +44,19 @@ function contextAt(level: string, freezed: boolean, { nodes = [] as JsonObject[]
 test.each([
   ["steady", false, true],
   ["freezed", false, false],
-  // It was freezed before. Whether that was fixed since or not, the cluster is as healthy as it was.
+  // A cluster that was freezed before the move passes, whether or not it has recovered since.
   ["steady", true, true],
   ["freezed", true, true],
-])("reads as %s, recorded as freezed: %s, so its level is as before: %s", async (level, freezed, done) => {
-  const observation = await handlers["pg.verifyHealthy"]!.observe(contextAt(level, freezed));
-  expect(observation.done).toBe(done);
-  if (!done) expect(observation.found).toBe("meta_function_level is freezed, expected steady");
-});
+])(
+  "with the level %s and freezed recorded as %s, the verification passes: %s",
+  async (level, freezed, done) => {
+    const observation = await handlers["pg.verifyHealthy"]!.observe(contextAt(level, freezed));
+    expect(observation.done).toBe(done);
+    if (!done) expect(observation.found).toBe("meta_function_level is freezed, expected steady");
+  },
+);
 
-test("after a recovery: the wait for the leases is told apart from what came after it", async () => {
+test("after a recovery, reports the wait for the leases separately from the takeover", async () => {
   const waited = { seconds: 23, endedAt: new Date(Date.now() - 60_000).toISOString() };
   const said: string[] = [];
   const felt = await handlers["pg.verifyHealthy"]!.apply({
@@ -99,7 +104,9 @@ describe("tables that differ from the record", () => {
     readonly hostsList?: string;
   }
 
-  /** Waits at most the default of 300 s, so a test that expects a failure times out unless it comes at once. */
+  /**
+   * The verification has its default timeout of 300 s, so a test times out unless the expected failure is immediate.
+   */
   function prepare({ apps = TABLES, recordedAgain, firstAnswer = CLUSTER, hostsList = SERVERS }: Situation) {
     const runtime = new FakeRuntime(["pg-meta1"]);
     const answers = [firstAnswer];
@@ -145,7 +152,7 @@ describe("tables that differ from the record", () => {
     expect(await prepare({ firstAnswer }).verify()).toMatchObject({ tables: 3 });
   });
 
-  test("what a meta changed before it was stopped again is expected", async () => {
+  test("accepts the changes that a meta made before it was stopped again", async () => {
     const apps = [...TABLES.map((table) => ({ ...table, replicas: 5 })), GONE];
     const recordedAgain = [...TABLES, { ...GONE, status: "DROPPED" }];
     expect(await prepare({ apps, recordedAgain }).verify()).toMatchObject({ tables: 3 });

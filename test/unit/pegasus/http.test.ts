@@ -1,4 +1,4 @@
-/** Every recorded HTTP reply: values of answers, redirects, and errors under status 200. */
+/** Parses every recorded HTTP reply: answers, redirects, and errors with status 200. */
 import { readApp } from "./read-app";
 import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
@@ -117,12 +117,12 @@ test("no recording of HTTP is left unread", () => {
   expect([...recordedNames("http_")].sort()).toEqual(Object.keys(replies).sort());
 });
 
-test("a meta that follows nobody", () => {
+test("recognizes a meta that knows no primary", () => {
   const headers = { location: "http://invalid host_port/meta/cluster" };
   expect(readHttp({ status: 307, headers, body: "" }, readClusterInfo)).toEqual({ kind: "no-primary" });
 });
 
-test("while the metas wait for recover: 200, no tables", () => {
+test("reads an empty list of tables while the metas wait for recover", () => {
   const body = '{"general_info":{},"summary":{"total_app_count":"0"}}\n';
   expect(readHttp({ status: 200, headers: {}, body }, readApps)).toEqual({ kind: "ok", value: [] });
 });

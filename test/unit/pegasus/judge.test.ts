@@ -1,4 +1,4 @@
-/** Judges what was read from a cluster. Each test changes one fact of a good cluster. */
+/** Tests the checks of a cluster's reported state. Each test changes one fact of a healthy cluster. */
 import type { App } from "../../../core/consumers/pegasus/read/apps";
 import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
 import {
@@ -36,7 +36,7 @@ test.each<[string, App, readonly string[]]>([
     { ...app, health: { ...health, fullyHealthy: 1, unhealthy: 3, writeUnhealthy: 2, readUnhealthy: 1 } },
     ["table t1 (3): 1 of 4 partitions are fully healthy, 2 cannot be written, 1 cannot be read"],
   ],
-])("a table that is %s", (_, table, findings) => {
+])("checks the health of a table that is %s", (_, table, findings) => {
   expect(findUnhealthy([table])).toEqual(findings);
 });
 
@@ -48,11 +48,11 @@ test.each<[string, readonly App[], readonly string[]]>([
   ["a table more", [app, { ...app, id: 4, name: "t2" }], ["table t2 (4) is new"]],
   ["a name", [{ ...app, name: "t9" }], ["table t9 (3): name was t1, is t9"]],
   ["a partition count", [{ ...app, partitions: 8 }], ["table t1 (3): partition count was 4, is 8"]],
-])("against the backup, changed: %s", (_, after, findings) => {
+])("compares the tables with the record: %s", (_, after, findings) => {
   expect(findChangedApps([app], after)).toEqual(findings);
 });
 
-test("nodes: ALIVE is a whole word", () => {
+test("an UNALIVE node is reported, and is left out of the recovery's node list", () => {
   const servers = [
     { address: "r1:1", alive: true },
     { address: "r2:1", alive: false },
@@ -64,7 +64,7 @@ test("nodes: ALIVE is a whole word", () => {
   expect(recoverNodeList(servers)).toBe("r1:1\n");
 });
 
-test("what a cluster says of itself", () => {
+test("compares cluster_info with the expected values", () => {
   const info = readClusterInfo(recordedReply("http_primary_cluster.txt").body);
   const expected = {
     zookeeperHosts: "127.0.7.100:22181",
@@ -88,7 +88,7 @@ test.each([
   ["a:1,b:2/x", "b:2, a:1/x/", true],
   ["a:1,b:2/x", "a:1,b:2", false],
   ["a:1,b:2", "a:1", false],
-])("hosts %s and %s", (one, other, same) => {
+])("compares the host lists %s and %s", (one, other, same) => {
   expect(sameZooKeeperHosts(one, other)).toBe(same);
 });
 
@@ -109,7 +109,7 @@ test.each<[RecoveryOutcome, object]>([
     { kind: "failed", code: "ERR_INVALID_DATA", hints: [] },
   ],
   [{ kind: "no-reply" }, { kind: "unknown" }],
-])("recovery that ended with %j", (outcome, verdict) => {
+])("classifies a recovery that ended with %j", (outcome, verdict) => {
   const recovery = {
     waitSeconds: 100,
     skipBadNodes: false,

@@ -1,4 +1,4 @@
-/** The level that a cluster gets back once its metas lead again. */
+/** Tests how a cluster's meta level is restored once a meta leads again. */
 import { httpSaying } from "../clickhouse/scene";
 import { FakeRuntime } from "../runtime";
 import { PREAMBLE } from "./recorded";
@@ -9,7 +9,10 @@ const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names
 const levelIn = (runtime: FakeRuntime) =>
   stepIn(runtime, "pg.restoreLevel", { params: { metas: METAS, record: RECORD } });
 
-/** A cluster that reports these levels one by one, and then always the last one. @returns the levels that we set */
+/**
+ * Runs the step against a cluster that reports these levels in order, repeating the last.
+ * @returns the levels that the step set
+ */
 async function bringOn(levels: string[]): Promise<string[]> {
   const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
   const told: string[] = [];
@@ -27,7 +30,7 @@ async function bringOn(levels: string[]): Promise<string[]> {
   return told;
 }
 
-test("it is set where the metas started with another one", async () => {
+test("sets the level only if the metas started with a different level", async () => {
   expect(await bringOn(["lively", "lively", "steady"])).toEqual(["steady"]);
   expect(await bringOn(["steady"])).toEqual([]);
 });
@@ -44,12 +47,12 @@ function downEverywhere() {
   return { runtime, context: blindIn(runtime) };
 }
 
-test("where no meta runs none is made blind, also by a run that has started over and does not look first", async () => {
+test("setting the level to blind does nothing if no meta runs, even without observing first", async () => {
   const { context } = downEverywhere();
   await expect(handlers["pg.setBlind"]!.apply(context)).resolves.toBeUndefined();
 });
 
-test("where no meta runs none is given its level back; one that is out of reach may run", async () => {
+test("the undo does nothing if no meta runs, but queries a meta on an unreachable host", async () => {
   const { runtime, context } = downEverywhere();
   await expect(handlers["pg.setBlind"]!.undo!(context)).resolves.toBeUndefined();
   runtime.host("pg-meta2").down = "no answer";
@@ -58,8 +61,8 @@ test("where no meta runs none is given its level back; one that is out of reach 
   await expect(handlers["pg.setBlind"]!.undo!(context)).rejects.toThrow("asked: get_meta_level");
 });
 
-describe("the host that the shell was planned on does not come back", () => {
-  /** pg-meta1 has the shell, pg-meta2 leads and is blind. */
+describe("when the shell's planned host is lost", () => {
+  /** The shell is planned on pg-meta1, while pg-meta2 leads with the level `blind`. */
   function ledBy2(names: string[]) {
     const runtime = new FakeRuntime(names);
     const told: string[] = [];
@@ -74,20 +77,20 @@ describe("the host that the shell was planned on does not come back", () => {
     return { runtime, told, undo: () => handlers["pg.setBlind"]!.undo!(context) };
   }
 
-  test("where it is out of reach, the level is set back through another meta's", async () => {
+  test("restores the level through another meta's host if the planned host is unreachable", async () => {
     const { runtime, told, undo } = ledBy2(["pg-meta1", "pg-meta2"]);
     runtime.host("pg-meta1").down = "no route";
     await undo();
     expect(told).toEqual(["steady"]);
   });
 
-  test("where it was taken out, too", async () => {
+  test("restores the level through another meta's host if the planned host was removed from the arguments", async () => {
     const { told, undo } = ledBy2(["pg-meta2"]);
     await undo();
     expect(told).toEqual(["steady"]);
   });
 
-  test("one that was taken out counts as down: where no other runs, nobody is asked", async () => {
+  test("treats a removed meta as down, and sends no query if no other meta runs", async () => {
     const { runtime, told, undo } = ledBy2(["pg-meta2"]);
     fakeMeta(runtime.host("pg-meta2"), { isRunning: false });
     await undo();

@@ -1,4 +1,6 @@
-/** What a real cluster printed after it had dropped a table, got another leader, or lost one of its two metas. */
+/**
+ * Parses what a real cluster printed after it dropped a table, elected another leader, or lost one of its two metas.
+ */
 import { formatShellFailure } from "../../../core/consumers/pegasus/read/answer";
 import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
@@ -8,7 +10,7 @@ import { readRecover } from "../../../core/consumers/pegasus/read/recover";
 import { readShell } from "../../../core/consumers/pegasus/read/shell";
 import { excerptRun, PREAMBLE, recordedText } from "./recorded";
 
-/** A recording whose first line says what it is. */
+/** Reads a recording whose first line is a description. */
 const after = (name: string) => excerptRun(name, recordedText(name).split("\n")[0] ?? "");
 
 test("ls -a lists a dropped table and does not count it", () => {
@@ -25,7 +27,7 @@ test("cluster_info has no total of balance operations until every replica server
   });
 });
 
-test("set_meta_level with one of two metas stopped: 5 of 24 were not heard", () => {
+test("recognizes the 5 of 24 set_meta_level commands that failed with one of two metas stopped", () => {
   const said = [...recordedText("set_meta_level_one_meta_down.txt").matchAll(/^\d+ [\d.]+ (.*)$/gm)];
   const answers = said.map(([, line]) =>
     readShell(
@@ -40,7 +42,7 @@ test("set_meta_level with one of two metas stopped: 5 of 24 were not heard", () 
   expect(new Set(codes)).toEqual(new Set(["ERR_TIMEOUT", "ERR_NETWORK_FAILURE"]));
 });
 
-test("a recover that went to the stopped meta: no answer, whatever the shell logs of it", () => {
+test("a recover that went to the stopped meta counts as unanswered, whatever the shell logs", () => {
   const rule = "=============================";
   const asked = `Wait seconds: 100\nSkip bad nodes: false\nSkip lost partitions: false\nNode list:\n${rule}\npg-rep1:34801\n${rule}\n`;
   const gaveUp = "Wait recovery failed, administrator should check the meta for progress\n";

@@ -1,10 +1,13 @@
-/** Forms that are in no recording: 2.5, partitions without a primary, and hints, as the Pegasus sources print them. */
+/**
+ * Parses formats that no recording has, taken from Pegasus's source: version 2.5, partitions without a primary, and
+ * recovery hints.
+ */
 import { readApp } from "./read-app";
 import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
 import { readRecover } from "../../../core/consumers/pegasus/read/recover";
 
-test("2.5: addresses are ip:port, no atomic_idempotent, balance operations on one line", () => {
+test("reads the 2.5 format: ip:port addresses, no atomic_idempotent, and balance operations on one line", () => {
   expect(
     readClusterInfo(`[cluster_info]
 meta_servers                  : 10.0.0.1:34601,10.0.0.2:34601
@@ -36,7 +39,7 @@ total_app_count  : 1
   ]);
 });
 
-test("an unhealthy partition without a primary", () => {
+test("reads an unhealthy partition without a primary", () => {
   const rows = `[general]
 app_name           : t1
 app_id             : 3
@@ -64,7 +67,7 @@ read_unhealthy_partition_count   : 1
   });
 });
 
-test("every kind of hint", () => {
+test("reads every kind of recovery hint", () => {
   const rule = "=============================";
   const hints = [
     "WARNING: collect app and replica info from node(r4:1) failed with err(ERR_TIMEOUT), skip the bad node",
@@ -97,7 +100,7 @@ test("every kind of hint", () => {
   });
 });
 
-test("hints of 2.6 about two nodes stand on one line with the closing rule", () => {
+test("splits the 2.6 hints about two nodes that share a line with the closing rule", () => {
   const rule = "=============================";
   const hint = (node: string) =>
     `ERROR: collect app and replica info from node(${node}) failed with err(ERR_TIMEOUT), you can skip it by set skip_bad_nodes option`;

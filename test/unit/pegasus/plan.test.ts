@@ -1,4 +1,4 @@
-/** The order of both methods, and when a rollback needs no recovery. */
+/** Tests the order of the steps for both methods, and when a rollback needs no recovery. */
 import type { Entry } from "../../../core/engine/journal";
 import { stepsOf, type Stage } from "../../../core/engine/step";
 import {
@@ -87,7 +87,7 @@ test("copy: blind while every meta runs, then they stop; the primary stops last 
   ]);
 });
 
-test.each(["copy", "recover"] as const)("%s: a plan that is only shown needs no configuration", (method) => {
+test.each(["copy", "recover"] as const)("%s: an offline plan needs no configuration", (method) => {
   const stop = pegasus.planFence(moving(argsBy(method), TREE));
   const record = stop.flatMap(({ steps }) => steps).find(({ kind }) => kind === "pg.record");
   expect(record?.params["lease"]).toMatchObject({ fd_lease_seconds: 20 });
@@ -98,7 +98,7 @@ test.each([
   ["copy", false, []],
   ["recover", true, []],
 ] as const)(
-  "%s, both ensembles serve: %s: which stops end with a start by the host",
+  "with method %s and both ensembles serving: %s, only the expected stops restart automatically",
   (method, serves, expected) => {
     const move = moveBy(method, factsOf(method), serves ? TREE : {});
     const steps = stepsOf({ stages: [...planFence(move), ...planRepoint(move)] });
@@ -109,29 +109,29 @@ test.each([
   },
 );
 
-test("the meta that its host is about to start stays the one that comes back", () => {
+test("a meta with a pending automatic restart is treated as the primary", () => {
   const facts = factsOf("copy");
   const metas = facts.metas.map((meta) => ({ ...meta, isComingBack: meta.name === "m1" }));
   const stages = planRepoint(moveBy("copy", { ...facts, metas }));
   expect(stages[0]?.steps.map(({ params }) => params["comesBack"])).toEqual([true, false]);
 });
 
-test("each meta that a replica server may try in vain shortens the time without one", () => {
+test("each additional meta shortens the time for which the metas may be down", () => {
   expect([1, 2, 3, 7].map((metas) => withoutMeta([], metas).servesFor)).toEqual([12, 9, 6, 0]);
 });
 
-test("a replica server that does not tell its lease may have any below the grace period, and the preview says so", async () => {
+test("assumes the grace period for a replica server that does not report its lease, and says so in the preview", async () => {
   const meta = leaseIn(Buffer.from("[replication]\nfd_grace_seconds = 62\n"));
   const host = new FakeHost("m1");
   host.dial = async () => httpSaying("ERR_OBJECT_NOT_FOUND: fd_lease_seconds is not found");
   const found = withoutMeta(await observeLeases(host, [{ address: "rep1:34801", alive: true }], meta), 2);
   expect(found).toEqual({ servesFor: 9, stoppedAfter: 65, isAssumed: true });
-  expect(describeImpact(argsBy("recover"), found).join()).toContain("do not tell their leases");
+  expect(describeImpact(argsBy("recover"), found).join()).toContain("do not report their leases");
 });
 
-test("the wait is as long as the leases that were recorded, or found, or shipped", () => {
+test("waits for the recorded lease, or else the observed lease, or else the default", () => {
   const waitBy = (facts: PegasusFacts) => {
-    const steps = planRepoint(moveBy("recover", facts)).flatMap((one) => one.steps);
+    const steps = planRepoint(moveBy("recover", facts)).flatMap((stage) => stage.steps);
     return steps.find(({ kind }) => kind === "pg.awaitLeases")?.params["seconds"];
   };
   const facts = factsOf("recover");
@@ -144,20 +144,20 @@ test("the wait is as long as the leases that were recorded, or found, or shipped
 });
 
 test.each([
-  ["by recover, whose truth the replica servers hold", "recover", true, true],
-  ["where the side that is left is stopped", "copy", true, false],
+  ["with method recover, which uses the data of the replica servers", "recover", true, true],
+  ["if the abandoned ensemble is stopped", "copy", true, false],
 ] as const)("nothing is copied again %s", (_, method, leftHasNewest, leftServes) => {
   const route = leftServes ? TREE : {};
   const stages = planRepoint(moveBy(method, factsOf(method, leftHasNewest), route));
   expect(stages.flatMap(({ steps }) => steps).filter(({ kind }) => kind === "pg.copyAgain")).toEqual([]);
 });
 
-test("what a meta writes by a file that is edited by half is copied again, wherever the metas led before", () => {
-  const steps = planRepoint(moveBy("copy", factsOf("copy", false), BACK)).flatMap((one) => one.steps);
+test("copies again even if no meta led on the abandoned side, because a file may be only partly edited", () => {
+  const steps = planRepoint(moveBy("copy", factsOf("copy", false), BACK)).flatMap((stage) => stage.steps);
   expect(steps.filter(({ kind }) => kind === "pg.copyAgain")).toHaveLength(1);
 });
 
-test("recover: the root is emptied and the flag set beside the wait, and it is taken away before any other meta starts", () => {
+test("recover: empties the root and sets the flag during the lease wait, and clears the flag before other metas start", () => {
   const stages = planRepoint(moveBy("recover", factsOf("recover")));
   expect(ids(stages)).toEqual([
     "meta m1 is down, meta m2 is down",
@@ -178,7 +178,7 @@ test("recover: the root is emptied and the flag set beside the wait, and it is t
   expect(begun.find(({ id }) => id === "start for recovery m2")?.undo).toBe("stop: stop-meta");
 });
 
-test("what a host that reboots may undo is looked at again for as long as it matters", () => {
+test("steps that a host reboot may undo are checked again for as long as they matter", () => {
   const held = (method: "copy" | "recover") =>
     planRepoint(moveBy(method, factsOf(method)))
       .flatMap(({ steps }) => steps)
@@ -205,7 +205,7 @@ test("what a host that reboots may undo is looked at again for as long as it mat
   ]);
 });
 
-test("where the metas never led on the side that is left, the configuration alone rolls back", () => {
+test("a rollback only restores the configuration if no meta ever led on the target", () => {
   const facts = factsOf("recover", false);
   const steps = planRepoint(moveBy("recover", facts, BACK)).flatMap((stage) => stage.steps);
   const kinds = steps.map(({ kind }) => kind);
@@ -215,7 +215,7 @@ test("where the metas never led on the side that is left, the configuration alon
   expect(edits.map(({ params }) => params["recovery"])).toEqual([undefined, undefined]);
 });
 
-test("a recovery whose answer nobody has heard is planned again", () => {
+test("a recovery whose result was not journaled is planned again", () => {
   const recover = stepsOf({
     stages: planRepoint(moveBy("recover")),
   }).find(({ kind }) => kind === "pg.recover")!;
@@ -232,12 +232,12 @@ test("a recovery whose answer nobody has heard is planned again", () => {
   expect(pegasus.mustReplan(run(["intent", "failed", "intent"]))).toBe(true);
 });
 
-test("while a recovery is half done, the root that is joined is empty, so a copy is refused", () => {
-  const found = (by: "copy" | "recover", fencedBy?: string) =>
-    checkPegasus(moveBy("copy", { ...factsOf(by), fencedBy }, {}), false).map((one) => one.found);
-  expect(found("recover", "move-1")).toEqual(["copy, while a recovery is half done"]);
-  expect(found("copy", "move-1")).toEqual([]);
-  expect(found("recover")).toEqual([]);
+test("a copy is refused while a recovery is half done, because the destination's root is empty", () => {
+  const findProblems = (by: "copy" | "recover", fencedBy?: string) =>
+    checkPegasus(moveBy("copy", { ...factsOf(by), fencedBy }, {}), false).map((problem) => problem.found);
+  expect(findProblems("recover", "move-1")).toEqual(["copy, while a recovery is half done"]);
+  expect(findProblems("copy", "move-1")).toEqual([]);
+  expect(findProblems("recover")).toEqual([]);
 });
 
 test.each([false, true])("recover: the summary's edit names hosts_list, restore %s", (restore) => {
@@ -245,28 +245,28 @@ test.each([false, true])("recover: the summary's edit names hosts_list, restore 
   expect(edits.map(({ brief }) => brief?.includes("/config.ini: hosts_list"))).toEqual([true, true]);
 });
 
-test("a shell that does not tell the envs is refused before the fence", () => {
+test("a shell that does not return the envs is refused before the fence", () => {
   const cluster = { primary: "m1", info: { metaServers: ["m1", "m2"] }, nodes: [], apps: [] } as never;
-  const found = (envsUnread?: string) =>
+  const findProblems = (envsUnread?: string) =>
     checkPegasus(moveBy("copy", { ...factsOf("copy"), cluster, envsUnread }, {}), true).map(
-      (one) => one.found,
+      (problem) => problem.found,
     );
-  expect(found()).toEqual([]);
-  expect(found("get_app_envs: ERR_ACL_DENY")).toEqual(["get_app_envs: ERR_ACL_DENY"]);
+  expect(findProblems()).toEqual([]);
+  expect(findProblems("get_app_envs: ERR_ACL_DENY")).toEqual(["get_app_envs: ERR_ACL_DENY"]);
 });
 
 describe("what a recovery would lose", () => {
   const lossy = { uncarried: ["1 bulk loads: 3"], returning: ["the dropped table gone"] };
-  const found = (facts: Partial<PegasusFacts>, acceptLost = false) => {
+  const findProblems = (facts: Partial<PegasusFacts>, acceptLost = false) => {
     const all = { ...offlinePegasus(argsBy("recover")), metas: [], ...facts };
     return checkPegasus({ ...moving({ ...argsBy("recover"), acceptLost }, NONE), facts: all }, false).map(
-      (one) => one.found,
+      (problem) => problem.found,
     );
   };
 
   test("needs acceptLost in a rollback too, and the summary then names it", () => {
-    expect(found(lossy)).toEqual(["1 bulk loads: 3", "the dropped table gone"]);
-    expect(found(lossy, true)).toEqual([]);
+    expect(findProblems(lossy)).toEqual(["1 bulk loads: 3", "the dropped table gone"]);
+    expect(findProblems(lossy, true)).toEqual([]);
     const said = formatRecovered(
       { ...argsBy("recover"), acceptLost: true },
       { ...factsOf("recover"), ...lossy },
@@ -274,14 +274,18 @@ describe("what a recovery would lose", () => {
     expect(said).toContain("accepted with acceptLost: 1 bulk loads: 3");
   });
 
-  test("is not nothing if the ensemble cannot be read, also after a failed copy", () => {
+  test("is reported as unknown if the ensemble cannot be read, also after a failed copy", () => {
     const unknown = [expect.stringContaining("it is unknown what a recovery would lose")];
-    expect(found({ returning: [] })).toEqual(unknown);
-    expect(found({ returning: [], fencedBy: "move-1", record: factsOf("copy").record })).toEqual(unknown);
+    expect(findProblems({ returning: [] })).toEqual(unknown);
+    expect(findProblems({ returning: [], fencedBy: "move-1", record: factsOf("copy").record })).toEqual(
+      unknown,
+    );
   });
 
   test("does not block a rollback that recovers nothing, or a recovery that is under way", () => {
-    expect(found({ ...lossy, leftHasNewest: false })).toEqual([]);
-    expect(found({ returning: [], fencedBy: "move-1", record: factsOf("recover").record })).toEqual([]);
+    expect(findProblems({ ...lossy, leftHasNewest: false })).toEqual([]);
+    expect(findProblems({ returning: [], fencedBy: "move-1", record: factsOf("recover").record })).toEqual(
+      [],
+    );
   });
 });

@@ -13,7 +13,7 @@ export interface AppDetail {
   readonly name: string;
   readonly partitions: number;
   readonly maxReplicas: number;
-  /** Only with detail. */
+  /** `replicas`, `nodes` and `health` are reported only with `-d` or `&detail`. */
   readonly replicas?: readonly Partition[];
   readonly nodes?: readonly NodeShare[];
   readonly health?: PartitionHealth;
@@ -22,7 +22,7 @@ export interface AppDetail {
 export interface Partition {
   readonly index: number;
   readonly ballot: number;
-  /** Replicas it has, out of those it should have. */
+  /** The actual (`has`) and the configured (`wants`) number of replicas. */
   readonly has: number;
   readonly wants: number;
   readonly primary?: string;
@@ -35,7 +35,7 @@ export interface NodeShare {
   readonly secondaries: number;
 }
 
-/** Partitions by what they can do. */
+/** The number of partitions in each state. */
 export interface PartitionHealth {
   readonly fullyHealthy: number;
   readonly unhealthy: number;
@@ -71,7 +71,7 @@ function partitionFrom(row: Row): Partition {
   };
 }
 
-/** The last row has the sums. In the shell it has no name, over HTTP it is called `total`. */
+/** Excludes the totals row, whose name is empty in the shell and `total` over HTTP. */
 function isNode(row: Row): boolean {
   return !["", "total"].includes(text(row, "node"));
 }
@@ -89,7 +89,7 @@ function healthFrom(row: Row): PartitionHealth {
   };
 }
 
-/** `[a,b]`, as the secondaries of a partition are printed. */
+/** Parses `[a,b]`, the format of a partition's secondaries. */
 function list(row: Row, column: string): readonly string[] {
   const value = /^\[(.*)\]$/.exec(text(row, column))?.[1];
   if (value === undefined) throw new UnreadableAnswer(`${column} as [a,b]`, text(row, column));

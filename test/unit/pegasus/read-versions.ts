@@ -1,6 +1,6 @@
 /**
- * Reads which Pegasus runs: the shell's `version`, `server_info`, and HTTP `/version`.
- * Formats differ between 2.5 and 2.6, so a preview names what it found.
+ * Reads the Pegasus version from the shell's `version` and `server_info`, and from HTTP `/version`. The formats differ
+ * between 2.5 and 2.6.
  */
 import { UnreadableAnswer } from "../../../core/consumers/pegasus/read/answer";
 import { isObject, parseObject } from "../../../core/consumers/pegasus/read/sections";
@@ -14,11 +14,11 @@ export interface Version {
 export interface ServerInfo extends Version {
   readonly address: string;
   readonly role: "meta-server" | "replica-server" | "collector";
-  /** As printed, in the server's own time. */
+  /** The start time as printed, in the server's time zone. */
   readonly started: string;
 }
 
-/** `Pegasus Shell 2.6.0-SNAPSHOT (db756dcd…) Debug` */
+/** Parses `Pegasus Shell 2.6.0-SNAPSHOT (db756dcd…) Debug`. */
 export function readShellVersion(body: string): Version {
   const match = /^Pegasus Shell (\S+) \(([^)]+)\)/.exec(body.trim());
   if (match?.[1] === undefined || match[2] === undefined)
@@ -26,7 +26,7 @@ export function readShellVersion(body: string): Version {
   return { version: match[1], gitCommit: match[2] };
 }
 
-/** HTTP `/version`: `{"Version":…,"GitCommit":…}` */
+/** Parses the body of HTTP `/version`: `{"Version":…,"GitCommit":…}`. */
 export function readHttpVersion(body: string): Version {
   const json = parseObject(body);
   const { Version: version, GitCommit: gitCommit } = json;

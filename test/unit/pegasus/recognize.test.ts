@@ -1,4 +1,7 @@
-/** The `shell` that `init` writes for a meta server. A real process stands in for it, and a fake `stat` names its owner. */
+/**
+ * Tests the `shell` argument that `init` writes for a meta server. A real process stands in for the meta, and a fake
+ * `stat` names its owner.
+ */
 import { spawn, type ChildProcess } from "node:child_process";
 import { chmodSync, copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,20 +9,20 @@ import { join } from "node:path";
 import { recognizeConsumer } from "../../../core/consumers/drivers";
 import { shellHost } from "../shell";
 
-let folder: string;
+let directory: string;
 let child: ChildProcess | undefined;
-beforeEach(() => (folder = mkdtempSync(join(tmpdir(), "pegasus-recognize-"))));
+beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "pegasus-recognize-"))));
 afterEach(() => {
   child?.kill();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 async function recognizeMeta({ owner = "root", metas = "192.0.2.1:34601", mode = 0o755 }) {
-  writeFileSync(join(folder, "run.sh"), "#!/bin/sh\n", { mode: 0o755 });
-  writeFileSync(join(folder, "a.ini"), `[meta_server]\nserver_list = ${metas}\n`);
-  copyFileSync("/bin/sleep", join(folder, "sleep"));
-  chmodSync(join(folder, "sleep"), mode);
-  child = spawn(join(folder, "sleep"), ["30"], { cwd: folder });
+  writeFileSync(join(directory, "run.sh"), "#!/bin/sh\n", { mode: 0o755 });
+  writeFileSync(join(directory, "a.ini"), `[meta_server]\nserver_list = ${metas}\n`);
+  copyFileSync("/bin/sleep", join(directory, "sleep"));
+  chmodSync(join(directory, "sleep"), mode);
+  child = spawn(join(directory, "sleep"), ["30"], { cwd: directory });
   const host = shellHost("app1", `stat() { echo owner=${owner}; }`);
   host.readFile = async (path) => readFileSync(path);
   const args = ["python3", "a.ini", "-app_list", "meta"];
@@ -29,7 +32,7 @@ async function recognizeMeta({ owner = "root", metas = "192.0.2.1:34601", mode =
 
 test("a script that was found through a user's process runs as that user", async () => {
   expect((await recognizeMeta({ owner: "mallory" })).args["shell"]).toBe(
-    `runuser -u mallory -- ${folder}/run.sh shell --cluster 192.0.2.1:34601`,
+    `runuser -u mallory -- ${directory}/run.sh shell --cluster 192.0.2.1:34601`,
   );
 });
 
@@ -41,7 +44,7 @@ test.each([
   expect([args["shell"], questions?.["shell"]]).toEqual([undefined, expect.any(String)]);
 });
 
-test("a long list of meta servers is written whole", async () => {
+test("a long list of meta servers is not truncated", async () => {
   const metas = [1, 2, 3].map((id) => `pegasus-meta-0${id}.storage.production.example.com:34601`).join(",");
-  expect((await recognizeMeta({ metas })).args["shell"]).toBe(`${folder}/run.sh shell --cluster ${metas}`);
+  expect((await recognizeMeta({ metas })).args["shell"]).toBe(`${directory}/run.sh shell --cluster ${metas}`);
 });

@@ -1,4 +1,4 @@
-/** What we record about a cluster before its metas stop. We refuse if a copy would overwrite a meta's writes. */
+/** Tests what is recorded about a cluster before its metas stop, and the refusal to overwrite a meta's writes. */
 import { folderOf } from "../../../core/journal/folder";
 import { Refusal } from "../../../core/engine/errors";
 import type { JsonObject } from "../../../core/engine/step";
@@ -14,10 +14,13 @@ const TARGET = "10.0.1.1:2181";
 const METAS = [{ name: "pg-meta1", port: 34601, names: ["pg-meta1:34601"] }];
 const OVER = { metas: METAS, copiesOver: true };
 
-/** A running cluster that is blind, recorded from a real one. @param hostsList the list that its meta has loaded */
+/**
+ * Returns a running cluster with the level `blind`, based on real recordings.
+ * @param hostsList the list that the meta has loaded
+ */
 const blindCluster = (hostsList: string) => clusterAt("blind", hostsList);
 
-/** The shell of a cluster recorded from a real one, except for the level in force. It was set to steady. */
+/** Replays the recorded shell of a real cluster with the given effective level. The configured level is `steady`. */
 function shellAt(level: string): (input: string) => string {
   const cluster = recordedCluster(
     "shell_cluster_info_blind.txt",
@@ -44,7 +47,7 @@ function recordOn(runtime: FakeRuntime, more: JsonObject = {}, { args }: Steppin
   );
 }
 
-test("a run that starts over gives back the level that it found at first, not the one that it has set", async () => {
+test("a run that starts over records the level that it first found, not the level that it set itself", async () => {
   const runtime = blindCluster(SOURCE);
   const kept = `${folderOf(runtime.migration)}/pegasus-record.json`;
   expect(await recordOn(runtime)).toMatchObject({ level: "blind", apps: [{}, {}, {}] });
@@ -55,18 +58,18 @@ test("a run that starts over gives back the level that it found at first, not th
   expect(again).toMatchObject({ level: "steady", apps: [{}, {}, {}] });
   expect(again).not.toHaveProperty("run");
 
-  // Another run's record says nothing about what this one found.
+  // A record written by a different run must be ignored.
   const other = { ...earlier, level: "steady", run: "run-0" };
   runtime.host("pg-meta1").files.set(kept, Buffer.from(JSON.stringify(other)));
   expect(await recordOn(runtime)).toMatchObject({ level: "blind" });
 });
 
-test("too few replica servers are ALIVE: the level that is given back is the one that was set, not freezed", async () => {
+test("records the configured level rather than freezed if too few replica servers are ALIVE", async () => {
   expect(await recordOn(clusterAt("freezed"))).toMatchObject({ level: "steady", freezed: true });
   expect(await recordOn(clusterAt("steady"))).toMatchObject({ level: "steady", freezed: false });
 });
 
-test("a recovery goes by the replica servers that are ALIVE: one that was, and has not reported yet, is waited for", async () => {
+test("before a recovery, waits for a previously ALIVE replica server that has not reported yet", async () => {
   const runtime = blindCluster(SOURCE);
   let looks = 0;
   runMeta(runtime.host("pg-meta1"), SOURCE, (input) => {
@@ -83,7 +86,7 @@ test("a recovery goes by the replica servers that are ALIVE: one that was, and h
   expect(looks).toBe(2);
 });
 
-test("after a repointing by half the metas have the level of a start: what was recorded before them counts", async () => {
+test("after an interrupted repointing, keeps the earlier recorded level instead of the start-up level", async () => {
   const earlier = { ...RECORD, level: "lively" };
   expect(await recordOn(blindCluster(SOURCE), { earlier, since: "move-1" })).toMatchObject({
     level: "lively",
@@ -91,26 +94,26 @@ test("after a repointing by half the metas have the level of a start: what was r
   expect(await recordOn(blindCluster(SOURCE), { earlier })).toMatchObject({ level: "blind" });
 });
 
-test("a meta that ran on the side that is copied over, and was stopped since: refused until that is brought along", async () => {
+test("refuses to overwrite the writes of a meta that ran on the destination until they are copied", async () => {
   const runtime = blindCluster(SOURCE);
   const meta = { host: "pg-meta1", consumer: "pegasus", since: "move-1" };
   await recordUnexpectedStart(runtime, meta, `${TARGET}/chroot`);
   const fenced = { since: meta.since };
   await expect(recordOn(runtime, fenced)).rejects.toThrow(Refusal);
-  // Once the cluster works again, that start does not matter any more.
+  // The unexpected start is irrelevant once the cluster is no longer fenced.
   expect(await recordOn(runtime)).toMatchObject({ primary: "pg-meta1" });
   await settleUnexpectedStarts(runtime, meta, () => true);
   expect(await recordOn(runtime, fenced)).toMatchObject({ primary: "pg-meta1" });
 });
 
-test("a meta that runs on the side that is copied over: refused, with its name and what keeps what it wrote", async () => {
+test("refuses if a meta runs on the destination, and explains how to keep its writes", async () => {
   const refused = recordOn(blindCluster(`${TARGET}/chroot`));
   await expect(refused).rejects.toThrow(Refusal);
   await expect(refused).rejects.toThrow(/pg-meta1.*active as it was before/s);
 });
 
 test.each(["pg.stop", "pg.setBlind"])(
-  "one that was started there after the cluster was recorded: %s refuses, so that nothing is copied over it",
+  "%s refuses if a meta was started on the destination after the cluster was recorded",
   async (kind) => {
     const runtime = blindCluster(TARGET);
     const params = kind === "pg.stop" ? { ...OVER, which: "primary" } : OVER;
@@ -121,7 +124,7 @@ test.each(["pg.stop", "pg.setBlind"])(
   },
 );
 
-test("a meta that was never edited runs on the side that is copied over, which its file names in its own way: refused", async () => {
+test("refuses if an unedited meta runs on the destination and names it by host names", async () => {
   const names = "zk-old1:2181,zk-old2:2181";
   const runtime = blindCluster(names);
   fakeNames(runtime.host("pg-meta1"), { "zk-old1": "10.0.0.1" });

@@ -1,6 +1,6 @@
 /**
- * Opens the recordings in `recorded/`: takes off what the recorder added (command line, exit status,
- * content of written files) and leaves what the servers printed.
+ * Reads the recordings in `recorded/`, and separates the servers' output from what the recorder added (command line,
+ * exit status, and content of written files).
  */
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -43,14 +43,14 @@ const STDERR_LINES = new RegExp(
   "gm",
 );
 
-/** Like {@link recordedRun}, but with standard output and standard error apart, as a host returns them. */
+/** Like {@link readRecordedRun}, but with stdout and stderr separated, as a host returns them. */
 export function separatedRun(name: string): ReturnType<typeof recordedRun> {
   const run = recordedRun(name);
   const stderr = (run.stdout.match(STDERR_LINES) ?? []).join("");
   return { ...run, stdout: run.stdout.replace(STDERR_LINES, ""), stderr };
 }
 
-/** A `*_two_streams.txt` recording, which has the streams apart, and the commands that were sent. */
+/** Reads a `*_two_streams.txt` recording, which has separate streams and the commands that were sent. */
 export function recordedStreams(name: string): ShellRun & { readonly command: string } {
   const match = /^((?:# stdin: .*\n)+)# stdout\n([^]*)# stderr\n([^]*)# exit status: (\d+)\n$/.exec(
     recordedText(name),
@@ -60,7 +60,7 @@ export function recordedStreams(name: string): ShellRun & { readonly command: st
   return { command: stdin.replace(/^# stdin: /gm, "").trimEnd(), stdout, stderr, code: Number(code) };
 }
 
-/** A reply as `curl -si` showed it. */
+/** Reads an HTTP reply that was recorded with `curl -si`. */
 export function recordedReply(name: string): HttpReply {
   const match = /^# curl .*\nHTTP\/1\.1 (\d+) .*\n([\s\S]*?)\n\n([\s\S]*?)\n?# exit status: 0\n$/.exec(
     recordedText(name).replace(/\r/g, ""),
@@ -76,7 +76,9 @@ export function recordedReply(name: string): HttpReply {
   return { status: Number(status), headers, body };
 }
 
-/** What a command printed inside a longer recording, as a run of its own: from the line `from` to the shell's end. */
+/**
+ * Extracts one command's output from a longer recording as a separate run, from the line `from` until the shell exits.
+ */
 export function excerptRun(name: string, from: string): ShellRun {
   const text = recordedText(name);
   const start = text.indexOf(from);
@@ -87,7 +89,7 @@ export function excerptRun(name: string, from: string): ShellRun {
   return { code: 0, stderr: "", stdout: PREAMBLE + body };
 }
 
-/** What one shell prints when asked for the cluster, its nodes and its tables. Joined from separate recordings. */
+/** Joins separate recordings into the output of one shell that is queried for the cluster, its nodes and its tables. */
 export function recordedCluster(info: string, nodes: string, apps = "shell_ls_d_o.txt"): string {
   const answerOf = (name: string) => {
     const { stdout, written } = recordedRun(name);

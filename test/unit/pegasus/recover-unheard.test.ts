@@ -1,4 +1,6 @@
-/** Only the meta server that waits for `recover` gets it. If it is gone, the shell would need minutes to give up. */
+/**
+ * Tests that `recover` fails fast if the waiting meta server is gone, because the shell would need minutes to give up.
+ */
 import { FakeRuntime } from "../runtime";
 import { fakeMeta } from "./running-meta";
 import { handlers, RECORD, stepIn } from "./scene";
@@ -15,7 +17,7 @@ function silent(): FakeRuntime {
   return runtime;
 }
 
-test("its host is out of reach, or it has ended: said at once, and no shell is started", async () => {
+test("fails immediately, without starting the shell, if the meta has exited or its host is unreachable", async () => {
   const runtime = silent();
   const recover = () => handlers["pg.recover"]!.apply(stepIn(runtime, "pg.recover", STEP));
   await expect(recover()).rejects.toThrow("pg-meta2: the meta server that waited for recover has ended");

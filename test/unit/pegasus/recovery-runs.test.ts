@@ -1,5 +1,6 @@
 /**
- * Answers inside the longer recordings: a cluster that waits for recovery, is being recovered, or broke.
+ * Parses answers from the longer recordings, in which a cluster waits for a recovery, is being recovered, or has
+ * failed.
  */
 import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
@@ -27,7 +28,7 @@ test.each<[string, Reader<unknown>]>([
   });
 });
 
-test("recover with a dead port: ERR_TRY_AGAIN and a hint, its rule on the same line", () => {
+test("reads ERR_TRY_AGAIN for a dead port, with the hint and the closing rule on one line", () => {
   expect(readShell(excerptRun(METHOD_A, "> recover -f badport.txt"), readRecover)).toMatchObject({
     ok: true,
     value: {
@@ -52,7 +53,7 @@ test.each([
   });
 });
 
-test("no meta could be asked: nothing is known, and ls and cluster_info say ERR_NETWORK_FAILURE", () => {
+test("without a reachable meta, the recovery's outcome is unknown and other commands report ERR_NETWORK_FAILURE", () => {
   const name = "exp_recover_true_nonempty_root.txt";
   const closing = "ERR_NETWORK_FAILURE\ndsn exit with code 0";
   expect(
@@ -75,7 +76,7 @@ test("no meta could be asked: nothing is known, and ls and cluster_info say ERR_
   });
 });
 
-test("after a recovery that came too early: a dead node, and nothing healthy", () => {
+test("reads a dead node and unhealthy tables after a recovery that started too early", () => {
   expect(readShell(excerptRun(METHOD_A, "[08:26:08.468] nodes -d"), readNodes)).toMatchObject({
     value: [
       { address: "pg-rep1:34801", alive: true, replicas: 15, primaries: 15, secondaries: 0 },
@@ -92,7 +93,7 @@ test("after a recovery that came too early: a dead node, and nothing healthy", (
   });
 });
 
-test("an empty root: no tables, and zookeeper_hosts with its chroot", () => {
+test("reads an empty root as no tables, and zookeeper_hosts with its chroot", () => {
   const name = "exp_recover_false_empty_root.txt";
   expect(readShell(excerptRun(name, "[08:33:18.814] cluster_info"), readClusterInfo)).toMatchObject({
     value: {
@@ -100,7 +101,7 @@ test("an empty root: no tables, and zookeeper_hosts with its chroot", () => {
       level: "steady",
     },
   });
-  // The recording lacks the summary of nodes. What follows, up to the end of the shell, is the answer to ls.
+  // The recording lacks the summary of the nodes, so everything after this line is the answer to `ls`.
   expect(
     readShell(
       excerptRun(name, "pg-rep3:34803  ALIVE                 0              0                0"),

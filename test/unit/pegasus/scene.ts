@@ -1,4 +1,4 @@
-/** One of Pegasus's steps as a journal has it, and the arguments that it names. */
+/** Builds the context for running one Pegasus step in a test, from the step's params and the consumer's arguments. */
 import { consumerHandlers } from "../../../core/consumers/drivers";
 import { pegasusSchema, type PegasusArgs } from "../../../core/consumers/pegasus/args";
 import type { ActiveSide } from "../../../core/engine/operation";
@@ -28,12 +28,14 @@ export function pegasusArgs(metas: readonly string[], more: object = {}): Pegasu
 }
 
 export interface Stepping {
-  /** @default the first meta */
+  /** The host on which the step runs. @default the first meta */
   readonly host?: string;
   readonly params?: JsonObject;
-  /** The consumer's. Its metas are the runtime's hosts that have `meta` in their names, unless they are given here. */
+  /**
+   * Overrides of the consumer's arguments. By default, the metas are the runtime's hosts with `meta` in their names.
+   */
   readonly args?: object;
-  /** Connect strings. */
+  /** The connect strings of the source and the target. */
   readonly source?: string;
   readonly target?: string;
 }
@@ -59,7 +61,7 @@ export function stepIn(runtime: FakeRuntime, kind: string, stepping: Stepping = 
   return contextOf(step, runtime);
 }
 
-/** Its hosts are named like their addresses. */
+/** Each host of the ensemble is named after its address. */
 export function ensembleOn(side: ActiveSide, connectString: string): Ensemble {
   const servers = connectString.split(",").map((server) => server.split(":"));
   return fakeEnsemble(

@@ -1,4 +1,7 @@
-/** Which metas the shell may ask. It picks one at random, and a stopped one costs more time than the leases last. */
+/**
+ * Tests which metas the shell may query. The shell picks a meta at random, and a stopped meta costs more time than the
+ * leases allow.
+ */
 import { GET_META_LEVEL } from "../../../core/consumers/pegasus/read/meta-level";
 import { askShell, withoutMetas, type ShellPlace } from "../../../core/consumers/pegasus/shell";
 import { DialFailed } from "../../../core/host/contract";
@@ -16,8 +19,8 @@ const PLACE: ShellPlace = {
 };
 
 /**
- * @param running hosts on which a meta server listens
- * @param says the shell's answers, one after the other
+ * @param running the hosts on which a meta server listens
+ * @param answers the shell's answers, in order
  */
 function cluster(running: readonly string[], ...says: string[]) {
   const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
@@ -32,7 +35,7 @@ function cluster(running: readonly string[], ...says: string[]) {
 }
 const STEADY = "current meta level is fl_steady";
 
-test("the metas that run are asked, and no other", async () => {
+test("only the running metas are queried", async () => {
   const both = cluster(["pg-meta1", "pg-meta2"], STEADY);
   expect(await both.ask()).toMatchObject({ ok: true, value: "steady" });
   expect(both.asked).toEqual(["pg-meta1:34601,pg-meta2:34601"]);
@@ -42,7 +45,7 @@ test("the metas that run are asked, and no other", async () => {
   expect(one.asked).toEqual(["pg-meta2:34601"]);
 });
 
-test("a question through one meta goes to no other, even if that one is stopped", async () => {
+test("a query through one meta never goes to another, even if the chosen meta is stopped", async () => {
   const question = { ...GET_META_LEVEL, through: "pg-meta2" };
   const both = cluster(["pg-meta1", "pg-meta2"], STEADY);
   expect(await askShell(both.runtime, PLACE, question)).toMatchObject({ ok: true });
@@ -54,13 +57,13 @@ test("a question through one meta goes to no other, even if that one is stopped"
   });
 });
 
-test("where every meta is stopped, the shell is not run", async () => {
+test("the shell is not run if every meta is stopped", async () => {
   const none = cluster([], STEADY);
   expect(await none.ask()).toEqual({ ok: false, failure: { kind: "nobody-to-ask" } });
   expect(none.asked).toEqual([]);
 });
 
-test("one whose host is out of reach is asked where no other runs, if it answers to the host of another", async () => {
+test("if no other meta runs, a meta on an unreachable host is queried if another meta's host can connect to it", async () => {
   const { runtime, asked, ask } = cluster([], STEADY);
   runtime.host("pg-meta2").down = "no route";
   const dialled: (string | undefined)[] = [];
@@ -74,7 +77,7 @@ test("one whose host is out of reach is asked where no other runs, if it answers
   expect(asked).toEqual(["pg-meta2:34601"]);
 });
 
-test("one that is lost with its host is not asked: the shell would try for minutes", async () => {
+test("a meta whose host is lost is not queried, because the shell would try for minutes", async () => {
   const { runtime, asked, ask } = cluster([], STEADY);
   runtime.host("pg-meta2").down = "no route";
   runtime.host("pg-meta2").dial = (port, address) =>
@@ -88,7 +91,7 @@ test("one that is lost with its host is not asked: the shell would try for minut
   expect(asked).toEqual([]);
 });
 
-test("a time-out, a lost connection and a meta that still starts are no verdict: asked again; any other error is one", async () => {
+test("retries after a timeout, a lost connection or a starting meta, but not after other errors", async () => {
   const lost = ["ERR_TIMEOUT", "ERR_NETWORK_FAILURE", "ERR_HANDLER_NOT_FOUND"].map(
     (code) => `get meta level got error ${code}`,
   );
@@ -111,6 +114,6 @@ test.each([
   ["/root/my-shell", "/root/my-shell"],
   ["run.sh shell --cluster $METAS", "run.sh shell --cluster $METAS"],
   ["run.sh shell --cluster b:1", "run.sh shell --cluster b:1"],
-])("%s without b", (run, without) => {
+])("removes the meta b from %s", (run, without) => {
   expect(withoutMetas(run, [{ names: ["b:1", "10.0.0.2:1"] }])).toBe(without);
 });

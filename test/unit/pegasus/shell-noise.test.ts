@@ -9,7 +9,7 @@ import { PREAMBLE, recordedRun } from "./recorded";
 const table =
   "[details]\naddress  status\na:1      UNALIVE\n\n[summary]\ntotal_node_count  : 1\nalive_node_count  : 0\n";
 
-test("streams apart: the error is on stderr, the closing line on stdout", () => {
+test("finds an error on stderr when the closing line is on stdout", () => {
   const run = {
     code: 0,
     stdout: `${PREAMBLE}dsn exit with code 0\n`,
@@ -42,7 +42,7 @@ test("a whole table with exit code 137 is not an answer", () => {
   expect(readShell(run, readNodes)).toMatchObject({ ok: false, failure: { kind: "aborted", exitCode: 137 } });
 });
 
-test("something that is no shell at all", () => {
+test("recognizes a command that is not a Pegasus shell", () => {
   const run = { code: 127, stdout: "", stderr: "sh: 1: ./run.sh: not found\n" };
   expect(readShell(run, readNodes)).toEqual({
     ok: false,

@@ -1,6 +1,6 @@
 /**
- * On which host we run a cluster's shell. If `shell` is only a command, we use any meta server's host that accepts our
- * login. If the user names a host, we use only that one.
+ * Tests on which host a cluster's shell runs. A plain command may run on any reachable meta host, but if the user names
+ * a host, only that host is used.
  */
 import { HostUnreachable } from "../../../core/engine/errors";
 import { pegasusSchema } from "../../../core/consumers/pegasus/args";
@@ -28,7 +28,7 @@ const ask = (runtime: FakeRuntime, place: ShellPlace) => askShell(runtime, place
 const askedOn = (runtime: FakeRuntime) =>
   [...runtime.hosts.values()].filter((host) => host.callsTo(runShell).length > 0);
 
-test("a text is frozen with every meta's host, a place of the user's own as it is", () => {
+test("a plain command may run on every meta's host, and a host chosen by the user is kept", () => {
   const host = (name: string) => ({ connection: { host: name } });
   const metas = { "pg-meta1": host("10.0.2.1"), "pg-meta2": host("10.0.2.2"), "pg-meta3": host("10.0.2.3") };
   const of = (shell: unknown) =>
@@ -47,7 +47,7 @@ test("a text is frozen with every meta's host, a place of the user's own as it i
   expect(of({ run: "run.sh shell", on: "pg-meta2" })).toMatchObject({ run: "run.sh shell", on: "pg-meta2" });
 });
 
-test("it is asked on the next host where one is out of reach, or was removed from the arguments", async () => {
+test("falls back to the next host if a host is unreachable or was removed from the arguments", async () => {
   const runtime = hostsOf("pg-meta2", "pg-meta3");
   runtime.host("pg-meta2").down = "no route";
   expect(await ask(runtime, ANYWHERE)).toMatchObject({ ok: true });
@@ -58,14 +58,14 @@ test("it is asked on the next host where one is out of reach, or was removed fro
   expect(askedOn(runtime).map(({ name }) => name)).toEqual(["pg-meta3"]);
 });
 
-test("on one host alone where that lets us in, whatever the shell says", async () => {
+test("runs only on the first reachable host, even if the shell fails there", async () => {
   const runtime = hostsOf("pg-meta1", "pg-meta2", "pg-meta3");
   fakeMeta(runtime.host("pg-meta1"), { shell: () => "no such shell" });
   expect(await ask(runtime, ANYWHERE)).toMatchObject({ ok: false });
   expect(askedOn(runtime).map(({ name }) => name)).toEqual(["pg-meta1"]);
 });
 
-test("what was under way when its host was lost is not asked again on another", async () => {
+test("does not repeat a command on another host if the connection was lost while it ran", async () => {
   const runtime = hostsOf("pg-meta1", "pg-meta2", "pg-meta3");
   runtime.host("pg-meta1").on(runShell, () => {
     throw new HostUnreachable("pg-meta1", {
@@ -78,7 +78,7 @@ test("what was under way when its host was lost is not asked again on another", 
   expect(askedOn(runtime).map(({ name }) => name)).toEqual(["pg-meta1"]);
 });
 
-test("where none is left, each is named with what was found, and what to do", async () => {
+test("names every host with its failure and a fix if no host can run the shell", async () => {
   const runtime = hostsOf("pg-meta2");
   runtime.host("pg-meta2").down = "no route";
   await expect(ask(runtime, { ...ANYWHERE, others: ["pg-meta2"] })).rejects.toThrow(
@@ -87,7 +87,7 @@ test("where none is left, each is named with what was found, and what to do", as
   );
 });
 
-test("a place of the user's own has no other host: when it is out of reach, that is an error", async () => {
+test("fails without a fallback if the host that the user chose is unavailable", async () => {
   const runtime = hostsOf("pg-meta2");
   const asked = ask(runtime, { run: "run.sh shell", on: "pg-meta1", metas });
   await expect(asked).rejects.toThrow(HostUnreachable);

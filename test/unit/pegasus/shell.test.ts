@@ -1,6 +1,6 @@
 /**
- * Every recorded run of the shell: answers are read with their values, errors are told apart.
- * A recording that no case names fails the last test, so that none is left unread.
+ * Parses every recorded run of the shell, checking the values of answers and the kinds of failures. The last test fails
+ * if a recording is not covered.
  */
 import { formatShellFailure, type ShellFailure } from "../../../core/consumers/pegasus/read/answer";
 import { readApp } from "./read-app";
@@ -175,7 +175,7 @@ const failures: Record<string, ShellFailure> = {
   "shell_unknown_command.txt": { kind: "unknown-command", text: "ERROR: invalid subcommand 'clusterinfo'" },
 };
 
-/** We must recognise a failure, whatever the caller wanted to read. */
+/** A failure must be recognised regardless of which reader the caller passes. */
 const readers: readonly Reader<unknown>[] = [
   readApps,
   readNodes,
@@ -218,7 +218,7 @@ test("an answer to one command is not taken for the answer to another", () => {
   }
 });
 
-/** From another cluster, so with another preamble. */
+/** These recordings come from another cluster, so their preamble differs. */
 const envs = {
   "shell_get_app_envs_j.txt": {
     "replica.deny_client_request": "reconfig*write",

@@ -1,4 +1,4 @@
-/** When a fenced meta server may stay as it is because its host never comes back. */
+/** Tests when an undo may leave a meta server stopped because its host is lost. */
 import { HostUnreachable } from "../../../core/engine/errors";
 import { FakeRuntime } from "../runtime";
 import { PREAMBLE, recordedRun } from "./recorded";
@@ -12,7 +12,7 @@ const GONE = new HostUnreachable("pg-meta2", {
 });
 const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
 
-/** @param says what the shell on pg-meta1 answers to cluster_info */
+/** @param clusterInfo the answer of the shell on pg-meta1 to `cluster_info` */
 function canStayStopped(says: string, failure: Error = GONE, args: object = {}): Promise<boolean> {
   const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
   fakeMeta(runtime.host("pg-meta1"), { shell: (input) => (input.includes("cluster_info") ? says : "") });
@@ -24,11 +24,11 @@ function canStayStopped(says: string, failure: Error = GONE, args: object = {}):
   );
 }
 
-test("a meta may stay stopped where its host is out of reach and another leads", async () => {
+test("a meta may stay stopped if its host is unreachable and another meta leads", async () => {
   expect(await canStayStopped(recordedRun("shell_cluster_info.txt").stdout)).toBe(true);
 });
 
-test("it may not where none leads, nor where its host is there", async () => {
+test("a meta may not stay stopped if no meta leads, or if its host is reachable", async () => {
   const none = `${PREAMBLE}get cluster_info failed: ERR_NETWORK_FAILURE\ndsn exit with code 0\n`;
   expect(await canStayStopped(none)).toBe(false);
   expect(await canStayStopped(recordedRun("shell_cluster_info.txt").stdout, new Error("it ended"))).toBe(
@@ -36,7 +36,7 @@ test("it may not where none leads, nor where its host is there", async () => {
   );
 });
 
-test("the shell was planned on the host that is out of reach: another meta's tells whether one leads", async () => {
+test("checks for a leader from another meta's host if the shell was planned on the unreachable host", async () => {
   const says = recordedRun("shell_cluster_info.txt").stdout;
   const shell = { run: "run.sh shell", on: "pg-meta2" };
   expect(await canStayStopped(says)).toBe(true);

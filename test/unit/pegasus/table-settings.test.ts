@@ -1,4 +1,4 @@
-/** The envs of tables: read from what real servers printed, saved beside the journal, and compared by their values. */
+/** Tests reading table envs from real servers' output, saving them next to the journal, and comparing their values. */
 import type { JsonObject } from "../../../core/engine/step";
 import type { App } from "../../../core/consumers/pegasus/read/apps";
 import { getAppEnvs } from "../../../core/consumers/pegasus/read/envs";
@@ -59,7 +59,7 @@ test.each([
   expect(found).not.toContain("reconfig");
 });
 
-test("450 tables with envs take three runs of the shell, and a table without envs is not asked", async () => {
+test("450 tables with envs take three runs of the shell, and a table without envs is not queried", async () => {
   let runs = 0;
   const runtime = runtimeWith((input) => {
     runs++;
@@ -72,7 +72,7 @@ test("450 tables with envs take three runs of the shell, and a table without env
   expect(runs).toBe(3);
 });
 
-test("the same number of envs is not the same envs", () => {
+test("detects changed envs even if their number is unchanged", () => {
   const before = [{ ...table(1, { a: "1", b: "2" }), atomicIdempotent: true }];
   expect(findChangedSettings(before, before)).toEqual([]);
   expect(findChangedSettings(before, [{ ...table(1, { a: "9", c: "2" }), atomicIdempotent: false }])).toEqual(
@@ -95,7 +95,7 @@ describe("before the metas stop", () => {
   );
   const EARLIER = { isCurrent: true, tables: [table(3, { of: "the last move" })] };
 
-  async function record(answer: (input: string) => string, more: JsonObject = {}) {
+  async function applyRecordStep(answer: (input: string) => string, more: JsonObject = {}) {
     const runtime = runtimeWith(answer);
     await saveSettings(runtime, PLACE, EARLIER);
     const params = { metas: METAS, copiesOver: false, strict: false, lease: LEASE, ...more };
@@ -106,7 +106,7 @@ describe("before the metas stop", () => {
   const earlier = { ...RECORD, hostsList: "10.0.0.1:2181", recovers: true };
 
   test("the values go to every meta's host, and not into the journal", async () => {
-    const { result, saved } = await record(answering);
+    const { result, saved } = await applyRecordStep(answering);
     expect(saved).toMatchObject({
       isCurrent: true,
       tables: [{ envs: {} }, { envs: {} }, { id: 3, envs: DENIES }],
@@ -114,21 +114,21 @@ describe("before the metas stop", () => {
     expect(JSON.stringify(result)).not.toContain("reconfig");
   });
 
-  test("the meta of a half-done recovery is not believed", async () => {
-    expect((await record(answering, { since: "move-1", earlier })).saved).toEqual(EARLIER);
+  test("ignores the envs that a meta reports during an unfinished recovery", async () => {
+    expect((await applyRecordStep(answering, { since: "move-1", earlier })).saved).toEqual(EARLIER);
   });
 
-  test("if no meta tells them, a move forward stops, and a rescue knows that the saved ones are old", async () => {
+  test("if no meta reports the envs, a migration fails and a rescue marks the saved envs as outdated", async () => {
     const mute = (input: string) => (input.includes("get_app_envs") ? PREAMBLE + END : cluster);
-    await expect(record(mute, { strict: true })).rejects.toThrow(
+    await expect(applyRecordStep(mute, { strict: true })).rejects.toThrow(
       "The envs must be known before the metas stop",
     );
-    expect((await record(mute)).saved).toEqual({ ...EARLIER, isCurrent: false });
-    expect((await record(() => "", { earlier })).saved).toEqual({ ...EARLIER, isCurrent: false });
+    expect((await applyRecordStep(mute)).saved).toEqual({ ...EARLIER, isCurrent: false });
+    expect((await applyRecordStep(() => "", { earlier })).saved).toEqual({ ...EARLIER, isCurrent: false });
   });
 });
 
-describe("what recover says about a canary", () => {
+describe("a recovery hint about a canary table", () => {
   const CANARY = "pulumi_zookeeper_canary_run_1";
   function recover(hints: string) {
     const rule = "=".repeat(29);
@@ -148,7 +148,7 @@ describe("what recover says about a canary", () => {
   const fewer = (partition: string) =>
     `WARNING: partition(${partition}) only collects 2/3 of replicas, may lost data\n`;
 
-  test("is no loss, unlike the same about a table of the user", async () => {
+  test("does not count as a loss, unlike the same hint about a user's table", async () => {
     const renamed = `WARNING: app(1)'s old name(${CANARY}) is conflict with others, rename it to (${CANARY}__1)\n`;
     expect(await recover(renamed + fewer("1.0"))).toEqual({ nodes: [] });
     await expect(recover(fewer("1.0") + fewer("11.0"))).rejects.toThrow(

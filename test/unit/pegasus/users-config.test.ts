@@ -1,4 +1,4 @@
-/** When we take a config.ini without a saved original for what the user had on the source. */
+/** Tests when a config.ini without a saved original is accepted as the user's file for the source. */
 import { folderOf } from "../../../core/journal/folder";
 import { namesEnsemble } from "../../../core/consumers/pegasus/joined-ensemble";
 import { readUsersConfig } from "../../../core/consumers/pegasus/users-config";
@@ -31,24 +31,24 @@ const listing = (servers: string) => `[zookeeper]\nhosts_list = ${servers}\n`;
 
 test.each([
   ["by the source's addresses", "10.0.0.2:2181,10.0.0.1:2181", true],
-  ["by one of them, under a chroot", "10.0.0.2:2181/chroot", true],
+  ["by one of the source's addresses, under a chroot", "10.0.0.2:2181/chroot", true],
   ["by names that resolve to the source", "zk-old2:2181, zk-old1:2181", true],
-  ["by one that does, and one that does not resolve", "zk-old2:2181,zk-older:2181", true],
+  ["by one name of the source and one that does not resolve", "zk-old2:2181,zk-older:2181", true],
   ["by names that resolve to the target", "zk-new1:2181,zk-new2:2181", false],
   ["by some of the target's addresses", "10.0.1.2:2181", false],
-  ["by some of its names", "zk-new2:2181", false],
+  ["by some of the target's names", "zk-new2:2181", false],
   ["by servers of both", "zk-old1:2181,10.0.1.1:2181", false],
   ["by a name that does not resolve", "zk-older:2181", false],
   ["by another port of the source's hosts", "zk-old1:2182", false],
   ["by none", "", false],
-])("a list %s", async (_, servers, isTheirs) => {
+])("classifies a list that names its ensemble %s", async (_, servers, isTheirs) => {
   const { runtime, host } = hostWith(listing(servers));
   const users = await readUsersConfig(host, runtime.migration, ARGS);
   expect(users?.toString()).toBe(isTheirs ? listing(servers) : undefined);
   expect(await namesEnsemble(servers, ARGS, { runtime, host })).toBe(isTheirs);
 });
 
-test("the ensembles may go by names themselves", async () => {
+test("resolves ensembles that are themselves given by host names", async () => {
   const { runtime, host } = hostWith(listing("10.0.0.1:2181"));
   const args = { ...ARGS, servers: "zk-old1:2181", left: "zk-new1:2181" };
   expect(await readUsersConfig(host, runtime.migration, args)).toBeDefined();
@@ -57,7 +57,7 @@ test("the ensembles may go by names themselves", async () => {
   ).toBeUndefined();
 });
 
-test("an original is the user's whatever it names; a file that an edit has left the recovery's switch in is not", async () => {
+test("a saved original is always the user's file, and a file with the recovery flag on never is", async () => {
   const { runtime, host } = hostWith(
     `${listing("10.0.0.1:2181")}[meta_server]\nrecover_from_replica_server = true\n`,
   );

@@ -1,8 +1,8 @@
 #!/bin/sh
 # Prints the path of the newest server configuration in preprocessed_configs, if any. The file is named after the main
 # configuration, which need not be config.xml.
-: "${folder?}"
+: "${directory?}"
 # shellcheck disable=SC2012 # ls sorts by modification time
-ls -t "$folder"/*.xml 2>/dev/null | while read -r file; do
+ls -t "$directory"/*.xml 2>/dev/null | while read -r file; do
   if grep -qE '<(https?_port|protocols)[ >]' "$file"; then echo "$file"; break; fi
 done

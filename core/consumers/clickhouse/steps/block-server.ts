@@ -1,4 +1,4 @@
-/** Keeps a running server from an ensemble that serves. Its inserts wait, and its SELECTs go on. */
+/** Blocks a running server's connections to an ensemble that is serving. Inserts wait, while SELECTs continue. */
 import { z } from "zod";
 import { isTakenOut, MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
@@ -22,7 +22,7 @@ export function blockServerStep(subject: Subject, { name }: ReplicaServerFacts, 
   return blockServer.step(subject, { id, host: name, params: block, lasting: true });
 }
 
-/** An idle session notices with its next ping, after a third of `operation_timeout_ms`. */
+/** An idle session notices the block with its next ping, after a third of `operation_timeout_ms`. */
 const DISCONNECT_TIMEOUT_MS = 30_000;
 
 export const blockServer = defineClickHouseStep({
@@ -41,7 +41,7 @@ export const blockServer = defineClickHouseStep({
   async apply(context) {
     const { uid, side } = context.params;
     await addBlock(blockOf(context), uid, context.runtime.ensemble(side).addresses);
-    // Any request ends the connection at once. Its answer does not matter.
+    // Any ZooKeeper request makes the blocked connection fail immediately. The query's result is irrelevant.
     await query(serverOf(context), "SELECT count() FROM system.zookeeper WHERE path = '/'", 250).catch(
       (error: unknown) => {
         if (!(error instanceof MigrationError)) throw error;
@@ -52,7 +52,7 @@ export const blockServer = defineClickHouseStep({
   async undo(context) {
     const { host, consumer } = context;
     await removeBlock(blockOf(context));
-    // A server that has lost its rules by a reboot was stopped instead.
+    // If a reboot cleared the rules, the server was stopped instead and must be started again.
     if ((await isStopped(context)).done) await runServiceCommand(host, consumer.restart);
   },
   canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),

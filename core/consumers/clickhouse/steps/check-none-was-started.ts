@@ -1,7 +1,7 @@
 /**
- * Stops the repointing if a fenced server has run on the ensemble that is left, since only rolling back keeps what it
- * wrote there. This step uses what {@link ensureServerIsDown} found on every server, because the hosts themselves no
- * longer show it.
+ * Fails the repointing if a fenced server has run against the abandoned ensemble, because only a rollback preserves
+ * what that server wrote. The step relies on the results of {@link ensureServerIsDown}, since the hosts no longer show
+ * the evidence.
  */
 import { z } from "zod";
 import { namesOf } from "../../../arguments/hosts";
@@ -24,8 +24,8 @@ export const checkNoneWasStarted = defineClickHouseStep({
   kind: "ck.checkStopped",
   role: "check",
   params: z.object({}),
-  describe: () => ({ action: "none was started since it was fenced" }),
-  observe: runsOnce("all were down", "not looked at yet"),
+  describe: () => ({ action: "no server was started since the fence" }),
+  observe: runsOnce("all were down", "not checked yet"),
   async apply({ consumer, result }) {
     const started = namesOf(consumer.hosts).flatMap((name) => {
       const { ranOn } = result(ensureServerIsDown, downId(name));
@@ -35,8 +35,8 @@ export const checkNoneWasStarted = defineClickHouseStep({
     throw new NeedsDecision(
       "clickhouse-started-while-fenced",
       `${started.join(", ")} was started after it was fenced, as by its host's boot: found it running on the ` +
-        "ensemble that is left, which goes on serving; expected it down. What it wrote there since is not on the side that is " +
-        "joined. It is stopped again. Roll back with active: source and pulumi up, which keeps all of it; then move again.",
+        "abandoned ensemble, which keeps serving; expected it down. Its writes since then are not on the " +
+        "destination. It is stopped again. Roll back with active: source and pulumi up, which keeps all of it; then move again.",
     );
   },
 });

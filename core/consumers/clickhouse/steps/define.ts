@@ -1,4 +1,4 @@
-/** What all of ClickHouse's steps are written with. */
+/** The step definer and the types shared by all ClickHouse steps. */
 import { consumerStepDefiner, type ConsumerStepContext } from "../../define-step";
 import type { Between } from "../../driver";
 import { clickhouseSchema, type ClickHouseArgs } from "../args";

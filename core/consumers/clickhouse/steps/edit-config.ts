@@ -22,7 +22,7 @@ export function editConfigStep(subject: Subject, server: ReplicaServerFacts): St
     host: name,
     params: { loads },
     pointOfNoReturn: loads === "atStart" ? undefined : true,
-    // A server that was down may tell of another file once it runs.
+    // A server that was down may report additional files once it is running.
     startsAgain: true,
   });
 }
@@ -31,11 +31,13 @@ export const editConfig = defineEditStep("ck.edit", {
   schema: clickhouseSchema,
   configFiles,
   formatFiles,
-  // If this fails, the next step repeats it and reports it.
+  // A failure is ignored here, because the reconnect step repeats the reload and reports the error.
   loadNow: (context) => reload(serverOf(context)),
 });
 
-/** @throws Refusal in a step, if there is no file to edit, or one of them cannot be edited. Then none is. */
+/**
+ * @throws Refusal if called from a step and no file is found or any file is uneditable; nothing is edited in that case
+ */
 export async function configFiles(
   context: HostContext<ClickHouseArgs, ClickHouseFacts>,
 ): Promise<ConfigFile[]> {

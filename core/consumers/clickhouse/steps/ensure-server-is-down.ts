@@ -1,7 +1,7 @@
 /**
- * Stops a server whose fence is gone: its host has booted, which starts it and clears the firewall. While the ensemble
- * that is left goes on serving, such a server writes there what the copy does not have. {@link checkNoneWasStarted} then stops the
- * repointing.
+ * Stops a server that has escaped its fence, because a host reboot starts ClickHouse and clears the firewall rules. If
+ * the abandoned ensemble keeps serving, such a server writes data that the copy lacks, and {@link checkNoneWasStarted}
+ * then fails the repointing.
  */
 import { z } from "zod";
 import type { Observation, Step } from "../../../engine/step";
@@ -21,14 +21,14 @@ import { isStopped } from "./stop-server";
 import { defineClickHouseStep, type Context, type Subject } from "./define";
 
 const params = z.object({
-  /** Id of the move that fenced it. */
+  /** The id of the move that fenced the server. */
   since: nameParam.optional(),
-  /** Whether the firewall may have fenced this server instead of a stop. */
+  /** Whether the server may have been fenced with firewall rules instead of being stopped. */
   mayBeBlocked: z.boolean(),
 });
 type Params = z.output<typeof params>;
 
-/** `ranOn` is what it was connected to, if it has run since it was fenced. */
+/** `ranOn` describes the server's connections if it has run since it was fenced. */
 const result = z.object({ ranOn: z.string().optional() });
 
 export function ensureServerIsDownStep(
@@ -79,7 +79,7 @@ async function isFenced(context: Context<Params>): Promise<Observation<never>> {
   const stopped = await isStopped(context);
   if (stopped.done || !context.params.mayBeBlocked) return stopped;
   if (await isBlocked({ host, migration, consumer, side })) return { done: true, found: "blocked" };
-  // An earlier try has repointed it, and removed its rules.
+  // An earlier attempt may already have repointed the server and removed its rules.
   const { done, found } = await connected(host, context);
   return { done, found };
 }

@@ -1,7 +1,6 @@
 /**
- * Makes a server work with the new ensemble. It reloads its configuration if it runs and its version can (20.10).
- * Otherwise it is restarted. Its sessions and its loaded configuration show whether this worked. Then our rules in its
- * host's firewall are removed.
+ * Connects a server to the destination: by a reload if the server is running version 20.10 or later, and otherwise by a
+ * restart. The server's sessions and loaded configuration confirm the result, and then the firewall block is removed.
  */
 import { z } from "zod";
 import { Refusal, MigrationError } from "../../../engine/errors";
@@ -33,13 +32,13 @@ export function reconnectId(server: string): string {
 }
 
 const CONNECT_TIMEOUT_MS = 120_000;
-/** Inserts wait for 143 s by default. The operator needs some of that time to repair what we report. */
+/** Inserts are retried for 143 s by default. Failing early leaves the operator time to fix the reported problem. */
 const RELOAD_TIMEOUT_MS = 30_000;
 
 export const reconnect = defineClickHouseStep({
   kind: "ck.reconnect",
   role: "restart",
-  /** Absent if its version is not known. The step asks again. */
+  /** `canReload` is absent if the version was unknown at planning time. The step then queries the version again. */
   params: z.object({ canReload: z.boolean().optional() }),
   describe({ consumer: { fence, restart }, to, params: { canReload } }) {
     const runs = fence === "readOnly";
@@ -51,7 +50,7 @@ export const reconnect = defineClickHouseStep({
     };
   },
   async observe(context) {
-    // Inserts are waiting, and a reload that is not needed does no harm.
+    // Skip the first observation, because inserts are waiting and an unnecessary reload is harmless.
     if (context.params.canReload && !context.applied && !context.has(context.step.id))
       return { done: false, found: "not reloaded yet" };
     const [observation, ...blocked] = await Promise.all([
@@ -59,7 +58,7 @@ export const reconnect = defineClickHouseStep({
       ...Object.values(blocksOf(context)).map(isBlocked),
     ]);
     if (!observation.done || !blocked.includes(true)) return observation;
-    return { done: false, found: `${observation.found}; its host still has our firewall rules` };
+    return { done: false, found: `${observation.found}; its host still has the firewall block` };
   },
   async apply(context) {
     const server = serverOf(context);
@@ -80,8 +79,8 @@ export const reconnect = defineClickHouseStep({
 });
 
 /**
- * A reload that fails is not tried again by the server, so we repeat it. It may also work without ours: a user without
- * the grant can wait for the server's own reload.
+ * Repeats the reload, because the server does not retry a failed one. A failed reload statement is not fatal: if the
+ * user lacks the grant, the server's automatic reload may still succeed.
  */
 async function reloadUntilItWorks(context: Context): Promise<void> {
   const { done, found, failure } = await waitFor(
@@ -103,7 +102,7 @@ async function restartServer(context: Context): Promise<void> {
   await waitFor(() => answers(serverOf(context)), { timeoutMs: SERVICE_TIMEOUT_MS });
 }
 
-/** If the server is down, we say that. "Connected to no ZooKeeper server" would point to the wrong cause. */
+/** Reports a server that is down, because "connected to no ZooKeeper server" would suggest the wrong cause. */
 async function mustAnswer(context: Context): Promise<void> {
   const { done, found } = await answers(serverOf(context));
   if (done) return;
@@ -113,7 +112,10 @@ async function mustAnswer(context: Context): Promise<void> {
   );
 }
 
-/** A session shows only the server that is used now. The loaded configuration shows which ones may be used next. */
+/**
+ * Checks both the sessions, which show the current ZooKeeper server, and the loaded configuration, which lists the
+ * servers that may be used next.
+ */
 function works(context: Context): Promise<Observation> {
   const { host } = context;
   return orNotYet(async () => {
@@ -124,7 +126,7 @@ function works(context: Context): Promise<Observation> {
       context,
       ensembles.flatMap(([, nodes]) => nodes),
     );
-    // This comes first. Asking for the sessions would wait for the ensemble that is left.
+    // Check the configuration first, because querying the sessions would block on the abandoned ensemble.
     const [stale, nodes = []] = ensembles.find(([, some]) => sidesOf(some).isFrom) ?? [];
     if (stale !== undefined)
       return { done: false, found: `it has loaded ${formatNodes(nodes)} as ${elementOf(stale)}` };
@@ -146,7 +148,10 @@ function works(context: Context): Promise<Observation> {
   });
 }
 
-/** A move to the target is refused if this cannot be read. A rollback then goes by the sessions alone. */
+/**
+ * Returns an empty map if the loaded configuration is unreadable. A migration is refused earlier in that case, and a
+ * rollback relies on the sessions alone.
+ */
 async function readEnsembles(server: ClickHouseServer): Promise<Loaded["ensembles"]> {
   try {
     return (await readLoaded(server)).ensembles;

@@ -1,6 +1,6 @@
 /**
- * Stops a server before the data moves. If the ensemble that is left goes on serving others, nothing else would end the
- * server's writes.
+ * Stops a server before the data moves. If `from` keeps serving other clients, nothing else would end the server's
+ * writes.
  */
 import type { Observation } from "../../../engine/step";
 import { isListening } from "../../../host/sockets";

@@ -9,7 +9,7 @@ import { MAIN } from "../loaded";
 import type { ReplicaServerFacts } from "../observe";
 import { defineClickHouseStep, type Subject } from "./define";
 
-/** Empty if the user wants no canary. */
+/** Returns no steps if the canary is disabled. */
 export function tryCanarySteps(subject: Subject, servers: readonly ReplicaServerFacts[], id: string): Step[] {
   if (!subject.consumer.canary) return [];
   const [ensemble] = servers.flatMap(({ moving = [] }) => (moving.includes(MAIN) ? [] : moving));
@@ -20,7 +20,7 @@ export const tryCanary = defineClickHouseStep({
   kind: "ck.canary",
   role: "verify",
   preview: { name: "ClickHouse's canary table", runs: "never" },
-  /** The auxiliary ensemble to use, if the main one does not move. */
+  /** The auxiliary ensemble to use if the main ensemble does not move. */
   params: z.object({
     ensemble: z
       .string()

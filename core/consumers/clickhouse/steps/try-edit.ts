@@ -1,6 +1,7 @@
 /**
- * Writes each file that will be edited with its present content, in the same way as the later edit. So we find a file
- * that cannot be replaced before any writer is fenced. It also records the files, in case the server is down later.
+ * Rewrites each file with its current content, using the same mechanism as the later edit, so that a file that cannot
+ * be replaced is detected before any writer is fenced. Also records the file locations, in case the server is down
+ * later.
  */
 import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
@@ -13,7 +14,7 @@ import type { ReplicaServerFacts } from "../observe";
 import { formatFiles, withPaths } from "./edit-config";
 import { defineClickHouseStep, type Subject } from "./define";
 
-/** `again` is right before the fence. */
+/** `first` is the trial in the preflight, and `again` is the trial just before the fence. */
 export type When = "first" | "again";
 
 export function tryEditStep(subject: Subject, server: ReplicaServerFacts, when: When): Step {
@@ -27,7 +28,7 @@ export const tryEdit = defineClickHouseStep({
   preview: { name: "a trial write of the consumers' files", runs: "never" },
   params: z.object({}),
   describe: ({ consumer, shown = formatFiles(consumer) }) => ({
-    action: `write ${shown} as it is: whether it can be replaced`,
+    action: `rewrite ${shown} unchanged, to test write access`,
   }),
   observe: runsOnce("it was written", "not tried yet"),
   async apply(context) {

@@ -1,6 +1,6 @@
 /**
- * Lets a server reload its unchanged files. That keeps its session. It shows that the user has the grant, and that no
- * file is broken: a server with a broken file goes on with what it had, so nobody may have noticed.
+ * Reloads a server's unchanged configuration, which keeps its session. This verifies that the user has the grant and
+ * that no file is broken. A broken file can go unnoticed, because the server keeps its previous configuration.
  */
 import { z } from "zod";
 import { Refusal, textOf, type MigrationError } from "../../../engine/errors";
@@ -17,7 +17,7 @@ export function tryReloadStep(subject: Subject, { name }: ReplicaServerFacts, wh
     id: `try to reload ${subject.consumer.name} ${name} ${when}`,
     host: name,
     params: {},
-    // A standby waits between this step and the fence, perhaps for weeks.
+    // A standby migration may wait for weeks between this step and the fence, so the reload is repeated on resume.
     startsAgain: when === "again" ? true : undefined,
   });
 }
@@ -27,11 +27,12 @@ export const tryReload = defineClickHouseStep({
   role: "check",
   preview: { name: "SYSTEM RELOAD CONFIG", runs: "never" },
   params: z.object({}),
-  describe: () => ({ action: "reload the configuration as it is: whether every file loads" }),
+  describe: () => ({ action: "reload the configuration unchanged, to test that it loads" }),
   async observe(context): Promise<Observation> {
     if (context.applied || !context.has(context.step.id))
       return { done: context.applied, found: context.applied ? "it has reloaded" : "not tried yet" };
-    // A run is resumed. Its fence may have stopped the server since, so only a refusal counts.
+    // On resume, the fence may already have stopped the server, so only an error returned by ClickHouse counts as a
+    // failure.
     const failure = await failureOf(context);
     return { done: !(failure instanceof QueryFailed), found: failure ? textOf(failure) : "it has reloaded" };
   },
@@ -57,7 +58,7 @@ export const tryReload = defineClickHouseStep({
 
 async function failureOf(context: Context): Promise<MigrationError | undefined> {
   const failure = await reload(serverOf(context));
-  // A rollback does not insist on the grant. It can wait until the server reloads by itself.
+  // A rollback does not require the grant, because it can wait for the server's automatic reload.
   return failure && isDenied(failure) && isRollback(context) ? undefined : failure;
 }
 

@@ -1,4 +1,7 @@
-/** Waits until each replicated table of a server is writable. ClickHouse opens them one by one once connected. */
+/**
+ * Waits until every replicated table of a server is writable. After connecting, ClickHouse activates the tables one by
+ * one.
+ */
 import { z } from "zod";
 import type { Observation, Step } from "../../../engine/step";
 import { orNotYet, waitFor } from "../../../engine/wait";
@@ -31,7 +34,10 @@ export const verifyHealthy = defineClickHouseStep({
   },
 });
 
-/** A replica that is gone for good, and was taken out of the arguments, must not hold up a rollback. */
+/**
+ * A rollback ignores inactive replicas, so that a replica that is permanently lost and was removed from the arguments
+ * cannot block it.
+ */
 function observeHealth(
   context: ConsumerStepContext<ClickHouseArgs, { staying?: readonly string[] }>,
 ): Promise<Observation<never>> {

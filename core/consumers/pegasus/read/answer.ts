@@ -1,37 +1,37 @@
 /**
- * What a Pegasus shell can return: an answer, or one of the reasons why there is none.
+ * The result types of the Pegasus shell: an answer, or the reason for a failure.
  *
- * The shell ends with exit code 0 even after an error, so the exit code alone decides nothing. `shell.ts` judges the
- * text. We distinguish the reasons because each needs a different reaction: ERR_UNDER_RECOVERY means that we must wait,
- * USAGE is our own mistake, and an abort is a problem of the machine.
+ * The shell exits with code 0 even after an error, so `shell.ts` classifies the output instead. Failures are
+ * distinguished because each needs a different reaction: ERR_UNDER_RECOVERY calls for waiting, USAGE is a bug in the
+ * caller, and an abort is a problem with the machine.
  */
 import { MigrationError } from "../../../engine/errors";
 
-/** Why there is no answer. `says` has the shell's own words, on one line. */
+/** Why the shell gave no answer. `text` quotes the shell's output on one line. */
 export type ShellFailure =
-  /** A meta server answered with an error code, or could not be asked (ERR_NETWORK_FAILURE, ERR_TIMEOUT). */
+  /** A meta server returned an error code, or was unreachable (ERR_NETWORK_FAILURE, ERR_TIMEOUT). */
   | { readonly kind: "server-error"; readonly code: string; readonly text: string }
   /** The shell did not accept the arguments. */
   | { readonly kind: "usage"; readonly text: string }
   /** The shell does not know the command. Pegasus 2.6 then aborts while it prints its help. */
   | { readonly kind: "unknown-command"; readonly text: string }
-  /** The shell refused before it asked a server: for example, a file is missing or a node does not resolve. */
+  /** The shell failed before contacting a server, for example because a file is missing or a node does not resolve. */
   | { readonly kind: "refused-locally"; readonly text: string }
-  /** The shell ended before it was done: an assertion, a signal, a time limit. */
+  /** The shell exited early because of an assertion, a signal or a timeout. */
   | { readonly kind: "aborted"; readonly exitCode: number; readonly text: string }
-  /** What ran was not a Pegasus shell, for example because the path is wrong or a library is missing. */
+  /** The command did not start a Pegasus shell, for example because the path is wrong or a library is missing. */
   | { readonly kind: "not-a-shell"; readonly exitCode: number; readonly text: string }
   /** Every meta server is stopped: the shell was not run. */
   | { readonly kind: "nobody-to-ask" }
-  /** An answer, but not to this command. */
+  /** The output is complete, but does not have the format of this command's answer. */
   | { readonly kind: "unreadable"; readonly text: string };
 
-/** What the shell says about itself before it answers. */
+/** The version and cluster information that the shell prints before the answer. */
 export interface Preamble {
   /** For example "2.6.0-SNAPSHOT". */
   readonly version: string;
   readonly clusterName?: string;
-  /** Meta servers that the shell will ask, as `host:port`. */
+  /** The meta servers that the shell will query, as `host:port`. */
   readonly metaServers: readonly string[];
 }
 
@@ -39,7 +39,7 @@ export type ShellAnswer<T> =
   | { readonly ok: true; readonly value: T; readonly preamble: Preamble }
   | { readonly ok: false; readonly failure: ShellFailure };
 
-/** The text is complete, but it is not what the command prints. Thrown by every reader in this folder. */
+/** Thrown by every reader in this directory if the output does not have the expected format. */
 export class UnreadableAnswer extends MigrationError {
   constructor(
     readonly expected: string,
@@ -49,7 +49,6 @@ export class UnreadableAnswer extends MigrationError {
   }
 }
 
-/** Describes the failure in one line. */
 export function formatShellFailure(failure: ShellFailure): string {
   switch (failure.kind) {
     case "server-error":

@@ -19,14 +19,14 @@ export interface App {
   /** How many replicas each partition should have. */
   readonly replicas: number;
   readonly stateful: boolean;
-  /** As printed, in the server's own time: `2026-11-22_08:16:21` from the shell. HTTP has a blank for the `_`. */
+  /** The creation time in the server's time zone, such as `2026-11-22_08:16:21`. HTTP prints a space instead of `_`. */
   readonly created?: string;
   readonly dropped?: string;
   readonly dropExpires?: string;
   readonly envs: number;
-  /** Since 2.6, and only from the shell. */
+  /** Reported only by the shell, since Pegasus 2.6. */
   readonly atomicIdempotent?: boolean;
-  /** Only with `-d`, and only of available tables. */
+  /** Reported only with `-d`, and only for available tables. */
   readonly health?: AppHealth;
 }
 
@@ -49,7 +49,7 @@ export interface AppHealth {
   readonly readUnhealthy: number;
 }
 
-/** The tables in the order printed. */
+/** Returns the tables in the order in which they are printed. */
 export function readApps(body: string): readonly App[] {
   const sections = readSections(body);
   const healthById = new Map(

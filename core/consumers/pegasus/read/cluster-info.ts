@@ -1,9 +1,8 @@
 /**
  * Reads `cluster_info` (text, `-j`) and HTTP `/meta/cluster`, which is the same without `cluster_name`.
  *
- * `zookeeper_hosts` shows that the primary was repointed. The backups are asked for their own configuration
- * through `/config`. While a meta waits for `recover`, HTTP answers with level `steady` and no tables. So this answer
- * alone does not show that the cluster is healthy.
+ * `zookeeper_hosts` shows only that the primary was repointed, not the backups. While a meta waits for `recover`, HTTP
+ * reports the level `steady` and no tables, so this answer alone does not show that the cluster is healthy.
  */
 import { UnreadableAnswer } from "./answer";
 import { address, count, decimal, optionalText, text } from "./fields";
@@ -16,14 +15,14 @@ export interface ClusterInfo {
   readonly metaServers: readonly string[];
   /** Undefined while no meta server leads. */
   readonly primaryMetaServer?: string;
-  /** As configured, with the chroot suffix if there is one. */
+  /** The configured `hosts_list`, including any chroot. */
   readonly zookeeperHosts: string;
   readonly zookeeperRoot: string;
   readonly level: MetaLevel;
   readonly balanceOperations: BalanceOperations;
   readonly primaryReplicaCountStddev: number;
   readonly totalReplicaCountStddev: number;
-  /** Only from the shell. HTTP has none. */
+  /** Reported by the shell, but not over HTTP. */
   readonly clusterName?: string;
 }
 
@@ -35,10 +34,9 @@ export interface BalanceOperations {
   readonly total?: number;
 }
 
-/** For Pegasus's shell. */
 export const CLUSTER_INFO = { command: "cluster_info", read: readClusterInfo };
 
-/** The body of `cluster_info [-j]` or of `/meta/cluster`. */
+/** Parses the body of `cluster_info [-j]` or of `/meta/cluster`. */
 export function readClusterInfo(body: string): ClusterInfo {
   const row = clusterRow(body);
   return {
@@ -62,7 +60,7 @@ function clusterRow(body: string): Row {
   return rowFrom(json["cluster_info"] ?? json, "cluster_info");
 }
 
-/** JSON over several lines since 2.6; `move_pri=0,copy_pri=0,copy_sec=0,total=0` in 2.5 and before. */
+/** Parses multi-line JSON (since 2.6) or `move_pri=0,copy_pri=0,copy_sec=0,total=0` (2.5 and earlier). */
 function readBalanceOperations(value: string): BalanceOperations {
   const row = value.startsWith("{") ? fromJson(value) : fromPairs(value);
   return {

@@ -1,6 +1,6 @@
 /**
- * Reads the answers to `cluster_info`, `nodes -d` and `ls -a -d` from one run of the shell. A real shell takes a second
- * to start, and the cluster's writers wait while we look at it.
+ * Reads the answers to `cluster_info`, `nodes -d` and `ls -a -d` from a single run of the shell, because the shell
+ * takes a second to start and the cluster's writers are waiting.
  */
 import { UnreadableAnswer } from "./answer";
 import { readApps, type App } from "./apps";
@@ -19,7 +19,7 @@ const ANSWERS = /^(\[cluster_info\]\n.*?)^(\[details\]\n.*?)^(\[general_info\]\n
 
 export const LOOK_AT_CLUSTER = { command: "cluster_info\nnodes -d\nls -a -d", read: readCluster };
 
-/** @throws UnreadableAnswer unless all three are there, in that order */
+/** @throws UnreadableAnswer unless the body has all three answers in order */
 function readCluster(body: string): Cluster {
   const [, info, nodes, apps] = ANSWERS.exec(body) ?? [];
   if (info === undefined || nodes === undefined || apps === undefined)

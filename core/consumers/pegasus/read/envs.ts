@@ -1,6 +1,6 @@
 /**
- * Reads `use TABLE` and `get_app_envs -j`, for several tables in one run of the shell. Envs may name the users of a
- * table, so no error repeats the text.
+ * Reads `use TABLE` and `get_app_envs -j` for several tables in one run of the shell. Errors never quote the output,
+ * because envs may name the users of a table.
  */
 import { z } from "zod";
 import { UnreadableAnswer } from "./answer";
@@ -11,7 +11,7 @@ export type Envs = Readonly<z.infer<typeof envsSchema>>;
 /** A table without envs prints `{}`. */
 const answerSchema = z.strictObject({ app_envs: envsSchema.default({}) });
 
-/** The answer has the envs of each table, in the same order. */
+/** The query's result lists the envs of each table, in the order of `tables`. */
 export function getAppEnvs(tables: readonly string[]) {
   return {
     command: tables.map((name) => `use ${name}\nget_app_envs -j`).join("\n"),
@@ -26,7 +26,7 @@ export function getAppEnvs(tables: readonly string[]) {
   };
 }
 
-/** Undefined if the text is no JSON, or has another shape. */
+/** Returns undefined if the text is not JSON or does not match the schema. */
 export function parseJson<T>(schema: z.ZodType<T>, text: string): T | undefined {
   try {
     return schema.safeParse(JSON.parse(text)).data;

@@ -5,7 +5,7 @@
 import { UnreadableAnswer } from "./answer";
 import type { Row } from "./sections";
 
-/** A column that must be there. */
+/** @throws UnreadableAnswer if the column is missing */
 export function text(row: Row, column: string): string {
   const value = row[column];
   if (value === undefined) {
@@ -14,13 +14,13 @@ export function text(row: Row, column: string): string {
   return value;
 }
 
-/** A column that older servers leave out, or fill with `-`. */
+/** Returns undefined if the column is missing, as on older servers, or is empty or `-`. */
 export function optionalText(row: Row, column: string): string | undefined {
   const value = row[column];
   return value === undefined || value === "-" || value === "" ? undefined : value;
 }
 
-/** A whole number from 0 upwards. */
+/** Reads a non-negative integer. */
 export function count(row: Row, column: string): number {
   const value = text(row, column);
   if (!/^\d+$/.test(value)) throw new UnreadableAnswer(`${column} as a count`, value);
@@ -31,21 +31,21 @@ export function optionalCount(row: Row, column: string): number | undefined {
   return row[column] === undefined ? undefined : count(row, column);
 }
 
-/** A number with decimals, such as a standard deviation. */
 export function decimal(row: Row, column: string): number {
   const value = text(row, column);
   if (!/^-?\d+(\.\d+)?$/.test(value)) throw new UnreadableAnswer(`${column} as a number`, value);
   return Number(value);
 }
 
-/** `true` or `false`. */
 export function flag(row: Row, column: string): boolean {
   const value = text(row, column);
   if (value !== "true" && value !== "false") throw new UnreadableAnswer(`${column} as true or false`, value);
   return value === "true";
 }
 
-/** An address, or undefined if Pegasus has none: `-`, `invalid address`, `invalid host_port`. */
+/**
+ * Returns undefined for Pegasus's placeholders for a missing address: `-`, `invalid address` and `invalid host_port`.
+ */
 export function address(row: Row, column: string): string | undefined {
   const value = text(row, column);
   return value === "" || value === "-" || value.startsWith("invalid ") ? undefined : value;

@@ -25,7 +25,7 @@ export type MetaHttpAnswer<T> =
   | { readonly kind: "ok"; readonly value: T }
   /** Ask the primary instead. `address` is `host:port` as the meta names it, and `path` includes the query. */
   | { readonly kind: "redirect"; readonly address: string; readonly path: string }
-  /** The meta does not follow a primary yet, or no longer does. */
+  /** The meta does not currently know a primary. */
   | { readonly kind: "no-primary" }
   /** An HTTP error status, or an error code with status 200. */
   | { readonly kind: "error"; readonly status: number; readonly code?: string; readonly text: string }
@@ -45,7 +45,7 @@ export function readHttp<T>(reply: HttpReply, read: Reader<T>): MetaHttpAnswer<T
   }
 }
 
-/** One option as the asked process has loaded it. */
+/** An option as the queried process has loaded it. */
 export interface ConfigOption {
   readonly name: string;
   readonly section: string;
@@ -53,7 +53,7 @@ export interface ConfigOption {
   readonly value: string;
 }
 
-/** Reads the body of `/config?name=<name>`: what this process runs with, whatever its file says now. */
+/** Parses the body of `/config?name=<name>`, which reports the loaded value rather than the file's current value. */
 export function readConfigOption(body: string): ConfigOption {
   const row = rowFrom(parseObject(body), "option");
   return {

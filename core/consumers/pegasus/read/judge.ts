@@ -1,9 +1,8 @@
 /**
- * Checks what was read from a cluster: whether every table is fully healthy, whether the tables are the same as before,
- * whether all nodes are alive, and whether the recovery lost anything. Each check lists what is wrong, in words that
- * can be shown to the user. An empty list means that the check has passed.
+ * Checks a cluster's reported state: table health, changes to the tables, node liveness, and losses in a recovery. Each
+ * check returns findings that can be shown to the user, or an empty list if it passes.
  *
- * Pure. The plan decides what to do about a finding.
+ * Pure. The plan decides how to react to a finding.
  */
 import type { App, TableLayout } from "./apps";
 import type { ClusterInfo } from "./cluster-info";
@@ -11,7 +10,7 @@ import type { MetaLevel } from "./meta-level";
 import type { ReplicaServer } from "./nodes";
 import type { Recovery, RecoveryHint } from "./recover";
 
-/** Lists the tables that are not fully healthy. A table without health counts as unproven, so it is listed too. */
+/** Lists the tables that are not fully healthy, including tables whose health was not reported. */
 export function findUnhealthy(apps: readonly App[]): readonly string[] {
   return apps
     .filter((app) => app.status !== "DROPPED")
@@ -28,7 +27,7 @@ export function findUnhealthy(apps: readonly App[]): readonly string[] {
     });
 }
 
-/** Prefix of the names of the tables that our canary creates and drops (canary.ts). */
+/** Prefix of the names of the tables that the canary creates and drops (canary.ts). */
 export const CANARY_PREFIX = "pulumi_zookeeper_canary_";
 
 export function isCanary({ name }: Pick<App, "name">): boolean {
@@ -94,7 +93,7 @@ export function findClusterDifferences(info: ClusterInfo, expected: ExpectedClus
   ];
 }
 
-/** Whether both name the same servers in any order, under the same chroot: `a:1,b:2/x` and `b:2, a:1/x`. */
+/** Whether two lists name the same servers, in any order, under the same chroot, like `a:1,b:2/x` and `b:2, a:1/x`. */
 export function sameZooKeeperHosts(one: string, other: string): boolean {
   const normal = (hosts: string) => {
     const slash = hosts.indexOf("/");
@@ -113,13 +112,13 @@ export function namesServers(hostsList: string, servers: string): boolean {
 export type RecoveryVerdict =
   /** Every partition came back with all of its replicas. */
   | { readonly kind: "complete" }
-  /** ERR_OK, but something may be lost; each hint names what. */
+  /** The result is ERR_OK, but the hints report possible losses. */
   | { readonly kind: "complete-with-losses"; readonly hints: readonly RecoveryHint[] }
-  /** ERR_TRY_AGAIN: nothing was written. Ask again after fixing what the hints name. */
+  /** ERR_TRY_AGAIN: nothing was written, and the recovery can be retried after fixing what the hints report. */
   | { readonly kind: "may-be-tried-again"; readonly hints: readonly RecoveryHint[] }
-  /** ERR_SERVICE_ALREADY_RUNNING: the metas do not wait for recovery, perhaps because it was done before. */
+  /** ERR_SERVICE_ALREADY_RUNNING: the metas are not waiting for a recovery, perhaps because one has already run. */
   | { readonly kind: "not-waiting" }
-  /** The shell got no answer. Look at the metas before anything else. */
+  /** The shell received no reply, so the state of the metas must be checked before continuing. */
   | { readonly kind: "unknown" }
   | { readonly kind: "failed"; readonly code: string; readonly hints: readonly RecoveryHint[] };
 

@@ -1,18 +1,17 @@
 /**
- * Reads the answers to `get_meta_level` and `set_meta_level`. They write a level as `fl_blind`, while tables write
- * `blind`. They report the level that was set. `cluster_info` reports the level in force, which is freezed while too
- * few replica servers are ALIVE.
+ * Reads the answers to `get_meta_level` and `set_meta_level`, which print a level as `fl_blind` where tables print
+ * `blind`. These commands report the configured level. `cluster_info` reports the effective level, which is `freezed`
+ * while too few replica servers are ALIVE.
  *
- * The level is only in the primary's memory. After a restart it is `meta_function_level_on_start` again, so a level
- * that was read before a restart proves nothing afterwards.
+ * The level is held only in the primary's memory, and a restart resets it to `meta_function_level_on_start`.
  */
 import { UnreadableAnswer } from "./answer";
 
-/** From least to most that a meta server may do. Source: Pegasus `meta_function_level`. */
+/** The meta levels, from most to least restrictive. Source: Pegasus `meta_function_level`. */
 export const META_LEVELS = ["stopped", "blind", "freezed", "steady", "lively"] as const;
 export type MetaLevel = (typeof META_LEVELS)[number];
 
-/** A level by its name, with or without `fl_`. */
+/** Parses a level name, with or without the prefix `fl_`. */
 export function readLevelName(name: string): MetaLevel {
   const bare = name.replace(/^fl_/, "");
   const level = META_LEVELS.find((known) => known === bare);
@@ -20,17 +19,16 @@ export function readLevelName(name: string): MetaLevel {
   return level;
 }
 
-/** For Pegasus's shell. */
 export const GET_META_LEVEL = { command: "get_meta_level", read: readGetMetaLevel };
 
-/** `current meta level is fl_steady` */
+/** Parses `current meta level is fl_steady`. */
 export function readGetMetaLevel(body: string): MetaLevel {
   const name = /^current meta level is (\S+)$/.exec(body.trim())?.[1];
   if (name === undefined) throw new UnreadableAnswer("current meta level is …", body);
   return readLevelName(name);
 }
 
-/** `control meta level ok, the old level is fl_steady`: the level that was set before. */
+/** Parses `control meta level ok, the old level is fl_steady`, and returns the previous level. */
 export function readSetMetaLevel(body: string): MetaLevel {
   const name = /^control meta level ok, the old level is (\S+)$/.exec(body.trim())?.[1];
   if (name === undefined) throw new UnreadableAnswer("control meta level ok, …", body);

@@ -13,13 +13,13 @@ export interface ReplicaServer {
   /** `host:port`, or `ip:port` from servers before 2.6. */
   readonly address: string;
   readonly alive: boolean;
-  /** Only with `-d`. */
+  /** The replica counts are reported only with `-d`. */
   readonly replicas?: number;
   readonly primaries?: number;
   readonly secondaries?: number;
 }
 
-/** The replica servers that the primary meta knows. */
+/** Returns the replica servers that the primary meta knows. */
 export function readNodes(body: string): readonly ReplicaServer[] {
   const sections = readSections(body);
   const servers = rowsOf(sections, "details").map(serverFrom);
@@ -34,12 +34,11 @@ export function readNodes(body: string): readonly ReplicaServer[] {
   return servers;
 }
 
-/** The addresses of those that are ALIVE. */
 export function aliveIn(servers: readonly ReplicaServer[]): string[] {
   return servers.filter((server) => server.alive).map((server) => server.address);
 }
 
-/** The file for `recover -f`: the nodes that are alive, one per line. */
+/** Returns the content of the file for `recover -f`: the nodes that are alive, one per line. */
 export function recoverNodeList(servers: readonly ReplicaServer[]): string {
   return aliveIn(servers)
     .map((address) => `${address}\n`)

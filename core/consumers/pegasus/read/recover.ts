@@ -1,9 +1,8 @@
 /**
  * Reads the output of `recover -f <file>`: the options, the result and every hint.
  *
- * There may be hints even after ERR_OK. For example, a partition that found only two of three replicas is just a
- * warning, but it may have lost writes. So never look at a result without its hints. If the shell has stopped waiting,
- * the result is unknown, and the meta may still be recovering.
+ * Always check the hints, even after ERR_OK: a partition with only two of three replicas is just a warning, but may
+ * have lost writes. If the shell gave up waiting, the result is unknown and the meta may still be recovering.
  */
 import { UnreadableAnswer, shorten } from "./answer";
 
@@ -17,7 +16,7 @@ export interface Recovery {
 
 export type RecoveryOutcome =
   | { readonly kind: "result"; readonly code: string; readonly hints: readonly RecoveryHint[] }
-  /** The shell stopped waiting, or no meta could be asked. */
+  /** The shell gave up waiting, or could not reach a meta. */
   | { readonly kind: "no-reply" };
 
 export type RecoveryHint =
@@ -29,12 +28,12 @@ export type RecoveryHint =
       readonly has: number;
       readonly wants: number;
     }
-  /** A hint that this program does not know; it is shown as it is. */
+  /** An unrecognized hint, which is shown verbatim. */
   | { readonly kind: "other"; readonly severity: "ERROR" | "WARNING" | "UNKNOWN"; readonly text: string };
 
 const RULE = "=============================";
 
-/** The body of `recover`, or the file that `recover -o` wrote. */
+/** Parses the output of `recover`, or the file that `recover -o` wrote. */
 export function readRecover(body: string): Recovery {
   const lines = body.split("\n").map((line) => line.trim());
   const rule = lines.indexOf(RULE);

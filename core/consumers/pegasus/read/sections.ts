@@ -14,7 +14,7 @@ import { UnreadableAnswer } from "./answer";
 
 export type Row = Readonly<Record<string, string>>;
 
-/** Both `pairs` and `rows` are empty if JSON has an empty section, since it does not show which of the two it is. */
+/** An empty JSON section does not reveal whether it holds pairs or rows, so both are empty in that case. */
 export interface Section {
   readonly pairs: Row;
   readonly rows: readonly Row[];
@@ -27,12 +27,12 @@ export function readSections(body: string): Sections {
   return body.trimStart().startsWith("{") ? fromJson(parseObject(body)) : fromText(body);
 }
 
-/** The section's rows; the section must be there. */
+/** @throws UnreadableAnswer if the section is missing */
 export function rowsOf(sections: Sections, name: string): readonly Row[] {
   return section(sections, name).rows;
 }
 
-/** The section's pairs; the section must be there. */
+/** @throws UnreadableAnswer if the section is missing */
 export function pairsOf(sections: Sections, name: string): Row {
   return section(sections, name).pairs;
 }
@@ -49,7 +49,7 @@ export function parseObject(body: string): Readonly<Record<string, unknown>> {
   return value;
 }
 
-/** A JSON object whose values are all strings. */
+/** @throws UnreadableAnswer unless `value` is an object whose values are all strings */
 export function rowFrom(value: unknown, what: string): Row {
   if (!isObject(value)) throw new UnreadableAnswer(`${what} as an object`, JSON.stringify(value));
   const row: Record<string, string> = {};

@@ -1,14 +1,14 @@
 /**
- * Interprets what one run of the Pegasus shell printed: `echo "<command>" | run.sh shell --cluster …`.
+ * Interprets the output of one run of the Pegasus shell: `echo "<command>" | run.sh shell --cluster …`.
  *
- * We first remove the noise (colours, and the log lines that the shell writes to stderr each time) and the preamble.
- * Then we look for errors, and only then call the command's own reader. A reader that ran first would take
- * `list nodes failed, error=ERR_UNDER_RECOVERY` for an empty table, and an empty table for "no nodes".
+ * The noise (colours and log lines) and the preamble are removed first. Errors are detected next, and only then is the
+ * command's reader called. Otherwise a reader would mistake `list nodes failed, error=ERR_UNDER_RECOVERY` for an empty
+ * table, and report that there are no nodes.
  */
 import type { Preamble, ShellAnswer, ShellFailure } from "./answer";
 import { UnreadableAnswer, shorten } from "./answer";
 
-/** What a run returned. The two streams may also have been merged into `stdout`. */
+/** The exit code and output of the shell. The user's command may have merged both streams into `stdout`. */
 export interface ShellRun {
   readonly code: number;
   readonly stdout: string;
@@ -53,9 +53,9 @@ export function readShell<T>(run: ShellRun, read: Reader<T>): ShellAnswer<T> {
 }
 
 /**
- * Error codes as the shell words them: `… failed, error=ERR_X`, `… got error ERR_X`, `… failed, error = ERR_X`,
- * `… failed with error ERR_X`, `ERR_X: create app …`, `ERROR: DDD diagnose failed with err = ERR_X`.
- * `Recover result: ERR_X` and hints (`failed with err(ERR_X)`) are answers, not failures of the shell.
+ * Matches the shell's error formats: `… failed, error=ERR_X`, `… got error ERR_X`, `… failed, error = ERR_X`, `… failed
+ * with error ERR_X`, `ERR_X: create app …`, `ERROR: DDD diagnose failed with err = ERR_X`. `Recover result: ERR_X` and
+ * hints (`failed with err(ERR_X)`) are answers, not failures of the shell.
  */
 const SERVER_ERROR = /(?:\berror ?= ?|\bwith error |\berr = |\bgot error |^)(ERR_[A-Z_]+)\b/;
 const REFUSED_LOCALLY =
@@ -84,7 +84,7 @@ const PREAMBLE = [
   /^\s*$/,
 ];
 
-/** Splits off what the shell says about itself. What `run.sh` printed before it is dropped. */
+/** Separates the shell's preamble from the answer, and discards anything that `run.sh` printed before the preamble. */
 function open(lines: readonly string[]): { preamble: Preamble; body: readonly string[] } | undefined {
   const banner = lines.findIndex((line) => /^Pegasus Shell \S+$/.test(line));
   if (banner < 0) return undefined;

@@ -1,4 +1,4 @@
 #!/bin/sh
 # Removes the files of a restart command that has ended. Prints nothing.
-: "${folder?}"
-rm -rf "$folder"
+: "${directory?}"
+rm -rf "$directory"

@@ -1,16 +1,17 @@
 #!/bin/sh
-# Stops a meta server, waits, and starts it again, as far as `task` asks for. See restart-command.ts for the protocol.
-# Prints nothing. The file `result` receives `done`, or a failure with its details on the following lines.
+# Stops a meta server, waits, and starts it again, or runs the part of that sequence that `task` names. See
+# restart-command.ts for the protocol. Prints nothing. The file `result` receives `done`, or a failure with its details
+# on the following lines.
 #
 # Descriptor 8 holds the lock on the file `runs`, so it is closed before any of the user's commands is run.
 . ../../../host/sockets.sh
 . ../../../host/relay-output.sh
 . ../../../zookeeper/server/await-stop-command.sh
 . ../../../zookeeper/server/stop-server.sh
-: "${folder?}" "${task?}" "${meta_port?}" "${config_path?}" "${came_back_with?}" "${start_command?}" "${stop_command?}"
-: "${stop_seconds?}" "${patience_seconds?}" "${start_seconds?}"
+: "${directory?}" "${task?}" "${meta_port?}" "${config_path?}" "${auto_restart_config?}" "${start_command?}" "${stop_command?}"
+: "${stop_seconds?}" "${auto_restart_seconds?}" "${start_seconds?}"
 
-finish() { printf '%s\n' "$@" > "$folder/result"; exit 0; }
+finish() { printf '%s\n' "$@" > "$directory/result"; exit 0; }
 # Sets `now` to the hundredths of a second since boot. Unlike the wall clock, this never jumps.
 read_clock() { read -r now _ < /proc/uptime; now=${now%.*}${now#*.}; }
 # shellcheck disable=SC2317 # called by relay_output
@@ -26,20 +27,20 @@ fi
 timed_out=
 if [ "$task" = "stop and wait" ]; then
   read_clock; last_heard=$now
-  touch "$folder/waits"
-  until [ -e "$folder/go" ]; do
-    [ ! -e "$folder/cancel" ] || finish "done"
+  touch "$directory/waits"
+  until [ -e "$directory/go" ]; do
+    [ ! -e "$directory/cancel" ] || finish "done"
     read_clock
-    [ ! -e "$folder/hold" ] || { rm -f "$folder/hold"; last_heard=$now; }
-    [ $((now - last_heard)) -lt $((patience_seconds * 100)) ] || { timed_out=yes; break; }
+    [ ! -e "$directory/hold" ] || { rm -f "$directory/hold"; last_heard=$now; }
+    [ $((now - last_heard)) -lt $((auto_restart_seconds * 100)) ] || { timed_out=yes; break; }
     sleep 0.05
   done
 fi
 
-touch "$folder/starts"
+touch "$directory/starts"
 await_stop_command "$meta_port" || finish "not stopped" "the command itself has not ended"
 [ -z "$(listening "$meta_port")" ] || finish "done"
-[ -z "$timed_out" ] || { (umask 077; cat "$config_path" > "$folder/$came_back_with"); sync "$folder/$came_back_with"; }
+[ -z "$timed_out" ] || { (umask 077; cat "$config_path" > "$directory/$auto_restart_config"); sync "$directory/$auto_restart_config"; }
 output=$(exec 8>&-; relay_output start_meta "$start_command")
 code=$?
 [ $code != 124 ] || finish "too slow" "$output"

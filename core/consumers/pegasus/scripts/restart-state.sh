@@ -1,7 +1,7 @@
 # shellcheck shell=sh
-# Reads the state of restart-meta.sh from its files in `$folder`.
+# Reads the state of restart-meta.sh from its files in `$directory`.
 
-: "${folder?}"
-is_running() { [ -e "$folder/runs" ] && ! flock -n -s "$folder/runs" true; }
-is_waiting() { [ -e "$folder/waits" ] && [ ! -e "$folder/starts" ]; }
-print_result() { cat "$folder/result" 2>/dev/null || echo "it has ended"; }
+: "${directory?}"
+is_running() { [ -e "$directory/runs" ] && ! flock -n -s "$directory/runs" true; }
+is_waiting() { [ -e "$directory/waits" ] && [ ! -e "$directory/starts" ]; }
+print_result() { cat "$directory/result" 2>/dev/null || echo "it has ended"; }

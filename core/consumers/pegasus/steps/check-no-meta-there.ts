@@ -1,6 +1,6 @@
 /**
- * Makes sure that no meta works on the ensemble that the copy overwrites, since what it has written there would be
- * lost. A meta may have been started since the plan was made, so this comes right before the first copy.
+ * Checks that no meta uses the destination, because the copy would overwrite that meta's writes. The check runs just
+ * before the first copy, since a meta may have been started after planning.
  */
 import type { Step } from "../../../engine/step";
 import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
@@ -8,7 +8,7 @@ import type { Pegasus } from "../observe";
 import { overwritingOf, overwritingParams, refuseOverwriting } from "../overwriting";
 import { definePegasusStep, clusterOf, clusterParams, metasOf } from "./define";
 
-/** Empty if nothing is overwritten, or if the user accepts the loss. */
+/** Returns no steps if nothing is overwritten, or if the user accepts the loss. */
 export function checkNoMetaThereSteps(pegasus: Pegasus): Step[] {
   const params = { ...clusterOf(pegasus), ...overwritingOf(pegasus) };
   if (!params.copiesOver) return [];
@@ -29,6 +29,6 @@ export const checkNoMetaThere = definePegasusStep({
   describe: ({ to }) => ({
     action: `make sure that no meta works on ${to.connectString}, which is copied over`,
   }),
-  observe: runsOnce("no meta is there", "not looked at yet"),
+  observe: runsOnce("no meta uses it", "not checked yet"),
   apply: (context) => refuseOverwriting(context, metasOf(context)),
 });

@@ -1,6 +1,6 @@
 /**
- * Empties the root in which the metadata is rebuilt, since a meta that finds tables there does not wait for a recovery.
- * What was there is kept as a dump. The root is then marked as {@link RECOVERING}.
+ * Empties the root in which the metadata is rebuilt, because a meta that finds tables does not wait for a recovery. The
+ * old contents are backed up as a dump, and the root then gets the {@link RECOVERY_MARKER}.
  */
 import { Refusal, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
@@ -26,7 +26,7 @@ export function clearRootStep(pegasus: Pegasus): Step {
     { ...pegasus, shown: rootOf(consumer, facts) },
     {
       id: `empty root of ${consumer.name}`,
-      // A ZooKeeper host may be unreachable, but all hosts of the metas must be reachable.
+      // Run on a meta's host, because those hosts must be reachable while a ZooKeeper host need not be.
       host: facts.metas[0]?.name,
       params: recordedOf(pegasus),
     },
@@ -44,7 +44,7 @@ export const clearRoot = definePegasusStep({
     const { namespace, roots } = await rootsOf(context);
     const { znodes } = await surveyTree(namespace, roots);
     const isMarked = await withEnsemble(context.to, (client) => client.exists(markOf(context)));
-    // The root itself, and the mark.
+    // An emptied root has two znodes: the root itself and the marker.
     const done = isMarked !== undefined && znodes === 2;
     return { done, found: `${done ? "nothing" : `${znodes} znodes`} below ${roots.join(", ")}` };
   },
@@ -77,7 +77,7 @@ function markOf(context: Recorded): string {
   return `${rootIn(context)}/${RECOVERING}`;
 }
 
-/** Creates the root and its parents too, open to all like those that a meta creates. */
+/** Also creates the root and its parents, with the same open ACL that a meta would use. */
 function mark(context: Recorded): Promise<void> {
   return withEnsemble(context.to, async (client) => {
     let path = "";
@@ -88,7 +88,7 @@ function mark(context: Recorded): Promise<void> {
   });
 }
 
-/** The root, and also the lock if it is not below the root. */
+/** Returns the subtrees to clear: the cluster's root, and the lock path if it is outside the root. */
 async function rootsOf(context: Recorded): Promise<{ namespace: Namespace; roots: string[] }> {
   const { consumer, host, runtime, to } = context;
   const config = await host.readFile(consumer.configPath);

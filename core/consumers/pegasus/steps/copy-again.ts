@@ -1,6 +1,6 @@
 /**
- * Copies what a meta wrote after it was stopped and started again, for example by its host's boot: Pegasus has accepted
- * it, and it is newer than the copy.
+ * Repeats the copy if a meta was restarted after the fence, for example by a host reboot, because Pegasus may have
+ * accepted writes that the first copy lacks.
  */
 import { z } from "zod";
 import { namesOf } from "../../../arguments/hosts";
@@ -18,7 +18,7 @@ import { treeOf } from "../../../zookeeper/steps/tree/tree-args";
 const znode = z.string().startsWith("/");
 
 const params = z.object({
-  /** The znodes of the metadata, and of the metas' queue for their lock, which is never copied. */
+  /** The paths of the metadata (`root`) and of the metas' lock queue (`queue`), which is never copied. */
   root: znode,
   queue: znode,
   /** Id of the move that stopped the metas. */
@@ -59,7 +59,7 @@ export const copyAgain = definePegasusStep({
       params: { root, queue },
     } = context;
     const { elsewhere, joined } = startedSince(context);
-    // If the run has started over, `look` was not called before this.
+    // A run that has started over applies this step without calling `observe` first.
     if (elsewhere.length === 0) return {};
     if (joined.length === 0) {
       say(`${elsewhere.join(", ")} was started since the copy: copying what it may have written`);
@@ -79,13 +79,16 @@ export const copyAgain = definePegasusStep({
       "pegasus-two-clusters",
       `${elsewhere.join(", ")} ran on ${from.connectString} and ${joined.join(", ")} on ${to.connectString} at the same time: ` +
         "found two clusters' metadata, expected one. Compare " +
-        "the tables of both. acceptLost: true keeps those of the side that is joined, and gives up those of the other. Leave " +
+        "the tables of both. acceptLost: true keeps the destination's tables, and discards the others. Leave " +
         "active as it is: with acceptLost, a move to the other side copies over its tables.",
     );
   },
 });
 
-/** Metas that were found running: on the ensemble that is joined, or on another one or an unknown one. */
+/**
+ * Lists the metas that were found running: on the destination (`joined`), or on another or unknown ensemble
+ * (`elsewhere`).
+ */
 function startedSince({ consumer, to, result }: Context<typeof params>): {
   readonly joined: readonly string[];
   readonly elsewhere: readonly string[];
@@ -102,7 +105,10 @@ function startedSince({ consumer, to, result }: Context<typeof params>): {
   };
 }
 
-/** That a meta ran on the joined ensemble stays recorded until it is repointed. It is needed for rolling back. */
+/**
+ * Marks the unexpected starts as resolved. A start on the destination stays recorded until the meta is repointed,
+ * because a rollback needs it.
+ */
 async function settle({ consumer, to, runtime, params: { since } }: Context<typeof params>): Promise<void> {
   const isSettled = (on: string) => !namesServers(on, to.connectString);
   await Promise.all(

@@ -1,4 +1,4 @@
-/** What all of Pegasus's steps are written with. */
+/** The step definer, params and accessors shared by all Pegasus steps. */
 import { z } from "zod";
 import { UnknownHost } from "../../../engine/errors";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
@@ -13,8 +13,8 @@ import type { SettingsPlace } from "../table-settings";
 export const definePegasusStep = consumerStepDefiner(pegasusSchema);
 
 /**
- * What was found of the metas. Their ports are in each host's config.ini, and a host may be out of reach when a step
- * needs them. They are only probed: no process is ended by its port.
+ * The observed endpoints of the metas. Ports are stored in the params because they come from each host's config.ini,
+ * which may be unreachable when a step runs. The ports are only probed, and never used to kill a process.
  */
 export const clusterParams = z.object({
   metas: z
@@ -25,10 +25,10 @@ export const clusterParams = z.object({
 });
 type Cluster = z.output<typeof clusterParams>;
 
-/** With the cluster's state from before its metas stopped. */
+/** Adds the record of the cluster's state from before its metas stopped. */
 export const recordedParams = clusterParams.extend({ record: recordSchema.optional() });
 
-/** For a step on one meta. See {@link MetaService.comesBack}. */
+/** The params of a step that acts on one meta. See {@link MetaService.comesBack}. */
 export const metaParams = clusterParams.extend({ comesBack: z.boolean().optional() });
 
 export type Context<Params extends z.ZodType = typeof clusterParams> = ConsumerStepContext<
@@ -48,7 +48,7 @@ export function shellOf({ consumer, params }: Context): ShellPlace {
   return placeOf(consumer, params.metas, params.shellOn);
 }
 
-/** Without those that the user has removed from the arguments since. */
+/** Omits the metas that the user has removed from the arguments since planning. */
 export function metasOf({ consumer, params }: Context): AskedMeta[] {
   return params.metas.filter(({ name }) => Object.hasOwn(consumer.metas, name));
 }

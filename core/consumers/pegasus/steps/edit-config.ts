@@ -1,7 +1,7 @@
 /**
- * Writes the servers of the joined ensemble into a meta's config.ini, or restores the user's file. For a recovery, it
- * also turns the recovery's switch on before and off afterwards. A meta reads its file only when it starts, so it is
- * started after each edit.
+ * Writes the destination's servers into a meta's config.ini, or restores the user's file. For a recovery, the step also
+ * enables the recovery flag beforehand and disables it afterwards. A meta reads its file only on start, so a start
+ * follows each edit.
  */
 import { z } from "zod";
 import { unifiedDiff } from "../../../editors/edit";
@@ -22,7 +22,10 @@ import { joinedEnsemble } from "../joined-ensemble";
 import type { Pegasus, PegasusFacts } from "../observe";
 import { definePegasusStep, type Context } from "./define";
 
-/** For the preview. With method recover, it shows the file during the recovery. */
+/**
+ * Describes config.ini for the preview. With the method `recover`, the diff shows the file as it is during the
+ * recovery.
+ */
 export async function configFiles({
   consumer,
   host,
@@ -52,15 +55,18 @@ export const trialWrite = defineTrialWriteStep("file.rewrite", {
   formatFiles: ({ configPath }) => configPath,
 });
 
-/** Absent if the metadata is not rebuilt. */
+/** `recovery` is absent if the metadata is not rebuilt. */
 const params = z.object({ recovery: z.enum(["begins", "ends"]).optional() });
 
-/** One step for each meta. @param options `recover`: whether the metadata will be rebuilt */
+/**
+ * Returns one edit step per meta.
+ * @param options `recover`: whether the metadata will be rebuilt
+ */
 export function editConfigSteps(pegasus: Pegasus, { recover }: { readonly recover: boolean }): Step[] {
   return stepsOnEach(pegasus, "edit", recover ? { recovery: "begins" } : {});
 }
 
-/** One step for each meta. The metadata is rebuilt, so from now on a meta must find it when it starts. */
+/** Returns one step per meta that disables the recovery flag, so that metas load the rebuilt metadata from now on. */
 export function endRecoverySteps(pegasus: Pegasus): Step[] {
   return stepsOnEach(pegasus, "end recovery in", { recovery: "ends" });
 }
@@ -87,7 +93,7 @@ export const editConfig = definePegasusStep({
         action: restores
           ? `restore ${configPath}`
           : `edit ${configPath}: recover_from_replica_server = false`,
-        // The preview's summary shows only the last edit of a file, so this stands for both.
+        // The preview's summary shows only the last edit of a file, so this text covers both edits.
         brief: `${configPath}: hosts_list${restores ? " as it was" : ""}, and recover_from_replica_server during the recovery`,
       };
     }
@@ -116,7 +122,7 @@ export const editConfig = definePegasusStep({
   },
   async undo(context) {
     const edit = editOf(context);
-    // The original is kept before the first edit. If there is none, nothing was edited.
+    // The original is saved before the first edit, so without an original nothing was edited.
     if (!(await readOriginal(edit))) return;
     const back = { ...edit, restore: true, recover: undefined };
     await replaceContent(edit, await editedConfig(back, await readConfig(context)));

@@ -1,7 +1,6 @@
 /**
- * Makes sure that a meta is stopped. Its host may have started it since the fence, with whatever its file says: at a
- * boot, or because this program was silent. We record which ensemble it used before we stop it, so that what it wrote
- * there can be copied.
+ * Ensures that a meta is stopped. The host may have started the meta since the fence, after a reboot or by
+ * auto-restart. The step records which ensemble the meta used before stopping it, so that its writes can be copied.
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
@@ -18,18 +17,20 @@ import { COMES_BACK, keepStopped, readCameBackWith, stopService } from "../meta-
 import type { MetaFacts, Pegasus } from "../observe";
 import { definePegasusStep, clusterOf, metaOf, metaParams, type Context } from "./define";
 
-/** `since` is the id of the move that stopped it. */
+/** `since` is the id of the move that stopped the meta. */
 const params = metaParams.extend({ since: nameParam.optional() });
 
 /** Empty if the meta was not started since the fence. */
 const result = z.object({
-  /** `hosts_list` of each ensemble that it has used. */
+  /** The `hosts_list` of each ensemble that the meta has used. */
   ranOn: z.array(z.string()).optional(),
-  /** Whether what it wrote there was copied, or given up. */
+  /** Whether the meta's writes on those ensembles have been copied or deliberately discarded. */
   settled: z.boolean().optional(),
 });
 
-/** @param options `until`: id of the step before which it must not run; `comesBack`: see {@link MetaService} */
+/**
+ * @param options `until`: the id of the step before which the meta must not run; `comesBack`: see {@link MetaService}
+ */
 export function ensureMetaIsDownStep(
   pegasus: Pegasus,
   meta: MetaFacts,
@@ -70,7 +71,10 @@ export const ensureMetaIsDown = definePegasusStep({
   },
 });
 
-/** The ensemble that is joined is always given by its servers' addresses. */
+/**
+ * Returns each `hosts_list` that the meta may have used. Any list that names the destination is normalized to the
+ * destination's connect string.
+ */
 async function ensemblesUsed(context: Context<typeof params>): Promise<string[]> {
   const { host } = context;
   const args = { ...metaOf(context).args, ...joinedEnsemble(context) };
@@ -81,7 +85,7 @@ async function ensemblesUsed(context: Context<typeof params>): Promise<string[]>
   const lists = [
     loaded?.hostsList ?? cameBack ?? (await listInFile(context)),
     ...(cameBack === undefined ? [] : [cameBack]),
-    // It may have loaded its file before our edit.
+    // The meta may have loaded its file before the edit.
     ...(loaded?.isCertain === false ? [args.left] : []),
   ];
   return Promise.all(
@@ -89,7 +93,7 @@ async function ensemblesUsed(context: Context<typeof params>): Promise<string[]>
   );
 }
 
-/** For a meta that has ended since we saw it run. */
+/** The fallback for a meta that has exited since it was observed running. */
 async function listInFile({ host, consumer }: Context<typeof params>): Promise<string> {
   const config = await host.readFile(consumer.configPath);
   return config ? readSettings(config).hostsList : "unknown";

@@ -1,7 +1,6 @@
 /**
- * Records the state of a cluster before its metas stop. The verification afterwards compares with it, and the level is
- * restored from it. If a copy would overwrite what a meta has written since the last move, nothing is recorded and the
- * move is refused.
+ * Records the state of a cluster before its metas stop, as the baseline for the verification and for restoring the
+ * level. The step refuses the move, and records nothing, if a copy would overwrite a meta's writes since the last move.
  */
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
@@ -33,7 +32,7 @@ import {
   type Context,
 } from "./define";
 
-/** A running replica server is ALIVE one beacon (3 s) after a meta has started. This is the time of ten beacons. */
+/** Allows for ten beacons. A running replica server is normally ALIVE one beacon (3 s) after a meta starts. */
 const REPORTED_MS = 30_000;
 
 const params = clusterParams.extend({
@@ -88,7 +87,7 @@ export const recordCluster = definePegasusStep({
       if (!own) await recordSettings(context, undefined);
       return asOfNow(last, context);
     };
-    // No meta can be asked any more, so we use what was recorded before they stopped.
+    // No meta can be queried, so reuse the record from before the metas stopped.
     if (await allDown(runtime, metas)) {
       const last = saved?.record ?? earlier;
       if (last) return withoutAsking(last);
@@ -108,8 +107,8 @@ export const recordCluster = definePegasusStep({
     }
     const made = await makeRecord(context, cluster);
     await recordSettings(context, cluster);
-    // A run that starts over finds the level that it has set itself. After a half-finished repointing, we find the
-    // level that a meta starts with. In both cases the recorded level is the right one.
+    // Prefer the previously recorded level. A run that starts over would find the level that it set itself, and after
+    // an interrupted repointing the metas have their start-up level.
     const before = own ?? (since !== undefined ? earlier : undefined);
     const record = {
       ...made,
@@ -123,14 +122,17 @@ export const recordCluster = definePegasusStep({
   },
 });
 
-/** Saves the tables' settings as the leading meta tells them. If none does, those of the last move are outdated. */
+/**
+ * Saves the table settings that the leading meta reports. Without an answer, marks the previously saved settings as
+ * outdated.
+ */
 async function recordSettings(context: Recording, cluster: ClusterState | undefined): Promise<void> {
   const {
     runtime,
     params: { since, earlier, strict },
   } = context;
   const place = settingsOf(context);
-  // The meta of a half-done recovery tells the envs of the replicas' records.
+  // During an unfinished recovery, a meta reports the stale envs from the replicas' records.
   if (since !== undefined && earlier?.recovers) return;
   const tables = cluster && (await observeSettings(runtime, shellOf(context), cluster.apps));
   if (typeof tables === "object") return saveSettings(runtime, place, { isCurrent: true, tables });
@@ -143,7 +145,10 @@ async function recordSettings(context: Recording, cluster: ClusterState | undefi
   if (saved) await saveSettings(runtime, place, { ...saved, isCurrent: false });
 }
 
-/** Waits until every replica server that was ALIVE is so again. It may not have reported yet to a restarted meta. */
+/**
+ * Observes the cluster once every replica server that was ALIVE is ALIVE again, because servers take time to report to
+ * a restarted meta.
+ */
 async function observeReported(context: Recording): Promise<ClusterState | string> {
   const {
     runtime,
@@ -164,7 +169,7 @@ async function observeReported(context: Recording): Promise<ClusterState | strin
   return cluster;
 }
 
-/** The last record in the file beside the journal, and the run that wrote it. */
+/** Reads the record file next to the journal, with the id of the run that wrote it. */
 async function readSaved(
   host: Host,
   file: string,
@@ -175,7 +180,10 @@ async function readSaved(
   return { run, record };
 }
 
-/** A record is up to date if it was made on the side that is left now, and if the metas have not worked since. */
+/**
+ * Adapts an earlier record to this move. The record is marked `older` unless it was made on `from` and the metas have
+ * not run since.
+ */
 function asOfNow(earlier: ClusterRecord, { from, consumer }: Recording): ClusterRecord {
   const recovers = consumer.method === "recover";
   const made = sameZooKeeperHosts(earlier.hostsList, from.connectString);
@@ -213,8 +221,8 @@ async function makeRecord(context: Recording, cluster: ClusterState): Promise<Cl
 }
 
 /**
- * `cluster_info` reports the level in force. It is freezed while too few replica servers are ALIVE, whatever level was
- * set. `get_meta_level` reports the level that was set. Source: Pegasus `meta_service::get_function_level` and
+ * `cluster_info` reports the effective level, which is `freezed` while too few replica servers are ALIVE. In that case,
+ * only `get_meta_level` reveals the configured level. Source: Pegasus `meta_service::get_function_level` and
  * `on_control_meta_level`.
  */
 async function levelSet(runtime: RuntimeContext, shell: ShellPlace, inForce: MetaLevel): Promise<MetaLevel> {

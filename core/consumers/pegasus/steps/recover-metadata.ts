@@ -1,6 +1,6 @@
 /**
- * Tells the waiting meta to rebuild the metadata from what the replica servers hold. The meta says only once what it
- * could not bring back, so everything that it says must reach the user.
+ * Tells the waiting meta to rebuild the metadata from the replica servers' data. The meta reports losses only once, so
+ * every hint must reach the user.
  */
 import { NeedsDecision } from "../../../engine/advice";
 import { MigrationError } from "../../../engine/errors";
@@ -18,13 +18,13 @@ import { recordIn, type ClusterRecord } from "../record";
 import { askShell, askShellOnce } from "../shell";
 import { definePegasusStep, metaOf, recordedOf, recordedParams, shellOf, type Context } from "./define";
 
-/** The shell's own default for `recover -w`. We give it 30 s more to start and to end. */
+/** The shell's default for `recover -w`. The shell gets another 30 s to start and exit. */
 const RECOVER_WAIT_SECONDS = 100;
 const TRIES = 3;
 
 type Recovering = Context<typeof recordedParams>;
 
-/** Runs on the host of the meta that waits for it. That meta's log shows the outcome. */
+/** The step runs on the host of the waiting meta, whose log shows the outcome. */
 export function recoverMetadataStep(pegasus: Pegasus, meta: MetaFacts): Step {
   return recoverMetadata.step(pegasus, {
     id: `recover ${pegasus.consumer.name}`,
@@ -34,7 +34,7 @@ export function recoverMetadataStep(pegasus: Pegasus, meta: MetaFacts): Step {
   });
 }
 
-/** With a blank before each: ` -b -l`. */
+/** Each flag has a leading space: ` -b -l`. */
 function flagsOf({ skipBadNodes, skipLostPartitions }: PegasusArgs): string {
   return `${skipBadNodes ? " -b" : ""}${skipLostPartitions ? " -l" : ""}`;
 }
@@ -57,7 +57,7 @@ export const recoverMetadata = definePegasusStep({
       if (flagsOf(consumer) === "" && !consumer.acceptLost) throw recoveredWithLosses(hints);
       return { nodes, hints: hints.map(formatHint) };
     }
-    // An earlier run has already asked, and its answer was not accepted. The hints are gone.
+    // An earlier run already recovered, but its result was not accepted. Its hints are no longer available.
     if (verdict.kind === "not-waiting" && consumer.acceptLost) return { already: true };
     const text = `recover: ${formatFailure(verdict)}`;
     if (verdict.kind === "not-waiting") throw new NeedsDecision("pegasus-recovered-already", text);
@@ -65,7 +65,10 @@ export const recoverMetadata = definePegasusStep({
   },
 });
 
-/** Some replicas of a dropped canary may be removed already, and two canaries of one run have the same name. */
+/**
+ * Hints about canary tables are expected: a dropped canary may have lost replicas, and both canaries of a run have the
+ * same name.
+ */
 function isAboutCanary(hint: RecoveryHint, { apps }: ClusterRecord): boolean {
   if (hint.kind === "other") return hint.text.includes(`old name(${CANARY_PREFIX}`);
   return (
@@ -98,9 +101,9 @@ function formatFailure(
 }
 
 /**
- * Asks again if no answer came and the meta still waits. The shell had then picked a stopped meta. A meta that is
- * already recovering answers ERR_SERVICE_ALREADY_RUNNING. The shell takes minutes to give up on a meta that is gone, so
- * we look at the meta's host first.
+ * Retries if no reply came and the meta is still waiting, which means that the shell picked a stopped meta. A meta that
+ * is already recovering answers ERR_SERVICE_ALREADY_RUNNING. The meta's host is checked first, because the shell takes
+ * minutes to give up on a dead meta.
  */
 async function untilAnswered(context: Recovering): Promise<RecoveryVerdict> {
   for (let tried = 1; ; tried++) {
@@ -139,12 +142,12 @@ async function stillWaits(context: Recovering): Promise<boolean> {
   return !answer.ok && answer.failure.kind === "server-error" && answer.failure.code === "ERR_UNDER_RECOVERY";
 }
 
-/** The result is ERR_OK, but something may be missing. Only the user can say whether that is acceptable. */
+/** The recovery returned ERR_OK but may have lost data, which only the user can accept. */
 function recoveredWithLosses(hints: readonly RecoveryHint[]): NeedsDecision {
   return new NeedsDecision(
     "pegasus-recovered-with-losses",
     `recover: ERR_OK, but ${hints.map(formatHint).join("; ")}. The tables are there, but what was not collected is missing. ` +
-      `To go on without it, ${ACCEPT} The other side would not have it either: going there recovers from the same replica servers.`,
+      `To continue without it, ${ACCEPT} The other side would not have it either: going there recovers from the same replica servers.`,
   );
 }
 

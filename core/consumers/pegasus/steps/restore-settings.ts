@@ -1,6 +1,7 @@
 /**
- * Writes the saved settings into the rebuilt tables. No meta runs, and none can lead, since every file still has
- * `recover_from_replica_server = true`. The next one loads them, and sends them to the replica servers.
+ * Writes the saved settings into the rebuilt tables. No meta is running, and none can become leader while every file
+ * has `recover_from_replica_server = true`. The next leader loads the settings and distributes them to the replica
+ * servers.
  */
 import { NeedsDecision } from "../../../engine/advice";
 import { MigrationError } from "../../../engine/errors";
@@ -35,7 +36,7 @@ export const restoreTableSettings = definePegasusStep({
   },
   async apply(context) {
     const { consumer, runtime, say } = context;
-    // It would not see what we write, and would write over it.
+    // A leading meta would not notice these writes, and would overwrite them.
     if ((await askShell(runtime, shellOf(context), CLUSTER_INFO)).ok)
       throw new MigrationError(
         "pegasus-meta-leads-too-early",
@@ -70,11 +71,12 @@ export const restoreTableSettings = definePegasusStep({
 });
 
 const EXPECTED =
-  "expected those of every table. To go on with the envs with which their replicas were created, set acceptLost: true and run pulumi up.";
+  "expected those of every table. To continue with the envs with which their replicas were created, set acceptLost: true and run pulumi up.";
 
 /**
- * Of two tables with one name, a recovery prefers the newer one, even if it was dropped. Here the live one gets its name
- * back, and the other one becomes `NAME__ID`, as Pegasus would call it. Pure.
+ * Applies the saved settings to the rebuilt tables. If two tables share a name, a recovery prefers the newer table even
+ * if it was dropped. This function returns the name to the live table, and renames the other to `NAME__ID` as Pegasus
+ * would. Pure.
  * @returns the znodes that must change, and the tables whose settings were not saved
  */
 function restoredTables(rebuilt: readonly TableZnode[], saved: readonly TableSettings[]) {

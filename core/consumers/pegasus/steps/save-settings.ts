@@ -1,7 +1,7 @@
 /**
- * Saves the tables' settings from the ensemble that is left. Every meta is down, so they are final: they include what
- * was changed after the cluster was recorded, and the dropped tables. If that ensemble does not tell, what the leading
- * meta has said stays saved. This is also the last look at what the recovery would lose.
+ * Saves the table settings from the ensemble `from`. With every meta down, these settings are final, and include
+ * dropped tables and changes made after the cluster was recorded. If `from` cannot be read, the settings saved from the
+ * leading meta are kept. This step is also the last check of what the recovery would lose.
  */
 import { NeedsDecision } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
@@ -27,7 +27,7 @@ export const saveTableSettings = definePegasusStep({
   kind: "pg.saveSettings",
   role: "copy",
   params: recordedParams,
-  describe: () => ({ action: "save each table's envs from the ensemble that is left" }),
+  describe: () => ({ action: "save each table's envs from the abandoned ensemble" }),
   observe: runsOnce("saved", "not saved by this process"),
   async apply(context) {
     const { consumer, from, host, runtime, say } = context;
@@ -42,13 +42,13 @@ export const saveTableSettings = definePegasusStep({
     ]);
     const read = left?.tables ?? [];
     const isKnown = read.length > 0 || saved?.isCurrent === true;
-    const unknown = `envs that are unknown, since neither a meta server nor ${namesIn(from).join(", ")} told them`;
+    const unknown = `envs that are unknown, since neither a meta server nor ${namesIn(from).join(", ")} reported them`;
     const lost = [...(left?.lost ?? []), ...findReturning(read), ...(isKnown ? [] : [unknown])];
     if (lost.length > 0 && !consumer.acceptLost) {
       throw new NeedsDecision(
         "pegasus-recovery-would-lose-at-fence",
         `found ${lost.join("; ")}; expected nothing that a recovery does not bring back. ` +
-          "To go on without it, set acceptLost: true and run pulumi up. Or run pulumi up with the other side active.",
+          "To continue without it, set acceptLost: true and run pulumi up. Or run pulumi up with the other side active.",
       );
     }
     if (read.length === 0) say(formatFallback(saved));
@@ -58,7 +58,10 @@ export const saveTableSettings = definePegasusStep({
   },
 });
 
-/** Of an earlier move, only the envs of live tables: replicas know newer names, and a dropped table's id may be reused. */
+/**
+ * From an outdated file, keeps only the envs of live tables, because the replicas have newer names and a dropped
+ * table's id may be reused.
+ */
 function stillUsable(saved: SavedSettings | undefined): TableSettings[] {
   if (!saved || saved.isCurrent) return saved?.tables ?? [];
   return saved.tables
@@ -67,7 +70,7 @@ function stillUsable(saved: SavedSettings | undefined): TableSettings[] {
 }
 
 function formatFallback(saved: SavedSettings | undefined): string {
-  const begin = "the ensemble that is left does not tell the envs";
+  const begin = "the abandoned ensemble has no readable envs";
   if (!saved) return `${begin}: tables get those with which their replicas were created`;
   return `${begin}: tables get those ${saved.isCurrent ? "from before the metas stopped" : "of the last move"}`;
 }

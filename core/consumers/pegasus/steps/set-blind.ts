@@ -1,6 +1,6 @@
 /**
- * Forbids most changes of the metadata. Every meta must still run, since the shell may pick any of them. Some changes
- * still go through, so nothing counts as copied before the metas are stopped.
+ * Sets the meta level to `blind`, which forbids most metadata changes. Every meta must still be running, because the
+ * shell may pick any of them. Some changes still succeed, so the copy is not final until the metas are stopped.
  */
 import { ifReachable } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
@@ -27,22 +27,24 @@ export const setBlind = definePegasusStep({
   describe: () => ({ action: "set_meta_level blind", undo: "set_meta_level to what it was" }),
   async observe(context) {
     const { runtime, applied } = context;
-    // The leading meta has confirmed it, and no table can be created until the metas are back.
+    // The leading meta has confirmed the level. Skip a second query, because no table can be created until the metas
+    // are back.
     if (applied) return { done: true, found: "level blind" };
     if (await allDown(runtime, metasOf(context))) return { done: true, found: "no meta runs" };
     return isLevel(runtime, shellOf(context), "blind");
   },
   async apply(context) {
     const { runtime } = context;
-    // If the run has started over, `look` was not called before this.
+    // A run that has started over applies this step without calling `observe` first.
     if (await allDown(runtime, metasOf(context))) return;
-    // What a meta wrote must not be overwritten. We also check this before a meta is stopped.
+    // Refuse before fencing if the copy would overwrite a meta's writes. The stop step repeats this check.
     await refuseOverwriting(context, metasOf(context));
     await setLevel(runtime, shellOf(context), "blind");
   },
   async undo(context) {
     const { runtime, result } = context;
-    // A meta that is started later gets the level that it starts with. A meta that is out of reach may lead.
+    // With every meta down there is nothing to undo, because a start resets the level. An unreachable meta may still be
+    // leading.
     if ((await ifReachable(allDown(runtime, metasOf(context)))) === true) return;
     await returnToLevel(
       runtime,

@@ -1,11 +1,12 @@
 /**
- * Starts a meta server on the ensemble that is joined. Its process must work with that ensemble (`../loaded.ts`).
+ * Starts a meta server on the destination, and verifies that the process uses that ensemble (`../loaded-config.ts`).
  *
- * A meta listens before it has a ZooKeeper session, and ends if it gets none. It answers the shell only once it has one
- * (`meta_service::start`). So it is up when the shell, asked through this meta alone, says which meta leads.
+ * A meta listens before it has a ZooKeeper session, and exits if it cannot get one. It answers the shell only once it
+ * has a session (`meta_service::start`). The meta is therefore ready when a query through that meta alone names a
+ * leader.
  *
- * If the meta ends while we wait for it (ZooKeeper is out of reach, or there are tables although a recovery expects
- * none), we report this at once, not after the time-out.
+ * If the meta exits during the wait, because ZooKeeper is unreachable or a recovery finds existing tables, the step
+ * fails immediately instead of timing out.
  */
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
@@ -26,17 +27,17 @@ import { askShell } from "../shell";
 import { definePegasusStep, clusterOf, clusterParams, metaOf, shellOf, type Context } from "./define";
 
 const params = clusterParams.extend({
-  /** What to wait for: that this meta knows which one leads, or that it waits for `recover`. */
+  /** The state to wait for: the meta knows the leader (`leads`), or is waiting for `recover` (`waits`). */
   until: z.enum(["leads", "waits"]),
-  /** The meta that starts first. */
+  /** For a backup, the name of the primary that should start first. */
   behind: nameParam.optional(),
 });
 type Starting = Context<typeof params>;
 
-/** A backup waits this long at most for the primary to listen. If that fails to start, the backup has to lead. */
+/** The longest that a backup waits for the primary to listen. If the primary fails to start, the backup has to lead. */
 const HEAD_START_MS = 2000;
 
-/** The first meta to start. From then on tables may change on the ensemble that is joined. */
+/** Starts the first meta. This is the point of no return, because tables may then change on the destination. */
 export function startPrimaryStep(pegasus: Pegasus, meta: MetaFacts): Step {
   return startMeta.step(pegasus, {
     id: startId(meta.name),
@@ -48,8 +49,8 @@ export function startPrimaryStep(pegasus: Pegasus, meta: MetaFacts): Step {
 }
 
 /**
- * Runs beside the start of the primary, right behind it. Replica servers try the metas in turn, and each stopped one
- * costs them seconds of their lease. A backup that runs sends them to the leader at once.
+ * Starts a backup just after the primary, in the same stage. Replica servers try the metas in turn, and each stopped
+ * meta costs seconds of their lease, whereas a running backup redirects them to the leader immediately.
  */
 export function startBackupStep(pegasus: Pegasus, meta: MetaFacts, primary: MetaFacts): Step {
   return startMeta.step(pegasus, {
@@ -61,9 +62,9 @@ export function startBackupStep(pegasus: Pegasus, meta: MetaFacts, primary: Meta
 }
 
 /**
- * Starts the meta that rebuilds the metadata. If it ends while it recovers, the root may be half filled. The run then
- * begins again with an empty root.
- * @param recovered id of the step that begins once `recover` is done
+ * Starts the meta that rebuilds the metadata. If the meta exits during the recovery, the root may be half filled, so
+ * the run starts over with an empty root.
+ * @param recovered the id of the step that follows `recover`
  */
 export function startForRecoveryStep(pegasus: Pegasus, meta: MetaFacts, recovered: string): Step {
   return startMeta.step(pegasus, {
@@ -87,7 +88,7 @@ export const startMeta = definePegasusStep({
   role: "restart",
   params,
   describe({ consumer: { start, stop }, params: { until, behind } }) {
-    // It has served nobody yet, and must end before its file is restored.
+    // A meta that waits for `recover` has served no client, and must be stopped before its file is restored.
     if (until === "waits")
       return { role: "prepare", action: `${start}, until it waits for recover`, undo: `stop: ${stop}` };
     return {
@@ -100,7 +101,7 @@ export const startMeta = definePegasusStep({
     const { host, to, say } = context;
     const meta = metaOf(context);
     const [loaded] = await Promise.all([loadedBy(context), letPrimaryGoFirst(context)]);
-    // Started before its file was edited: by its host's boot, or by hand.
+    // A reboot or an operator may have started the meta before its file was edited.
     const isOutdated = loaded && (await findDifference(loaded, context, { isOurs: false })) !== undefined;
     await (isOutdated ? restartService(meta) : startService(meta));
     let last = "";
@@ -136,7 +137,10 @@ async function letPrimaryGoFirst({ params: { metas, behind }, host, runtime }: S
 }
 
 interface Whose {
-  /** Whether this run has just started the process. The user's start command may write the file once more. */
+  /**
+   * Whether this run has just started the process. If so, a newer file is tolerated, because the user's start command
+   * may rewrite it.
+   */
   readonly isOurs: boolean;
 }
 
@@ -147,7 +151,7 @@ async function isUp(context: Starting, whose: Whose): Promise<Observation> {
     params: { metas, until },
   } = context;
   const loaded = await loadedBy(context);
-  if (!loaded) return { done: false, found: `nobody listens on ${metaOf(context).args.port}` };
+  if (!loaded) return { done: false, found: `nothing listens on ${metaOf(context).args.port}` };
   const difference = await findDifference(loaded, context, whose);
   if (difference !== undefined) return { done: false, found: difference };
   const answer = await askShell(runtime, shellOf(context), { ...CLUSTER_INFO, through: host.name });
@@ -161,7 +165,7 @@ async function isUp(context: Starting, whose: Whose): Promise<Observation> {
   return { done: until === "waits" && waits, found: formatShellFailure(answer.failure) };
 }
 
-/** What is wrong, in words; undefined if it has loaded what it should. */
+/** Describes how the meta's loaded configuration differs from the expected configuration; undefined if it matches. */
 async function findDifference(
   { hostsList, recover }: Loaded,
   context: Starting,
@@ -175,7 +179,6 @@ async function findDifference(
   return undefined;
 }
 
-/** The process ended by itself. */
 function metaEnded(host: string, found: string, ensemble: string): MigrationError {
   return new MigrationError(
     "pegasus-meta-ended",
@@ -185,7 +188,7 @@ function metaEnded(host: string, found: string, ensemble: string): MigrationErro
   );
 }
 
-/** ` (now: zk-new1 follower 3.7.1, zk-new2 unreachable, …)`. */
+/** Formats the state of each server, such as ` (now: zk-new1 follower 3.7.1, zk-new2 unreachable, …)`. */
 async function formatEnsemble({ servers }: Ensemble): Promise<string> {
   const answers = servers.map(async (server) => {
     const { name } = server;

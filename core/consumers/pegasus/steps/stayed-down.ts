@@ -1,6 +1,6 @@
 /**
- * Checks that no meta was started since the last copy. One that was has loaded its old file, and may have written on the
- * ensemble that is left. No meta may then start on the other one. The next run stops it, and copies again.
+ * Checks that no meta has started since the last copy. Such a meta has loaded its old file and may have written to the
+ * abandoned ensemble, so no meta may start on the destination. The next run stops the meta and copies again.
  */
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
@@ -10,7 +10,9 @@ import { keepStopped, readCameBackWith } from "../meta-service";
 import type { MetaFacts, Pegasus } from "../observe";
 import { definePegasusStep, clusterOf, metaOf, metaParams } from "./define";
 
-/** @param options `edited`: whether its file was edited before this step; `comesBack`: see {@link MetaService} */
+/**
+ * @param options `edited`: whether the meta's file was edited before this step; `comesBack`: see {@link MetaService}
+ */
 export function stayedDownStep(
   pegasus: Pegasus,
   meta: MetaFacts,
@@ -30,7 +32,7 @@ export const stayedDown = definePegasusStep({
   describe: ({ params }) => ({
     action: `check that it is still stopped${params.edited ? ", with its new file" : ""}`,
   }),
-  observe: runsOnce("still stopped", "not looked at yet"),
+  observe: runsOnce("still stopped", "not checked yet"),
   async apply(context) {
     if ((await keepStopped(metaOf(context))).done && (await readCameBackWith(metaOf(context))) === undefined)
       return;

@@ -1,6 +1,6 @@
 /**
- * Stops a meta server. The backups stop before the primary, so that none takes over the lead. `undo` starts it again
- * and waits until a meta leads, since anyone who is told that the cluster works again may use it at once.
+ * Stops a meta server. The backups stop before the primary, so that no backup becomes leader. `undo` restarts the meta
+ * and waits for a leader, because the cluster must be usable as soon as the undo is reported.
  */
 import { z } from "zod";
 import { HostUnreachable, ifReachable, isTakenOut, MigrationError } from "../../../engine/errors";
@@ -26,7 +26,7 @@ import { namesServers } from "../read/judge";
 import { askShell, type ShellPlace } from "../shell";
 import { definePegasusStep, clusterOf, metaOf, metaParams, shellOf } from "./define";
 
-/** @param how `comesBack`: see {@link MetaService} */
+/** @param options `comesBack`: see {@link MetaService} */
 export function stopMetaStep(
   pegasus: Pegasus,
   meta: MetaFacts,
@@ -40,7 +40,10 @@ export function stopMetaStep(
   });
 }
 
-/** This step is needed, because the process that recovered never starts duplication or split. */
+/**
+ * The meta must be restarted after a recovery, because the recovering process never starts duplication or partition
+ * split.
+ */
 export function stopRecoveredMetaStep(pegasus: Pegasus, meta: MetaFacts): Step {
   return stopMeta.step(pegasus, {
     id: stopRecoveredMetaId(meta.name),
@@ -70,7 +73,7 @@ export const stopMeta = definePegasusStep({
   observe: (context) => keepStopped(metaOf(context)),
   async apply(context) {
     const meta = metaOf(context);
-    // Its host may have booted since the cluster was recorded.
+    // The host may have rebooted and started the meta since the cluster was recorded.
     await refuseOverwriting(context, [{ name: meta.host.name, port: meta.args.port }]);
     await stopService(meta);
   },
@@ -78,13 +81,14 @@ export const stopMeta = definePegasusStep({
     const { host, runtime, to } = context;
     const meta = metaOf(context);
     await startService(meta);
-    // Its host may have started it while its file named the other side. The file has been put back since.
+    // The host may have started the meta while its file named the destination. The file has been restored since, so
+    // restart the meta.
     const loaded = await observeLoaded(host, { ...meta.args, ...joinedEnsemble(context) });
     if (loaded && (!loaded.isCertain || namesServers(loaded.hostsList, to.connectString)))
       await restartService(meta);
     await waitForLeader(runtime, host, shellOf(context));
   },
-  /** One meta may be missing if another one leads. */
+  /** The undo may skip an unreachable meta as long as another meta leads. */
   async canSkipUndo(context, failure) {
     const { step, runtime } = context;
     if (isTakenOut(failure, step.host)) return true;
@@ -93,14 +97,14 @@ export const stopMeta = definePegasusStep({
   },
 });
 
-/** A meta that has just started does not know yet which one leads. */
+/** A freshly started meta does not know the leader yet. */
 async function waitForLeader(runtime: RuntimeContext, host: Host, shell: ShellPlace): Promise<void> {
-  // Ask on this host, too. The shell's own host may be the reason for this undo.
+  // Add this host as a fallback for the shell, because a failure of the shell's own host may have caused this undo.
   const place = shell.on === undefined ? shell : { ...shell, others: [...(shell.others ?? []), host.name] };
   const observation = await waitFor(
     async () => {
       const answer = await askShell(runtime, place, CLUSTER_INFO);
-      return { done: answer.ok, found: answer.ok ? "one leads" : formatShellFailure(answer.failure) };
+      return { done: answer.ok, found: answer.ok ? "a meta leads" : formatShellFailure(answer.failure) };
     },
     { timeoutMs: LEAD_TIMEOUT_MS, everyMs: 500 },
   );

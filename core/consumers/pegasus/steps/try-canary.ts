@@ -1,11 +1,11 @@
-/** Tests the cluster with a table of our own: before the move, to know that this works, and after it. */
+/** Tests the cluster with a canary table, once before the move as a baseline and once after the move. */
 import type { Step } from "../../../engine/step";
 import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
 import { runCanary } from "../canary";
 import type { Pegasus } from "../observe";
 import { definePegasusStep, clusterOf, clusterParams, shellOf } from "./define";
 
-/** Empty if the user wants no canary. */
+/** Returns no steps if the canary is disabled. */
 export function tryCanarySteps(pegasus: Pegasus, id: string): Step[] {
   if (!pegasus.consumer.canary) return [];
   return [tryCanary.step(pegasus, { id, host: pegasus.facts.shell.on, params: clusterOf(pegasus) })];

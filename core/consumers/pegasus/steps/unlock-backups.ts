@@ -1,7 +1,7 @@
 /**
- * Takes the stopped backups out of the queue for the metas' lock. A meta does not close its session, so its lock node
- * stays until the session times out: 10 to 60 s. If the primary came back on this ensemble, it would have to wait behind
- * those nodes, and the leases would end. A meta that starts removes its own old node in the same way.
+ * Removes the stopped backups from the queue of the metas' lock. A meta does not close its session, so its lock node
+ * remains until the session expires after 10 to 60 s. A primary that restarted on this ensemble would wait behind those
+ * nodes until the leases had expired. A starting meta removes its own stale node in the same way.
  */
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
@@ -20,7 +20,7 @@ const params = clusterParams.extend({
   backups: z.array(nameParam),
 });
 
-/** Empty without backups. */
+/** Returns no steps if the cluster has no backups. */
 export function unlockBackupsSteps(pegasus: Pegasus, backups: readonly MetaFacts[]): Step[] {
   const { consumer, facts } = pegasus;
   if (backups.length === 0) return [];
@@ -60,7 +60,7 @@ export const unlockBackups = definePegasusStep({
         }
       }
     }
-    // The move does not depend on it.
+    // This step is only an optimization, so a failure is logged and the move continues.
     say(`the lock nodes stay until their sessions end, so a primary that comes back leads later: ${reason}`);
     return { removed: 0 };
   },
@@ -75,7 +75,7 @@ async function removeLocks(context: Context<typeof params>, queue: string, via: 
     for (const child of (await client.getChildren(queue)).children) {
       const owner = String((await client.getData(`${queue}/${child}`)).data);
       const meta = metas.find(({ names }) => names.includes(owner));
-      // We look after the node was listed. So it cannot belong to a meta that was started since.
+      // Check the meta after listing its node, so that the node cannot belong to a meta that has started since.
       if (!meta || !(await isFree({ host: runtime.host(meta.name), port: meta.port })).done) continue;
       await client.delete(`${queue}/${child}`);
       removed++;

@@ -1,6 +1,6 @@
 /**
- * Verifies that the cluster works on its new ensemble, and is the same as before. This comes before the writers
- * resume, since everything can still be compared until then.
+ * Verifies that the cluster works on the destination and matches its recorded state. This must precede resuming the
+ * writers, whose changes would invalidate the comparison.
  */
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
@@ -15,7 +15,7 @@ import { definePegasusStep, metasOf, recordedOf, recordedParams, shellOf, type C
 const VERIFIED =
   "every meta with the new hosts_list, one leads, level, nodes, tables and envs as before, every partition fully healthy";
 
-/** For the report of a recovery: how long reads and writes were stopped. */
+/** How long reads and writes were stopped during a recovery, for the report. */
 type Stopped = {
   readonly leases: string;
   readonly takingOver: string;
@@ -50,7 +50,7 @@ export const verifyHealthy = definePegasusStep({
   describe: () => ({
     action: `verify: ${VERIFIED}`,
     brief: VERIFIED,
-    verifies: "the cluster is what it was",
+    verifies: "the cluster is unchanged",
   }),
   observe: async (context) =>
     context.applied ? verifyTree(context) : { done: false, found: "not verified yet" },
@@ -61,7 +61,7 @@ export const verifyHealthy = definePegasusStep({
       async () => {
         const observation = await verifyTree(context);
         if (!observation.done && observation.found !== last) say((last = observation.found));
-        // Writers are paused, so a difference that will not go away ends the wait too.
+        // The writers are paused, so stop waiting as soon as a difference is known to be permanent.
         return { ...observation, done: observation.done || observation.isPermanent === true };
       },
       { timeoutMs: consumer.healthTimeoutSeconds * 1000, everyMs: 1000 },
@@ -89,7 +89,10 @@ function verifyTree(context: Context<typeof recordedParams>): Promise<ClusterObs
   });
 }
 
-/** How long clients had to wait until the leases had run out, and how long after that until they were served again. */
+/**
+ * Measures the two parts of a recovery's outage: the wait for the leases to expire, and the time until clients were
+ * served again.
+ */
 function stoppedFor({ consumer, resultIfAny }: Context): Stopped | undefined {
   const waited = resultIfAny(waitForLeases, leasesId(consumer.name));
   if (!waited) return undefined;
@@ -100,7 +103,7 @@ function stoppedFor({ consumer, resultIfAny }: Context): Stopped | undefined {
   };
 }
 
-/** A copy takes the tables as they are. Only the person who changed them can say whether that was wanted. */
+/** A copy preserves changes to the tables, and only the operator can decide whether those changes were intended. */
 function formatMayChange({ mayChange }: Expected): string {
   if (mayChange === undefined)
     return " If somebody changed a table meanwhile, change it back until the move is done.";

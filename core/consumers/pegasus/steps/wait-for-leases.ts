@@ -1,6 +1,6 @@
 /**
- * Waits until no replica server serves any more. One that still serves by the old metadata ignores the new one, or
- * ends. A meta that is started meanwhile would renew the leases.
+ * Waits until every replica server has stopped serving, because a server that still serves from the old metadata
+ * ignores the new metadata, or exits. No meta may start meanwhile, since that would renew the leases.
  */
 import { z } from "zod";
 import { setTimeout as pause } from "node:timers/promises";
@@ -28,7 +28,7 @@ export const waitForLeases = definePegasusStep({
   kind: "pg.awaitLeases",
   role: "fence",
   params: clusterParams.extend({ seconds: z.number() }),
-  /** `endedAt` is by this machine's clock, as ISO 8601. */
+  /** `endedAt` is an ISO 8601 timestamp from the operator's machine. */
   result: z.object({ seconds: z.number(), endedAt: z.string() }),
   describe: ({ params }) => ({
     action: `wait ${params.seconds} s with every meta down: until each replica server's lease has run out`,
