@@ -1,8 +1,10 @@
 /**
- * Imports point one way. A folder imports only from the lines of its list below its own.
+ * Enforces the layering. Each list below names directories from the top layer to the bottom, and a directory may only
+ * import from lower layers.
  *
- * A product that opened its own connections, or a plan that could look at a host, could no longer be tested with a
- * host made of a map, and what a reviewer reads would no longer be what is carried out.
+ * The rules also keep ZooKeeper and consumer code from opening its own connections, and plans from querying hosts.
+ * Otherwise that code could not be tested against a fake host, and the reviewed plan could differ from the plan that
+ * runs.
  */
 const TOP_LAYERS = [["cli"], ["stacks"], ["components"], ["providers"], ["core"]];
 
@@ -16,10 +18,10 @@ const CORE_LAYERS = [
   ["engine", "editors"],
 ];
 
-/** The same within core/migration/. */
+/** The layers within core/migration/. */
 const MIGRATION_LAYERS = [["operations"], ["review"], ["session"], ["plan"], ["preflight"], ["state"]];
 
-/** The same within core/zookeeper/. */
+/** The layers within core/zookeeper/. */
 const ZOOKEEPER_LAYERS = [
   ["steps"],
   ["relay", "tree"],
@@ -31,7 +33,7 @@ const ZOOKEEPER_LAYERS = [
   ["protocol"],
 ];
 
-/** The same within core/zookeeper/steps/. A step may read the result of a step on a lower line. */
+/** The layers within core/zookeeper/steps/. A step may read the result of a step in a lower layer. */
 const STEP_LAYERS = [
   ["install", "forwarding", "tree", "finalize"],
   ["cutover", "verify", "undo"],
@@ -42,20 +44,20 @@ const STEP_LAYERS = [
   ["definition"],
 ];
 
-/** Forbids each folder below `root` to import from its own line, except itself, and from the lines above. */
-function orderFolders(root, layers, exceptions = {}) {
+/** Forbids each directory under `root` to import from a higher layer or from a sibling in its own layer. */
+function buildLayerRules(root, layers, exceptions = {}) {
   return layers.flatMap((line, index) =>
-    line.flatMap((folder) => {
+    line.flatMap((directory) => {
       const forbidden = layers
         .slice(0, index + 1)
         .flat()
-        .filter((other) => other !== folder);
+        .filter((other) => other !== directory);
       if (forbidden.length === 0) return [];
       return {
-        name: `only-downwards-from-${root}${folder}`.replaceAll("/", "-"),
+        name: `only-downwards-from-${root}${directory}`.replaceAll("/", "-"),
         severity: "error",
-        from: { path: `^${root}${folder}/` },
-        to: { path: forbidden.map((other) => `^${root}${other}/`), pathNot: exceptions[folder] ?? [] },
+        from: { path: `^${root}${directory}/` },
+        to: { path: forbidden.map((other) => `^${root}${other}/`), pathNot: exceptions[directory] ?? [] },
       };
     }),
   );
@@ -70,11 +72,11 @@ module.exports = {
       to: { circular: true },
     },
     // `destroy` and `refresh` do not run the program, so the provider reads the stack's configuration itself.
-    ...orderFolders("", TOP_LAYERS, { providers: ["^stacks/current-settings\\.ts$"] }),
-    ...orderFolders("core/", CORE_LAYERS),
-    ...orderFolders("core/migration/", MIGRATION_LAYERS),
-    ...orderFolders("core/zookeeper/", ZOOKEEPER_LAYERS),
-    ...orderFolders("core/zookeeper/steps/", STEP_LAYERS),
+    ...buildLayerRules("", TOP_LAYERS, { providers: ["^stacks/current-settings\\.ts$"] }),
+    ...buildLayerRules("core/", CORE_LAYERS),
+    ...buildLayerRules("core/migration/", MIGRATION_LAYERS),
+    ...buildLayerRules("core/zookeeper/", ZOOKEEPER_LAYERS),
+    ...buildLayerRules("core/zookeeper/steps/", STEP_LAYERS),
     {
       name: "nothing-imports-the-program",
       severity: "error",
@@ -102,13 +104,13 @@ module.exports = {
     {
       name: "only-migration-opens-hosts",
       comment:
-        "anyone who opens a host also has to close it, and to hold its lock: core/migration/session/runtime.ts does",
+        "only core/migration/session/runtime.ts opens hosts, because it also holds their locks and closes them",
       severity: "error",
       from: {
         path: "^(core|cli|components|providers|stacks|index)",
         pathNot: "^core/(migration|host/ssh)/",
       },
-      // Whether a connection can be right is judged without making one, and a host's key is shown before anybody logs in.
+      // The exceptions validate connection settings without connecting, or fetch a host's key without logging in.
       to: { path: "^core/host/ssh/", pathNot: "/(login|ways-in|host-key|shown-key)\\.ts$" },
     },
     {
@@ -119,7 +121,7 @@ module.exports = {
     },
     {
       name: "only-the-client-dials-zookeeper",
-      comment: "everything else asks a Server, so that TLS and logins are added in one place",
+      comment: "all other code goes through a Server, so that TLS and logins are added in one place",
       severity: "error",
       from: {
         path: "^core/",
@@ -131,7 +133,8 @@ module.exports = {
     },
     {
       name: "plans-are-pure",
-      comment: "same facts, same plan: no transport, no clock, nothing of the machine that plans",
+      comment:
+        "the same facts must give the same plan, so planning code uses no network, clock or local state",
       severity: "error",
       from: { path: "^core/(.*/plan|migration/plan/(shared-stages|live|snapshot|tree))\\.ts$" },
       to: {
@@ -159,7 +162,7 @@ module.exports = {
       },
       to: {
         dependencyTypes: ["npm-dev", "npm-no-pkg", "unknown", "undetermined"],
-        // Listed twice on purpose: what the user brings is also what the tests run with.
+        // Peer dependencies are deliberately also devDependencies, because the tests need what the user would install.
         dependencyTypesNot: ["npm-peer"],
         pathNot: "node_modules/@types/",
       },
@@ -172,7 +175,7 @@ module.exports = {
     },
     {
       name: "tests-keep-nothing-alive",
-      comment: "what only tests reach is deleted, or stands in test/",
+      comment: "code that only tests use must be deleted or moved to test/",
       severity: "error",
       from: { path: "^(index\\.ts|(cli|components|providers|stacks|test/lab|test/bench|test/chaos)/)" },
       to: { path: "^core/", pathNot: "\\.d\\.ts$", reachable: false },

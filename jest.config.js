@@ -1,9 +1,10 @@
 /**
- * One project per kind of test, so that `npm run test:unit` never opens a socket. Journeys that
- * `npm run test:journeys` leaves to `npm run test:long` are named `*.long.test.ts`. The tiers are in scripts/tiers/.
+ * One project per kind of test, so that `npm run test:unit` never opens a socket. End-to-end files named
+ * `*.long.test.ts` run with `npm run test:long`, and the others with `npm run test:journeys`. The tiers are in
+ * scripts/tiers/.
  *
- * Time limits are for a machine that is slow, not for a test that hangs: a condition that does not come about is
- * given up by the code that waits for it, with a message.
+ * The time limits are generous, to allow for slow machines. Hangs are caught earlier by the polling helpers, which time
+ * out with a message that names the unmet condition.
  */
 const MINUTE = 60_000;
 
@@ -26,7 +27,7 @@ const common = {
 };
 
 module.exports = {
-  // For `npm run coverage`. V8 counts by itself, so the code under test is not changed.
+  // For `npm run coverage`. V8 collects coverage natively, so the code under test is not instrumented.
   coverageProvider: "v8",
   collectCoverageFrom: ["{cli,components,core,providers,stacks}/**/*.{ts,tsx}"],
   coverageReporters: ["text-summary", "lcov"],

@@ -1,17 +1,17 @@
 /** `npm run actionlint`: checks the GitHub workflows. Without an actionlint on PATH, Go builds one. */
 import { spawnSync } from "node:child_process";
-import { asProgram } from "./setup.mjs";
+import { runMain } from "./setup.mjs";
 import { findGo } from "./setup/go.mjs";
-import { CHECKOUT, onPath } from "./setup/paths.mjs";
-import { SetupStop } from "./setup/steps.mjs";
+import { CHECKOUT, findExecutable } from "./setup/paths.mjs";
+import { SetupError } from "./setup/steps.mjs";
 
 const MODULE = "github.com/rhysd/actionlint/cmd/actionlint@v1.7.12";
 
-await asProgram(async () => {
-  const installed = onPath("actionlint");
+await runMain(async () => {
+  const installed = findExecutable("actionlint");
   const [program, ...args] = installed ? [installed] : [findGo(), "run", MODULE];
   if (!program)
-    throw new SetupStop("There is no actionlint on PATH, and no Go to build it. Install one of them.");
+    throw new SetupError("There is no actionlint on PATH, and no Go to build it. Install one of them.");
   process.exitCode =
     spawnSync(program, [...args, "-verbose"], { cwd: CHECKOUT, stdio: "inherit" }).status ?? 1;
 });

@@ -1,10 +1,10 @@
-/** `npm run bench -- …`: makes sure that the lab's parts are there, then runs test/bench/main.ts. */
+/** `npm run bench -- …`: sets up the lab's dependencies, then runs test/bench/main.ts. */
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { CHECKOUT } from "./setup/paths.mjs";
-import { asProgram, setUpLabOnly } from "./setup.mjs";
+import { runMain, setUpLabOnly } from "./setup.mjs";
 
-await asProgram(async () => {
+await runMain(async () => {
   await setUpLabOnly();
   const tsx = join(CHECKOUT, "node_modules/tsx/dist/cli.mjs");
   const argv = [tsx, join(CHECKOUT, "test/bench/main.ts"), ...process.argv.slice(2)];

@@ -4,13 +4,13 @@ import { cpSync, existsSync, readFileSync, statSync, writeFileSync } from "node:
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { CHECKOUT } from "./setup/paths.mjs";
-import { asProgram, setUp } from "./setup.mjs";
+import { runMain, setUp } from "./setup.mjs";
 
 const require = createRequire(import.meta.url);
 const { hashSources } = require("./sources-hash.cjs");
 const stamp = join(CHECKOUT, "dist/.sources");
 
-await asProgram(async () => {
+await runMain(async () => {
   await setUp("unit");
   const hash = hashSources();
   if (existsSync(stamp) && readFileSync(stamp, "utf8") === hash) {
@@ -31,9 +31,9 @@ await asProgram(async () => {
   console.log("build: compiled dist/");
 });
 
-/** The compiled modules read the scripts that run on the hosts from beside themselves. */
+/** Copies the host scripts into dist/, because the compiled modules load them relative to their own location. */
 function copyHostScripts() {
   const filter = (path) => statSync(path).isDirectory() || /\.(sh|awk|pl|py)$/.test(path);
-  for (const folder of ["cli", "core", "stacks"])
-    cpSync(join(CHECKOUT, folder), join(CHECKOUT, "dist", folder), { recursive: true, filter });
+  for (const directory of ["cli", "core", "stacks"])
+    cpSync(join(CHECKOUT, directory), join(CHECKOUT, "dist", directory), { recursive: true, filter });
 }

@@ -2,30 +2,30 @@
  * `npm run demo [-- --keep]`: sets up what the demo needs, builds the program, and runs test/lab/demo.ts. `npm run pictures`
  * runs test/lab/pictures.ts instead.
  *
- * In a fresh clone, you need no other command. A second run says what it reuses.
+ * In a fresh clone, you need no other command. Later runs reuse the cached downloads and builds.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { join } from "node:path";
-import { CHECKOUT, withPulumi } from "./setup/paths.mjs";
-import { asProgram, setUp } from "./setup.mjs";
-import { SetupStop } from "./setup/steps.mjs";
+import { CHECKOUT, addPulumiToEnv } from "./setup/paths.mjs";
+import { runMain, setUp } from "./setup.mjs";
+import { SetupError } from "./setup/steps.mjs";
 
-await asProgram(async () => {
+await runMain(async () => {
   const [program, args] =
     process.argv[2] === "pictures"
       ? ["pictures.ts", process.argv.slice(3)]
       : ["demo.ts", process.argv.slice(2)];
   const unknown = args.find((arg) => arg !== "--keep");
-  if (unknown !== undefined) throw new SetupStop(`found "${unknown}"; expected --keep, or nothing.`);
+  if (unknown !== undefined) throw new SetupError(`found "${unknown}"; expected --keep, or nothing.`);
   if (process.platform !== "linux" || process.getuid?.() !== 0) {
-    throw new SetupStop(
+    throw new SetupError(
       "the demo's hosts are namespaces of this machine: it needs Linux and root. Run it with sudo.",
     );
   }
   await setUp("lab");
-  const env = withPulumi();
+  const env = addPulumiToEnv();
   const build = spawnSync(process.execPath, [join(CHECKOUT, "scripts/build.mjs")], { stdio: "inherit", env });
-  if (build.status !== 0) throw new SetupStop("the build failed; see above.");
+  if (build.status !== 0) throw new SetupError("the build failed; see above.");
   const demo = ["--import", "tsx", join(CHECKOUT, "test/lab", program), ...args];
   const child = spawn(process.execPath, demo, { cwd: CHECKOUT, stdio: "inherit", env });
   process.exitCode = await new Promise((resolve) => child.on("close", (code) => resolve(code ?? 1)));

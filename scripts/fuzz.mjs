@@ -1,19 +1,19 @@
 /**
- * `npm run fuzz`: tests every reader with hostile input, 10 000 cases of each kind. It prints the seed that it uses.
+ * `npm run fuzz`: tests every parser with hostile input, 10 000 cases of each kind. It prints the seed that it uses.
  * `npm run fuzz -- 371` repeats the run with that seed.
  */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { CHECKOUT } from "./setup/paths.mjs";
-import { asProgram, setUp } from "./setup.mjs";
-import { SetupStop } from "./setup/steps.mjs";
+import { runMain, setUp } from "./setup.mjs";
+import { SetupError } from "./setup/steps.mjs";
 
 const CASES = "10000";
 
-await asProgram(async () => {
+await runMain(async () => {
   const [seed = String(Date.now() % 1_000_000), ...more] = process.argv.slice(2);
   if (!/^\d+$/.test(seed) || more.length > 0) {
-    throw new SetupStop(
+    throw new SetupError(
       `found "${[seed, ...more].join(" ")}"; expected a seed, which is a number, or nothing.`,
     );
   }

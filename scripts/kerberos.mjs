@@ -1,13 +1,13 @@
-/** Prints a folder with Debian's MIT KDC, for a lab with Kerberos. Nothing is installed or started. */
+/** Prints a directory with Debian's MIT KDC, for a lab with Kerberos. Nothing is installed or started. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { asProgram } from "./setup.mjs";
+import { runMain } from "./setup.mjs";
 import { unpackKerberos } from "./setup/debian.mjs";
-import { labPackagesDir } from "./setup/paths.mjs";
-import { makeFolder } from "./setup/steps.mjs";
+import { getLabPackagesDir } from "./setup/paths.mjs";
+import { createDirectoryAtomically } from "./setup/steps.mjs";
 
-await asProgram(async () => {
-  const home = join(labPackagesDir(), "kerberos");
-  if (!existsSync(home)) await makeFolder(home, unpackKerberos);
+await runMain(async () => {
+  const home = join(getLabPackagesDir(), "kerberos");
+  if (!existsSync(home)) await createDirectoryAtomically(home, unpackKerberos);
   console.log(home);
 });

@@ -1,10 +1,10 @@
-/** Prints a folder with Kafka and Curator in `lib/`, and kazoo in `python/`, for the tests that need them. */
+/** Prints a directory with Kafka and Curator in `lib/`, and kazoo in `python/`, for the tests that need them. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { asProgram } from "./setup.mjs";
-import { cacheDir } from "./setup/paths.mjs";
-import { makeFolder, run } from "./setup/steps.mjs";
-import { jarsOfArtifacts } from "./setup/zookeeper-jars.mjs";
+import { runMain } from "./setup.mjs";
+import { getCacheDir } from "./setup/paths.mjs";
+import { createDirectoryAtomically, runLogged } from "./setup/steps.mjs";
+import { fetchArtifactJars } from "./setup/zookeeper-jars.mjs";
 
 /** 3.9 is the last Kafka that works with ZooKeeper. */
 const ARTIFACTS = [
@@ -14,12 +14,12 @@ const ARTIFACTS = [
 ];
 const KAZOO = "kazoo==2.10.0";
 
-await asProgram(async () => {
-  const home = join(cacheDir(), "real-clients-1");
+await runMain(async () => {
+  const home = join(getCacheDir(), "real-clients-1");
   if (!existsSync(home))
-    await makeFolder(home, async (folder) => {
-      await jarsOfArtifacts(ARTIFACTS, folder, "Kafka and Curator");
-      await run("pip3", ["install", "--quiet", "--target", join(folder, "python"), KAZOO], {
+    await createDirectoryAtomically(home, async (directory) => {
+      await fetchArtifactJars(ARTIFACTS, directory, "Kafka and Curator");
+      await runLogged("pip3", ["install", "--quiet", "--target", join(directory, "python"), KAZOO], {
         title: "fetching kazoo",
       });
     });

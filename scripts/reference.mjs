@@ -2,9 +2,9 @@
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { CHECKOUT } from "./setup/paths.mjs";
-import { asProgram, setUp } from "./setup.mjs";
+import { runMain, setUp } from "./setup.mjs";
 
-await asProgram(async () => {
+await runMain(async () => {
   await setUp("unit");
   const tsx = join(CHECKOUT, "node_modules/tsx/dist/cli.mjs");
   const { status } = spawnSync(process.execPath, [tsx, join(CHECKOUT, "scripts/reference/main.ts")], {

@@ -1,6 +1,7 @@
 /**
- * A part of `npm version minor` (or `patch`, or `major`), which makes a release: npm refuses a checkout with changes, runs
- * `.ci/run --release`, raises the version, runs this, commits, tags, and packs. This refuses a release that CHANGELOG.md does not describe.
+ * Refuses a release that CHANGELOG.md does not describe. Called by `npm version minor` (or `patch`, or `major`), which
+ * checks for a clean checkout, runs `.ci/run --release`, raises the version, runs this script, and then commits, tags
+ * and packs.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

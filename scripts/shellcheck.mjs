@@ -1,15 +1,15 @@
 /** `npm run shellcheck`: checks the shell scripts of this repository, including those that run on the users' hosts. */
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
-import { asProgram, setUp } from "./setup.mjs";
-import { shellcheck } from "./setup/debian.mjs";
+import { runMain, setUp } from "./setup.mjs";
+import { ensureShellcheck } from "./setup/debian.mjs";
 import { CHECKOUT } from "./setup/paths.mjs";
-import { alone } from "./setup/steps.mjs";
+import { withSetupLock } from "./setup/steps.mjs";
 
-await asProgram(async () => {
+await runMain(async () => {
   await setUp("unit");
-  // The lab's set-up uses apt too.
-  const program = await alone("lab", shellcheck);
+  // The lab's setup uses apt too.
+  const program = await withSetupLock("lab", ensureShellcheck);
 
   process.chdir(CHECKOUT);
   const listed = execFileSync("git", ["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);

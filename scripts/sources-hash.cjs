@@ -9,9 +9,9 @@ const compiled = ["cli", "components", "core", "providers", "stacks"];
 /** @returns {string} hex SHA-256 over names and contents of the compiled sources */
 exports.hashSources = function hashSources() {
   const files = compiled
-    .flatMap((folder) =>
-      readdirSync(join(root, folder), { recursive: true })
-        .map((name) => join(folder, String(name)))
+    .flatMap((directory) =>
+      readdirSync(join(root, directory), { recursive: true })
+        .map((name) => join(directory, String(name)))
         .filter((name) => /\.(tsx?|sh|awk|pl|py)$/.test(name)),
     )
     .sort();

@@ -11,12 +11,12 @@
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { allJourneys, disksInMemory, findJourney } from "./journeys.mjs";
-import { asProgram, setUp, setUpLabOnly } from "./setup.mjs";
-import { CHECKOUT, withPulumi } from "./setup/paths.mjs";
-import { SetupStop } from "./setup/steps.mjs";
+import { listE2eFiles, getInMemoryDisksEnv, findE2eFile } from "./journeys.mjs";
+import { runMain, setUp, setUpLabOnly } from "./setup.mjs";
+import { CHECKOUT, addPulumiToEnv } from "./setup/paths.mjs";
+import { SetupError } from "./setup/steps.mjs";
 import { Ledger } from "./tiers/ledger.mjs";
-import { partsOf, partsOfProjects } from "./tiers/parts.mjs";
+import { listTierParts, listProjectParts } from "./tiers/parts.mjs";
 import { runParts } from "./tiers/schedule.mjs";
 
 const WITHOUT_LAB = {
@@ -31,19 +31,19 @@ const RESUME_OPTIONS = {
   "assume-unaffected": { type: "boolean" },
 };
 const KEEP_LOGS = "--keep-logs";
-/** CI cuts a run off after 90 minutes. Ending before that leaves time to say what was not done. */
+/** CI kills a job after 90 minutes. Stopping earlier leaves time to report which parts did not run. */
 const CI_MINUTES = 85;
 
-await asProgram(async () => {
+await runMain(async () => {
   const args = process.argv.slice(2);
-  const [projects, rest] = split(args, (arg) => arg in WITHOUT_LAB || ON_LABS.includes(arg));
+  const [projects, rest] = splitWhile(args, (arg) => arg in WITHOUT_LAB || ON_LABS.includes(arg));
   if (projects.length === 0) return runTier(args);
-  for (const name of projects.filter((one) => one in WITHOUT_LAB)) {
+  for (const name of projects.filter((project) => project in WITHOUT_LAB)) {
     await WITHOUT_LAB[name].prepare();
-    jest(...WITHOUT_LAB[name].options, ...rest, "--selectProjects", name);
+    runJest(...WITHOUT_LAB[name].options, ...rest, "--selectProjects", name);
   }
-  const onLabs = projects.filter((one) => ON_LABS.includes(one));
-  if (onLabs.length > 0) await runJourneys(onLabs, rest);
+  const onLabs = projects.filter((project) => ON_LABS.includes(project));
+  if (onLabs.length > 0) await runE2eTests(onLabs, rest);
 });
 
 async function runTier(args) {
@@ -51,8 +51,8 @@ async function runTier(args) {
   const tier = TIER_OPTIONS.find((name) => values[name]) ?? "test";
   const resumeOption = Object.keys(RESUME_OPTIONS).find((name) => values[name]);
   if (resumeOption && tier !== "release")
-    throw new SetupStop(`found --${resumeOption} without --release; only the release tier is resumed.`);
-  const parts = partsOf(tier);
+    throw new SetupError(`found --${resumeOption} without --release; only the release tier is resumed.`);
+  const parts = listTierParts(tier);
   const resume = {
     fresh: values.fresh,
     rerun: values.rerun?.flatMap((names) => names.split(",")),
@@ -77,49 +77,49 @@ function parseTierOptions(args) {
       ...ON_LABS,
       ...Object.keys(options).map((name) => `--${name}`),
     ];
-    throw new SetupStop(
+    throw new SetupError(
       `${error.message}; expected one of ${expected.join(", ")}. For one end-to-end test: npm run test:journeys -- NAME`,
     );
   }
 }
 
-async function runJourneys(projects, args) {
+async function runE2eTests(projects, args) {
   if (args.every((arg) => arg === KEEP_LOGS)) {
-    build();
-    if (!(await runParts(partsOfProjects(projects), { keepLogs: args.length > 0 }))) process.exitCode = 1;
+    buildPackage();
+    if (!(await runParts(listProjectParts(projects), { keepLogs: args.length > 0 }))) process.exitCode = 1;
     return;
   }
-  const [names, options] = split(args, (arg) => !arg.startsWith("-"));
-  const journeys =
+  const [names, options] = splitWhile(args, (arg) => !arg.startsWith("-"));
+  const e2eFiles =
     names.length > 0
-      ? names.map(findJourney)
-      : allJourneys().filter(({ project }) => projects.includes(project));
-  if (journeys.some(({ usesPulumi }) => usesPulumi)) {
+      ? names.map(findE2eFile)
+      : listE2eFiles().filter(({ project }) => projects.includes(project));
+  if (e2eFiles.some(({ usesPulumi }) => usesPulumi)) {
     await setUp("lab");
-    build();
+    buildPackage();
   } else {
     await setUpLabOnly();
   }
-  // A process for each file, so that what one leaves open is blamed on the right one.
-  for (const { file } of journeys) jest("--runInBand", "--verbose", "--runTestsByPath", file, ...options);
+  // Run each file in its own process, so that leaked handles are attributed to the right file.
+  for (const { file } of e2eFiles) runJest("--runInBand", "--verbose", "--runTestsByPath", file, ...options);
 }
 
-/** The items at the beginning that fit, and all others. */
-function split(items, fits) {
-  const end = items.findIndex((item) => !fits(item));
+/** Splits a list into the leading items that match and the remainder. */
+function splitWhile(items, matches) {
+  const end = items.findIndex((item) => !matches(item));
   return end < 0 ? [items, []] : [items.slice(0, end), items.slice(end)];
 }
 
-/** The Pulumi CLI runs the compiled program. */
-function build() {
-  if (node("scripts/build.mjs") !== 0) throw new SetupStop("the build failed; see above.");
+/** Builds dist/, because the Pulumi CLI runs the compiled program. */
+function buildPackage() {
+  if (runNode("scripts/build.mjs") !== 0) throw new SetupError("the build failed; see above.");
 }
 
-function jest(...args) {
-  if (node("node_modules/jest/bin/jest.js", ...args) !== 0) process.exitCode = 1;
+function runJest(...args) {
+  if (runNode("node_modules/jest/bin/jest.js", ...args) !== 0) process.exitCode = 1;
 }
 
-function node(program, ...args) {
-  const options = { cwd: CHECKOUT, stdio: "inherit", env: { ...withPulumi(), ...disksInMemory() } };
+function runNode(program, ...args) {
+  const options = { cwd: CHECKOUT, stdio: "inherit", env: { ...addPulumiToEnv(), ...getInMemoryDisksEnv() } };
   return spawnSync(process.execPath, [join(CHECKOUT, program), ...args], options).status ?? 1;
 }

@@ -1,13 +1,13 @@
 /**
- * `node scripts/tool.mjs NAME`: runs one of the checks that package.json names, after the part of set-up that it needs.
+ * `node scripts/tool.mjs NAME`: runs one of the checks that package.json names, after the part of setup that it needs.
  *
- * Set-up comes first because a fresh clone has no node_modules. If they are there, it takes no time.
+ * Setup comes first because a fresh clone has no node_modules. Once they are installed, that step is instant.
  */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { CHECKOUT } from "./setup/paths.mjs";
-import { asProgram, setUp } from "./setup.mjs";
-import { SetupStop } from "./setup/steps.mjs";
+import { runMain, setUp } from "./setup.mjs";
+import { SetupError } from "./setup/steps.mjs";
 
 const SOURCES = ["index.ts", "components", "providers", "cli", "scripts/reference", "stacks", "core", "test"];
 
@@ -25,11 +25,11 @@ const TOOLS = {
   "format:check": ["prettier/bin/prettier.cjs", "--check", "--log-level=warn", "."],
 };
 
-await asProgram(async () => {
+await runMain(async () => {
   const [name, ...more] = process.argv.slice(2);
   const tool = TOOLS[name];
   if (!tool)
-    throw new SetupStop(`found "${name}"; expected the name of a check: ${Object.keys(TOOLS).join(", ")}.`);
+    throw new SetupError(`found "${name}"; expected the name of a check: ${Object.keys(TOOLS).join(", ")}.`);
   await setUp("unit");
   const [program, ...args] = tool;
   const { status } = spawnSync(

@@ -1,11 +1,14 @@
-/** Sets the clock of this process: what `Date` says, but not what measures time. `jest.useRealTimers()` resets it. */
+/**
+ * Skews this process's wall clock (`Date`) without affecting timers or monotonic clocks. `jest.useRealTimers()` resets
+ * it.
+ */
 
-/** @param offsetMs from the true time; the clock goes on from there */
+/** @param offsetMs difference from the real time; the clock keeps running with this offset */
 export function setOperatorClock(offsetMs: number): void {
   jest.useFakeTimers({
     now: performance.timeOrigin + performance.now() + offsetMs,
     advanceTimers: true,
-    // All but `Date`.
+    // Leave everything except `Date` real.
     doNotFake: [
       "hrtime",
       "performance",

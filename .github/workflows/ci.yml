@@ -1,4 +1,4 @@
-# What is tested is in scripts/tiers/parts.mjs, so that it is the same on your machine.
+# The list of checks is in scripts/tiers/parts.mjs, so that CI runs the same checks as a local `.ci/run`.
 name: CI
 
 on:
@@ -21,7 +21,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      # For the native ZooKeeper client of the tests.
+      # cmake builds the native ZooKeeper client that the tests use.
       - run: apt-get update && apt-get install -y --no-install-recommends cmake
       - run: git config --global --add safe.directory '*'
       - run: .ci/run

@@ -1,4 +1,4 @@
-# The release tier, every night.
+# Runs the release tier (all tests) every night.
 name: Nightly
 
 on:
@@ -21,12 +21,12 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      # For the example in Go, and for actionlint.
+      # Go builds the Go example and actionlint.
       - uses: actions/setup-go@v5
         with:
           go-version: stable
           cache: false
-      # For the native ZooKeeper client of the tests.
+      # cmake builds the native ZooKeeper client that the tests use.
       - run: apt-get update && apt-get install -y --no-install-recommends cmake
       - run: git config --global --add safe.directory '*'
       - run: .ci/run --release

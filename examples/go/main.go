@@ -12,7 +12,7 @@ func main() {
 		stack := config.New(ctx, "")
 		var target zookeeper.Ensemble
 		stack.RequireObject("target", &target)
-		// Each of these may have several types, which Go cannot say.
+		// These arguments have union types, which Go cannot express.
 		var source, consumers map[string]interface{}
 		stack.RequireObject("source", &source)
 		stack.RequireObject("consumers", &consumers)

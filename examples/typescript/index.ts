@@ -1,5 +1,5 @@
 /**
- * Moves ZooKeeper to new hosts, with the ClickHouse that uses it. Copy this folder, write your own addresses here, and then:
+ * Moves ZooKeeper to new hosts, with the ClickHouse that uses it. Copy this directory, write your own addresses here, and then:
  *
  *     npm install ../pulumi-zookeeper-*.tgz                            # `npm pack` makes it, in a clone
  *     pulumi stack init dev

@@ -13,7 +13,7 @@ export interface Definition {
   readonly file: string;
 }
 
-/** One for each place that writes a code, sorted by code. */
+/** Returns an entry for each place in the sources that defines an error code, sorted by code. */
 export function findCodes(): Definition[] {
   return PRODUCT.flatMap((folder) =>
     readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" }).map((name) => join(folder, name)),
@@ -24,8 +24,8 @@ export function findCodes(): Definition[] {
 }
 
 /**
- * The literals that are the property `code`, the first argument of `defineProblem` or of an error's constructor, or a
- * part of a constant whose type names `ErrorCode`.
+ * Returns the string literals that are the property `code`, the first argument of `defineProblem` or of an error's
+ * constructor, or a part of a constant whose type names `ErrorCode`.
  */
 export function codesIn(source: string): string[] {
   const codes: string[] = [];

@@ -15,7 +15,7 @@ export type Shape =
   | { readonly kind: "truth"; readonly only?: false }
   | { readonly kind: "list"; readonly of: Shape }
   | { readonly kind: "map"; readonly of: Shape }
-  /** A map by name. In TypeScript it may also be a list. */
+  /** A map keyed by name. TypeScript programs may pass a list instead. */
   | { readonly kind: "named"; readonly of: Shape }
   | { readonly kind: "choice"; readonly of: readonly Shape[] }
   | { readonly kind: "object"; readonly name: string };
@@ -28,7 +28,7 @@ export interface Field {
   readonly example?: string;
   readonly isSecret: boolean;
   readonly isRequired: boolean;
-  /** The default. Undefined if there is none, or if the fields inside have their own. */
+  /** The default value. Undefined if the field has no default, or if only its nested fields have defaults. */
   readonly standard?: string | number | boolean;
 }
 
@@ -39,7 +39,8 @@ export interface ObjectType {
 }
 
 /**
- * Names of types. Any other type is named after the title of its schema, or after the place where it is first used:
+ * Explicit names for the main types. Any other type is named after the title of its schema, or after the place where it
+ * is first used:
  * `EnsembleDistribution`.
  */
 const NAMES: readonly (readonly [unknown, string])[] = [
@@ -59,7 +60,7 @@ const NAMES: readonly (readonly [unknown, string])[] = [
 /** All types in the arguments of the resources, by name. A type comes after the types that it contains. */
 export class Model {
   readonly types = new Map<string, ObjectType>();
-  /** Names by the fields of a schema, because a wrapper copies the schema but not its fields. */
+  /** Type names keyed by a schema's `shape` object, because Zod's wrappers copy the schema but share its shape. */
   private readonly names = new Map<unknown, string>();
 
   constructor() {
@@ -73,7 +74,7 @@ export class Model {
     return found;
   }
 
-  /** @param name of the type, if the schema is an object that has no name yet */
+  /** @param name the type name to assign if the schema is an object that has no name yet */
   shapeOf(schema: unknown, name: string): Shape {
     if (schema instanceof z.ZodDefault || schema instanceof z.ZodOptional || schema instanceof z.ZodPrefault)
       return this.shapeOf(schema.unwrap(), name);
@@ -97,7 +98,7 @@ export class Model {
     throw new Error(`${name}: no way to describe ${schema?.constructor.name}`);
   }
 
-  /** An option is named after its kind: `MigrationStrategyTree`. */
+  /** Names a union member after its `kind`, as in `MigrationStrategyTree`. */
   private optionOf(schema: unknown, name: string): Shape {
     const kind = schema instanceof z.ZodObject ? (schema.shape["kind"] as unknown) : undefined;
     const [word] = kind instanceof z.ZodLiteral ? kind.values : [""];
@@ -142,7 +143,7 @@ function objectIn(schema: unknown): z.ZodObject {
   throw new Error("there is no object in this schema");
 }
 
-/** Joins all fixed words of a choice into one text type. */
+/** Merges all string literals of a union into a single enum-like text shape. */
 function choiceOf(options: readonly Shape[]): Shape {
   const words = options.flatMap((one) => (one.kind === "text" && one.words) || []);
   const others = options.filter((one) => one.kind !== "text" || !one.words);
@@ -150,7 +151,7 @@ function choiceOf(options: readonly Shape[]): Shape {
   return all.length === 1 && all[0] ? all[0] : { kind: "choice", of: all };
 }
 
-/** Leaves out lists and maps: they are empty by default, as the reader expects. */
+/** Omits the defaults of lists and maps, which are always empty. */
 function standardOf(schema: unknown): Field["standard"] {
   if (!(schema instanceof z.ZodDefault)) return undefined;
   const value: unknown = schema.def.defaultValue;

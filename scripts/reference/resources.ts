@@ -13,7 +13,7 @@ export interface Resource {
 export interface Output {
   readonly text: string;
   readonly shape: Shape;
-  /** Whether it is missing until there is a value. */
+  /** Whether the output is absent until a run has produced a value. */
   readonly isOptional?: boolean;
 }
 

@@ -1,8 +1,11 @@
-/** Sentences for editors and for the reference page. */
+/** Formats an argument's description for editor tooltips and the reference page. */
 import type { Field } from "./model";
 import { capital } from "./model";
 
-/** `The port that clients dial.` The first word keeps its case if it is one of the words that the argument allows. */
+/**
+ * Returns a sentence such as `The port that clients dial.` The first word is not capitalized if it is one of the
+ * argument's allowed values.
+ */
 export function formatField({ text, example, shape, isSecret }: Field): string {
   const parts = shape.kind === "choice" ? shape.of : [shape];
   const words = parts.flatMap((part) => (part.kind === "text" && part.words) || []);

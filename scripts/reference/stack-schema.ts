@@ -1,11 +1,11 @@
-/** `docs/stack.schema.json`: with it, an editor completes and checks `Pulumi.*.yaml`. */
+/** `docs/stack.schema.json`: the JSON Schema with which an editor completes and validates `Pulumi.*.yaml`. */
 import { stackSchema } from "../../stacks/configuration";
 import type { Field, Model, Shape } from "./model";
 import { formatField } from "./say";
 
 type Json = Readonly<Record<string, unknown>>;
 
-/** As `pulumi config set --secret` writes it. */
+/** The form in which `pulumi config set --secret` stores a value. */
 const ENCRYPTED = { type: "object", properties: { secure: { type: "string" } }, required: ["secure"] };
 
 export function stackSchemaOf(model: Model): Json {
@@ -22,7 +22,7 @@ export function stackSchemaOf(model: Model): Json {
       config: {
         type: "object",
         properties: Object.fromEntries(properties),
-        // Keys of other programs and of Pulumi itself.
+        // Allow configuration keys of other programs and of Pulumi itself.
         patternProperties: { "^(?!pulumi-zookeeper:)": {} },
         additionalProperties: false,
       },

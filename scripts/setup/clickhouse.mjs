@@ -1,6 +1,6 @@
 /**
- * The lab's ClickHouse servers. Set-up makes the default version. The first lab that needs another one makes that. By
- * hand: `node scripts/setup/clickhouse.mjs VERSION…`.
+ * Prepares the lab's ClickHouse servers. Setup fetches the default version, and other versions are fetched when a lab
+ * first needs them. To fetch them by hand: `node scripts/setup/clickhouse.mjs VERSION…`.
  *
  * 25.8 and 24.8 come from `chdb`, ClickHouse's own package for Python, because many machines reach a package index but
  * not the vendor's site. Its shared object holds the whole program and exports `main`, so it only needs a launcher. It
@@ -14,7 +14,7 @@ import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { unpackClickHouse } from "./debian.mjs";
 import * as paths from "./paths.mjs";
-import { alone, makeFolder, run, SetupStop } from "./steps.mjs";
+import { withSetupLock, createDirectoryAtomically, runLogged, SetupError } from "./steps.mjs";
 
 /** The release of chdb for each version, with the SHA-256 of its wheels. Later releases no longer hold the server. */
 const CHDB = {
@@ -30,75 +30,82 @@ const CHDB = {
   },
 };
 const PLATFORMS = { x64: "manylinux2014_x86_64", arm64: "manylinux2014_aarch64" };
-const OR_OFFICIAL = `Or name an official clickhouse program in ${paths.OWN_CLICKHOUSE}.`;
+const OFFICIAL_BUILD_HINT = `Or name an official clickhouse program in ${paths.CLICKHOUSE_OVERRIDE_VARIABLE}.`;
 
-/** @returns {Promise<string>} the line of set-up */
-export async function clickhouseServer(version = paths.CLICKHOUSE_VERSION) {
-  const official = paths.officialClickHouse(version);
+/** @returns {Promise<string>} the summary line that setup prints */
+export async function ensureClickHouse(version = paths.CLICKHOUSE_VERSION) {
+  const official = paths.getClickHouseOverride(version);
   if (official !== undefined && !(paths.isExecutable(official) && statSync(official).isFile())) {
-    throw new SetupStop(
-      `${paths.OWN_CLICKHOUSE}: found "${official}"; expected the path of a clickhouse program. Correct it, or unset it.`,
+    throw new SetupError(
+      `${paths.CLICKHOUSE_OVERRIDE_VARIABLE}: found "${official}"; expected the path of a clickhouse program. Correct it, or unset it.`,
     );
   }
-  const folder = paths.clickhouseDir(version);
+  const directory = paths.getClickHouseDir(version);
   const name = official ?? `ClickHouse ${version}`;
-  if (existsSync(folder)) return `reused: ${name}`;
+  if (existsSync(directory)) return `reused: ${name}`;
   if (version === "18.16") {
-    await makeFolder(folder, unpackClickHouse);
+    await createDirectoryAtomically(directory, unpackClickHouse);
     return `unpacked Debian's ${name}`;
   }
   let found = "";
-  await makeFolder(folder, async (temporary) => {
+  await createDirectoryAtomically(directory, async (temporary) => {
     if (official === undefined) await buildFromChdb(temporary, version);
     else copyFileSync(official, join(temporary, "clickhouse"));
-    found = versionOfServer(temporary, name);
-    // The servers run as their own user.
+    found = readServerVersion(temporary, name);
+    // Make the files world-readable, because the servers run as the clickhouse user.
     execFileSync("chmod", ["-R", "a+rX", temporary]);
   });
   return `ClickHouse ${found}, from ${official ?? `chdb ${CHDB[version].release}`}`;
 }
 
-async function buildFromChdb(folder, version) {
+async function buildFromChdb(directory, version) {
   if (!Object.hasOwn(CHDB, version))
-    throw new SetupStop(`found ClickHouse "${version}"; expected ${Object.keys(CHDB).join(", ")} or 18.16.`);
+    throw new SetupError(`found ClickHouse "${version}"; expected ${Object.keys(CHDB).join(", ")} or 18.16.`);
   if (!Object.hasOwn(PLATFORMS, process.arch))
-    throw new SetupStop(`chdb is made for x86_64 and aarch64, and this is ${process.arch}. ${OR_OFFICIAL}`);
-  const work = join(folder, ".work");
+    throw new SetupError(
+      `chdb is made for x86_64 and aarch64, and this is ${process.arch}. ${OFFICIAL_BUILD_HINT}`,
+    );
+  const work = join(directory, ".work");
   mkdirSync(work);
   console.log(`  …              ClickHouse ${version}: downloading 0.2 GB, which unpack to 0.9 GB`);
   const wheel = await downloadWheel(work, CHDB[version]);
-  await run("unzip", ["-q", wheel, "*.so", "-x", "*_chdb_3.*", "-d", folder], {
+  await runLogged("unzip", ["-q", wheel, "*.so", "-x", "*_chdb_3.*", "-d", directory], {
     title: `unpacking ClickHouse ${version}`,
-    remedy: `It needs 1.1 GB in ${paths.cacheDir()}.`,
+    remedy: `It needs 1.1 GB in ${paths.getCacheDir()}.`,
   });
-  await linkLauncher(folder, work);
+  await linkLauncher(directory, work);
   rmSync(work, { recursive: true });
 }
 
-/** pip asks the index that this machine is configured for, and refuses a file with another checksum. */
+/** Downloads through pip, which uses this machine's configured package index and verifies the pinned checksum. */
 async function downloadWheel(work, chdb) {
   const pinned = join(work, "requirements.txt");
   writeFileSync(pinned, `chdb==${chdb.release} --hash=sha256:${chdb[process.arch]}\n`);
-  // No Python runs it, so the wheel need not fit the Python of this machine.
-  const which = ["--only-binary=:all:", "--python-version=3.11", `--platform=${PLATFORMS[process.arch]}`];
-  const how = ["--no-deps", "--no-cache-dir", "--require-hashes", "--requirement", pinned];
-  await run("pip3", ["download", ...which, ...how, "--dest", work], {
+  // The wheel is never imported by Python, so it need not match this machine's Python version.
+  const platformOptions = [
+    "--only-binary=:all:",
+    "--python-version=3.11",
+    `--platform=${PLATFORMS[process.arch]}`,
+  ];
+  const installOptions = ["--no-deps", "--no-cache-dir", "--require-hashes", "--requirement", pinned];
+  await runLogged("pip3", ["download", ...platformOptions, ...installOptions, "--dest", work], {
     title: `downloading chdb ${chdb.release}`,
-    remedy: `It needs an index of Python packages that answers: see pip3 config list. ${OR_OFFICIAL}`,
+    remedy: `It needs an index of Python packages that answers: see pip3 config list. ${OFFICIAL_BUILD_HINT}`,
   });
   return join(work, readdirSync(work).find((name) => name.endsWith(".whl")) ?? "");
 }
 
 /**
- * The launcher has no code. It defines the symbols of Python that the objects refer to, and that a server never uses.
- * `-nodefaultlibs` keeps libgcc_s out: with its unwinder, a thread of 25.8 crashes at its first exception.
+ * Links an executable around chdb's shared object. It only adds dummy definitions of the Python symbols that the object
+ * references but a server never uses. `-nodefaultlibs` keeps libgcc_s out: with its unwinder, a thread of 25.8 crashes
+ * at its first exception.
  */
-async function linkLauncher(folder, work) {
-  const objects = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) =>
+async function linkLauncher(directory, work) {
+  const objects = readdirSync(directory, { recursive: true, encoding: "utf8" }).filter((name) =>
     name.endsWith(".so"),
   );
   const wanted = execFileSync("nm", ["--dynamic", "--undefined-only", ...objects], {
-    cwd: folder,
+    cwd: directory,
     encoding: "utf8",
   });
   const symbols = new Set(wanted.match(/(?<= )_?Py\w+/g));
@@ -107,36 +114,36 @@ async function linkLauncher(folder, work) {
   const program = objects.map((path) => basename(path)).find((name) => name.startsWith("_chdb"));
   const libraries = ["-nodefaultlibs", "-Lchdb", `-l:${program}`, "-lc"];
   const linker = "-Wl,--allow-shlib-undefined,-rpath,$ORIGIN/chdb";
-  await run("cc", ["-o", "clickhouse", source, "-rdynamic", ...libraries, linker], {
-    cwd: folder,
+  await runLogged("cc", ["-o", "clickhouse", source, "-rdynamic", ...libraries, linker], {
+    cwd: directory,
     title: "linking ClickHouse",
-    remedy: `It needs a C compiler with the files of the C library: Debian's build-essential. ${OR_OFFICIAL}`,
+    remedy: `It needs a C compiler with the files of the C library: Debian's build-essential. ${OFFICIAL_BUILD_HINT}`,
   });
 }
 
-function versionOfServer(folder, name) {
-  let said;
+function readServerVersion(directory, name) {
+  let output;
   try {
-    said = execFileSync(join(folder, "clickhouse"), ["server", "--version"], {
+    output = execFileSync(join(directory, "clickhouse"), ["server", "--version"], {
       encoding: "utf8",
       stdio: "pipe",
     });
   } catch (error) {
-    said = String(error.stderr || error.message);
+    output = String(error.stderr || error.message);
   }
-  const version = /^ClickHouse server version (\d+(?:\.\d+)+)/m.exec(said)?.[1];
+  const version = /^ClickHouse server version (\d+(?:\.\d+)+)/m.exec(output)?.[1];
   if (version !== undefined) return version;
-  throw new SetupStop(
-    `${name}: "server --version" says "${said.trim().slice(0, 200)}"; expected its version.`,
+  throw new SetupError(
+    `${name}: "server --version" says "${output.trim().slice(0, 200)}"; expected its version.`,
   );
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   try {
     for (const version of process.argv.slice(2))
-      console.log(await alone("lab", () => clickhouseServer(version)));
+      console.log(await withSetupLock("lab", () => ensureClickHouse(version)));
   } catch (error) {
-    console.error(error instanceof SetupStop ? error.message : error);
+    console.error(error instanceof SetupError ? error.message : error);
     process.exitCode = 1;
   }
 }

@@ -2,85 +2,88 @@
  * Installs node_modules as in package-lock.json, with the native `zookeeper` client built for this Node. A copy is kept
  * outside the checkout, so that the next fresh clone has them within seconds.
  *
- * The last thing that npm does is to write a record of what it installed. We compare that record with the lock file.
- * This shows both an interrupted install and a changed lock file, and we need no stamp of our own, which could be
- * wrong.
+ * npm writes node_modules/.package-lock.json as its last action. Comparing that file with the lock file detects both an
+ * interrupted install and a changed lock file, without a separate stamp that could go stale.
  */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { cacheDir, CHECKOUT } from "./paths.mjs";
-import { makeFolder, run, SetupStop } from "./steps.mjs";
+import { getCacheDir, CHECKOUT } from "./paths.mjs";
+import { createDirectoryAtomically, runLogged, SetupError } from "./steps.mjs";
 
 const MODULES = join(CHECKOUT, "node_modules");
 const LOCK_FILE = join(CHECKOUT, "package-lock.json");
 
-export async function nodeModules() {
-  if (isAsLocked()) return "reused: node_modules, as package-lock.json has it";
-  const kept = keptFolder();
-  if (existsSync(kept)) {
+export async function ensureNodeModules() {
+  if (isInstalledAsLocked()) return "reused: node_modules, as package-lock.json has it";
+  const cached = getCachedModulesDir();
+  if (existsSync(cached)) {
     rmSync(MODULES, { recursive: true, force: true });
-    await copyFolder(kept, MODULES);
+    await copyDirectory(cached, MODULES);
     return "copied from an earlier clone, as package-lock.json has it";
   }
-  await run("npm", ["ci", "--no-audit", "--no-fund"], {
+  await runLogged("npm", ["ci", "--no-audit", "--no-fund"], {
     title: "npm ci",
     cwd: CHECKOUT,
-    env: npmEnvironment(),
+    env: buildNpmEnvironment(),
     remedy: "It needs the npm registry and, for the zookeeper client, a C compiler, make, cmake and python3.",
   });
-  removeKept();
-  await copyFolder(MODULES, kept);
+  removeCachedModules();
+  await copyDirectory(MODULES, cached);
   return "installed by npm ci";
 }
 
-/** The copy for this lock file and this Node. */
-function keptFolder() {
+/** Returns the path of the cached node_modules for the current lock file, Node version and platform. */
+function getCachedModulesDir() {
   const { version, platform, arch } = process;
-  const made = [readFileSync(LOCK_FILE, "utf8"), version, platform, arch].join("\n");
-  return join(cacheDir(), `${KEPT}${createHash("sha256").update(made).digest("hex").slice(0, 12)}`);
-}
-
-const KEPT = "node_modules-";
-
-function removeKept() {
-  for (const name of readdirSync(cacheDir()).filter((one) => one.startsWith(KEPT)))
-    rmSync(join(cacheDir(), name), { recursive: true });
-}
-
-/** `cp` is ten times as fast as Node, and leaves the relative links in `.bin` as they are. */
-function copyFolder(from, to) {
-  return makeFolder(to, async (folder) => {
-    execFileSync("cp", ["-a", `${from}/.`, folder]);
-  });
-}
-
-export async function nativeClient() {
-  if (loads()) return "reused: zookeeper, the native client, loads";
-  await run("npm", ["rebuild", "zookeeper"], {
-    title: "npm rebuild zookeeper",
-    cwd: CHECKOUT,
-    env: npmEnvironment(),
-    remedy: "It needs a C compiler, make, cmake and python3: apt-get install build-essential cmake python3",
-  });
-  if (!loads())
-    throw new SetupStop("zookeeper, the native client, was built but does not load in this Node.");
-  return "built zookeeper, the native client, for this Node";
-}
-
-function isAsLocked() {
-  const installed = join(MODULES, ".package-lock.json");
-  if (!existsSync(installed)) return false;
-  const has = JSON.parse(readFileSync(installed, "utf8")).packages;
-  const wants = JSON.parse(readFileSync(LOCK_FILE, "utf8")).packages;
-  return Object.entries(wants).every(
-    ([place, entry]) => place === "" || entry.optional || entry.link || has[place]?.version === entry.version,
+  const cacheKey = [readFileSync(LOCK_FILE, "utf8"), version, platform, arch].join("\n");
+  return join(
+    getCacheDir(),
+    `${CACHED_MODULES_PREFIX}${createHash("sha256").update(cacheKey).digest("hex").slice(0, 12)}`,
   );
 }
 
-/** Tries it in a separate process, because a native module that does not fit may crash the process. */
-function loads() {
+const CACHED_MODULES_PREFIX = "node_modules-";
+
+function removeCachedModules() {
+  for (const name of readdirSync(getCacheDir()).filter((entry) => entry.startsWith(CACHED_MODULES_PREFIX)))
+    rmSync(join(getCacheDir(), name), { recursive: true });
+}
+
+/** `cp` is ten times as fast as Node, and leaves the relative links in `.bin` as they are. */
+function copyDirectory(from, to) {
+  return createDirectoryAtomically(to, async (directory) => {
+    execFileSync("cp", ["-a", `${from}/.`, directory]);
+  });
+}
+
+export async function ensureNativeClient() {
+  if (canLoadNativeClient()) return "reused: zookeeper, the native client, loads";
+  await runLogged("npm", ["rebuild", "zookeeper"], {
+    title: "npm rebuild zookeeper",
+    cwd: CHECKOUT,
+    env: buildNpmEnvironment(),
+    remedy: "It needs a C compiler, make, cmake and python3: apt-get install build-essential cmake python3",
+  });
+  if (!canLoadNativeClient())
+    throw new SetupError("zookeeper, the native client, was built but does not load in this Node.");
+  return "built zookeeper, the native client, for this Node";
+}
+
+function isInstalledAsLocked() {
+  const installed = join(MODULES, ".package-lock.json");
+  if (!existsSync(installed)) return false;
+  const installedPackages = JSON.parse(readFileSync(installed, "utf8")).packages;
+  const lockedPackages = JSON.parse(readFileSync(LOCK_FILE, "utf8")).packages;
+  return Object.entries(lockedPackages).every(
+    ([place, entry]) =>
+      place === "" || entry.optional || entry.link || installedPackages[place]?.version === entry.version,
+  );
+}
+
+/** Loads the client in a child process, because an incompatible native module can crash the process that loads it. */
+function canLoadNativeClient() {
   try {
     execFileSync(process.execPath, ["-e", "require('zookeeper')"], { cwd: CHECKOUT, stdio: "ignore" });
     return true;
@@ -90,7 +93,7 @@ function loads() {
 }
 
 /** If Node's headers are next to Node itself, npm does not have to download them for compiling. */
-function npmEnvironment() {
+function buildNpmEnvironment() {
   const prefix = resolve(process.execPath, "../..");
   const hasHeaders = existsSync(join(prefix, "include/node/node.h"));
   return hasHeaders ? { ...process.env, npm_config_nodedir: prefix } : process.env;

@@ -1,8 +1,8 @@
 /**
- * Where set-up keeps what it made, for set-up itself and for everything that uses it.
+ * The locations of everything that setup downloads and builds.
  *
- * All of it is outside the checkout, so that a fresh clone on the same machine is ready in a second. Each part has its
- * version in its name, so that a newer checkout never uses what an older one built.
+ * The cache is outside the checkout, so that a fresh clone on the same machine is ready in a second. Each directory has
+ * a version in its name, so that a newer checkout never uses an outdated build.
  */
 import { createHash } from "node:crypto";
 import { accessSync, constants, existsSync, readFileSync, statSync } from "node:fs";
@@ -13,96 +13,104 @@ import { fileURLToPath } from "node:url";
 export const CHECKOUT = resolve(dirname(fileURLToPath(import.meta.url)), "../..");
 
 /**
- * What set-up builds where it cannot download the vendor's build. Newer releases take 100 s more to compile on two
- * cores, because of a command that nothing here uses.
+ * The Pulumi version that setup compiles if it cannot download an official build. Newer releases take 100 s more to
+ * compile on two cores, because of a command that nothing here uses.
  */
 export const PULUMI_VERSION = "3.206.0";
-/** It must fit the CLI's packages. */
+/** Must be compatible with the Go modules of PULUMI_VERSION. */
 export const YAML_HOST_VERSION = "1.25.0";
-/** The last release of the hosts for Node and Python that every module proxy still has. */
+/** The last release of the Node and Python language hosts that every module proxy still has. */
 export const LANGUAGE_HOST_VERSION = "3.68.0";
 /** The lab's default versions. */
 export const SOURCE_ZOOKEEPER = "3.4.14";
 export const TARGET_ZOOKEEPER = "3.7.1";
 export const CLICKHOUSE_VERSION = "25.8";
 /** The variable in which the user may name an official `clickhouse` program. */
-export const OWN_CLICKHOUSE = "PULUMI_ZOOKEEPER_CLICKHOUSE";
+export const CLICKHOUSE_OVERRIDE_VARIABLE = "PULUMI_ZOOKEEPER_CLICKHOUSE";
 
 /** `$XDG_CACHE_HOME/pulumi-zookeeper`, by default `~/.cache/pulumi-zookeeper`. */
-export function cacheDir() {
+export function getCacheDir() {
   return join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "pulumi-zookeeper");
 }
 
 /** The Pulumi CLI, its language host for Node and its dynamic-provider plugin, built from Go modules. */
-export const builtPulumiDir = () => join(cacheDir(), `pulumi-${PULUMI_VERSION}-1`);
-/** Which Pulumi set-up chose: `{ bin, origin, version }`. */
-export const pulumiChoiceFile = () => join(cacheDir(), "pulumi.json");
+export const getBuiltPulumiDir = () => join(getCacheDir(), `pulumi-${PULUMI_VERSION}-1`);
+/** The file that records which Pulumi CLI setup selected, as `{ bin, origin, version }`. */
+export const getPulumiChoiceFile = () => join(getCacheDir(), "pulumi.json");
 /**
  * Debian's packages, unpacked and not installed. `base`, `clickhouse` and `clock` are layers of a lab host's disk. The
- * tests run `monitoring` directly from this folder.
+ * tests run `monitoring` directly from this directory.
  */
-export const labPackagesDir = () => join(cacheDir(), "lab-packages-1");
-export const zookeeperDir = () => join(cacheDir(), "zookeeper-5");
-/** The scripts of Debian's package, for every version. */
-export const zookeeperScriptsDir = () => join(zookeeperDir(), "scripts");
+export const getLabPackagesDir = () => join(getCacheDir(), "lab-packages-1");
+export const getZooKeeperDir = () => join(getCacheDir(), "zookeeper-5");
+/** The unpacked Debian `zookeeper` package, whose shell scripts are used for every ZooKeeper version. */
+export const getZooKeeperScriptsDir = () => join(getZooKeeperDir(), "scripts");
 /**
- * A ZooKeeper for one side of the lab. For the source it is a folder, for the target a tarball with its `.sha512` next
- * to it. `home` is its path on the hosts. The archive of its classes is valid only for that path.
+ * Returns the paths of the source's or target's ZooKeeper. For the source `release` is a directory, for the target a
+ * tarball with its `.sha512` next to it. `home` is its path on the hosts. The archive of its classes is valid only for
+ * that path.
  * @param {{ side: "source" | "target", version: string }} which
  */
-export function zookeeperRelease({ side, version }) {
-  const folder = join(zookeeperDir(), `${side}-${version}`);
-  const classes = join(folder, "classes.jsa");
+export function getZooKeeperReleasePaths({ side, version }) {
+  const directory = join(getZooKeeperDir(), `${side}-${version}`);
+  const classes = join(directory, "classes.jsa");
   if (side === "source") {
     const home = `/opt/zookeeper-${version}`;
-    return { version, folder, classes, home, release: join(folder, basename(home)) };
+    return { version, folder: directory, classes, home, release: join(directory, basename(home)) };
   }
   const home = `/opt/zookeeper/apache-zookeeper-${version}-bin`;
-  return { version, folder, classes, home, release: join(folder, `${basename(home)}.tar.gz`) };
+  return { version, folder: directory, classes, home, release: join(directory, `${basename(home)}.tar.gz`) };
 }
-/** The program that the user has named. It takes the place of the default version, whichever version it is. */
-export const officialClickHouse = (version) =>
-  (version === CLICKHOUSE_VERSION && process.env[OWN_CLICKHOUSE]) || undefined;
-/** For 18.16, a layer of a host's disk. For the others, the folder of the program `clickhouse`. */
-export function clickhouseDir(version) {
-  if (version === "18.16") return join(labPackagesDir(), "clickhouse");
-  const official = officialClickHouse(version);
-  if (official === undefined) return join(cacheDir(), `clickhouse-${version}-1`);
+/**
+ * Returns the `clickhouse` binary from the environment, if set. It replaces only the default version, whatever its own
+ * version is.
+ */
+export const getClickHouseOverride = (version) =>
+  (version === CLICKHOUSE_VERSION && process.env[CLICKHOUSE_OVERRIDE_VARIABLE]) || undefined;
+/** Returns the overlay layer for 18.16, and the directory of the `clickhouse` binary for other versions. */
+export function getClickHouseDir(version) {
+  if (version === "18.16") return join(getLabPackagesDir(), "clickhouse");
+  const official = getClickHouseOverride(version);
+  if (official === undefined) return join(getCacheDir(), `clickhouse-${version}-1`);
   const file = statSync(official, { throwIfNoEntry: false });
   const identity = createHash("sha256").update(`${file?.ino} ${file?.size} ${file?.mtimeMs}`);
-  return join(cacheDir(), `clickhouse-official-${identity.digest("hex").slice(0, 12)}`);
+  return join(getCacheDir(), `clickhouse-official-${identity.digest("hex").slice(0, 12)}`);
 }
-export const logDir = () => join(cacheDir(), "logs");
+export const getLogDir = () => join(getCacheDir(), "logs");
 
 /** The CLI, and the program that it needs for TypeScript. */
 export const PULUMI_PROGRAMS = ["pulumi", "pulumi-language-nodejs"];
 
 /**
- * Folder of the `pulumi` executable; undefined until set-up has run. It must lead PATH, because the plugins are in it.
+ * Directory of the `pulumi` executable; undefined until setup has run. The directory must come first on PATH, because it
+ * also holds the plugins.
  */
-export function pulumiBinDir() {
-  if (!existsSync(pulumiChoiceFile())) return undefined;
-  const { bin } = JSON.parse(readFileSync(pulumiChoiceFile(), "utf8"));
+export function findPulumiBinDir() {
+  if (!existsSync(getPulumiChoiceFile())) return undefined;
+  const { bin } = JSON.parse(readFileSync(getPulumiChoiceFile(), "utf8"));
   return PULUMI_PROGRAMS.every((name) => isExecutable(join(bin, name))) ? bin : undefined;
 }
 
 /**
- * Everything above as data, for code that cannot import an ES module: `node scripts/setup/paths.mjs [SOURCE TARGET]`.
+ * Collects the paths as JSON-compatible data, for code that cannot import an ES module: `node scripts/setup/paths.mjs
+ * [SOURCE TARGET]`.
  */
-export function allPaths(sourceVersion, targetVersion) {
+export function collectPaths(sourceVersion, targetVersion) {
   return {
-    cache: cacheDir(),
-    pulumiBin: pulumiBinDir() ?? null,
-    labPackages: labPackagesDir(),
-    clickhouse: Object.fromEntries(["25.8", "24.8", "18.16"].map((one) => [one, clickhouseDir(one)])),
-    source: zookeeperRelease({ side: "source", version: sourceVersion || SOURCE_ZOOKEEPER }),
-    target: zookeeperRelease({ side: "target", version: targetVersion || TARGET_ZOOKEEPER }),
+    cache: getCacheDir(),
+    pulumiBin: findPulumiBinDir() ?? null,
+    labPackages: getLabPackagesDir(),
+    clickhouse: Object.fromEntries(
+      ["25.8", "24.8", "18.16"].map((version) => [version, getClickHouseDir(version)]),
+    ),
+    source: getZooKeeperReleasePaths({ side: "source", version: sourceVersion || SOURCE_ZOOKEEPER }),
+    target: getZooKeeperReleasePaths({ side: "target", version: targetVersion || TARGET_ZOOKEEPER }),
   };
 }
 
-/** This process's environment, with Pulumi's folder first on PATH and without Pulumi's messages about updates. */
-export function withPulumi(env = process.env) {
-  const bin = pulumiBinDir();
+/** This process's environment, with Pulumi's directory first on PATH and without Pulumi's messages about updates. */
+export function addPulumiToEnv(env = process.env) {
+  const bin = findPulumiBinDir();
   return {
     ...env,
     PULUMI_SKIP_UPDATE_CHECK: "true",
@@ -111,11 +119,11 @@ export function withPulumi(env = process.env) {
 }
 
 /** Full path of a program on PATH, or undefined. `node_modules/.bin` is left out: npm puts launchers there. */
-export function onPath(program) {
-  const folders = `${process.env.PATH ?? ""}${delimiter}/usr/sbin${delimiter}/sbin`.split(delimiter);
-  return folders
-    .filter((folder) => folder && !folder.includes("node_modules"))
-    .map((folder) => join(folder, program))
+export function findExecutable(program) {
+  const directories = `${process.env.PATH ?? ""}${delimiter}/usr/sbin${delimiter}/sbin`.split(delimiter);
+  return directories
+    .filter((directory) => directory && !directory.includes("node_modules"))
+    .map((directory) => join(directory, program))
     .find(isExecutable);
 }
 
@@ -129,5 +137,5 @@ export function isExecutable(path) {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  console.log(JSON.stringify(allPaths(...process.argv.slice(2)), null, 2));
+  console.log(JSON.stringify(collectPaths(...process.argv.slice(2)), null, 2));
 }

@@ -1,7 +1,6 @@
 /**
- * Finds or builds the Pulumi CLI with its language host for Node. It takes the one on PATH, else the
- * vendor's through the npm launcher, else it builds one from Go modules and caches it. language-host.mjs adds
- * other languages.
+ * Finds or builds the Pulumi CLI with its language host for Node. The sources are tried in order: a CLI on PATH, an
+ * official build through the npm launcher, and a cached build from Go modules. language-host.mjs adds other languages.
  *
  * The order is from least to most work. We first check with a short deadline whether the vendor's site answers, because
  * the launcher itself has no deadline. The dynamic-provider plugin must be next to the CLI, because the engine looks
@@ -20,59 +19,63 @@ import {
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
-import { findGo, goBuild, librariesOfCli } from "./go.mjs";
+import { findGo, buildGoPrograms, readCliDependencies } from "./go.mjs";
 import * as paths from "./paths.mjs";
-import { makeFolder, run, SetupStop } from "./steps.mjs";
+import { createDirectoryAtomically, runLogged, SetupError } from "./steps.mjs";
 
 const VENDOR_SITE = "https://get.pulumi.com/";
 const VENDOR_DEADLINE_MS = 4_000;
 const DOWNLOAD_DEADLINE_MS = 300_000;
 
-export async function pulumi() {
-  if (paths.pulumiBinDir()) {
-    const { version, origin } = JSON.parse(readFileSync(paths.pulumiChoiceFile(), "utf8"));
+export async function ensurePulumi() {
+  if (paths.findPulumiBinDir()) {
+    const { version, origin } = JSON.parse(readFileSync(paths.getPulumiChoiceFile(), "utf8"));
     return `reused: Pulumi ${version}, ${origin}`;
   }
-  const found = (await fromPath()) ?? (await fromCache()) ?? (await fromVendor()) ?? (await fromGoModules());
-  mkdirSync(paths.cacheDir(), { recursive: true });
-  const temporary = `${paths.pulumiChoiceFile()}.${process.pid}`;
+  const found =
+    (await findInstalledCli()) ??
+    (await findCachedCli()) ??
+    (await downloadVendorCli()) ??
+    (await buildCliFromSource());
+  mkdirSync(paths.getCacheDir(), { recursive: true });
+  const temporary = `${paths.getPulumiChoiceFile()}.${process.pid}`;
   writeFileSync(temporary, `${JSON.stringify(found, null, 2)}\n`);
-  renameSync(temporary, paths.pulumiChoiceFile());
+  renameSync(temporary, paths.getPulumiChoiceFile());
   return `Pulumi ${found.version}, ${found.origin}: ${found.bin}`;
 }
 
-async function fromPath() {
-  const cli = paths.onPath("pulumi");
+async function findInstalledCli() {
+  const cli = paths.findExecutable("pulumi");
   const bin = cli && dirname(cli);
   if (!bin || !paths.PULUMI_PROGRAMS.every((name) => paths.isExecutable(join(bin, name)))) return undefined;
-  const version = await versionOf(cli);
+  const version = await readCliVersion(cli);
   return version && { bin, origin: "found on PATH", version };
 }
 
-async function fromCache() {
-  const bin = join(paths.builtPulumiDir(), "bin");
-  const version = existsSync(bin) ? await versionOf(join(bin, "pulumi")) : undefined;
+async function findCachedCli() {
+  const bin = join(paths.getBuiltPulumiDir(), "bin");
+  const version = existsSync(bin) ? await readCliVersion(join(bin, "pulumi")) : undefined;
   return version && { bin, origin: "built from Go modules earlier", version };
 }
 
 /** The launcher of the `pulumi` npm package downloads the vendor's build at its first use. */
-async function fromVendor() {
+async function downloadVendorCli() {
   const require = createRequire(join(paths.CHECKOUT, "package.json"));
   const launcher = require.resolve("pulumi/package.json");
   const { version } = require(launcher);
   const { cacheDir } = require(join(dirname(launcher), "lib/cache.js"));
   const bin = join(cacheDir(version), "bin");
   if (!paths.isExecutable(join(bin, "pulumi"))) {
-    const answers = await fetch(VENDOR_SITE, {
+    const isReachable = await fetch(VENDOR_SITE, {
       method: "HEAD",
       signal: AbortSignal.timeout(VENDOR_DEADLINE_MS),
     }).then(
       () => true,
       () => false,
     );
-    if (!answers) return undefined;
+    if (!isReachable) return undefined;
     try {
-      await run(process.execPath, [join(dirname(launcher), "run.js"), "version"], {
+      await runLogged(process.execPath, [join(dirname(launcher), "run.js"), "version"], {
         title: "pulumi download",
         timeoutMs: DOWNLOAD_DEADLINE_MS,
       });
@@ -80,14 +83,14 @@ async function fromVendor() {
       return undefined; // The build from Go modules does not need the vendor.
     }
   }
-  const found = await versionOf(join(bin, "pulumi"));
+  const found = await readCliVersion(join(bin, "pulumi"));
   return found && { bin, origin: "the vendor's build, by the npm launcher", version: found };
 }
 
-async function fromGoModules() {
+async function buildCliFromSource() {
   const go = findGo();
   if (!go) {
-    throw new SetupStop(
+    throw new SetupError(
       `No pulumi on PATH, ${VENDOR_SITE} does not answer, and there is no Go to build it with. ` +
         "Provide one of the three. The easiest is a Pulumi CLI on PATH.",
     );
@@ -95,9 +98,9 @@ async function fromGoModules() {
   console.log(
     "  pulumi         building the CLI from Go modules: 3 to 6 minutes on two cores, once on this machine",
   );
-  await makeFolder(paths.builtPulumiDir(), async (folder) => {
-    const bin = join(folder, "bin");
-    await goBuild(go, folder, {
+  await createDirectoryAtomically(paths.getBuiltPulumiDir(), async (directory) => {
+    const bin = join(directory, "bin");
+    await buildGoPrograms(go, directory, {
       name: "pulumi",
       version: paths.PULUMI_VERSION,
       packages: { "github.com/pulumi/pulumi/pkg/v3/cmd/pulumi": paths.PULUMI_VERSION },
@@ -105,30 +108,30 @@ async function fromGoModules() {
       libraries: [`github.com/pulumi/pulumi-yaml v${paths.YAML_HOST_VERSION}`],
     });
     const version = paths.LANGUAGE_HOST_VERSION;
-    await goBuild(go, folder, {
+    await buildGoPrograms(go, directory, {
       name: "pulumi-language-nodejs",
       version,
       packages: { "github.com/pulumi/pulumi/sdk/v3/nodejs/cmd/pulumi-language-nodejs": version },
-      libraries: librariesOfCli(folder, { withPulumi: false }),
+      libraries: readCliDependencies(directory, { withPulumi: false }),
     });
     const plugin = "pulumi-resource-pulumi-nodejs";
-    copyFileSync(dynamicProviderPlugin(plugin), join(bin, plugin));
+    copyFileSync(findDynamicProviderPlugin(plugin), join(bin, plugin));
     chmodSync(join(bin, plugin), 0o755);
   });
-  const bin = join(paths.builtPulumiDir(), "bin");
-  const version = await versionOf(join(bin, "pulumi"));
-  if (!version) throw new SetupStop(`The Pulumi CLI in ${bin} was built but does not start.`);
+  const bin = join(paths.getBuiltPulumiDir(), "bin");
+  const version = await readCliVersion(join(bin, "pulumi"));
+  if (!version) throw new SetupError(`The Pulumi CLI in ${bin} was built but does not start.`);
   return { bin, origin: "built from Go modules", version };
 }
 
-function dynamicProviderPlugin(plugin) {
+function findDynamicProviderPlugin(plugin) {
   const sdk = join(paths.CHECKOUT, "node_modules/@pulumi/pulumi");
   const place = [join(sdk, "dist", plugin), join(sdk, plugin)].find(existsSync);
-  if (!place) throw new SetupStop(`@pulumi/pulumi holds no ${plugin}. Run: npm ci`);
+  if (!place) throw new SetupError(`@pulumi/pulumi holds no ${plugin}. Run: npm ci`);
   return place;
 }
 
-async function versionOf(cli) {
+async function readCliVersion(cli) {
   try {
     const env = { ...process.env, PULUMI_SKIP_UPDATE_CHECK: "true" };
     const { stdout } = await promisify(execFile)(cli, ["version"], { timeout: 15_000, env });

@@ -1,7 +1,7 @@
 /**
- * How set-up runs: one line per step, with what was done and how long it took, or what was reused.
+ * Helpers for setup steps. Each step prints one line, with what it did and how long it took, or what it reused.
  *
- * Each step writes to a temporary name and renames it at the end. So a set-up that is interrupted, or run twice at
+ * Each step writes to a temporary name and renames it at the end. So a setup that is interrupted, or run twice at
  * once, never leaves anything half finished.
  */
 import { spawn } from "node:child_process";
@@ -15,23 +15,26 @@ import {
   writeFileSync,
 } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { cacheDir, logDir } from "./paths.mjs";
+import { getCacheDir, getLogDir } from "./paths.mjs";
 
 const HEARTBEAT_MS = 20_000;
 
-/** Something that only the user can fix. Printed as one line, without a stack. */
-export class SetupStop extends Error {}
+/** A problem that only the user can fix. It is printed as one line, without a stack trace. */
+export class SetupError extends Error {}
 
-/** Runs a step. `work` returns the text of its line. If the text begins with `reused: `, no time is printed. */
-export async function step(title, work) {
-  const begun = Date.now();
-  const said = await work();
-  const took = said.startsWith("reused: ") ? "" : `  (${duration(Date.now() - begun)})`;
-  console.log(`  ${title.padEnd(14)} ${said}${took}`);
+/**
+ * Runs a step and prints the summary that `work` returns, with the elapsed time. If the summary begins with `reused: `,
+ * no time is printed.
+ */
+export async function runSetupStep(title, work) {
+  const startedAt = Date.now();
+  const summary = await work();
+  const took = summary.startsWith("reused: ") ? "" : `  (${formatDuration(Date.now() - startedAt)})`;
+  console.log(`  ${title.padEnd(14)} ${summary}${took}`);
 }
 
-/** Makes the folder `target` with `fill(temporaryFolder)`. If two processes do this at once, the first result stays. */
-export async function makeFolder(target, fill) {
+/** Makes the directory `target` with `fill(temporaryFolder)`. If two processes do this at once, the first result stays. */
+export async function createDirectoryAtomically(target, fill) {
   mkdirSync(dirname(target), { recursive: true });
   const temporary = join(dirname(target), `.${basename(target)}.${process.pid}`);
   rmSync(temporary, { recursive: true, force: true });
@@ -48,13 +51,13 @@ export async function makeFolder(target, fill) {
  * Runs a program with its output in a log file, and prints every 20 s that it still runs.
  * @param {{ title: string, cwd?: string, env?: NodeJS.ProcessEnv, timeoutMs?: number, remedy?: string }} options
  */
-export async function run(command, args, options) {
-  mkdirSync(logDir(), { recursive: true });
-  const log = join(logDir(), `${options.title.replace(/[^a-z0-9]+/gi, "-")}.log`);
+export async function runLogged(command, args, options) {
+  mkdirSync(getLogDir(), { recursive: true });
+  const log = join(getLogDir(), `${options.title.replace(/[^a-z0-9]+/gi, "-")}.log`);
   const sink = createWriteStream(log);
-  const begun = Date.now();
+  const startedAt = Date.now();
   const heartbeat = setInterval(
-    () => console.log(`  …              ${options.title}: ${duration(Date.now() - begun)} so far`),
+    () => console.log(`  …              ${options.title}: ${formatDuration(Date.now() - startedAt)} so far`),
     HEARTBEAT_MS,
   );
   try {
@@ -68,14 +71,14 @@ export async function run(command, args, options) {
       });
       child.stdout.pipe(sink, { end: false });
       child.stderr.pipe(sink, { end: false });
-      child.on("error", (cause) => reject(new SetupStop(`${command} does not start: ${cause.message}`)));
+      child.on("error", (cause) => reject(new SetupError(`${command} does not start: ${cause.message}`)));
       child.on("close", (code, signal) => {
         sink.end(() => {
           if (code === 0) return resolve(undefined);
           const ended = signal ? `was stopped by ${signal}` : `ended with exit code ${code}`;
           const tail = readFileSync(log, "utf8").trim().split("\n").slice(-4).join("\n    ");
           reject(
-            new SetupStop(
+            new SetupError(
               `${options.title}: ${command} ${ended}. ${options.remedy ?? ""} Log: ${log}\n    ${tail}`,
             ),
           );
@@ -88,13 +91,13 @@ export async function run(command, args, options) {
 }
 
 /**
- * Holds the lock of one part of set-up while `work` runs. If another set-up holds it, we wait. If that one is dead, we
- * remove its lock. Each part has its own lock, so that a lab can be booted while Pulumi is being built.
+ * Holds the lock of one part of setup while `work` runs. Waits while another process holds the lock, and removes the
+ * lock if its holder has died. Each part has its own lock, so that a lab can be booted while Pulumi is being built.
  */
-export async function alone(part, work) {
-  const lock = join(cacheDir(), `.lock-${part}`);
-  mkdirSync(cacheDir(), { recursive: true });
-  for (let said = false; ; said = true) {
+export async function withSetupLock(part, work) {
+  const lock = join(getCacheDir(), `.lock-${part}`);
+  mkdirSync(getCacheDir(), { recursive: true });
+  for (let hasLoggedWait = false; ; hasLoggedWait = true) {
     try {
       writeFileSync(lock, String(process.pid), { flag: "wx" });
       break;
@@ -103,7 +106,7 @@ export async function alone(part, work) {
     }
     const holder = existsSync(lock) ? Number(readFileSync(lock, "utf8")) : 0;
     if (holder && !isAlive(holder)) rmSync(lock, { force: true });
-    else if (!said) console.log(`  waiting for the set-up of process ${holder} to end`);
+    else if (!hasLoggedWait) console.log(`  waiting for the set-up of process ${holder} to end`);
     await new Promise((resolve) => setTimeout(resolve, 200));
   }
   const release = () => rmSync(lock, { force: true });
@@ -116,7 +119,7 @@ export async function alone(part, work) {
   }
 }
 
-export function duration(ms) {
+export function formatDuration(ms) {
   if (ms < 60_000) return `${(ms / 1000).toFixed(1)} s`;
   return `${Math.floor(ms / 60_000)} min ${Math.round((ms % 60_000) / 1000)} s`;
 }

@@ -5,11 +5,11 @@
  *
  * @typedef {object} Entry the last result of a part
  * @property {string} command
- * @property {string} commit at which the part ran
+ * @property {string} commit the commit at which the part ran
  * @property {string} endedAt in ISO 8601
  * @property {number} ms
- * @property {string} [fault] absent if it passed
- * @property {boolean} [hasFailedBefore] it passed only on a further attempt at the same commit
+ * @property {string} [fault] why the part failed; absent if it passed
+ * @property {boolean} [hasFailedBefore] the part passed only on a retry at the same commit
  * @property {string} [assumedUpTo] the last commit for which the operator has declared it unaffected
  *
  * @typedef {object} ResumeOptions
@@ -20,7 +20,7 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { SetupStop } from "../setup/steps.mjs";
+import { SetupError } from "../setup/steps.mjs";
 import { classifyChanges } from "./parts.mjs";
 
 const LEDGER_FILE = ".lab/release-results.json";
@@ -32,7 +32,7 @@ export class Ledger {
   #head;
   /** @type {Map<string, Entry>} by the name of the part */
   #entries = new Map();
-  /** The names of the parts whose results hold. */
+  /** Names of the parts whose earlier results are still valid at HEAD. */
   #reused = new Set();
 
   /**
@@ -42,7 +42,7 @@ export class Ledger {
    * @param {string} checkout
    * @param {import("./parts.mjs").Part[]} parts
    * @param {ResumeOptions} options
-   * @throws SetupStop if the checkout has uncommitted changes, the ledger is damaged, or `rerun` names an unknown part
+   * @throws SetupError if the checkout has uncommitted changes, the ledger is damaged, or `rerun` names an unknown part
    */
   constructor(checkout, parts, { fresh = false, rerun = [], assumeUnaffected = false }) {
     this.#checkout = checkout;
@@ -82,23 +82,23 @@ export class Ledger {
     this.#save();
   }
 
-  /** @returns `at 1a2b3c4d, 2026-01-31 01:10 UTC`, and whatever weakens the result of that part */
+  /** @returns `at 1a2b3c4d, 2026-01-31 01:10 UTC`, followed by any caveats about the part's result */
   describe({ name }) {
     const { commit, endedAt, assumedUpTo, hasFailedBefore } = this.#entries.get(name);
     return [
-      `at ${shorten(commit)}, ${endedAt.slice(0, 16).replace("T", " ")} UTC`,
-      ...(assumedUpTo ? [`ASSUMED unaffected up to ${shorten(assumedUpTo)}`] : []),
+      `at ${shortenCommit(commit)}, ${endedAt.slice(0, 16).replace("T", " ")} UTC`,
+      ...(assumedUpTo ? [`ASSUMED unaffected up to ${shortenCommit(assumedUpTo)}`] : []),
       ...(hasFailedBefore ? ["FLAKY: it failed before at this commit"] : []),
     ].join(", ");
   }
 
-  /** @returns one line that says on which commits the results of these parts rest */
+  /** @returns a line that counts how many parts passed at HEAD and how many at earlier commits */
   summarize(passedParts) {
     const passed = passedParts.map(({ name }) => this.#entries.get(name));
     const earlier = passed.filter(({ commit }) => commit !== this.#head);
     const assumed = earlier.filter(({ assumedUpTo }) => assumedUpTo);
     return [
-      `HEAD is ${shorten(this.#head)}: ${passed.length - earlier.length} passed at it`,
+      `HEAD is ${shortenCommit(this.#head)}: ${passed.length - earlier.length} passed at it`,
       `${earlier.length - assumed.length} before changes that they do not read`,
       `${assumed.length} before changes that are ${assumed.length > 0 ? "ASSUMED" : "assumed"} not to affect them`,
     ].join(", ");
@@ -109,7 +109,7 @@ export class Ledger {
     try {
       changed = this.#git("diff", "--name-only", "--no-renames", "-z", assumedUpTo, this.#head, "--");
     } catch {
-      // The commit has been rewritten and pruned, so nobody can tell what has changed.
+      // The commit has been rewritten and pruned, so the changes since then are unknown.
       return "certain";
     }
     return classifyChanges(part, changed.split("\0").filter(Boolean));
@@ -118,7 +118,7 @@ export class Ledger {
   #readCleanHead() {
     const uncommitted = this.#listUncommitted("normal");
     if (uncommitted === "") return this.#git("rev-parse", "HEAD");
-    throw new SetupStop(
+    throw new SetupError(
       `the release tier records its results by commit, and found uncommitted changes:\n${uncommitted}\n` +
         "Commit or remove them. To try a change first, run the command of a single part.",
     );
@@ -138,11 +138,11 @@ export class Ledger {
     try {
       return JSON.parse(readFileSync(this.#file, "utf8"));
     } catch (error) {
-      throw new SetupStop(`${this.#file} cannot be read: ${error.message}. Start again with --fresh.`);
+      throw new SetupError(`${this.#file} cannot be read: ${error.message}. Start again with --fresh.`);
     }
   }
 
-  /** A kill or a power cut leaves either the old file or the new one. */
+  /** Writes atomically, so that a kill or a power cut leaves either the old file or the new file. */
   #save() {
     const temporary = `${this.#file}.new`;
     mkdirSync(dirname(this.#file), { recursive: true });
@@ -157,11 +157,11 @@ function refuseUnknownParts(names, parts) {
   const known = parts.map(({ name }) => name);
   const unknown = names.find((name) => !known.includes(name));
   if (unknown === undefined) return;
-  throw new SetupStop(
+  throw new SetupError(
     `--rerun: found "${unknown}"; expected names of parts, with commas between them: ${known.join(", ")}`,
   );
 }
 
-function shorten(commit) {
+function shortenCommit(commit) {
   return commit.slice(0, SHORT_COMMIT_LENGTH);
 }

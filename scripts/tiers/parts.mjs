@@ -1,17 +1,18 @@
 /**
- * What each test tier runs. Each tier includes the ones before it. A part is a command that also works alone.
+ * What each test tier runs. Each tier includes the smaller tiers. A part is a shell command that can also be run on its
+ * own.
  *
  * @typedef {object} Part
  * @property {string} name
- * @property {string} command for a shell, in the checkout
- * @property {number} minutes after which it is given up. This is for a part that hangs, not for a slow machine.
- * @property {string} [tier] the first tier that has it
+ * @property {string} command a shell command, run in the checkout
+ * @property {number} minutes timeout, generous enough that only a hanging part reaches it
+ * @property {string} [tier] the smallest tier that includes the part
  * @property {"quick" | "alone" | "lab" | "beside" | "set-up"} runs see schedule.mjs
  * @property {boolean} [usesPulumi]
  * @property {boolean} [prepares] later parts need what it leaves on the machine, so a resumed run never skips it
  * @property {string[]} [reads] prefixes of the paths that it tests or reads itself; see {@link classifyChanges}
  */
-import { allJourneys, findJourney } from "../journeys.mjs";
+import { listE2eFiles, findE2eFile } from "../journeys.mjs";
 
 /** The command of each tier, the smallest first. */
 export const TIERS = {
@@ -21,8 +22,11 @@ export const TIERS = {
   release: ".ci/run --release",
 };
 
-/** The longest first, here and below, so that none of them is left for the end. */
-const QUICK = {
+/**
+ * The npm script of each quick check. This list and those below put the slowest first, so that no slow part starts
+ * last.
+ */
+const QUICK_CHECKS = {
   unit: "test:unit",
   lint: "lint",
   format: "format:check",
@@ -31,9 +35,11 @@ const QUICK = {
   types: "types",
   build: "build",
 };
-const TEST_JOURNEYS = ["up-and-destroy"];
-/** A fixed list. Imports cannot choose the files for a change, because each file imports all of core. */
-const CI_JOURNEYS = [
+const TEST_TIER_E2E = ["up-and-destroy"];
+/**
+ * The list is fixed, because imports cannot select the tests that a change affects: each test file imports all of core.
+ */
+const CI_TIER_E2E = [
   "forward-back-forward",
   "live",
   "pegasus-pulumi",
@@ -41,8 +47,8 @@ const CI_JOURNEYS = [
   "init-forwarding",
   "refusals",
 ];
-/** Only an order. A file that is missing here runs before these. */
-const BY_LENGTH = [
+/** Only determines the order in which the files run. Files missing from this list run first. */
+const E2E_LONGEST_FIRST = [
   "other-languages",
   "there-and-back-snapshot-faults",
   "forwarding",
@@ -95,7 +101,7 @@ const BY_LENGTH = [
   "install",
 ];
 
-/** In full, `chaos` and `versions` take hours. So a release tries a sample of each. */
+/** The full `chaos` and `versions` suites take hours, so a release runs a sample of each. */
 const SAMPLES = [
   {
     name: "mutants",
@@ -127,26 +133,26 @@ const SAMPLES = [
   { name: "versions", command: "npm run versions -- --sample", minutes: 30 },
 ];
 
-/** A stranger's first command, in a clone with nothing installed. */
-const IN_FRESH_CLONE =
+/** Checks that the first command a new contributor runs works in a clone with nothing installed. */
+const FRESH_CLONE_COMMAND =
   'clone=$(mktemp -d) && git clone --quiet . "$clone" && npm --prefix "$clone" run test:unit -- engine/ && rm -rf "$clone"';
 
 /** @returns {Part[]} */
-export function partsOf(tier) {
+export function listTierParts(tier) {
   const tiers = Object.keys(TIERS);
   return tiers
     .slice(0, tiers.indexOf(tier) + 1)
-    .flatMap((one) => ADDED_BY[one]().map((part) => ({ ...part, tier: one })));
+    .flatMap((tierName) => PARTS_ADDED_BY_TIER[tierName]().map((part) => ({ ...part, tier: tierName })));
 }
 
-/** @returns {Part[]} the files of these projects of Jest, and their set-up */
-export function partsOfProjects(projects) {
-  return [SET_UP, ...journeyParts(allJourneys().filter(({ project }) => projects.includes(project)))];
+/** @returns {Part[]} the setup part, and a part for each end-to-end file of these Jest projects */
+export function listProjectParts(projects) {
+  return [SET_UP, ...toSortedE2eParts(listE2eFiles().filter(({ project }) => projects.includes(project)))];
 }
 
 /**
- * Whether changed files affect a part. Imports cannot tell, because every end-to-end file imports all of core. So any file
- * may affect any part, except for the few that nothing imports.
+ * Whether changed files affect a part. The import graph cannot answer that, because every end-to-end file imports all
+ * of core, so any file may affect any part, except for the few that nothing imports.
  *
  * @param {Part} part
  * @param {string[]} files relative to the checkout
@@ -157,7 +163,7 @@ export function classifyChanges({ reads = [] }, files) {
   return files.every((file) => STANDALONE_FILES.some((pattern) => pattern.test(file))) ? "none" : "possible";
 }
 
-/** These affect only the parts that name them in `reads`. SECURITY.md is left out: a test runs its sudoers list. */
+/** Files that affect only the parts that name them in `reads`. SECURITY.md is left out: a test runs its sudoers list. */
 const STANDALONE_FILES = [
   /^test\/.*\.test\.ts(\.snap)?$/,
   /^docs\/.*\.md$/,
@@ -168,9 +174,9 @@ const EVERY_FILE = [""];
 
 const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, runs: "set-up", prepares: true };
 
-const ADDED_BY = {
+const PARTS_ADDED_BY_TIER = {
   check: () =>
-    Object.entries(QUICK).map(([name, script]) => ({
+    Object.entries(QUICK_CHECKS).map(([name, script]) => ({
       name,
       command: `npm run ${script}`,
       minutes: 15,
@@ -181,16 +187,18 @@ const ADDED_BY = {
   test: () => [
     SET_UP,
     { name: "contract", command: "npm run test:contract", minutes: 15, runs: "alone", reads: EVERY_FILE },
-    ...TEST_JOURNEYS.map(findJourney).map(journeyPart),
+    ...TEST_TIER_E2E.map(findE2eFile).map(toE2ePart),
   ],
   ci: () => [
     { name: "shellcheck", command: "npm run shellcheck", minutes: 15, runs: "quick", reads: EVERY_FILE },
-    ...CI_JOURNEYS.map(findJourney).map(journeyPart),
+    ...CI_TIER_E2E.map(findE2eFile).map(toE2ePart),
   ],
   release: () => [
     { name: "actionlint", command: "npm run actionlint", minutes: 15, runs: "beside", reads: [".github/"] },
     ...SAMPLES.map((part) => ({ ...part, runs: "lab" })),
-    ...journeyParts(allJourneys().filter(({ name }) => ![...TEST_JOURNEYS, ...CI_JOURNEYS].includes(name))),
+    ...toSortedE2eParts(
+      listE2eFiles().filter(({ name }) => ![...TEST_TIER_E2E, ...CI_TIER_E2E].includes(name)),
+    ),
     { name: "demo", command: "npm run demo", minutes: 20, runs: "lab", usesPulumi: true },
     {
       name: "model",
@@ -200,16 +208,16 @@ const ADDED_BY = {
       reads: ["test/unit/model/"],
     },
     { name: "fuzz", command: "npm run fuzz", minutes: 60, runs: "beside", reads: ["test/unit/fuzz/"] },
-    { name: "fresh-clone", command: IN_FRESH_CLONE, minutes: 15, runs: "beside", reads: EVERY_FILE },
+    { name: "fresh-clone", command: FRESH_CLONE_COMMAND, minutes: 15, runs: "beside", reads: EVERY_FILE },
   ],
 };
 
-function journeyParts(journeys) {
-  const rank = ({ name }) => BY_LENGTH.indexOf(name);
-  return journeys.toSorted((one, other) => rank(one) - rank(other)).map(journeyPart);
+function toSortedE2eParts(e2eFiles) {
+  const rank = ({ name }) => E2E_LONGEST_FIRST.indexOf(name);
+  return e2eFiles.toSorted((first, second) => rank(first) - rank(second)).map(toE2ePart);
 }
 
-function journeyPart({ name, file, usesPulumi }) {
+function toE2ePart({ name, file, usesPulumi }) {
   return {
     name,
     command: `npm run test:journeys -- ${name}`,

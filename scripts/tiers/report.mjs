@@ -1,24 +1,25 @@
 /**
- * Prints each result as it comes, and the time at which each tier was through. The end repeats what failed and why, and
- * its last line is `N passed, N failed`. With a ledger, the end lists every part with its commit, also those of earlier runs.
+ * Prints each part's result as it arrives, and the time at which each tier finished. The summary repeats the failures
+ * with their reasons and ends with `N passed, N failed`. With a ledger, the summary also lists every part with its
+ * commit, including results reused from earlier runs.
  */
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { TIERS } from "./parts.mjs";
 
-/** How many lines are printed of each failed test, and of the end of a log that has none. */
+/** Number of lines printed for each failed test, and from the end of a log that names no failed test. */
 const REASON_LINES = 14;
 const TAIL_LINES = 40;
-/** More failures of one part mostly follow from the first. */
-const REASONS = 5;
+/** Further failures in the same part are usually consequences of the first, so they are not printed. */
+const MAX_FAILURES_SHOWN = 5;
 
 export class Report {
-  #began = Date.now();
-  #folder = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-tests-"));
+  #startedAt = Date.now();
+  #logDirectory = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-tests-"));
   #results = new Map();
-  /** The line of each tier that is through. */
-  #through = new Map();
+  /** The summary line of each finished tier. */
+  #finishedTiers = new Map();
   #onResult = () => undefined;
   #parts;
   #keepLogs;
@@ -33,7 +34,7 @@ export class Report {
     this.#parts = parts;
     this.#keepLogs = keepLogs;
     this.#ledger = ledger;
-    console.log(`${parts.length} parts. Their logs are in ${this.#folder}`);
+    console.log(`${parts.length} parts. Their logs are in ${this.#logDirectory}`);
     for (const part of parts) {
       const earlier = ledger?.findReusable(part);
       if (earlier) this.#results.set(part, earlier);
@@ -42,49 +43,53 @@ export class Report {
       console.log(
         `Resuming: ${this.#results.size} have passed before, and are skipped. --fresh runs them all.`,
       );
-    this.#noteFinishedTiers();
+    this.#logFinishedTiers();
   }
 
   hasResult(part) {
     return this.#results.has(part);
   }
 
-  logOf({ name }) {
-    return join(this.#folder, `${name}.log`);
+  getLogPath({ name }) {
+    return join(this.#logDirectory, `${name}.log`);
   }
 
   /** @param {{ ms: number, fault?: string }} result */
   add(part, result) {
     this.#results.set(part, result);
     this.#ledger?.record(part, result);
-    console.log(this.#lineOf(part));
-    if (result.fault) console.log(this.#reasonOf(part));
-    else if (!this.#keepLogs) rmSync(this.logOf(part));
-    this.#noteFinishedTiers();
+    console.log(this.#formatResult(part));
+    if (result.fault) console.log(this.#formatFailure(part));
+    else if (!this.#keepLogs) rmSync(this.getLogPath(part));
+    this.#logFinishedTiers();
     this.#onResult();
   }
 
-  #noteFinishedTiers() {
+  #logFinishedTiers() {
     for (const [tier, command] of Object.entries(TIERS)) {
-      const own = this.#parts.filter((one) => one.tier === tier);
-      if (!own.every((one) => this.#results.has(one))) break;
-      if (own.length === 0 || this.#through.has(tier)) continue;
-      this.#through.set(tier, `== through after ${clock(Date.now() - this.#began)}: ${command}`);
-      console.log(this.#through.get(tier));
+      const own = this.#parts.filter((part) => part.tier === tier);
+      if (!own.every((part) => this.#results.has(part))) break;
+      if (own.length === 0 || this.#finishedTiers.has(tier)) continue;
+      this.#finishedTiers.set(
+        tier,
+        `== through after ${formatMinutesAndSeconds(Date.now() - this.#startedAt)}: ${command}`,
+      );
+      console.log(this.#finishedTiers.get(tier));
     }
   }
 
-  /** Whether a part that runs in this way has failed. */
+  /** Whether any part of this scheduling class (`Part.runs`) has failed. */
   hasFailed(runs) {
     return [...this.#results].some(([part, { fault }]) => fault && part.runs === runs);
   }
 
-  /** Resolves when all tiers before this one are through. Only one caller may wait. */
-  throughBefore(tier) {
+  /** Resolves when all tiers before `tier` have finished. Supports only one waiter at a time. */
+  waitForEarlierTiers(tier) {
     const tiers = Object.keys(TIERS);
     const before = tiers.slice(0, Math.max(0, tiers.indexOf(tier)));
     return new Promise((resolve) => {
-      this.#onResult = () => before.every((one) => this.#through.has(one)) && resolve(undefined);
+      this.#onResult = () =>
+        before.every((earlierTier) => this.#finishedTiers.has(earlierTier)) && resolve(undefined);
       this.#onResult();
     });
   }
@@ -98,40 +103,41 @@ export class Report {
     const left = this.#parts.filter((part) => !this.#results.has(part));
     console.log("");
     const passed = this.#parts.filter((part) => !failed.includes(part) && !left.includes(part));
-    if (this.#ledger) for (const part of passed) console.log(this.#lineOf(part));
-    for (const part of failed) console.log(`${this.#lineOf(part)}\n${this.#reasonOf(part)}`);
-    for (const line of this.#through.values()) console.log(line);
+    if (this.#ledger) for (const part of passed) console.log(this.#formatResult(part));
+    for (const part of failed) console.log(`${this.#formatResult(part)}\n${this.#formatFailure(part)}`);
+    for (const line of this.#finishedTiers.values()) console.log(line);
     if (left.length > 0)
       console.log(`No result, since ${stoppedBecause}: ${left.map(({ name }) => name).join(", ")}`);
-    if (this.#parts.some((part) => existsSync(this.logOf(part)))) console.log(`Logs: ${this.#folder}`);
-    else rmSync(this.#folder, { recursive: true });
+    if (this.#parts.some((part) => existsSync(this.getLogPath(part))))
+      console.log(`Logs: ${this.#logDirectory}`);
+    else rmSync(this.#logDirectory, { recursive: true });
     if (this.#ledger) console.log(this.#ledger.summarize(passed));
-    // A run that was cut short must not read as if all were well.
+    // Count unfinished parts as failures, so that an interrupted run does not look successful.
     const failures = failed.length || left.length;
     console.log(`${passed.length} passed, ${failures} failed`);
     return failures === 0;
   }
 
-  #lineOf(part) {
+  #formatResult(part) {
     const { ms, fault } = this.#results.get(part);
     const origin = this.#ledger ? `${this.#ledger.describe(part)}   ` : "";
-    return `${fault ? "FAILED" : "passed"}  ${part.name.padEnd(30)} ${clock(ms)}   ${origin}${part.command}`;
+    return `${fault ? "FAILED" : "passed"}  ${part.name.padEnd(30)} ${formatMinutesAndSeconds(ms)}   ${origin}${part.command}`;
   }
 
-  #reasonOf(part) {
-    const log = readFileSync(this.logOf(part), "utf8");
-    const linesOf = (text) => text.split("\n").filter((line) => line.trim() !== "");
-    const tests = log.split(/^(?= {2}● (?!Console))/m).slice(1, 1 + REASONS);
-    const reasons = tests.flatMap((text) => linesOf(text).slice(0, REASON_LINES));
-    const kept = linesOf(log).filter((line) => line.includes("logs and journals are kept in"));
-    const lines = [...(tests.length > 0 ? reasons : linesOf(log).slice(-TAIL_LINES)), ...kept];
-    lines.push(`${this.#results.get(part).fault}. All of its output: ${this.logOf(part)}`);
+  #formatFailure(part) {
+    const log = readFileSync(this.getLogPath(part), "utf8");
+    const splitNonEmptyLines = (text) => text.split("\n").filter((line) => line.trim() !== "");
+    const tests = log.split(/^(?= {2}● (?!Console))/m).slice(1, 1 + MAX_FAILURES_SHOWN);
+    const reasons = tests.flatMap((text) => splitNonEmptyLines(text).slice(0, REASON_LINES));
+    const kept = splitNonEmptyLines(log).filter((line) => line.includes("logs and journals are kept in"));
+    const lines = [...(tests.length > 0 ? reasons : splitNonEmptyLines(log).slice(-TAIL_LINES)), ...kept];
+    lines.push(`${this.#results.get(part).fault}. All of its output: ${this.getLogPath(part)}`);
     return lines.map((line) => `        ${line}`).join("\n");
   }
 }
 
-/** ` 3 min 07 s` */
-function clock(ms) {
+/** Returns a fixed-width duration such as ` 3 min 07 s`. */
+function formatMinutesAndSeconds(ms) {
   const seconds = Math.round(ms / 1000);
   return `${String(Math.floor(seconds / 60)).padStart(2)} min ${String(seconds % 60).padStart(2, "0")} s`;
 }

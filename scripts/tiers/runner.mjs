@@ -1,6 +1,6 @@
 /**
- * Runs the command of a part, with its output in a log. Each part is a process group, so that all of it can be ended
- * when its time is up, after ^C, or when this process is killed.
+ * Runs the command of a part, with its output in a log. Each part is a process group, so that all its processes can be
+ * killed on timeout, after ^C, or when this process is killed.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -8,15 +8,15 @@ import { appendFileSync, closeSync, openSync } from "node:fs";
 import { CHECKOUT } from "../setup/paths.mjs";
 
 const MINUTE_MS = 60_000;
-/** How long a part gets to end by itself. */
+/** Time between SIGTERM and SIGKILL. */
 const GRACE_MS = 10_000;
 
 export class Runner {
-  /** Why no more parts begin. Undefined while they do. */
+  /** Why the runner has stopped starting parts, or undefined while it is still running. */
   stoppedBecause;
   #report;
   #ledger;
-  /** For each part that runs, a function that ends it. */
+  /** A function to terminate each running part. */
   #running = new Set();
 
   /**
@@ -31,10 +31,10 @@ export class Runner {
     if (minutes) setTimeout(() => this.stop(`${minutes} minutes are over`), minutes * MINUTE_MS).unref();
   }
 
-  /** Ends the parts that run, and begins no more. */
+  /** Terminates the running parts and prevents new parts from starting. */
   stop(because) {
     this.stoppedBecause ??= because;
-    for (const end of this.#running) end({ stopped: true });
+    for (const terminate of this.#running) terminate({ stopped: true });
   }
 
   /**
@@ -43,45 +43,45 @@ export class Runner {
    */
   async run(part, lab) {
     if (this.stoppedBecause) return;
-    const began = Date.now();
-    const log = this.#report.logOf(part);
+    const startedAt = Date.now();
+    const log = this.#report.getLogPath(part);
     const env = lab === undefined ? process.env : { ...process.env, PULUMI_ZOOKEEPER_LAB: String(lab) };
-    const child = start(part.command, log, env);
+    const child = spawnPart(part.command, log, env);
     let ended;
     let kill;
-    const end = (how) => {
-      ended ??= how;
+    const terminate = (outcome) => {
+      ended ??= outcome;
       signalGroup(child, "SIGTERM");
       kill ??= setTimeout(() => signalGroup(child, "SIGKILL"), GRACE_MS);
     };
     const limit = setTimeout(
-      () => end({ fault: `given up after ${part.minutes} min` }),
+      () => terminate({ fault: `given up after ${part.minutes} min` }),
       part.minutes * MINUTE_MS,
     );
-    this.#running.add(end);
+    this.#running.add(terminate);
     const [code, signal] = await once(child, "exit");
-    this.#running.delete(end);
+    this.#running.delete(terminate);
     clearTimeout(limit);
     clearTimeout(kill);
     if (ended) signalGroup(child, "SIGKILL");
-    // A part that was ended could not take its lab down.
-    if (ended && lab !== undefined) await once(start("npm run lab -- down", log, env), "exit");
+    // A terminated part had no chance to take its lab down, so do that here.
+    if (ended && lab !== undefined) await once(spawnPart("npm run lab -- down", log, env), "exit");
     if (ended?.stopped) return appendFileSync(log, `\nstopped: ${this.stoppedBecause}\n`);
     // The part has tested a mixture of two states, so its result belongs to no commit.
     if (this.#ledger?.hasCheckoutChanged()) return this.stop("the checkout was changed during the run");
     const fault =
       ended?.fault ?? (code === 0 ? undefined : signal ? `ended by ${signal}` : `exit code ${code}`);
-    this.#report.add(part, { ms: Date.now() - began, fault });
+    this.#report.add(part, { ms: Date.now() - startedAt, fault });
   }
 }
 
 /**
  * Ends the part's process group once descriptor 3 is closed, which the kernel does even if this process gets SIGKILL.
- * Otherwise the part would go on using the lab that a resumed run needs.
+ * Otherwise the part would keep using the lab that a resumed run needs.
  */
 const END_WITH_PARENT = "( { read -r _ <&3; kill -s TERM 0; } & ); exec 3<&-";
 
-function start(command, log, env) {
+function spawnPart(command, log, env) {
   const output = openSync(log, "a");
   const child = spawn(`${END_WITH_PARENT}\n${command}`, {
     shell: true,

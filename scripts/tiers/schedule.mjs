@@ -5,11 +5,11 @@
  * - `quick` parts come first, one for each core. If one fails, nothing else begins.
  * - `alone` parts follow, with no lab beside them: some of their tests have short deadlines.
  * - `lab` parts run one for each lab, the lower tiers first. A failure does not stop the others.
- * - `beside` parts need no lab. They run next to the labs, once the lower tiers are through.
+ * - `beside` parts need no lab. They run next to the labs, once the lower tiers have finished.
  */
 import { availableParallelism } from "node:os";
-import { labNumbers } from "../journeys.mjs";
-import { pulumiBinDir } from "../setup/paths.mjs";
+import { listUsableLabNumbers } from "../journeys.mjs";
+import { findPulumiBinDir } from "../setup/paths.mjs";
 import { Report } from "./report.mjs";
 import { Runner } from "./runner.mjs";
 
@@ -22,35 +22,38 @@ import { Runner } from "./runner.mjs";
 export async function runParts(parts, { keepLogs, minutes, ledger }) {
   const report = new Report(parts, { keepLogs, ledger });
   const runner = new Runner(report, { minutes, ledger });
-  const that = (runs) => parts.filter((part) => part.runs === runs && !report.hasResult(part));
-  const setUp = Promise.all(that("set-up").map((part) => runner.run(part)));
-  const inTurn = async (waiting) => {
+  const listPendingParts = (runs) => parts.filter((part) => part.runs === runs && !report.hasResult(part));
+  const setUp = Promise.all(listPendingParts("set-up").map((part) => runner.run(part)));
+  const runSequentially = async (waiting) => {
     while (waiting.length > 0) await runner.run(waiting.shift());
   };
 
-  const quick = that("quick");
-  await Promise.all(Array.from({ length: availableParallelism() }, () => inTurn(quick)));
+  const quick = listPendingParts("quick");
+  await Promise.all(Array.from({ length: availableParallelism() }, () => runSequentially(quick)));
   if (report.hasFailed("quick")) runner.stop("a quick check failed");
-  await inTurn(that("alone"));
+  await runSequentially(listPendingParts("alone"));
 
-  const waiting = that("lab");
-  const beside = that("beside");
-  const lane = async (lab, index) => {
+  const waiting = listPendingParts("lab");
+  const beside = listPendingParts("beside");
+  const runLabQueue = async (lab, index) => {
     while (waiting.length > 0) {
-      if (waiting.every((part) => part.usesPulumi) && pulumiBinDir() === undefined) await setUp;
-      const part = takeNext(waiting, index % 2 === 0);
+      if (waiting.every((part) => part.usesPulumi) && findPulumiBinDir() === undefined) await setUp;
+      const part = takeNextPart(waiting, index % 2 === 0);
       if (part) await runner.run(part, lab);
     }
   };
-  const labs = Promise.all(labNumbers().map(lane));
-  await Promise.race([labs, report.throughBefore(beside[0]?.tier)]);
-  await Promise.all([inTurn(beside), labs, setUp]);
+  const labs = Promise.all(listUsableLabNumbers().map(runLabQueue));
+  await Promise.race([labs, report.waitForEarlierTiers(beside[0]?.tier)]);
+  await Promise.all([runSequentially(beside), labs, setUp]);
   return report.end(runner.stoppedBecause);
 }
 
-/** Parts with Pulumi use much CPU, and the others mostly wait. So within a tier, every other lane prefers one kind. */
-function takeNext(waiting, prefersPulumi) {
-  const hasPulumi = pulumiBinDir() !== undefined;
+/**
+ * Parts that use Pulumi are CPU-heavy while the others mostly wait, so within a tier, alternate labs prefer different
+ * kinds.
+ */
+function takeNextPart(waiting, prefersPulumi) {
+  const hasPulumi = findPulumiBinDir() !== undefined;
   const ready = waiting.filter((part) => hasPulumi || !part.usesPulumi);
   const first = ready[0] ?? waiting[0];
   if (!first) return undefined;

@@ -11,8 +11,8 @@ afterAll(() => folders.forEach((folder) => rmSync(folder, { recursive: true, for
 
 test("each tier includes the one before, and the release tier has every end-to-end file once", async () => {
   const { stdout } = await evaluate(`
-    const { partsOf, TIERS } = await import("${scriptUrl("tiers/parts.mjs")}");
-    console.log(JSON.stringify(Object.keys(TIERS).map((tier) => partsOf(tier).map(({ command }) => command))));`);
+    const { listTierParts, TIERS } = await import("${scriptUrl("tiers/parts.mjs")}");
+    console.log(JSON.stringify(Object.keys(TIERS).map((tier) => listTierParts(tier).map(({ command }) => command))));`);
   const [check = [], test = [], ci = [], release = []] = JSON.parse(stdout) as string[][];
   expect([test.slice(0, check.length), ci.slice(0, test.length), release.slice(0, ci.length)]).toEqual([
     check,

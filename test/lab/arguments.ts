@@ -1,9 +1,9 @@
-/** The lab as arguments of the resources, for programs that drive them without Pulumi. */
+/** Converts the lab's inventory to resource arguments, for programs that drive the resources without Pulumi. */
 import { readFileSync } from "node:fs";
 import type { Inventory } from "./inventory";
 import { stackConfig, type StackOptions } from "./stack-config";
 
-/** Arguments as a user writes them. */
+/** Resource arguments in the form that a user writes, before validation. */
 export interface Arguments {
   source: Ensemble;
   target: Ensemble;
@@ -15,7 +15,10 @@ export interface Ensemble {
   [argument: string]: unknown;
 }
 
-/** The stack's configuration with its login filled in and its options spread, as stacks/configuration.ts does. */
+/**
+ * Builds the stack's configuration, adds the SSH login to every host and flattens `options`, as stacks/configuration.ts
+ * does.
+ */
 export function labArguments(inventory: Inventory, options: StackOptions = {}): Arguments {
   const {
     ssh,
@@ -26,7 +29,8 @@ export function labArguments(inventory: Inventory, options: StackOptions = {}): 
     options?: Record<string, unknown>;
   };
   const args: Arguments = { ...rest, ...more };
-  // The fault tests wait this long for each host that is off. It is still enough for a handshake on a busy machine.
+  // The fault tests wait for `perDialTimeout` on each host that is off, so it is short, but still allows a handshake on
+  // a busy machine.
   const login = {
     user: ssh.user,
     privateKey: readFileSync(ssh.privateKeyFile, "utf8"),

@@ -1,4 +1,4 @@
-/** Finds what set-up made for the lab. Only scripts/setup/ knows where it is, so we ask it. */
+/** Locates the packages and releases that `npm run setup` prepared for the lab, by querying scripts/setup/paths.mjs. */
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,35 +8,35 @@ import { checkout } from "./layout";
 import { capture, must } from "./shell";
 
 export interface Assets {
-  /** Folders such as `base`: Debian's packages, unpacked. */
+  /** Parent directory of the unpacked Debian packages, such as `base`. */
   readonly labPackages: string;
-  /** The folder of each version. It is there only after {@link makeClickHouse}. */
+  /** The directory of each ClickHouse version. It exists only after {@link ensureClickHouse}. */
   readonly clickhouse: Readonly<Record<ClickHouseVersion, string>>;
-  /** What the old ensemble runs: `release` is a folder. */
+  /** The old ensemble's ZooKeeper; its `release` is a directory. */
   readonly source: Release;
-  /** What will be installed on the new hosts: `release` is a tarball. */
+  /** The ZooKeeper to install on the new hosts; its `release` is a tarball. */
   readonly target: Release;
-  /** Folder of the `pulumi` executable. Absent if only the lab's part of set-up has run. */
+  /** Directory of the `pulumi` executable. Absent if only the lab's part of setup has run. */
   readonly pulumiBin?: string;
 }
 
-/** A ZooKeeper of one version, for one side. */
+/** A ZooKeeper release, prepared for either the source or the target. */
 export interface Release {
   readonly version: string;
   readonly release: string;
-  /** Its path on the hosts. */
+  /** Installation directory on the hosts. */
   readonly home: string;
-  /** The archive of its classes. It is only valid for that path. */
+  /** The JVM class data sharing archive, which is only valid if the release is installed at `home`. */
   readonly classes: string;
 }
 
-/** A missing version means the lab's default. */
+/** An omitted version selects the lab's default. */
 export interface Versions {
   readonly sourceVersion?: string;
   readonly targetVersion?: string;
 }
 
-/** @throws MigrationError when set-up has not been run */
+/** @throws MigrationError when setup has not been run */
 export function findAssets(versions: Versions = {}): Assets {
   const found = pathsFor(versions);
   const missing = [found.labPackages, found.source.release, found.target.release].find(
@@ -52,13 +52,13 @@ export function findAssets(versions: Versions = {}): Assets {
 
 /**
  * Like {@link findAssets}, but first builds missing ZooKeeper releases from their published jars.
- * @param say gets a line if that is necessary, because it takes a minute
+ * @param log receives a notice before a build, which takes about a minute
  */
 export async function makeAssets(versions: Versions, say: (line: string) => void): Promise<Assets> {
   const { source, target } = pathsFor(versions);
   const missing = [source, target].filter(({ release }) => !existsSync(release));
   if (missing.length > 0) {
-    say(`ZooKeeper ${missing.map(({ version }) => version).join(" and ")} is assembled first`);
+    say(`ZooKeeper ${missing.map(({ version }) => version).join(" and ")} is being assembled`);
     const script = join(checkout(), "scripts/setup/zookeeper.mjs");
     await must([process.execPath, script, source.version, target.version]);
   }
@@ -66,9 +66,9 @@ export async function makeAssets(versions: Versions, say: (line: string) => void
 }
 
 /**
- * Makes those of the versions that are not there yet.
- * @param say gets a line for each, because it takes half a minute
- * @throws MigrationError with the words of set-up, if that fails
+ * Downloads the ClickHouse versions that are not cached yet.
+ * @param log receives a notice before each download, which takes about half a minute
+ * @throws MigrationError with the setup script's stderr if a download fails
  */
 export async function makeClickHouse(
   assets: Assets,
@@ -77,7 +77,7 @@ export async function makeClickHouse(
 ): Promise<void> {
   for (const version of versions) {
     if (existsSync(assets.clickhouse[version])) continue;
-    say(`ClickHouse ${version} is fetched first`);
+    say(`ClickHouse ${version} is being downloaded`);
     const { code, stderr } = await capture([
       process.execPath,
       join(checkout(), "scripts/setup/clickhouse.mjs"),
@@ -95,7 +95,7 @@ export function sha512Of(target: Release): string {
 function pathsFor({ sourceVersion, targetVersion }: Versions): Assets {
   const script = join(checkout(), "scripts/setup/paths.mjs");
   const args = [script, sourceVersion ?? "", targetVersion ?? ""];
-  // With extra certificates to read, Node takes five times as long to start.
+  // Node takes five times as long to start if it has to load extra CA certificates.
   const env = { ...process.env, NODE_EXTRA_CA_CERTS: "" };
   return JSON.parse(execFileSync(process.execPath, args, { encoding: "utf8", env })) as Assets;
 }

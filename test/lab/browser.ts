@@ -1,5 +1,6 @@
 /**
- * Starts Debian's headless Chromium, for tests and pictures of pages. Set-up unpacked it, with its libraries and fonts.
+ * Starts Debian's headless Chromium for tests and screenshots of HTML pages. Setup unpacks it with its libraries and
+ * fonts.
  */
 import { existsSync, mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,7 +9,7 @@ import type { Browser } from "playwright-core";
 import { chromium } from "playwright-core";
 import { findAssets } from "./assets";
 
-/** @throws Error with what to do if Chromium is not there. We do not skip the check in that case. */
+/** @throws Error if Chromium is missing, so that browser tests fail instead of being skipped silently */
 export async function openBrowser(): Promise<Browser> {
   const home = join(findAssets().labPackages, "browser");
   const program = join(home, "usr/lib/chromium/chromium-headless-shell");
@@ -27,7 +28,10 @@ export async function openBrowser(): Promise<Browser> {
   });
 }
 
-/** Debian's own font configuration names folders of this machine, but no fonts are installed there. */
+/**
+ * Writes a fontconfig file for the unpacked fonts and returns its path. Debian's default only searches system
+ * directories, which have no fonts here.
+ */
 function fontsOf(home: string): string {
   const file = join(mkdtempSync(join(tmpdir(), "fonts-")), "fonts.conf");
   const folder = join(home, "usr/share/fonts");

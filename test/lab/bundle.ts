@@ -4,9 +4,9 @@ import { dirname, join } from "node:path";
 import { build, type Plugin } from "esbuild";
 
 /**
- * Compiles each `NAME.ts` to `NAME.cjs` in `folder`. At run time, the packages that are left out are searched from
- * there, so the folder must be in the checkout.
- * @param leftOut the packages to leave out
+ * Compiles each `NAME.ts` to `NAME.cjs` in `directory`, which must be inside the checkout so that external packages
+ * resolve at run time.
+ * @param externalPackages packages to load from node_modules instead of bundling them
  */
 export async function bundle(
   programs: readonly string[],
@@ -31,7 +31,7 @@ export async function bundle(
   rmSync(half, { recursive: true });
 }
 
-/** Modules of core/ read their scripts relative to `__dirname`, which would otherwise be the folder of the bundle. */
+/** Modules of core/ read their scripts relative to `__dirname`, which would otherwise be the directory of the bundle. */
 const keepSourceDirectory: Plugin = {
   name: "keep-source-directory",
   setup(bundler) {

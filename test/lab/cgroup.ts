@@ -1,4 +1,7 @@
-/** The cgroups of hosts that run systemd. Each host sees its own as the root, and systemd makes others below it. */
+/**
+ * Manages the cgroups of hosts that run systemd. Each host sees its own cgroup as the root, and its systemd creates
+ * child groups there.
+ */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync } from "node:fs";
 import { join } from "node:path";
 import { MigrationError } from "../../core/engine/errors";
@@ -10,7 +13,7 @@ function labFolder(): string | undefined {
   return mount && join(mount, `pzk${LAB_NUMBER}`);
 }
 
-/** @throws MigrationError if this machine cannot give its hosts systemd */
+/** @throws MigrationError if this machine lacks systemd or a writable cgroup2 mount */
 export function refuseWithoutSystemd(): void {
   if (labFolder() !== undefined && existsSync("/lib/systemd/systemd")) return;
   throw new MigrationError(
@@ -19,7 +22,7 @@ export function refuseWithoutSystemd(): void {
   );
 }
 
-/** @returns the start of a command line that runs a program in a new, empty cgroup of that host */
+/** @returns a command prefix that runs a program in the host's new, empty cgroup */
 export async function inCgroup(host: string): Promise<string[]> {
   await removeCgroups(host);
   const folder = join(labFolder() ?? "", host);
@@ -27,7 +30,10 @@ export async function inCgroup(host: string): Promise<string[]> {
   return ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', folder];
 }
 
-/** Of a host that is off, or of all. The kernel needs a moment to take the last process out. */
+/**
+ * Removes the cgroups of a powered-off host, or by default of all hosts. Retries, because the kernel needs a moment to
+ * release the last process.
+ */
 export async function removeCgroups(host = ""): Promise<void> {
   const folder = labFolder();
   if (folder) await until("the lab's cgroups are empty", async () => void remove(join(folder, host)));

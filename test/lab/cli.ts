@@ -22,8 +22,12 @@ const program = new Command("lab")
 
 program
   .command("up")
-  .description("boot a lab from nothing")
-  .addOption(new Option("--scenario <name>", "what is on the hosts").choices(SCENARIOS).default("clickhouse"))
+  .description("boot a new lab")
+  .addOption(
+    new Option("--scenario <name>", "which hosts and services to boot")
+      .choices(SCENARIOS)
+      .default("clickhouse"),
+  )
   .option("--znodes <n>", "znodes to load into the old ensemble", wholeNumber, 0)
   .option("--source-version <version>", "ZooKeeper of the old ensemble (default: 3.4.14)")
   .option("--target-version <version>", "ZooKeeper for the new hosts (default: 3.7.1)")
@@ -46,7 +50,7 @@ program
     ),
   )
   .option("--no-systemd", "boot the hosts with a script, as most tests do")
-  .option("--replace", "take down a lab that runs already")
+  .option("--replace", "take down a running lab first")
   .action(async (options: LabOptions) => {
     const begun = Date.now();
     const say = (line: string) =>
@@ -67,7 +71,7 @@ program
 
 program
   .command("status")
-  .description("hosts, and what answers on them")
+  .description("show the state of each host and its service")
   .action(async () => {
     const lab = attachLab();
     for (const spec of lab.specs) {
@@ -108,18 +112,18 @@ onHost("partition", "take a host off the network", "is cut off", (host) =>
   attachLab().host(host).partition(),
 );
 onHost("heal", "put a host back on the network", "is reachable", (host) => attachLab().host(host).heal());
-onHost("reset", "cut a host's power and give it an empty disk", "is as delivered", (host) =>
+onHost("reset", "cut a host's power and give it an empty disk", "is reset", (host) =>
   attachLab().resetHost(host),
 );
 
 program
   .command("save")
-  .description("keep all disks under a name (shuts the hosts down and boots them again)")
+  .description("save all disks under a name (shuts the hosts down and boots them again)")
   .argument("<name>")
   .action((name: string) => attachLab().save(name));
 program
   .command("restore")
-  .description("put saved disks back and boot")
+  .description("restore saved disks and boot")
   .argument("<name>")
   .action((name: string) => attachLab().restore(name));
 

@@ -2,13 +2,13 @@
  * The configuration of a ClickHouse server of the lab, for each version and layout.
  *
  * metrika.xml looks like such files in real use: it has Chinese comments, tabs mixed with spaces, and a second ensemble
- * that nobody may touch.
+ * that a migration must leave unchanged.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import * as layout from "./layout";
 
-/** The default first. */
+/** The ClickHouse versions that the lab can run; the first is the default. */
 export const CLICKHOUSE_VERSIONS = ["25.8", "24.8", "18.16"] as const;
 export type ClickHouseVersion = (typeof CLICKHOUSE_VERSIONS)[number];
 
@@ -31,7 +31,7 @@ export interface Replica {
   readonly ensemble: readonly layout.HostSpec[];
 }
 
-/** The text of each file, by its path. */
+/** Returns the contents of the replica's configuration files, keyed by path. */
 export function configFiles(replica: Replica): Record<string, string> {
   const own = [
     ...(replica.layout === "metrika" ? [`<include_from>${METRIKA_XML}</include_from>`] : []),

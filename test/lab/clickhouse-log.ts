@@ -1,4 +1,7 @@
-/** What the logs of the ClickHouse servers say. They are read from outside, so this also works for a host that is off. */
+/**
+ * Inspects the ClickHouse servers' logs. The files are read directly from the hosts' disks, so this also works for a
+ * host that is off.
+ */
 import { appendFileSync, existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { MigrationError } from "../../core/engine/errors";
@@ -9,14 +12,13 @@ const LOG = "/var/log/clickhouse-server/clickhouse-server.log";
 const ERROR_LOG = "/var/log/clickhouse-server/clickhouse-server.err.log";
 const LINES_SHOWN = 12;
 
-/** How often the host's server has started. */
 export function startsOf(host: string): number {
   return readText(join(hostDir(host), "upper", LOG)).split("Ready for connections").length - 1;
 }
 
 /**
- * A server whose thread has crashed may answer for minutes, or be started again by its service. So only its log shows the
- * crash. Each line is reported only once, also to other processes: a crash fails one test, and not all that follow.
+ * Finds crashes in the error logs. Only the log reveals a crash, because the server may keep answering for minutes or
+ * be restarted by its service. Each line is reported once across all processes, so that a crash fails only one test.
  * @returns an error with the new `<Fatal>` lines, or undefined if there are none
  */
 export function newCrashes(): MigrationError | undefined {
@@ -35,8 +37,8 @@ export function newCrashes(): MigrationError | undefined {
 }
 
 /**
- * Runs `wipe`, which removes logs.
- * @throws MigrationError afterwards, if those logs had a new crash
+ * Runs `wipe`, which deletes the hosts' logs, after checking the logs for crashes.
+ * @throws MigrationError after the wipe, if the logs showed an unreported crash
  */
 export async function reportingCrashes(wipe: () => Promise<void>): Promise<void> {
   const crashes = newCrashes();

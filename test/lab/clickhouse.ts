@@ -34,16 +34,19 @@ export interface ClickHouseOptions {
   readonly clickhouseLayout?: ClickHouseLayout;
 }
 
-/** What the replicas of a lab run. */
+/** The ClickHouse version and configuration layout of the lab's replicas. */
 export interface ClickHouseServers {
   readonly layout: ClickHouseLayout;
-  /** By host. `folder` is where set-up keeps that version on this machine. */
+  /** Keyed by host name. `folder` is the cache directory of that version on this machine. */
   readonly replicas: Readonly<
     Record<string, { readonly version: ClickHouseVersion; readonly folder: string }>
   >;
 }
 
-/** @throws MigrationError if a list of versions does not have one for each replica, or if they do not work together */
+/**
+ * @throws MigrationError if the number of versions does not match the number of replicas, or the versions cannot share
+ * a table
+ */
 export function chooseServers(
   hosts: readonly layout.HostSpec[],
   { clickhouseVersion = "25.8", clickhouseLayout = "metrika" }: ClickHouseOptions,
@@ -70,7 +73,7 @@ export function chooseServers(
 export function putClickHouse(disk: Disk, old: readonly layout.HostSpec[], servers: ClickHouseServers): void {
   const server = servers.replicas[disk.host];
   if (!server) throw new Error(`${disk.host} is no replica of this lab`);
-  // 18.16 is a layer of the disk. A modern program has almost a gigabyte, so it is not copied.
+  // 18.16 comes as an overlay layer. A modern binary is almost a gigabyte, so it is mounted instead of copied.
   if (server.version !== "18.16") {
     disk.share(PROGRAM_FOLDER, server.folder);
     disk.link(SERVER, `${PROGRAM_FOLDER}/clickhouse`);
@@ -85,7 +88,7 @@ export function putClickHouse(disk: Disk, old: readonly layout.HostSpec[], serve
   });
   for (const [path, text] of Object.entries(files)) {
     disk.write(path, text, 0o644, path === ensembleFile ? CLICKHOUSE_UID : 0);
-    // On one replica, the file is a mount point, as in containers. Nothing can be renamed over it.
+    // On ck2 metrika.xml is a bind mount, as in containers, so it cannot be replaced by a rename.
     if (path === METRIKA_XML && disk.host === "ck2") disk.write(MOUNTED_METRIKA, text, 0o644, CLICKHOUSE_UID);
   }
   for (const folder of ["config.d", "users.d"]) disk.folder(`/etc/clickhouse-server/${folder}`);
@@ -123,8 +126,8 @@ export function serverInUse(host: layout.HostSpec): Promise<string> {
 /**
  * Creates the lab's tables. The replicas take turns on each table, so that they do not compete for its znodes.
  *
- * Every statement is retried, because a server that answers may still end. We have seen that after a boot on a busy
- * machine, in the middle of the server's next answer. Its keeper starts it again.
+ * Every statement is retried, because on a busy machine a freshly booted server has been seen to answer once and then
+ * exit in the middle of its next reply. The service script then restarts the server.
  */
 export async function createTables(
   hosts: readonly layout.HostSpec[],
@@ -150,7 +153,7 @@ export async function createTables(
 /**
  * An interrupted CREATE can leave the replica's znodes without a table. ClickHouse then refuses every further try, so we
  * remove them.
- * @returns why it has to be tried again
+ * @returns the reason to retry, or undefined on success
  */
 async function createTable(host: layout.HostSpec, table: string, old: readonly layout.HostSpec[]) {
   try {
@@ -173,7 +176,7 @@ async function createTable(host: layout.HostSpec, table: string, old: readonly l
 
 /**
  * Runs a query over HTTP.
- * @throws Error with the server's own words if it refuses
+ * @throws Error with the server's message if the query fails
  */
 export async function query(host: layout.HostSpec, sql: string, timeoutMs = 30_000): Promise<string> {
   const response = await fetch(`http://${host.address}:${layout.CLICKHOUSE_HTTP_PORT}/`, {
@@ -187,9 +190,9 @@ export async function query(host: layout.HostSpec, sql: string, timeoutMs = 30_0
 }
 
 /**
- * Waits for ZooKeeper at boot, because all hosts may have lost power together. If 18.16 finds no ZooKeeper at its
- * start, it ends. With more than one replicated table, it hangs forever in its own clean-up instead (a mutex of a
- * thread pool that is gone).
+ * Waits for ZooKeeper at boot, because all hosts may have lost power together. ClickHouse 18.16 exits if ZooKeeper is
+ * unreachable at startup or, with more than one replicated table, hangs forever in its cleanup (on the mutex of a
+ * destroyed thread pool).
  */
 const atBoot = (ensembleFile: string) => `#!/bin/bash
 [ ! -e ${MOUNTED_METRIKA} ] || mount --bind ${MOUNTED_METRIKA} ${METRIKA_XML}
@@ -209,12 +212,11 @@ ExecStop=${CLICKHOUSE_SERVICE} stop
 const SERVICE = `#!/bin/sh
 # Starts and stops the ClickHouse server of this host: clickhouse-service start|stop|restart|status
 #
-# It keeps the server running as its systemd unit does (Restart=always): 18.16 ends by itself when it finds no
-# ZooKeeper at its start, and has to be there again once there is one. It may also hang then, and ignore SIGTERM. So a
-# server that has not ended after half a minute is killed, as systemd does it (TimeoutStopSec).
+# Restarts the server whenever it exits, like Restart=always, because 18.16 exits if ZooKeeper is unreachable at
+# startup. The server may also hang in that case and ignore SIGTERM, so it is killed after 30 s, like TimeoutStopSec.
 #
-# As with systemd, commands run one after the other. A move may start the server at the same moment as the boot does, and
-# nobody could stop a second server.
+# Commands are serialized, as with systemd. Otherwise a migration and the boot could each start a server at the same
+# moment, and the pid file would track only one of the two.
 keeper=/run/clickhouse-keeper.pid
 server=/run/clickhouse-server.pid
 alive() { [ -s "$1" ] && kill -0 "$(cat "$1")" 2>/dev/null; }
@@ -222,7 +224,7 @@ keep() {
   ulimit -n 262144 2>/dev/null
   trap 'stopping=1; kill "$child" 2>/dev/null' TERM
   stopping=
-  # 25.8 ends if its user may not read the current folder. This loop takes the place of its own watchdog.
+  # 25.8 exits if its user cannot read the working directory. The loop below replaces ClickHouse's own watchdog.
   cd /
   export CLICKHOUSE_WATCHDOG_ENABLE=0
   while [ -z "$stopping" ]; do
@@ -231,7 +233,7 @@ keep() {
     child=$!
     [ -z "$stopping" ] || kill "$child"
     echo "$child" >"$server"
-    # A signal ends wait before the server has ended.
+    # A signal interrupts wait while the server is still running, so wait in a loop.
     while kill -0 "$child" 2>/dev/null; do wait "$child"; done
     [ -n "$stopping" ] || sleep 0.5
   done

@@ -2,7 +2,6 @@
 import { readdirSync, readlinkSync } from "node:fs";
 import { readText, unlessGone } from "./processes";
 
-/** One end of a connection. */
 export interface End {
   readonly address: string;
   readonly port: number;
@@ -11,13 +10,13 @@ export interface End {
 interface Connection {
   readonly local: End;
   readonly remote: End;
-  /** As {@link socketsOf} names it. */
+  /** The socket's identifier, in the form that {@link listProcessSockets} returns. */
   readonly socket: string;
 }
 
 const ESTABLISHED = "01";
 
-/** The established connections in the network namespace of this process. Empty if there is no such process. */
+/** The established connections in the network namespace of `pid`, or an empty list if that process does not exist. */
 export function connectionsSeenBy(pid: number | undefined): Connection[] {
   const lines = ["tcp", "tcp6"].flatMap((table) => readText(`/proc/${pid}/net/${table}`).split("\n"));
   return lines.flatMap((line) => {
@@ -27,7 +26,7 @@ export function connectionsSeenBy(pid: number | undefined): Connection[] {
   });
 }
 
-/** The open sockets of a process: `socket:[4711]`. */
+/** Returns identifiers such as `socket:[4711]`. */
 export function socketsOf(pid: number): string[] {
   const folder = `/proc/${pid}/fd`;
   const files = unlessGone(() => readdirSync(folder)) ?? [];
@@ -35,7 +34,10 @@ export function socketsOf(pid: number): string[] {
   return links.filter((link) => link.startsWith("socket:"));
 }
 
-/** Both parts are hexadecimal. The last four bytes of the address are the IPv4 address, in reverse order. */
+/**
+ * Parses the hexadecimal `ADDRESS:PORT` of /proc/net/tcp. The last four bytes of ADDRESS are the IPv4 address in
+ * reverse order.
+ */
 function endOf(text: string): End {
   const [address = "", port = ""] = text.split(":");
   return { address: Buffer.from(address.slice(-8), "hex").reverse().join("."), port: parseInt(port, 16) };

@@ -1,7 +1,7 @@
 /**
- * The demo: a whole migration under load and its rollback, on real servers, as somebody at a terminal would do it.
+ * The demo: a whole migration under load and its rollback, on real servers, using the same commands as an operator.
  *
- * Clients insert and select on both replicas all the time. Nothing pauses them, and they repeat no statement. The demo
+ * Clients insert and select on both replicas all the time. They are never paused and never retry a statement. The demo
  * exits with 0 only if no statement failed, no server was restarted, and every acknowledged row is on both replicas.
  * `--keep` stops after the migration and leaves the lab up.
  */
@@ -20,7 +20,7 @@ import { PulumiStack } from "./pulumi";
 import { STACK_NAME, stackConfig } from "./stack-config";
 
 const ZNODES = 10_000;
-/** For each replica and second. */
+/** Statements per second on each replica. */
 const RATES = { inserts: 5, selects: 5 };
 const FOLDER = join(dirname(inventoryFile()), "demo");
 const STEPS = join(FOLDER, "steps.log");
@@ -76,11 +76,11 @@ async function move({ lab, stack, load }: Demo, command: Move["command"]): Promi
   return { command, ...load.statements(since), restarts: starts() - before };
 }
 
-/** Shows the phases of the command. Everything that it prints goes to the file. */
+/** Runs a Pulumi command, printing only its phases. The full output goes to the steps log. */
 async function pulumi(stack: PulumiStack, command: "preview" | Move["command"]): Promise<void> {
   title(`$ pulumi ${command}`);
   appendFileSync(STEPS, `\n$ pulumi ${command}\n`);
-  // Pulumi prints each line at once, and again at the end.
+  // Pulumi prints each line twice, live and in its final summary, so track which phases have been shown.
   const unseen = new Set(Object.values(PHASES));
   const onLine = (line: string) => {
     appendFileSync(STEPS, `${line}\n`);
@@ -96,10 +96,13 @@ async function pulumi(stack: PulumiStack, command: "preview" | Move["command"]):
       `pulumi ${command} ended with exit code ${code}. The end of ${STEPS_SHOWN}:\n${end}`,
     );
   }
-  if (command === "preview") say("the plan can be carried out; nothing was changed");
+  if (command === "preview") say("the checks passed; no changes were made");
 }
 
-/** @throws MigrationError after the result, unless that is flawless */
+/**
+ * Prints the summary table.
+ * @throws MigrationError afterwards, if a statement failed, a row is missing or a server restarted
+ */
 async function logResult({ lab, load }: Demo, moves: readonly Move[]): Promise<void> {
   const { rows, missing } = await load.verify(lab.inventory, lab.inventory.old);
   title("What the clients noticed");

@@ -1,8 +1,8 @@
 /**
  * Fills a host's disk before its first boot, with the files that the host has on top of this machine's root.
  *
- * It writes directly into the overlay's upper layer while the host is off. Nothing ever writes to the layers below. So
- * if you wipe the upper layer, the host is in its initial state again.
+ * Files are written directly into the overlay's upper layer while the host is off. The lower layers are never modified,
+ * so wiping the upper layer returns the host to its initial state.
  */
 import {
   appendFileSync,
@@ -50,9 +50,10 @@ Subsystem sftp /usr/lib/openssh/sftp-server
 `;
 
 /**
- * Bash reads this before every command that comes over SSH, as on many real hosts. It prints on both streams, does not
- * end its last line, and sets a variable that makes every JVM print a line of its own. That variable also gives the
- * archive of classes to the server that folds a snapshot, which does not get `jvm.flags`.
+ * A deliberately noisy .bashrc, which bash runs before every SSH command, as on many real hosts. It prints on both
+ * streams, omits the final newline, and sets JAVA_TOOL_OPTIONS, which makes every JVM print an extra line. That
+ * variable also passes the class archive to the temporary server that compacts a snapshot, which does not get
+ * `jvm.flags`.
  */
 const NOISY_BASHRC = `echo "Welcome to this host"
 echo "bashrc: something is deprecated" >&2
@@ -63,7 +64,10 @@ printf "<?xml 1 "
 export class Disk {
   constructor(readonly host: string) {}
 
-  /** The path on this machine of the host's `path`, while the host is off. */
+  /**
+   * Maps a path on the host to its location in the overlay's upper layer on this machine. Use only while the host is
+   * off.
+   */
   at(path: string): string {
     return join(hostDir(this.host), "upper", path);
   }
@@ -83,10 +87,10 @@ export class Disk {
     symlinkSync(target, this.at(path));
   }
 
-  /** Shows a folder of this machine at `path`, read-only, from the next boot on. */
-  share(path: string, folder: string): void {
+  /** Bind-mounts a directory of this machine at `path` on the host, from the next boot on. */
+  share(path: string, directory: string): void {
     this.folder(path);
-    appendFileSync(join(hostDir(this.host), "shared"), `${path} ${folder}\n`);
+    appendFileSync(join(hostDir(this.host), "shared"), `${path} ${directory}\n`);
   }
 
   folder(path: string, mode = 0o755, owner?: number): void {
@@ -95,12 +99,15 @@ export class Disk {
     if (owner !== undefined) chownSync(this.at(path), owner, owner);
   }
 
-  /** Empties the disk and puts on it what every host has: accounts, keys, names, sshd, init. */
+  /**
+   * Empties the disk and writes the files common to all hosts: accounts, keys, /etc/hosts, and the sshd and init
+   * configuration.
+   */
   async wipe(everyHost: readonly HostSpec[]): Promise<void> {
-    const folder = hostDir(this.host);
-    for (const part of ["upper", "work"]) rmSync(join(folder, part), { recursive: true, force: true });
-    for (const part of ["upper", "work", "root"]) mkdirSync(join(folder, part), { recursive: true });
-    writeFileSync(join(folder, "shared"), "");
+    const directory = hostDir(this.host);
+    for (const part of ["upper", "work"]) rmSync(join(directory, part), { recursive: true, force: true });
+    for (const part of ["upper", "work", "root"]) mkdirSync(join(directory, part), { recursive: true });
+    writeFileSync(join(directory, "shared"), "");
 
     this.folder("/etc");
     for (const file of ["passwd", "group", "shadow"]) copyFileSync(`/etc/${file}`, this.at(`/etc/${file}`));
@@ -124,7 +131,7 @@ export class Disk {
     this.write("/usr/local/bin/writers", writers.replace("@BRIDGE_ADDRESS@", BRIDGE_ADDRESS), 0o755);
   }
 
-  /** Runs at every boot of the host, unless `/etc/lab/boot.d/NAME.disabled` exists. */
+  /** Installs a script that runs at every boot, unless `/etc/lab/boot.d/NAME.disabled` exists. */
   atBoot(name: string, script: string): void {
     this.write(`/etc/lab/boot.d/${name}`, script, 0o755);
   }
@@ -162,7 +169,7 @@ export async function createKeys(hosts: readonly HostSpec[]): Promise<void> {
   );
 }
 
-/** `ssh-ed25519 AAAA…`, the form in known_hosts and in the `hostKey` argument. */
+/** Returns `ssh-ed25519 AAAA…`, the form used by known_hosts and the `hostKey` argument. */
 export function hostKeyOf(host: string): string {
   return readFileSync(`${hostKeyFile(host)}.pub`, "utf8")
     .split(" ")

@@ -1,6 +1,6 @@
 /**
- * Copies what explains a failure out of the lab, before the lab is restored or taken down. It reads the hosts' disks
- * from outside, so it also works for a host that is off, and for a lab that has not finished booting.
+ * Saves the hosts' logs after a failure, before the lab is restored or taken down. The disks are read from outside the
+ * hosts, so this also works for a host that is off and for a lab that has not finished booting.
  */
 import { copyFileSync, existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
@@ -9,10 +9,10 @@ import { checkout, hostDir } from "./layout";
 import { unlessGone } from "./processes";
 
 /**
- * Keeps each host's logs, console and journals in a new folder below `.lab/failed/`, under their paths on the host.
- * @param what failed; it becomes a part of the folder's name
- * @param why goes into the file `failure.txt`
- * @returns a sentence that says where they are
+ * Copies each host's logs, console output and journals to a new directory under `.lab/failed/`, keeping their paths.
+ * @param failedTest becomes part of the directory's name
+ * @param failureText is written to `failure.txt`
+ * @returns a message that names the directory
  */
 export function keepEvidence(what: string, why: string): string {
   const time = new Date().toISOString().replaceAll(":", "");
@@ -30,14 +30,14 @@ export function keepEvidence(what: string, why: string): string {
   return `The hosts' logs and journals are kept in ${folder}`;
 }
 
-/** ZooKeeper's transaction logs are data, and are padded to many megabytes. So they are left out. */
+/** Excludes ZooKeeper's transaction logs, which are data files preallocated to many megabytes. */
 function isEvidence(path: string): boolean {
   if (path.includes("/version-2")) return false;
   if (path.startsWith(`${STATE_FOLDER}/`)) return path.includes("journal");
   return path.startsWith("/var/log/") || /\.(log|out)(\.\d+)?$|\/log\//.test(path);
 }
 
-/** The servers still run, so a folder or a file may be gone at any moment. */
+/** Tolerates directories that vanish during the walk, because the servers are still running. */
 function filesIn(folder: string): string[] {
   const entries = unlessGone(() => readdirSync(folder, { withFileTypes: true })) ?? [];
   return entries.flatMap((entry) => {

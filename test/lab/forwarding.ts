@@ -1,4 +1,7 @@
-/** Looks for what forwarding may leave on the lab's hosts. None of it is there when they boot. */
+/**
+ * Finds firewall tables, routing rules, sysctls and files that client port forwarding left on the lab's hosts. A
+ * freshly booted host has none.
+ */
 import type { Lab } from "./lab";
 
 const TRACES = `

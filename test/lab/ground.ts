@@ -1,5 +1,5 @@
 /**
- * What a lab needs on this machine: one state folder and one lock. This file also removes what an earlier lab left.
+ * Manages a lab's state directory and lock on this machine, and cleans up after an earlier lab.
  *
  * There can be only one lab for each number, because the number determines the addresses. To find out whether a lab
  * runs, we look for processes in its namespaces. We do not rely on a file, because a crash would leave it behind.
@@ -17,7 +17,10 @@ import { must } from "./shell";
 import { until } from "./wait";
 import { removeCgroups } from "./cgroup";
 
-/** What we know about the lab on this machine. `ready` is false while it boots, and after a crash during the boot. */
+/**
+ * The contents of lab.json, which also acts as the lab's lock. `ready` is false during the boot, and after a crash
+ * during the boot.
+ */
 export interface LabRecord {
   readonly scenario: Scenario;
   readonly znodes: number;
@@ -42,7 +45,7 @@ export function refuseWithoutRoot(): void {
   }
 }
 
-/** @returns undefined if there is no record, or if a crash or a full disk has cut it off */
+/** @returns undefined if there is no record, or if a crash or a full disk has truncated it */
 export function readRecord(): LabRecord | undefined {
   if (!existsSync(recordFile())) return undefined;
   try {
@@ -99,7 +102,7 @@ export async function clearGround(): Promise<void> {
     try {
       process.kill(pid, "SIGKILL");
     } catch {
-      // It has already ended with the first process of its host.
+      // The process has already exited together with its host's init.
     }
   }
   await until("the lab's processes are gone", async () => {
@@ -114,17 +117,19 @@ export async function clearGround(): Promise<void> {
   try {
     rmdirSync(stateDir());
   } catch {
-    // The folder is a mounted volume, or it never existed.
+    // The directory is a mounted volume, or it never existed.
   }
 }
 
 /**
- * Whether the hosts' disks are in memory. The disks are restored before many tests. If a file system reports every
- * freed block to its device, that may take longer than the test. In both cases, a power cut looks the same to a host.
+ * Whether the hosts' disks are on a tmpfs. Disks are restored before many tests, which on a file system mounted with
+ * `discard` can take longer than the test itself. A simulated power cut behaves the same either way.
  */
 const inMemory = () => process.env.PULUMI_ZOOKEEPER_LAB_IN_MEMORY === "1";
 
-/** Sources of our mounts in memory, to tell them from a volume of the user on which a folder of the lab may be. */
+/**
+ * Source names of the lab's tmpfs mounts, which distinguish them from a volume that the user mounted at the same path.
+ */
 const DISKS = "pzk-lab";
 const LAYERS = "pzk-layers";
 
@@ -133,7 +138,10 @@ async function unmount(source: string, folder: string): Promise<void> {
   while (mounted()) await must(["umount", "-l", folder]);
 }
 
-/** Copies the read-only layers of the hosts' disks into memory. That of ClickHouse 18.16 is empty unless it is needed. */
+/**
+ * Copies the read-only layers of the hosts' disks into memory. The ClickHouse 18.16 layer stays empty unless
+ * `needsOldClickHouse`.
+ */
 export async function layLayers(assets: Assets, oldClickHouse: boolean): Promise<void> {
   mkdirSync(layersDir(), { recursive: true });
   await must(["mount", "-t", "tmpfs", "-o", "size=1g,mode=755", LAYERS, layersDir()]);

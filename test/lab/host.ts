@@ -18,7 +18,7 @@ import { until } from "./wait";
 import { inCgroup } from "./cgroup";
 
 export class LabHost {
-  /** @param systemd whether its first process is the real systemd, or a script */
+  /** @param systemd whether the host's init is the real systemd rather than a shell script */
   constructor(
     readonly spec: HostSpec,
     private readonly systemd = false,
@@ -73,7 +73,7 @@ export class LabHost {
     rmSync(join(hostDir(this.name), "first-process"), { force: true });
   }
 
-  /** Asks every process of the host to end, then cuts the power. So the disk is in a clean state and can be saved. */
+  /** Sends SIGTERM to every process and then cuts the power, which leaves the disk in a clean state for saving. */
   async shutDown(): Promise<void> {
     if (this.isOn()) {
       const idle = "^(sh|systemd|sleep|ps|grep|seq)$";
@@ -89,15 +89,15 @@ export class LabHost {
   }
 
   /**
-   * Puts the host back on the network, and waits until it is reachable. A search for its MAC address (ARP) that began
-   * before may still fail, and with it every connection that waits for it.
+   * Puts the host back on the network, and waits until it is reachable. Without the wait, an ARP lookup that began
+   * during the partition could still fail the next connections.
    */
   async heal(): Promise<void> {
     await plug(this.name);
     if (this.isOn()) await until(`${this.name}: sshd`, () => greeting(this.spec.address));
   }
 
-  /** Runs a program on the host as root, without SSH. So it also works on a partitioned host. */
+  /** Runs a program on the host as root through nsenter instead of SSH, so that it also works on a partitioned host. */
   exec(argv: readonly string[], input = ""): Promise<Output> {
     return capture(this.enter(argv), input);
   }
@@ -113,17 +113,20 @@ export class LabHost {
     return ["nsenter", "-t", String(pid), ...namespaces, "--", ...environment, ...argv];
   }
 
-  /** The path on this machine of a file of the running host. To read it, nothing has to run on the host. */
+  /**
+   * Maps a path on the running host to a path on this machine, so that the file can be read without running a command
+   * on the host.
+   */
   seenFromOutside(path: string): string {
     return `/proc/${this.firstProcess()}/root${path}`;
   }
 
-  /** A file of the host, read from outside. */
+  /** Reads a file without running a command on the host. Returns undefined if the file cannot be read. */
   peek(path: string): Buffer | undefined {
     return unlessGone(() => readFileSync(this.seenFromOutside(path)));
   }
 
-  /** The folder on this machine with the host's own part of its disk, without the layers below. */
+  /** The directory on this machine with the host's own part of its disk, without the layers below. */
   get ownDisk(): string {
     return join(hostDir(this.name), "upper");
   }
@@ -134,13 +137,16 @@ export class LabHost {
     return pid === undefined ? undefined : pidNamespaceOf(pid);
   }
 
-  /** Who is connected to this port of the host, according to its kernel. Nothing runs on the host for it. */
+  /** Lists the remote addresses connected to a port of the host. Reads /proc, so no command runs on the host. */
   connectedTo(port: number): End[] {
     const connections = connectionsSeenBy(this.firstProcess());
     return connections.filter(({ local }) => local.port === port).map(({ remote }) => remote);
   }
 
-  /** This host's end of each connection that its sshd holds. Among them are those that it forwards for the operator. */
+  /**
+   * Lists the local address of each connection that the host's sshd holds, including the tunnels that it opens for the
+   * operator.
+   */
   heldBySshd(): End[] {
     const processes = runningIn().get(this.pidNamespace() ?? "") ?? [];
     const sockets = processes
@@ -171,7 +177,7 @@ function readConsole(folder: string): string {
   );
 }
 
-/** Undefined if an SSH server answers, else the reason why not. */
+/** Returns undefined if an SSH server answers, or else the reason for the failure. */
 function greeting(address: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = connect({ host: address, port: SSH_PORT, timeout: 1_000 });

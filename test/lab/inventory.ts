@@ -1,8 +1,8 @@
 /**
  * `.lab/inventory.json`: how to reach everything in the lab, for programs of this repository and for people.
  *
- * It is written when the lab is ready, and it is the first thing removed when the lab goes down. So a program that
- * finds it may use it.
+ * The file is written once the lab is ready and removed first when the lab goes down, so its presence means that the
+ * lab is usable.
  */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
@@ -18,7 +18,7 @@ export interface InventoryHost extends layout.HostSpec {
   readonly sshPort: number;
   readonly user: string;
   readonly keyPath: string;
-  /** `ssh-ed25519 AAAA…` */
+  /** The host's public SSH key, as `ssh-ed25519 AAAA…`. */
   readonly hostKey: string;
   /** A user without root who may use sudo without a password. */
   readonly plainUser: { readonly user: string; readonly keyPath: string };
@@ -30,14 +30,14 @@ export interface Inventory {
   /** Whether the hosts run systemd. */
   readonly systemd?: boolean;
   readonly security?: Security;
-  /** By name, the old ensemble first. */
+  /** All hosts by name, starting with the old ensemble. */
   readonly hosts: Readonly<Record<string, InventoryHost>>;
   /** Connect string of the old ensemble. */
   readonly old: string;
   /** Connect string of the new hosts; nothing answers there before ZooKeeper is installed. */
   readonly new: string;
   readonly source: OldZooKeeper;
-  /** What will be installed on the new hosts. */
+  /** The ZooKeeper release to install on the new hosts. */
   readonly distribution: { readonly version: string; readonly path: string; readonly sha512: string };
   readonly clickhouse: ClickHouseServers & { readonly httpPort: number; readonly tcpPort: number };
 }
@@ -99,7 +99,7 @@ export function writeInventory(inventory: Inventory): void {
   writeFileSync(layout.inventoryFile(), `${JSON.stringify(inventory, null, 2)}\n`);
 }
 
-/** @throws MigrationError when there is none */
+/** @throws MigrationError if the file does not exist, which means that no lab is running */
 export function readInventory(file = layout.inventoryFile()): Inventory {
   if (!existsSync(file))
     throw new MigrationError(

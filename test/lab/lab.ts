@@ -29,9 +29,9 @@ import { refuseWithoutSystemd } from "./cgroup";
 import { makeSecurity, putSecurity, type SecurityKind } from "./security";
 
 export interface LabOptions extends Versions, ClickHouseOptions {
-  /** More lines of the old servers' zoo.cfg. @default none */
+  /** Extra lines for the old servers' zoo.cfg. @default none */
   readonly sourceSettings?: readonly string[];
-  /** How clients and servers log in. With `tls`, the old ensemble runs 3.6.4 by default. @default not at all */
+  /** How clients and servers log in. With `tls`, the old ensemble runs 3.6.4 by default. @default no authentication */
   readonly security?: SecurityKind;
   /** @default "clickhouse" */
   readonly scenario?: Scenario;
@@ -39,15 +39,15 @@ export interface LabOptions extends Versions, ClickHouseOptions {
   readonly znodes?: number;
   /** Whether the hosts run the real systemd. Without it, the new servers are run by zkServer.sh. @default false */
   readonly systemd?: boolean;
-  /** Take down a lab that runs, instead of refusing. @default false */
+  /** Take down a running lab instead of failing. @default false */
   readonly replace?: boolean;
-  /** Gets a line for each finished step. @default silent */
+  /** Receives a progress line for each finished boot step. @default silent */
   readonly say?: (line: string) => void;
 }
 
 /**
  * Boots a lab from nothing.
- * @throws MigrationError without Linux, root or set-up, or when a lab runs already
+ * @throws MigrationError without Linux, root or setup, or when a lab runs already
  */
 export async function bootLab(options: LabOptions = {}): Promise<Lab> {
   const {
@@ -68,7 +68,7 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
   const versions = [...new Set(Object.values(servers.replicas).map(({ version }) => version))];
   await makeClickHouse(assets, versions, say);
   const record = { scenario, znodes, bootedBy: process.pid, ready: false };
-  if (await takeGround(record, replace)) say("cleared away the lab that was there");
+  if (await takeGround(record, replace)) say("removed the previous lab");
   if (withRole(specs, "pegasus-meta").length > 0) await bundlePegasus();
   if (withRole(specs, "pegasus-meta").length > 0)
     say(`Pegasus's shells pick metas by the seed ${SHELL_SEED} (PULUMI_ZOOKEEPER_LAB_SEED)`);
@@ -100,8 +100,8 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
 }
 
 /**
- * The lab that runs on this machine, no matter who booted it.
- * @throws MigrationError when there is none
+ * Connects to the running lab, even if another process booted it.
+ * @throws MigrationError if no lab is running
  */
 export function attachLab(): Lab {
   const record = readRecord();
@@ -140,7 +140,10 @@ export class Lab {
     return host;
   }
 
-  /** Waits until all that starts at boot serves: one leader, writable tables. Does not wait for disabled services. */
+  /**
+   * Waits until the services that start at boot are ready: the old ensemble has a leader and tables are writable.
+   * Disabled services are skipped.
+   */
   async untilReady(): Promise<void> {
     await PARTS["old-zookeeper"].untilReady(this.oldEnsemble);
     const roles = [...new Set(this.specs.map((spec) => spec.role))].filter(
@@ -193,13 +196,13 @@ export class Lab {
     });
   }
 
-  /** Brings every host back to its state at the first call with this name. That call saves the disks. */
+  /** The first call with a given name saves all disks; later calls restore them. */
   reset(name: string): Promise<void> {
     return existsSync(savedDir(name)) ? this.restore(name) : this.save(name);
   }
 
   /**
-   * Takes everything down; nothing of the lab is left on the machine, and no connection to it in this process.
+   * Removes the lab from the machine and closes this process's pooled connections to it.
    * @throws MigrationError afterwards, if a ClickHouse server has crashed. So do {@link restore} and {@link resetHost}.
    */
   async down(): Promise<void> {
@@ -208,8 +211,9 @@ export class Lab {
   }
 
   /**
-   * Boots all hosts at once. But servers before 3.4.6 may give out the same session ids if they join in the same
-   * millisecond (ZOOKEEPER-1622). So these boot before any client, and their followers boot once more, one by one.
+   * Boots all hosts in parallel, except for an old ensemble before 3.4.6, whose servers can issue duplicate session ids
+   * if they join in the same millisecond (ZOOKEEPER-1622). Such an ensemble boots before any client, and its followers
+   * are then rebooted one at a time.
    */
   async bootAll(boot: (host: LabHost) => Promise<unknown>): Promise<void> {
     const first = lt(this.inventory.source.version, "3.4.6") ? this.oldEnsemble : [];
@@ -230,7 +234,9 @@ export class Lab {
   }
 }
 
-/** Keeps owners, modes and the overlay's own attributes. Shares blocks if the file system can. */
+/**
+ * Preserves owners, modes and the overlay's extended attributes, and uses reflinks where the file system supports them.
+ */
 function copyFolder(from: string, to: string): Promise<string> {
   return must(["cp", "-a", "--reflink=auto", from, to]);
 }

@@ -1,11 +1,11 @@
 /**
- * Names, addresses, ports and folders of the lab. They are in one place because the hosts' files, the network, the
+ * Names, addresses, ports and directories of the lab. They are in one place because the hosts' files, the network, the
  * inventory and the tests must all agree on them.
  */
 import { join } from "node:path";
 
 /**
- * What is on the hosts. Each ensemble has three servers, unless it says something else here:
+ * The sets of hosts that a lab can boot. Each ensemble has three servers unless noted:
  * - `zookeeper`: the two ensembles without a consumer.
  * - `single`: one standalone old server, and one new host.
  * - `clickhouse-single` and `pegasus-single`: the same, with consumers. For tests that are not about ensembles.
@@ -46,7 +46,7 @@ export interface HostSpec {
 
 /**
  * The number of this lab on the machine, 0 to 9, from `PULUMI_ZOOKEEPER_LAB`. The default is 0. Each lab has its own
- * network, disks and inventory, so that tests can run while somebody looks at another lab.
+ * network, disks and inventory, so that several labs can run side by side.
  */
 export const LAB_NUMBER = labNumber(process.env.PULUMI_ZOOKEEPER_LAB ?? "0");
 
@@ -59,7 +59,9 @@ const NETWORK = `10.77.${LAB_NUMBER}`;
 export const BRIDGE = `pzk${LAB_NUMBER}`;
 export const BRIDGE_ADDRESS = `${NETWORK}.1`;
 export const NETWORK_PREFIX = 24;
-/** Prefix of every network namespace and link of the lab, so that we can recognise left-overs by their names. */
+/**
+ * Prefix of every network namespace and link of the lab, so that leftovers of a crashed lab can be recognised by name.
+ */
 export const NAME_PREFIX = `pzk${LAB_NUMBER}-`;
 
 export const ZK_CLIENT_PORT = 2181;
@@ -72,12 +74,13 @@ export const SSH_PORT = 22;
 export const PEGASUS_META_PORT = 34601;
 export const PEGASUS_REPLICA_PORT = 34801;
 
-/** The folder with the archives of both ZooKeepers' classes, which set-up makes: `source.jsa` and `target.jsa`. */
+/** Directory on the hosts with the JVM class archives that setup builds: `source.jsa` and `target.jsa`. */
 export const CLASS_DATA = "/opt/class-data";
 /**
- * JVM flags for a ZooKeeper that lives for a minute and shares two cores with a dozen others. Only with G1 does Java 17
- * take the objects in the archive of classes. Only the fast compiler runs, and only for hot code. The heap is in huge
- * pages, as most distributions do it by themselves. The loggers are not registered with JMX, where nobody looks.
+ * JVM flags for a short-lived ZooKeeper that shares two cores with a dozen others. G1 is the only collector with which
+ * Java 17 loads the heap objects of the class archive. Only the C1 compiler runs, and only for hot code. The heap uses
+ * transparent huge pages, as it does by default on most distributions. log4j's JMX beans are unused, so they are not
+ * registered.
  */
 export const jvmFlagsOf = (side: "source" | "target"): string[] => [
   "-XX:+UseG1GC",
@@ -88,7 +91,10 @@ export const jvmFlagsOf = (side: "source" | "target"): string[] => [
   "-Dzookeeper.jmx.log4j.disable=true",
   ...classFlagsOf(side),
 ];
-/** Classes come from an archive that is not relocated in memory, and their byte code is not verified. */
+/**
+ * JVM flags that speed up startup by loading classes from a shared archive, without relocation or bytecode
+ * verification.
+ */
 export const classFlagsOf = (side: "source" | "target"): string[] => [
   "-XX:+UnlockDiagnosticVMOptions",
   "-XX:-BytecodeVerificationRemote",
@@ -122,7 +128,7 @@ const ROLES: Readonly<Record<Scenario, readonly Role[]>> = {
   apps: ["old-zookeeper", "new-zookeeper", "app"],
 };
 const ONE_OF_EACH = { "old-zookeeper": 1, "new-zookeeper": 1 };
-/** Numbers of hosts that differ from {@link ADDRESSES}. */
+/** Per-scenario overrides of the host counts in {@link ADDRESSES}. */
 const COUNTS: Partial<Record<Scenario, Partial<Record<Role, number>>>> = {
   single: ONE_OF_EACH,
   "clickhouse-single": ONE_OF_EACH,
@@ -147,14 +153,14 @@ export function withRole(hosts: readonly HostSpec[], role: Role): HostSpec[] {
   return hosts.filter((host) => host.role === role);
 }
 
-/** `10.77.0.11:2181,10.77.0.12:2181,…` */
+/** Returns a string such as `10.77.0.11:2181,10.77.0.12:2181`. */
 export function connectString(hosts: readonly HostSpec[]): string {
   return hosts.map((host) => `${host.address}:${ZK_CLIENT_PORT}`).join(",");
 }
 
 /**
- * The folder of the hosts' disks. It must be on a file system that can hold an overlay's upper layer (ext4, xfs, btrfs,
- * tmpfs, but not an overlay). In a container, set `PULUMI_ZOOKEEPER_LAB_DIR` to a folder on a volume.
+ * The directory of the hosts' disks. It must be on a file system that can hold an overlay's upper layer (ext4, xfs, btrfs,
+ * tmpfs, but not an overlay). In a container, set `PULUMI_ZOOKEEPER_LAB_DIR` to a directory on a volume.
  */
 export function stateDir(): string {
   const parent = process.env.PULUMI_ZOOKEEPER_LAB_DIR ?? "/var/lib/pulumi-zookeeper-lab";
@@ -162,7 +168,7 @@ export function stateDir(): string {
 }
 
 /**
- * Everything that a lab creates in {@link stateDir}, in the order in which it is removed. The record comes last, so that
+ * Everything that a lab creates in {@link stateDir}, in the order in which it is removed. lab.json comes last, so that
  * an interrupted removal is still recognised as a lab.
  */
 export const STATE_ENTRIES = ["hosts", "saved", "keys", "security", "layers", "lab.json"] as const;
@@ -170,7 +176,10 @@ export const STATE_ENTRIES = ["hosts", "saved", "keys", "security", "layers", "l
 export const statePath = (entry: (typeof STATE_ENTRIES)[number]) => join(stateDir(), entry);
 
 export const hostDir = (name: string) => join(statePath("hosts"), name);
-/** This is a tmpfs. An overlay refuses a lower layer that is inside another one, and `/` is one of the lower layers. */
+/**
+ * The layers get their own tmpfs, because overlayfs rejects a lower layer nested in another, and `/` is already a lower
+ * layer.
+ */
 export const layersDir = () => statePath("layers");
 export const keysDir = () => statePath("keys");
 export const savedDir = (name: string) => join(statePath("saved"), name);

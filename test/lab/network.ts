@@ -3,7 +3,7 @@
  *
  * A namespace outlives its host's processes, so that a power cut can take the link down first. Otherwise the kernel
  * would close every connection properly, which a machine without power does not do. Each host keeps its MAC address, so
- * that nobody has to wait for an outdated neighbour cache when the host comes back.
+ * that its peers' ARP caches are still valid when the host comes back.
  */
 import { writeFileSync } from "node:fs";
 import { BRIDGE, BRIDGE_ADDRESS, NAME_PREFIX, NETWORK_PREFIX, type HostSpec } from "./layout";
@@ -46,7 +46,7 @@ export async function createNetwork(hosts: readonly HostSpec[]): Promise<void> {
 export const unplug = (host: string) => ip([`link set ${linkOf(host)} down`]);
 export const plug = (host: string) => ip([`link set ${linkOf(host)} up`]);
 
-/** Removes everything with the lab's names, even if a process that crashed has created it. */
+/** Removes all namespaces and links with the lab's prefix, including leftovers of a crashed process. */
 export async function removeNetwork(): Promise<void> {
   for (const name of await namespaces()) await must(["ip", "netns", "del", name]);
   const links = (await must(["ip", "-o", "link", "show"])).matchAll(/^\d+: ([^:@]+)/gm);
@@ -56,7 +56,6 @@ export async function removeNetwork(): Promise<void> {
   }
 }
 
-/** Namespaces with the lab's prefix. */
 export async function namespaces(): Promise<string[]> {
   const listed = await must(["ip", "netns", "list"]);
   return listed
@@ -65,16 +64,16 @@ export async function namespaces(): Promise<string[]> {
     .filter((name) => name.startsWith(NAME_PREFIX));
 }
 
-/** Processes that live in a namespace of the lab, by their ids on this machine. */
+/** Returns the pids, as seen from this machine, of the processes in a network namespace. */
 export async function processesIn(namespace: string): Promise<number[]> {
   return (await must(["ip", "netns", "pids", namespace])).split("\n").filter(Boolean).map(Number);
 }
 
 /**
- * All namespaces share one table of connections, which has a quarter of a million rows on a large machine. If you ask
- * for the connections of one namespace (`ss`, /proc/net/tcp), the kernel walks the whole table. Since Linux 6.1, a new
- * namespace gets its own table if the namespace that creates it says so (`tcp_child_ehash_entries`, ip-sysctl). We set
- * this in a temporary namespace that ends with the command, so the machine's own setting never changes.
+ * A command prefix under which new namespaces get a small private TCP hash table. By default all namespaces share one
+ * table, with a quarter of a million buckets on a large machine, and `ss` or /proc/net/tcp walks all of it. Since Linux
+ * 6.1, `tcp_child_ehash_entries` (see ip-sysctl) in the creating namespace changes that. The sysctl is set in a
+ * temporary namespace, so the machine's own setting never changes.
  */
 const WITH_SMALL_SOCKET_TABLES = [
   ...["unshare", "--net", "sh", "-c"],
@@ -84,7 +83,10 @@ exec "$@"`,
   "sh",
 ];
 
-/** ZooKeeper's C client lists all addresses of this machine for each request. So our links have no needless ones. */
+/**
+ * Keeps the number of addresses low, because ZooKeeper's C client enumerates all addresses of this machine on each
+ * request.
+ */
 function switchOffIPv6(link: string): void {
   try {
     writeFileSync(`/proc/sys/net/ipv6/conf/${link}/disable_ipv6`, "1");
@@ -98,7 +100,7 @@ function macOf(host: HostSpec): string {
   return `02:77:00:00:00:${last.toString(16).padStart(2, "0")}`;
 }
 
-/** @param program `ip`, with the command that runs it if there is one */
+/** @param program the `ip` command, optionally with a wrapper or options */
 async function ip(lines: readonly string[], program: readonly string[] = ["ip"]): Promise<void> {
   await must([...program, "-batch", "-"], `${lines.join("\n")}\n`);
 }

@@ -2,8 +2,7 @@
  * The old ensemble: ZooKeeper 3.4.14 or the requested version, with its data and logs where the published procedure has
  * them.
  *
- * It starts at boot, like a server that has run for years. It logs to a file on the host's disk, so that you can still
- * read the log after a power cut.
+ * Each server starts at boot, and logs to a file on the host's disk so that the log survives a power cut.
  */
 import { connect } from "node:net";
 import { gte } from "semver";
@@ -12,26 +11,26 @@ import * as layout from "./layout";
 import { until } from "./wait";
 
 /**
- * Transactions between snapshots. With the default, 100 000, it would take hours of the lab's load until a log rolls, and
- * the newest snapshot with the newest log would always be enough. Only a very large tree has the default: otherwise its
- * servers would write snapshots all the time.
+ * Returns the number of transactions between snapshots. With the default of 100 000, the lab's load would take hours to
+ * roll a log, so tests would never need more than the newest snapshot and log. Only a very large tree keeps the
+ * default, because its servers would otherwise write snapshots all the time.
  */
 const snapCountFor = (znodes: number) => (znodes > 500_000 ? 100_000 : 2_000);
 
-/** For `-Xmx`. */
+/** Returns the value of `-Xmx` for a tree of this size. */
 export const heapFor = (znodes: number) =>
   `${Math.max(znodes > 150_000 ? 1024 : 512, Math.ceil(znodes / 1_800))}m`;
 
-/** What the old ensemble runs. */
+/** The release and configuration of the old ensemble. */
 export interface OldZooKeeper {
   readonly version: string;
-  /** The folder of its release. */
+  /** Installation directory on the hosts. */
   readonly home: string;
-  /** More lines of zoo.cfg. */
+  /** Extra lines for zoo.cfg. */
   readonly settings: readonly string[];
-  /** More flags of the JVM. */
+  /** Extra JVM flags. */
   readonly flags?: readonly string[];
-  /** Whether the servers know each other by name, as Kerberos needs it. */
+  /** Whether zoo.cfg lists the servers by host name, which Kerberos requires. */
   readonly byName?: boolean;
 }
 
@@ -56,7 +55,7 @@ export JMXDISABLE=true
   disk.folder("/var/log/zookeeper");
   disk.folder(layout.ZK_DATA_LOG_DIR);
   disk.write(`${layout.ZK_DATA_DIR}/myid`, `${id}\n`);
-  // After a power cut, the old pid file may have the pid of a new process.
+  // Delete the stale pid file, because after a power cut its pid may belong to an unrelated process.
   disk.atBoot(
     "zookeeper",
     `#!/bin/sh\nrm -f ${layout.ZK_DATA_DIR}/zookeeper_server.pid\nexec ${source.home}/bin/zkServer.sh start\n`,

@@ -1,6 +1,5 @@
 /**
- * What each role of host consists of: the read-only layers under its disk, the files that it gets at first, and what
- * must answer before the host is ready.
+ * Defines how a host of each role is set up: its read-only overlay layers, its initial files, and its readiness check.
  *
  * To add a new kind of host, add an entry here and its addresses in layout.ts.
  */
@@ -12,7 +11,7 @@ import { putPegasus, untilHealthy } from "./pegasus-hosts";
 import { putOldZooKeeper, untilQuorum, type OldZooKeeper } from "./old-zookeeper";
 
 export interface Part {
-  /** Folders of `layersDir()`, uppermost first. */
+  /** Names of subdirectories of `getLayersDir()`, uppermost first. */
   readonly layers: readonly string[];
   /** Writes the host's own files; the disk has just been wiped and the host is off. */
   put(disk: Disk, spec: HostSpec, lab: PartContext): void;
@@ -42,7 +41,7 @@ const runningEnsemble: Part = {
   },
 };
 
-/** In the order in which they become ready: ClickHouse starts when the old ensemble serves. */
+/** The roles are listed in the order in which they become ready: ClickHouse starts once the old ensemble serves. */
 export const PARTS: Readonly<Record<Role, Part>> = {
   "old-zookeeper": runningEnsemble,
   "other-zookeeper": runningEnsemble,
@@ -61,7 +60,7 @@ export const PARTS: Readonly<Record<Role, Part>> = {
   "pegasus-replica": {
     layers: ["base"],
     put: (disk, spec, lab) => putPegasus(disk, spec, lab.everyHost),
-    // We ask the metas whether the replica servers have all their replicas.
+    // The readiness check of the metas already covers the replica servers.
     untilReady: async () => undefined,
   },
 };

@@ -2,9 +2,9 @@
  * Puts the Pegasus stand-in (test/lab/pegasus) on its own hosts, at the paths of the real one. Program, config.ini and shell
  * are below /pegasus, and one script starts and stops the server.
  *
- * Keys in config.ini make the times short, so that what takes half a minute on a real cluster takes seconds here: the
- * lease is 3 s, the grace period 4 s. There is no supervisor. A server that ends stays down until somebody starts it.
- * The reason is in /pegasus/bin/stdout.log.
+ * config.ini shortens the lease to 3 s and the grace period to 4 s, so that waits of half a minute on a real cluster
+ * take seconds. Without a supervisor, a server that exits stays down until it is started again; the reason for the exit
+ * is in /pegasus/bin/stdout.log.
  */
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
@@ -19,9 +19,9 @@ export const PEGASUS_CONFIG = `${PEGASUS_HOME}/bin/config.ini`;
 export const PEGASUS_RUN = `${PEGASUS_HOME}/run.sh`;
 export const PEGASUS_SERVICE = "/usr/local/bin/pegasus-service";
 export const PEGASUS_ROOT = "/pegasus/lab";
-/** Decides which metas the shells pick. Another seed gives other picks. */
+/** Seeds the Pegasus shell's pseudo-random choice of which meta server to contact. */
 export const SHELL_SEED = process.env.PULUMI_ZOOKEEPER_LAB_SEED ?? "1";
-/** Created once a meta leads, in addition to the default tables `stat` and `temp`. */
+/** The table that the lab creates once a meta leads, in addition to the default tables `stat` and `temp`. */
 const TABLE = { name: "t1", partitions: 4, replicas: 3, envs: { "rocksdb.usage_scenario": "normal" } };
 
 export function putPegasus(disk: Disk, spec: layout.HostSpec, everyHost: readonly layout.HostSpec[]): void {
@@ -64,14 +64,14 @@ export async function untilHealthy(metas: readonly layout.HostSpec[]): Promise<v
   });
 }
 
-/** What the leading meta knows. */
+/** Fetches the cluster's tables and nodes from the leading meta. */
 export function view(metas: readonly layout.HostSpec[]): Promise<Reply<"view">> {
   return askLeader(metas, "view", { task: "view" });
 }
 
 /**
- * Asks each meta by its address. The hosts' names do not resolve on this machine, so it does not help if a meta names
- * another one as the leader.
+ * Sends the request to every meta by IP address and returns the leader's reply. Redirects cannot be followed, because
+ * the hosts' names do not resolve on this machine.
  */
 export async function askLeader<K extends keyof Calls>(
   metas: readonly layout.HostSpec[],
@@ -90,7 +90,7 @@ function addressesOf(metas: readonly layout.HostSpec[]): string[] {
   return metas.map((meta) => `${meta.address}:${layout.PEGASUS_META_PORT}`);
 }
 
-/** Looks like such files in real use: all kinds of comments, uneven spacing, and sections that do not matter here. */
+/** The file imitates real configurations, with several comment styles, uneven spacing and irrelevant sections. */
 function configIni(spec: layout.HostSpec, everyHost: readonly layout.HostSpec[]): string {
   return `; 配置文件 of the lab's Pegasus stand-in
 [apps..default]

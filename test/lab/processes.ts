@@ -1,7 +1,13 @@
-/** Finds out whether a process still runs, even if its pid was used again. Also ends the processes that we started. */
+/**
+ * Inspects processes through /proc, in a way that is safe against pid reuse, and kills the processes that the lab
+ * started.
+ */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 
-/** A pid may be used again, but a pid with its start time is unique. Undefined if the process is gone or a zombie. */
+/**
+ * Returns the start time, which together with the pid identifies a process despite pid reuse. Undefined if the process
+ * is gone or a zombie.
+ */
 export function startTime(pid: number): string | undefined {
   const fields = statOf(pid);
   return fields?.[0] === "Z" || fields?.[0] === "X" ? undefined : fields?.[19];
@@ -15,14 +21,13 @@ export function endSession(leader: number): void {
   for (const pid of sessionMembers(leader)) unlessGone(() => process.kill(pid, "SIGKILL"));
 }
 
-/** Pids of every process of the session that is still there. */
 export function sessionMembers(leader: number): number[] {
   return everyPid().filter((pid) => sessionOf(pid) === leader);
 }
 
 export interface Running {
   readonly pid: number;
-  /** Its command line. */
+  /** The process's command line. */
   readonly line: string;
 }
 
@@ -37,14 +42,14 @@ export function runningIn(): Map<string, Running[]> {
   return byNamespace;
 }
 
-/** The command lines of the process that started this one, and of those that it has started. */
+/** Returns the command lines of the process's parent and children. */
 export function relativesOf(pid: number): { readonly parent: string; readonly children: readonly string[] } {
   const parentOf = (one: number) => Number(statOf(one)?.[1]);
   const children = everyPid().filter((one) => parentOf(one) === pid);
   return { parent: commandLineOf(parentOf(pid)), children: children.map(commandLineOf) };
 }
 
-/** `pid:[4026532201]`; undefined when gone. */
+/** Returns an identifier such as `pid:[4026532201]`, or undefined if the process is gone. */
 export function pidNamespaceOf(pid: number): string | undefined {
   return unlessGone(() => readlinkSync(`/proc/${pid}/ns/pid`));
 }
@@ -59,12 +64,11 @@ export function everyPid(): number[] {
   return readdirSync("/proc").map(Number).filter(Number.isInteger);
 }
 
-/** Empty if there is no such file. */
 export function readText(file: string): string {
   return unlessGone(() => readFileSync(file, "utf8")) ?? "";
 }
 
-/** Undefined if `act` fails. A process may end, or close a file, at any moment. */
+/** Returns undefined if `action` throws. Needed for /proc, where a process may exit or close a file at any moment. */
 export function unlessGone<T>(act: () => T): T | undefined {
   try {
     return act();
@@ -78,7 +82,10 @@ function sessionOf(pid: number): number | undefined {
   return session === undefined ? undefined : Number(session);
 }
 
-/** The fields of /proc/PID/stat behind the name: state, parent, group, session, … Undefined if the process is gone. */
+/**
+ * The fields of /proc/PID/stat after the command name: state, parent, group, session, … Undefined if the process is
+ * gone.
+ */
 function statOf(pid: number): readonly string[] | undefined {
   const stat = readText(`/proc/${pid}/stat`);
   return stat === "" ? undefined : stat.slice(stat.lastIndexOf(")") + 2).split(" ");

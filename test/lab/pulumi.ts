@@ -1,8 +1,9 @@
 /**
- * Runs the real Pulumi CLI like a user of this checkout, with its state in a separate folder.
+ * Runs the real Pulumi CLI like a user of this checkout, with its state in a separate directory.
  *
- * Each run is a session of processes. Pulumi puts its plugins into process groups of their own. If we ended only
- * Pulumi's group, the provider would keep working on the hosts and keep our pipe open. So we end the whole session.
+ * Each run gets its own process session (setsid), and the whole session is killed. Pulumi puts its plugins into
+ * separate process groups, so killing only its group would leave the provider working on the hosts and holding our pipe
+ * open.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -28,14 +29,14 @@ export function fileBackend(folder: string): string {
   return `file://${folder}?metadata=skip`;
 }
 
-/** The CLI's home and its backend, below `folder`. */
+/** Returns the CLI's home directory and state backend directory, both under `folder`. */
 export function pulumiFolders(folder: string): { readonly home: string; readonly state: string } {
   return { home: join(folder, "home"), state: join(folder, "state") };
 }
 
 /**
- * What the CLI needs to work with {@link pulumiFolders}.
- * @param path folders that come first on PATH
+ * Returns the environment variables that point the CLI at {@link getPulumiDirectories}.
+ * @param path directories that come first on PATH
  * @throws MigrationError if the CLI is not set up
  */
 export function pulumiEnvironment(folder: string, path: readonly string[] = []): Record<string, string> {
@@ -57,9 +58,9 @@ export function pulumiEnvironment(folder: string, path: readonly string[] = []):
 }
 
 export interface PulumiResult {
-  /** 124 if we ended the run because its time was up. */
+  /** The CLI's exit code, or 124 if the run was killed, for example on timeout. */
   readonly code: number;
-  /** The output of both streams in the order in which it arrived, without Pulumi's lines of dots. */
+  /** stdout and stderr interleaved in order of arrival, without Pulumi's progress dots. */
   readonly output: string;
 }
 
@@ -68,7 +69,7 @@ export interface PulumiOptions {
   readonly timeoutMs?: number;
   /** Added to the CLI's environment; the program and the provider inherit it. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Gets each line as it comes, without Pulumi's lines of dots. */
+  /** Called with each line of output as it arrives. */
   readonly onLine?: (line: string) => void;
 }
 
@@ -99,7 +100,10 @@ export class PulumiStack {
     return join(this.folder, "reports");
   }
 
-  /** Replaces the stack's configuration. Its keys lack the project's name. By default, reports go next to the state. */
+  /**
+   * Replaces the stack's configuration. Keys are given without the project prefix. By default, reports go next to the
+   * state.
+   */
   configure(config: Readonly<Record<string, unknown>>): void {
     const before = existsSync(STACK_CONFIG)
       ? (parse(readFileSync(STACK_CONFIG, "utf8")) as Record<string, unknown> | null)
@@ -155,9 +159,9 @@ export class PulumiStack {
   }
 }
 
-/** One running command. */
+/** A running Pulumi command. */
 export class PulumiRun {
-  /** Resolves when all its processes are gone. It does not reject if the CLI fails. */
+  /** Resolves once all processes of the run have exited, even if the CLI failed. */
   readonly done: Promise<PulumiResult>;
   private readonly child: ChildProcess;
   private text = "";
@@ -190,12 +194,12 @@ export class PulumiRun {
     return this.child.pid;
   }
 
-  /** What it has printed so far. */
+  /** The output so far. */
   get output(): string {
     return this.text;
   }
 
-  /** ^C, as a terminal sends it: to the CLI and its group. */
+  /** Sends SIGINT to the CLI's process group, as a terminal does on ^C. */
   interrupt(): void {
     process.kill(-this.pid, "SIGINT");
   }
@@ -212,13 +216,16 @@ export class PulumiRun {
   }
 }
 
-/** The option that names the stack, if the command has one. */
+/** Returns `--stack NAME`, or nothing for the commands that do not accept it. */
 export function stackOf([command, what]: readonly string[]): string[] {
   const hasNone = command === "replay-events" || (command === "stack" && what === "init");
   return hasNone ? [] : ["--stack", STACK_NAME];
 }
 
-/** Without a terminal, Pulumi prints `@ updating....` as a sign of life. A row may land in the middle of that line. */
+/**
+ * Without a terminal, Pulumi prints `@ updating....` as a progress indicator, and other output can land in the middle
+ * of that line.
+ */
 function withoutDots([command = ""]: readonly string[]): string[] {
   return ["preview", "up", "refresh", "destroy"].includes(command) ? ["--suppress-progress"] : [];
 }

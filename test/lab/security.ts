@@ -1,10 +1,10 @@
 /**
  * Secured labs: `npm run lab -- up --security KIND`. The old servers, the new ones and the clients get their files from
- * one folder, which is made anew for each lab.
+ * one directory, which is made anew for each lab.
  *
  * - `digest`: DIGEST-MD5 for clients, and between the servers.
  * - `kerberos`: the same with Kerberos, as CDH sets it up. Each old host runs a copy of the KDC.
- * - `tls`: a TLS port beside the plain one, and `sslQuorum`. Its stores have all three formats.
+ * - `tls`: a TLS port beside the plain one, and `sslQuorum`. The key and trust stores cover PKCS12, JKS and PEM.
  */
 import { randomBytes } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -18,22 +18,25 @@ export type SecurityKind = (typeof SECURITIES)[number];
 
 export interface Security {
   readonly kind: SecurityKind;
-  /** On this machine. */
+  /** Directory on this machine with the generated credentials. */
   readonly folder: string;
-  /** Of the clients' login, or of the stores. */
+  /** Password of the clients' SASL login, or of the TLS stores. */
   readonly password: string;
-  /** The folder of the KDC's programs. */
+  /** The directory of the KDC's programs. */
   readonly kdc?: string;
 }
 
 export const ZK_SECURE_PORT = 2281;
-/** On every host. */
+/** Directory of the credentials on every host. */
 export const SECURITY_DIR = "/etc/zookeeper";
 const REALM = "LAB.EXAMPLE.COM";
 /** The name under which clients log in. */
 export const CLIENT = "app";
 
-/** By their names on a host: the files in the lab's folder. `{host}` is a server's name, or {@link CLIENT}. */
+/**
+ * Maps each credential file's name on a host to its name in the lab's directory. `{host}` stands for a server's name or
+ * {@link CLIENT_USER}.
+ */
 export const FILES: Readonly<Record<SecurityKind, Readonly<Record<string, string>>>> = {
   digest: { "jaas.conf": "{host}.jaas" },
   kerberos: { "jaas.conf": "{host}.jaas", "own.keytab": "{host}.keytab", "krb5.conf": "krb5.conf" },
@@ -53,7 +56,7 @@ export async function makeSecurity(kind: SecurityKind, hosts: readonly HostSpec[
 
 const isSasl = ({ kind }: Security) => kind !== "tls";
 
-/** Lines of the old servers' zoo.cfg. */
+/** Returns the zoo.cfg lines that enable SASL or TLS on the old servers. */
 export function settingsOf(security: Security): string[] {
   if (!isSasl(security)) {
     return [
@@ -88,7 +91,10 @@ function storesOf({ password }: Security): Record<string, string> {
   };
 }
 
-/** Of the JVM, for servers and clients. Without the export, 3.4 does not find the default realm on Java 17. */
+/**
+ * Returns the JVM flags for servers and clients. Without `--add-exports`, ZooKeeper 3.4 cannot find the default realm
+ * on Java 17.
+ */
 export function flagsOf(security: Security): string[] {
   return [
     ...(isSasl(security) ? [`-Djava.security.auth.login.config=${SECURITY_DIR}/jaas.conf`] : []),
@@ -101,7 +107,10 @@ export function flagsOf(security: Security): string[] {
   ];
 }
 
-/** Gives an old server its files. A host of the role `app` gets those of a client, and client.cfg for `ZKClientConfig`. */
+/**
+ * Installs the credentials of an old server. An `app` host gets a client's credentials instead, plus client.cfg for
+ * `ZKClientConfig`.
+ */
 export function putSecurity(disk: Disk, { name, role }: HostSpec, security: Security): void {
   if (role !== "old-zookeeper" && role !== "app") return;
   for (const [file, local] of Object.entries(FILES[security.kind])) {
@@ -125,7 +134,7 @@ export function putSecurity(disk: Disk, { name, role }: HostSpec, security: Secu
   } else if (security.kdc) putKdc(disk, security.folder, security.kdc);
 }
 
-/** What the stack's `target` needs. All else follows from the source. */
+/** Returns the files and secrets for the stack's `target`. The other security settings are discovered from the source. */
 export function targetOf(security: Security): Record<string, unknown> {
   const files = Object.entries(FILES[security.kind]).map(([file, local]) => [
     file.replace(".", "-"),
@@ -178,9 +187,9 @@ async function makeKerberos(made: Security, servers: readonly HostSpec[]): Promi
   ];
   await kadmin(
     security,
-    principals.flatMap(([name, one]) => [
-      `addprinc -randkey ${one}`,
-      `ktadd -k ${folder}/${name}.keytab ${one}`,
+    principals.flatMap(([name, principal]) => [
+      `addprinc -randkey ${principal}`,
+      `ktadd -k ${folder}/${name}.keytab ${principal}`,
     ]),
   );
   for (const [name, principal] of principals) {
@@ -188,14 +197,14 @@ async function makeKerberos(made: Security, servers: readonly HostSpec[]): Promi
     const sections = name === CLIENT ? ["Client"] : ["Server", "QuorumServer", "QuorumLearner"];
     const text = jaas(
       "com.sun.security.auth.module.Krb5LoginModule",
-      Object.fromEntries(sections.map((one) => [one, options])),
+      Object.fromEntries(sections.map((section) => [section, options])),
     );
     writeFileSync(join(folder, `${name}.jaas`), text);
   }
   return security;
 }
 
-/** Changes the database in the lab's folder. The hosts have copies from before. */
+/** Runs kadmin commands on the lab's master database. The hosts' KDCs keep the copies that they were given earlier. */
 export function kadmin(security: Security, commands: readonly string[]): Promise<string> {
   return runKerberos(security, ["kadmin.local", "-p", "lab"], commands.map((one) => `${one}\n`).join(""));
 }
@@ -264,7 +273,7 @@ export async function makeAuthority(folder: string, name: string): Promise<void>
   await must(["openssl", "req", "-x509", ...NEW_KEY, "-subj", `/CN=lab ${name}`, ...files]);
 }
 
-/** Writes `NAME.pem` and `NAME.p12`, with a certificate for those hosts. */
+/** Writes `NAME.pem` and `NAME.p12`, with a certificate that is valid for `hosts`. */
 export async function issue(
   { folder, password }: Pick<Security, "folder" | "password">,
   name: string,

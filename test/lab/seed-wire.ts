@@ -17,13 +17,13 @@ const RESULT_ERROR = -1;
 const PERMS_ALL = 31;
 const PERMS_READ = 1;
 const SESSION_TIMEOUT_MS = 30_000;
-/** Replies may come in any pieces; each starts with its length. */
+/** Size of the length prefix that frames each reply in the TCP stream. */
 const LENGTH_BYTES = 4;
 
 export interface NewZnode {
   readonly path: string;
   readonly data: string | null;
-  /** Only clients on the server itself may write to it. @default false */
+  /** Gives the znode a read-only ACL. @default false */
   readonly closed?: boolean;
 }
 
@@ -55,7 +55,7 @@ export class SeedConnection {
     return connection;
   }
 
-  /** Creates all of them or none. @throws Error with ZooKeeper's code */
+  /** Creates the znodes atomically, in one multi. @throws Error with ZooKeeper's code */
   async createAll(znodes: readonly NewZnode[]): Promise<void> {
     const reply = await this.send(
       Buffer.concat([
@@ -66,14 +66,16 @@ export class SeedConnection {
       ]),
     );
     const codes = reply.readInt32BE(16) === RESULT_ERROR ? errorCodes(reply, znodes.length) : [];
-    // The parts before the failed one have code 0.
+    // Operations before the failing operation report code 0.
     const failed = codes.findIndex((code) => code !== 0);
     const error = reply.readInt32BE(12) || (codes[failed] ?? 0);
     if (error !== 0)
       throw new Error(`seed: ZooKeeper code ${error} for ${znodes[Math.max(0, failed)]?.path}`);
   }
 
-  /** Also ends the session. If it were left to expire, it would count as a client for half a minute. */
+  /**
+   * Closes the session as well as the socket. An abandoned session would count as a client until it expires 30 s later.
+   */
   async close(): Promise<void> {
     await this.send(Buffer.concat([int32(this.xid++), int32(OP_CLOSE_SESSION)]));
     this.socket.removeAllListeners("close");
@@ -132,5 +134,8 @@ const entry = (perms: number, scheme: string, id: string) =>
   Buffer.concat([int32(perms), ustring(scheme), ustring(id)]);
 
 const OPEN_ACL = Buffer.concat([int32(1), entry(PERMS_ALL, "world", "anyone")]);
-/** No `ip`, which forwarding refuses. No `digest`, which 3.5 and newer hide from readers. */
+/**
+ * A restrictive ACL that avoids the `ip` scheme, which forwarding refuses, and `digest`, which 3.5 and newer hide from
+ * readers.
+ */
 const CLOSED_ACL = Buffer.concat([int32(1), entry(PERMS_READ, "world", "anyone")]);

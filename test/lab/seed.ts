@@ -1,8 +1,8 @@
 /**
  * Loads znodes into an ensemble, with multis of 500. Several are sent at once, spread over the servers.
  *
- * The servers create the tree, and we do not write a snapshot file. So each server's data folder looks as in real use.
- * Some znodes are of rare kinds that have caused problems in moves.
+ * The tree is created through the servers instead of being written as a snapshot, so that their data directories look
+ * realistic. Some znodes have unusual names, data or ACLs that have broken migrations before.
  */
 import { SeedConnection, type NewZnode } from "./seed-wire";
 
@@ -47,7 +47,7 @@ function* batches(count: number, znode: (at: number) => NewZnode): Generator<New
   }
 }
 
-/** One in this many leaves is of each rare kind. */
+/** Each unusual kind of znode (odd name, null data, read-only ACL) occurs once in this many leaves. */
 const RARE = 100;
 /** Non-ASCII characters, which a JVM without a locale cannot handle, and a name that is too long for a file. */
 const RARE_NAMES = ["", " 中文 größe", "-long".repeat(100)];

@@ -1,4 +1,4 @@
-/** Runs programs on this machine for the lab. Returns their output. An error names the command. */
+/** Runs programs on this machine for the lab and captures their output. */
 import { spawn } from "node:child_process";
 
 export interface Output {

@@ -1,6 +1,6 @@
 /**
  * `Pulumi.lab.yaml`: the stack configuration for a lab, written together with the inventory. It has the paths of the
- * lab's keys. Its only secret is the password of a TLS lab's stores, which ends with that lab.
+ * lab's keys. Its only secret is the password of a TLS lab's stores, which is discarded with that lab.
  */
 import { rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
@@ -26,7 +26,7 @@ export function removeStackConfig(): void {
   rmSync(STACK_CONFIG, { force: true });
 }
 
-/** What `npx pulumi-zookeeper init` needs to know of the lab. */
+/** Returns the command-line options that point `npx pulumi-zookeeper init` at the lab. */
 export function initOptionsOf({ hosts, distribution }: Inventory): string[] {
   const all = Object.values(hosts);
   const [first] = all as [InventoryHost];
@@ -48,7 +48,7 @@ export interface StackOptions {
   readonly withLoad?: boolean;
 }
 
-/** The configuration by key, for tests that change a part of it. */
+/** Returns the stack configuration without the project prefix on its keys, so that tests can override parts of it. */
 export function stackConfig(inventory: Inventory, options: StackOptions = {}): Record<string, unknown> {
   const withRole = (role: layout.Role) =>
     Object.fromEntries(
@@ -126,8 +126,9 @@ function consumersOf(
 }
 
 /**
- * The writers are those of the load, which connects from the bridge. They resume on the ensemble that ClickHouse's file names
- * at that time. So the same command is right after a move, after rolling back, and after a move that was undone.
+ * Declares the load generator, which connects from the bridge, as the consumer's writers. It resumes on whichever
+ * ensemble ClickHouse's configuration names, so the same command works after a migration, a rollback and an undone
+ * move.
  */
 function loadWriters(ensembleFile: string): Record<string, unknown> {
   return {

@@ -21,7 +21,7 @@ export class TerminalRun {
   private readonly html = new SerializeAddon();
   private readonly child: ChildProcess;
 
-  /** @param args of the CLI, without spaces in any of them */
+  /** @param args the CLI's arguments, none of which may contain a space */
   constructor(stack: PulumiStack, args: readonly string[], { columns, rows }: Size) {
     this.terminal = new Terminal({ cols: columns, rows, scrollback: 10_000, allowProposedApi: true });
     this.terminal.loadAddon(this.html);
@@ -52,7 +52,7 @@ export class TerminalRun {
     return this.lines(this.terminal.buffer.active.baseY);
   }
 
-  /** The text of the screen without wrapped lines: a line that is too long for the terminal is one line. */
+  /** The text on the screen, with soft-wrapped lines joined again. */
   get text(): string {
     const { active } = this.terminal.buffer;
     const rows = Array.from({ length: active.length - active.baseY }, (_, at) =>
@@ -61,7 +61,7 @@ export class TerminalRun {
     return rows.map((row) => `${row?.isWrapped ? "" : "\n"}${row?.translateToString() ?? ""}`).join("");
   }
 
-  /** The screen, and everything that has scrolled away. */
+  /** The screen and its scrollback. */
   get everything(): string {
     return this.lines(0);
   }
@@ -71,7 +71,7 @@ export class TerminalRun {
     return this.html.serializeAsHTML({ scrollback: 0, includeGlobalBackground: true });
   }
 
-  /** Waits until the screen shows it. */
+  /** Waits until the text on the screen matches `pattern`. */
   shows(pattern: RegExp, timeoutMs = 300_000): Promise<void> {
     return until(
       `the terminal shows ${String(pattern)}`,

@@ -1,11 +1,11 @@
-/** Waits for a condition in the lab. If the time is up, the error says why the condition is not met. */
+/** Waits for a condition in the lab. On timeout, the error says why the condition is not met. */
 import { setTimeout as sleep } from "node:timers/promises";
 
 const POLL_MS = 50;
 
 /**
- * Calls `look` every 50 ms until it returns undefined. Any other result, or an error, says why the condition is not met
- * yet.
+ * Calls `observe` every 50 ms until it returns undefined. Any other result, or an error, says why the condition is not
+ * met yet.
  * @param timeoutMs by default 60 s, which is far longer than a healthy lab needs
  */
 export async function until(

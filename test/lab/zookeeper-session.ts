@@ -20,7 +20,7 @@ export interface ZooKeeperSession {
   /** Makes later reads of this session see everything acknowledged before. */
   sync(path: string): Promise<void>;
   close(): Promise<void>;
-  /** True once the session is closed or has expired. It then stays true. */
+  /** Becomes true, permanently, once the session is closed or has expired. */
   readonly isOver: boolean;
 }
 
@@ -50,7 +50,7 @@ const LOG_NOTHING_BUT_ERRORS = 1;
 export interface SessionOptions {
   /** @default 30 000, because a client on a busy machine may be silent for seconds */
   readonly timeoutMs?: number;
-  /** @default 60 000, because a dead server that is tried first takes all of `timeoutMs` before another one is tried */
+  /** @default 60 000, because a dead server uses up all of `timeoutMs` before the next server is tried */
   readonly connectWithinMs?: number;
   /** Whether all clients of this process try the servers in the given order. @default false: each in a random order */
   readonly inOrder?: boolean;
@@ -59,8 +59,8 @@ export interface SessionOptions {
 }
 
 /**
- * After an error, the C library skips an address: both `handle_error` and `zookeeper_interest` take the next one. If their
- * number is even, it tries only half of them. So we make it odd, by naming the first one twice.
+ * Repeats the first server if the number of servers is even. After an error the C library advances by two addresses (in
+ * `handle_error` and in `zookeeper_interest`), so with an even number it would only ever try half of the servers.
  */
 function oddly(connectString: string): string {
   const servers = connectString.split(",");
@@ -151,7 +151,10 @@ class NativeSession implements ZooKeeperSession {
     await this.client.sync(path);
   }
 
-  /** The C library sends queued credentials only in its next turn, a third of the time-out later. A call sends both. */
+  /**
+   * Adds digest credentials. The C library would only send them on its next tick, a third of the timeout later, so a
+   * sync flushes them.
+   */
   async authenticate(digest: string): Promise<void> {
     const added = this.call("addAuth", "digest", (done) =>
       this.client.add_auth("digest", digest, (code, error) => done(code, error, undefined)),

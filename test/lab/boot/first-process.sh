@@ -5,9 +5,9 @@
 # hide what the host must not share with the machine: processes, run-time files and other hosts' disks.
 #
 # usage: first-process.sh NAME DISK LAYERS STATE INIT
-#   NAME    host name          DISK   folder with upper/, work/, root/ and the list `shared`
+#   NAME    host name          DISK   directory with upper/, work/, root/ and the list `shared`
 #   LAYERS  lower layers above the machine's root, colon-terminated, or empty
-#   STATE   the lab's own folder, hidden from the hosts
+#   STATE   the lab's own directory, hidden from the hosts
 #   INIT    systemd, or sh for a host without it
 set -eu
 name=$1 disk=$2 layers=$3 state=$4 init=$5
@@ -18,7 +18,7 @@ mount -t overlay "lab-$name" -o "lowerdir=${layers}/,upperdir=$disk/upper,workdi
 cd "$disk/root"
 mount -t proc proc proc
 if [ "$init" = systemd ]; then
-  # It must not change the machine: it gets devices of its own, sees only its own cgroup, and cannot write to /sys.
+  # systemd must not change the machine, so it gets a private /dev, sees only its own cgroup, and cannot write to /sys.
   mount -t tmpfs -o mode=755 tmpfs dev
   for device in null zero full random urandom tty; do cp -a "/dev/$device" dev; done
   mkdir dev/shm dev/pts
@@ -36,7 +36,7 @@ mount -t tmpfs -o mode=755 tmpfs run
 mount -t tmpfs -o mode=1777 tmpfs tmp
 mount -t tmpfs -o mode=700 tmpfs ".$state"
 mkdir run/sshd run/lock
-# The stand-ins run from the checkout. The host's own /tmp may hide it, or it may be on another disk. Then we mount it.
+# The Pegasus stand-ins run from the checkout, so mount it if the host's /tmp hides it or it is on another disk.
 if ! [ -e ".$checkout/package.json" ]; then
   mkdir -p ".$checkout"
   mount --bind "$checkout" ".$checkout"

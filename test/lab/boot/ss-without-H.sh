@@ -1,5 +1,6 @@
 #!/bin/sh
-# An old ss, as some hosts still have it (iproute2 before 4.7): it does not know -H. The lab's tests use /usr/bin/ss.
+# Imitates ss from iproute2 before 4.7, which some hosts still have and which rejects -H. The lab's tests use
+# /usr/bin/ss.
 for option; do
   case $option in -*H*)
     echo "ss: invalid option -- 'H'" >&2

@@ -1,8 +1,9 @@
 #!/bin/sh
 # Turns the first process of a lab host into the real systemd.
 #
-# The host's disk lies over this machine's, whose own services must not start. So at the first boot, the units that the
-# machine has enabled are hidden, and the targets of a boot become empty ones. What is enabled later stays enabled.
+# The host's disk is an overlay on this machine's root, but the machine's services must not start on the host. The
+# first boot therefore hides the machine's enabled units and empties the boot targets. Units enabled later stay
+# enabled.
 set -eu
 units=/etc/systemd/system
 if [ ! -e "$units/lab.service" ]; then
@@ -11,7 +12,7 @@ if [ ! -e "$units/lab.service" ]; then
   for target in sysinit basic multi-user; do
     printf '[Unit]\nDefaultDependencies=no\nAllowIsolate=yes\n' >"$units/$target.target"
   done
-  # There is no journald.
+  # Discard the output of services, because the host runs no journald.
   mkdir -p /etc/systemd/system.conf.d
   printf '[Manager]\nDefaultStandardOutput=null\nDefaultStandardError=null\n' >/etc/systemd/system.conf.d/lab.conf
   printf '[Service]\nExecStart=/etc/lab/init.sh\nEnvironment=HOME=/root USER=root LANG=C.UTF-8\nKillMode=process\n' >/etc/lab/lab.service

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Controls the lab's load, like the owners of a consumer's jobs would control their jobs:
+# Controls the lab's load generator, standing in for a user's own pause and resume commands:
 # writers pause|resume|repoint CONNECT|follow XML_FILE|status|stop
 # `follow` resumes the writers on the ensemble that the file names now, like jobs that share ClickHouse's configuration.
 # Exits with 1 if the load refuses, or if no load runs.
@@ -11,7 +11,7 @@ give() {
   echo "${said:-no answer}"
   [ "$verdict" = ok ]
 }
-# HOST:PORT,… of the element <zookeeper-servers> or <zookeeper>
+# Prints the servers in the file's <zookeeper-servers> or <zookeeper> element as HOST:PORT,…
 servers() {
   tr -d ' \t\n\r' <"$1" | sed -E 's,.*<zookeeper(-servers)?>,,; s,</zookeeper(-servers)?>.*,,' |
     grep -oE '<host>[^<]*</host><port>[^<]*</port>' | sed -E 's,<host>(.*)</host><port>(.*)</port>,\1:\2,' | paste -sd,

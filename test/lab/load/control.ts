@@ -1,5 +1,5 @@
 /**
- * Commands to a running load: one line in, one line out (`ok …` or `error …`).
+ * The control protocol of the load generator: a one-line command gets a one-line reply (`ok …` or `error …`).
  *
  * The load listens on the lab's bridge, so that every host of the lab can send commands, like a consumer's own pause
  * and resume commands. On the hosts, the commands are `writers pause`, `writers resume` and `writers repoint CONNECT`
@@ -33,7 +33,7 @@ export function listen(handle: CommandHandler): Promise<Server> {
 
 /**
  * Sends a command to the running load.
- * @throws Error with the load's own words if it refuses, or if no load runs
+ * @throws Error if the load generator rejects the command or is not running
  */
 export function give(command: string): Promise<string> {
   return new Promise((resolve, reject) => {

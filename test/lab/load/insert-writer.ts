@@ -1,7 +1,7 @@
 /**
  * Inserts small blocks into the replicated tables over one replica's HTTP port, table after table.
  *
- * Payloads are computed from writer and id. So the ledger stays small, and the check needs no copy of the data.
+ * Payloads are derived from the writer and row id, so the ledger can verify rows without storing their data.
  */
 import { createHash } from "node:crypto";
 import { TABLES } from "../clickhouse";

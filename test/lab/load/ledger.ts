@@ -1,9 +1,9 @@
 /**
  * The ledger of a load run: one line for each write that a server acknowledged, with the time of the acknowledgement.
  *
- * If the connection was lost before the answer, we do not know the outcome of a write. Such a write is not in the
- * ledger, and is never repeated under the same name. So whatever is in the ledger must be there afterwards. Other
- * writes may be there. Statements that ClickHouse did not acknowledge, and SELECTs, have lines too, to be counted.
+ * A write whose connection was lost has an unknown outcome, so it is not recorded as acknowledged and is never retried
+ * under the same name. Every acknowledged write must exist after a migration; other writes may or may not. SELECTs and
+ * failed statements are recorded too, for the statistics.
  */
 import { appendFileSync, closeSync, fstatSync, openSync, readSync } from "node:fs";
 
@@ -16,7 +16,7 @@ export interface InsertEntry {
   readonly writer: string;
   readonly from: number;
   readonly to: number;
-  /** How long the answer took. */
+  /** Latency of the insert. */
   readonly ms: number;
 }
 
@@ -47,7 +47,7 @@ export interface ZnodeEntry {
   readonly shape: "persistent" | "sequential" | "ephemeral";
 }
 
-/** Something that explains a gap: paused, resumed, repointed, refused. */
+/** An event that explains a gap in the writes, such as a pause, a repoint or a refused insert. */
 export interface NoteEntry {
   readonly kind: "note";
   readonly at: number;
@@ -56,17 +56,17 @@ export interface NoteEntry {
 
 export type LedgerEntry = InsertEntry | SelectEntry | FailureEntry | ZnodeEntry | NoteEntry;
 
-/** Whose acknowledged write it is: a replica's name, or `znodes`. Undefined for all other entries. */
+/** Returns the replica's name for an insert, `znodes` for a znode write, and undefined for all other entries. */
 export function writerOf(entry: LedgerEntry): string | undefined {
   if (entry.kind === "insert") return entry.replica;
   return entry.kind === "znode" ? "znodes" : undefined;
 }
 
-/** What ClickHouse's clients have noticed. */
+/** Statistics of the statements that the load sent to ClickHouse. */
 export interface Statements {
   readonly inserts: Counts;
   readonly selects: Counts;
-  /** Of those that were acknowledged; 0 if there is none. */
+  /** Latency of the slowest acknowledged insert, or 0 if no insert was acknowledged. */
   readonly slowestInsertMs: number;
   /** One line for each statement that failed. */
   readonly failures: readonly string[];
@@ -108,7 +108,7 @@ export class Ledger {
   }
 }
 
-/** Reads a ledger while it grows, and each line only once. */
+/** Reads a growing ledger file incrementally. */
 export class LedgerReader {
   private readonly known: LedgerEntry[] = [];
   private at = 0;

@@ -1,5 +1,5 @@
 /**
- * The load: writers that keep writing while ZooKeeper is moved. They run in their own process.
+ * The load generator: a separate process that keeps writing while ZooKeeper is migrated.
  *
  * `tsx test/lab/load/main.ts --ledger FILE [--inventory FILE] [--inserts N] [--selects N] [--znodes N]` prints `writing` once every writer
  * is up. It ends on `stop` or on SIGTERM, after the current writes have been answered.
@@ -85,7 +85,7 @@ async function main(options: Options): Promise<void> {
   });
   process.once("SIGTERM", () => void stop());
   process.once("SIGINT", () => void stop());
-  // If the process that started the load dies, nobody else would stop the load.
+  // Exit when the parent process dies and closes stdin, so that the load generator is not orphaned.
   if (options.whileStdin) process.stdin.resume().once("end", () => process.exit(1));
   server.unref();
   console.log("writing");

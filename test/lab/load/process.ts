@@ -12,19 +12,19 @@ import { countStatements, LedgerReader, writerOf, type LedgerEntry, type Stateme
 import { verifyLedger, type Verdict } from "./verify";
 
 export interface LoadOptions {
-  /** Blocks a second and replica. @default 10 */
+  /** Inserted blocks per second on each replica. @default 10 */
   readonly inserts?: number;
-  /** SELECTs a second and replica. @default 0 */
+  /** SELECTs per second on each replica. @default 0 */
   readonly selects?: number;
-  /** Raw znodes a second. @default 50 */
+  /** Znodes created per second. @default 50 */
   readonly znodes?: number;
   /** Seconds that a statement waits for ClickHouse's answer. @default 20 */
   readonly timeout?: number;
 }
 
 /**
- * For a load that no move pauses. It has only clients of ClickHouse, and they wait longer than the server tries an insert
- * by default: 143 s.
+ * Options for a load that keeps running during a move. It has only ClickHouse clients, whose timeout exceeds the 143 s
+ * for which the server retries an insert by default.
  */
 export const NEVER_PAUSED = { znodes: 0, timeout: 150 } satisfies LoadOptions;
 
@@ -34,7 +34,7 @@ export class Load {
     private readonly ledger: LedgerReader,
   ) {}
 
-  /** Starts the load with an empty ledger in `folder`, and waits until each writer has an acknowledged write. */
+  /** Starts the load with an empty ledger in `directory`, and waits until each writer has an acknowledged write. */
   static async start(folder: string, options: LoadOptions = {}): Promise<Load> {
     const ledger = join(folder, "ledger.jsonl");
     rmSync(ledger, { force: true });
@@ -75,7 +75,7 @@ export class Load {
 
   /**
    * Sends `pause`, `resume`, `repoint CONNECT` or `status`.
-   * @throws Error with the load's own words if it refuses
+   * @throws Error if the load generator rejects the command
    */
   give(command: string): Promise<string> {
     return give(command);
@@ -85,7 +85,7 @@ export class Load {
     return this.ledger.entries();
   }
 
-  /** @param since milliseconds since 1970 */
+  /** @param since ignore statements before this Unix time, in milliseconds */
   statements(since = 0): Statements {
     return countStatements(this.entries().filter(({ at }) => at >= since));
   }

@@ -4,7 +4,7 @@
  *
  * The session has its own process, which starts no child processes. The C client's sockets are not closed on exec, so a
  * child would keep a lost connection open. At every change of server, the client would then get the events of the lost
- * connection instead of the new one, for a third of the session's time-out.
+ * connection instead of the new one, for a third of the session's timeout.
  */
 import { fork, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
@@ -13,13 +13,13 @@ import { openZooKeeper, ZkFailure, type ZooKeeperSession } from "../zookeeper-se
 
 const SESSION_TIMEOUT_MS = 10_000;
 
-/** What happened on the session. */
+/** The outcome of a session writer's run. */
 export interface Written {
   readonly acknowledged: number;
   /** Znodes that were acknowledged but are not there at the end. */
   readonly missing: readonly string[];
   readonly longestGapMs: number;
-  /** Why this was not one session from the first write to the last; empty if it was. */
+  /** Why the session did not survive from the first write to the last, or empty if it did. */
   readonly lost: string;
 }
 
@@ -28,8 +28,8 @@ export class SessionWriter {
 
   /**
    * Starts to write, and waits for the first acknowledged write.
-   * @param options `keep`: how many of its newest znodes it keeps, by default all. It removes the older ones. `inOrder`:
-   * whether it tries the servers in the given order, by default in a random one
+   * @param options `keep`: how many of the newest znodes to retain (default: all); older znodes are deleted. `inOrder`:
+   * try the servers in the given order instead of randomly
    */
   static async start(
     connectString: string,
@@ -42,7 +42,7 @@ export class SessionWriter {
     return new SessionWriter(child);
   }
 
-  /** Ends the writer after the next acknowledged write. Then it is connected, and can look for what it has written. */
+  /** Stops the writer after its next acknowledged write, when it is known to be connected and can verify its znodes. */
   async end(): Promise<Written> {
     const { connected, exitCode, signalCode } = this.child;
     if (!connected) {
@@ -70,7 +70,7 @@ async function answerOf(child: ChildProcess): Promise<unknown> {
   }
 }
 
-/** These paths belong to this writer alone, because another one may have written before. */
+/** The paths include the pid, because an earlier writer may have used the same ensemble. */
 const WRITES = `/writes-${process.pid}`;
 const HELD = `/held-${process.pid}`;
 
@@ -111,7 +111,6 @@ async function writeUntilTold(
   process.disconnect();
 }
 
-/** Whether it was acknowledged. */
 async function acknowledges(write: Promise<unknown>): Promise<boolean> {
   try {
     await write;
@@ -122,7 +121,10 @@ async function acknowledges(write: Promise<unknown>): Promise<boolean> {
   }
 }
 
-/** The ephemeral znode that was created at the start exists as long as the session does. */
+/**
+ * Checks that the acknowledged znodes exist, and that the session survived, as shown by the ephemeral znode created at
+ * the start.
+ */
 async function lookBack(session: ZooKeeperSession, kept: readonly string[]) {
   if (session.isOver) return { missing: [], lost: "the session has expired" };
   await session.sync("/");
@@ -136,7 +138,7 @@ async function lookBack(session: ZooKeeperSession, kept: readonly string[]) {
 
 if (require.main === module) {
   const [connectString = "", keep, inOrder] = process.argv.slice(2);
-  // The process that started this one is gone, or has its answer.
+  // Exit once the parent process has died or has received the result.
   process.once("disconnect", () => process.exit());
   void openZooKeeper(connectString, {
     timeoutMs: SESSION_TIMEOUT_MS,

@@ -1,8 +1,8 @@
-/** Sends one statement of the load to ClickHouse. It is never sent again. */
+/** Sends a statement of the load to ClickHouse, without retries. */
 import { CLICKHOUSE_HTTP_PORT } from "../layout";
 import type { Ledger } from "./ledger";
 
-/** A replica, as a client of the load sees it. */
+/** The load generator's connection details for one ClickHouse replica. */
 export interface Client {
   readonly replica: string;
   readonly address: string;

@@ -1,9 +1,8 @@
 /**
- * Looks for everything that was acknowledged according to a ledger: each row once on each replica with its payload, and each
- * znode with its content and ACL.
+ * Verifies every acknowledged write in a ledger: each row must be on each replica exactly once with its payload, and
+ * each znode must have its content and ACL.
  *
- * Rows reach the other replica after the acknowledgement. So a row counts as missing only if it has not arrived after a
- * while.
+ * ClickHouse replicates asynchronously, so a row counts as missing only after a timeout.
  */
 import { createHash } from "node:crypto";
 import { query } from "../clickhouse";
@@ -24,7 +23,7 @@ export interface Verdict {
   readonly missing: readonly string[];
 }
 
-/** @param replicas every one of them must hold every row */
+/** @param replicas the ClickHouse hosts, each of which must hold every row */
 export async function verifyLedger(
   entries: readonly LedgerEntry[],
   connectString: string,

@@ -8,7 +8,7 @@ export class WriterLoop {
 
   /**
    * @param write makes one write. It must not throw, and must report its own errors.
-   * @param perSecond how often, at most
+   * @param perSecond maximum number of writes per second
    */
   constructor(
     private readonly write: () => Promise<void>,

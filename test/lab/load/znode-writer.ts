@@ -2,7 +2,7 @@
  * Writes raw znodes, like a program with its own ZooKeeper client: persistent, sequential, ephemeral, with and without
  * ACLs, from empty to 900 KB.
  *
- * While it is paused, it has no session. So a migration does not see it as a foreign client.
+ * The writer closes its session while paused, so that a migration does not report it as a foreign client.
  */
 import { createHash, randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -16,7 +16,7 @@ import {
 import type { Ledger, ZnodeEntry } from "./ledger";
 import { WriterLoop } from "./writer-loop";
 
-/** The load's own user. Nobody else can read a znode with its digest ACL. */
+/** Credentials of the load generator, the only user that can read the znodes with a digest ACL. */
 export const LOAD_DIGEST = "load:lab-only";
 export const LOAD_ROOT = "/lab-load";
 const SHAPES: readonly ZnodeKind[] = ["persistent", "persistent", "sequential", "sequential", "ephemeral"];
@@ -47,7 +47,7 @@ export class ZnodeWriter {
     await this.disconnect();
   }
 
-  /** Pauses. The next write uses a new session to these servers. */
+  /** Pauses the writer, and makes it open a new session to these servers when it resumes. */
   async repoint(connectString: string): Promise<void> {
     await this.loop.pause();
     await this.disconnect();
@@ -90,7 +90,7 @@ export class ZnodeWriter {
   }
 }
 
-/** `user:` and the hash that a digest ACL holds instead of the password. */
+/** Converts `user:password` to the `user:hash` form that a digest ACL stores. */
 export function digestIdentity(digest: string): string {
   const user = digest.split(":")[0] ?? "";
   return `${user}:${createHash("sha1").update(digest).digest("base64")}`;

@@ -1,10 +1,11 @@
-/** Compiles the stand-in's three programs, so that they start at once. A switchover runs the shell a dozen times. */
+/** Compiles the stand-in's three programs, so that they start at once. A cutover runs the shell a dozen times. */
 import { join } from "node:path";
 import { bundle } from "../bundle";
 import { checkout } from "../layout";
 
 /**
- * In the checkout, so that the programs find the native ZooKeeper client. The scripts in `bin/` use this folder too.
+ * The bundles are inside the checkout so that they can load the native ZooKeeper client. The scripts in `bin/`
+ * hard-code this path.
  */
 export const BUNDLE = join(checkout(), ".lab/pegasus-stand-in");
 

@@ -2,9 +2,8 @@
  * Clients of a lab's Pegasus cluster, which measure what users would notice. They read and write every partition of
  * every table again and again, and ask a meta whether a table could be created.
  *
- * They are stricter than the real client. It tries again within its time-out, but these record every request that
- * failed. Like the real client, they know the primary of each partition, and ask a meta for it again if that one
- * refuses.
+ * The real client retries within its timeout, whereas these clients record every failed request. Like the real client,
+ * they cache the primary of each partition and query a meta again when a primary refuses.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { HostSpec } from "../layout";
@@ -13,7 +12,7 @@ import { until } from "../wait";
 import { call } from "./server/protocol";
 
 const EVERY_MS = 500;
-/** Time-out of one request. A running server answers within milliseconds. */
+/** Timeout of one request. A running server answers within milliseconds. */
 const TIMEOUT_MS = 2_000;
 
 /** What the clients noticed since they started. */
@@ -31,7 +30,7 @@ export interface Felt {
 
 interface Partition {
   readonly gpid: string;
-  /** Address of its primary. */
+  /** Address of the partition's primary replica. */
   primary: string | undefined;
   written: number;
   acknowledged: number;
@@ -50,9 +49,9 @@ export class PegasusClients {
   private constructor(private readonly metas: readonly HostSpec[]) {}
 
   /**
-   * Runs the clients while `act` runs.
-   * @param metas of a healthy cluster
-   * @returns what the clients noticed, and the result of `act`
+   * Runs the clients for the duration of `action`.
+   * @param metas the meta servers of a healthy cluster
+   * @returns the impact on the clients, and the result of `action` as `value`
    */
   static async during<T>(
     metas: readonly HostSpec[],
@@ -132,7 +131,10 @@ export class PegasusClients {
     return false;
   }
 
-  /** Asks to create a table that exists. The leader says that it exists only if it could also create a new one. */
+  /**
+   * Checks that tables can be created, by requesting a table that exists: the leader only answers ERR_APP_EXIST in a
+   * state in which it could create a new table.
+   */
   private async askForTable(): Promise<void> {
     const table = { name: "stat", partitions: 4, replicas: 3 };
     const err = await askLeader(this.metas, "create-app", table).then(

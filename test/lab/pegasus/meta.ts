@@ -1,6 +1,6 @@
 /**
- * Stand-in for Pegasus's meta server: `tsx test/lab/pegasus/meta.ts CONFIG.ini -app_list meta`. README.md says what it does
- * like the real one, and what it does not do.
+ * Stand-in for Pegasus's meta server: `tsx test/lab/pegasus/meta.ts CONFIG.ini -app_list meta`. README.md lists where
+ * it matches the real server and where it differs.
  */
 import { MetaServer } from "./meta/meta-server";
 import { startProcess } from "./server/process";

@@ -1,6 +1,6 @@
 /**
- * Stand-in for Pegasus's replica server: `tsx test/lab/pegasus/replica.ts CONFIG.ini -app_list replica`. README.md says what
- * it does like the real one, and what it does not do.
+ * Stand-in for Pegasus's replica server: `tsx test/lab/pegasus/replica.ts CONFIG.ini -app_list replica`. README.md
+ * lists where it matches the real server and where it differs.
  */
 import { ReplicaServer } from "./replica/replica-server";
 import { startProcess } from "./server/process";

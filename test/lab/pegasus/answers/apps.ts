@@ -1,4 +1,7 @@
-/** The tables of `ls` and `app`, for the shell and for HTTP, which differ in the form of times and in one column. */
+/**
+ * Builds the output tables of `ls` and `app`. The shell and HTTP variants differ in their time format and in one
+ * column.
+ */
 import { stamp } from "../server/log";
 import type { AppView, ClusterView } from "../server/protocol";
 import { type PartitionRecord, membersOf } from "../server/records";
@@ -6,7 +9,7 @@ import type { Table } from "./tables";
 
 export type Flavour = "shell" | "http";
 
-/** `ls [-a] [-d]` */
+/** Builds the output of `ls [-a] [-d]`. */
 export function apps(
   view: ClusterView,
   flavour: Flavour,
@@ -56,8 +59,10 @@ export function apps(
   ];
 }
 
-/** `app <name> [-d]`. The row of sums is named `total` in HTTP, and has an empty name in the shell. */
-export function app(table: AppView, flavour: Flavour, detailed: boolean): readonly Table[] {
+/**
+ * Builds the output of `app <name> [-d]`. The totals row is named `total` in HTTP, and has an empty name in the shell.
+ */
+export function buildAppTables(table: AppView, flavour: Flavour, detailed: boolean): readonly Table[] {
   const general: Table = {
     name: "general",
     pairs: [

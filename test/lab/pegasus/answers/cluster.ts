@@ -1,9 +1,9 @@
-/** The tables of `cluster_info` and `nodes`, for the shell and for HTTP. */
+/** Builds the output tables of `cluster_info` and `nodes`, for the shell and for HTTP. */
 import type { ClusterView } from "../server/protocol";
 import { type Node, membersOf } from "../server/records";
 import type { PairsTable, Table } from "./tables";
 
-/** Only the shell knows `clusterName`; HTTP has none. */
+/** @param clusterName passed only by the shell; the HTTP response has no cluster name */
 export function clusterInfo(view: ClusterView, clusterName?: string): PairsTable {
   const [primaries, totals] = spread(view);
   return {
@@ -22,7 +22,7 @@ export function clusterInfo(view: ClusterView, clusterName?: string): PairsTable
   };
 }
 
-/** `shown` filters like `-s`; `detailed` adds the counts. */
+/** `shown` corresponds to the shell's `-s` filter, and `detailed` adds the replica counts. */
 export function nodes(
   view: ClusterView,
   detailed: boolean,
@@ -78,7 +78,10 @@ function held(view: ClusterView, node: Node): { primaries: number; total: number
   };
 }
 
-/** Standard deviations over the nodes that hold anything. */
+/**
+ * Returns the standard deviations of the primary and total replica counts, over the nodes that hold at least one
+ * replica.
+ */
 function spread(view: ClusterView): readonly [primaries: string, totals: string] {
   const counts = view.nodes.map((node) => held(view, node)).filter(({ total }) => total > 0);
   return [deviation(counts.map(({ primaries }) => primaries)), deviation(counts.map(({ total }) => total))];

@@ -18,7 +18,7 @@ export interface GridTable {
 
 export type Table = PairsTable | GridTable;
 
-/** The text form, without a blank line at the end. */
+/** Formats a table as text, without a trailing blank line. */
 export function tableText(table: Table): string {
   return `[${table.name}]\n${"pairs" in table ? pairsText(table) : gridText(table)}`;
 }

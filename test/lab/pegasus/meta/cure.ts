@@ -1,9 +1,9 @@
 /**
  * Brings partitions back to their full number of replicas, with one proposal at a time for each partition.
  *
- * It first removes dead members, then gets a primary, then secondaries. The meta only proposes. The replica server
- * acts, and reports back with `update-config`. If a replica server cannot act, because its lease had not expired when
- * the metadata was rebuilt, it ignores proposals forever, like the real one.
+ * Dead members are removed first, then a primary is assigned, then secondaries are added. The meta only proposes a
+ * change; the replica server applies it and reports back with `update-config`. If a replica server cannot act, because
+ * its lease had not expired when the metadata was rebuilt, it ignores proposals forever, like the real server.
  */
 import { type ChangeType, call } from "../server/protocol";
 import type { Log } from "../server/log";
@@ -18,7 +18,9 @@ export interface Proposal {
   readonly node: Node;
 }
 
-/** What a partition needs next. Undefined if it is complete, or if nothing can be done for it. */
+/**
+ * Returns the next change that a partition needs, or undefined if the partition is complete or cannot be repaired now.
+ */
 export function proposeFor(partition: PartitionRecord, state: MetaState): Proposal | undefined {
   const { primary, secondaries } = partition;
   if (primary === undefined) {
@@ -53,8 +55,8 @@ export async function propose(
 }
 
 /**
- * For a new partition, the replica server with the fewest primaries. Otherwise the one that was dropped last, but only
- * if the last two are both back. If one of them is missing, the other may not have the last writes.
+ * For a new partition, picks the replica server with the fewest primaries. Otherwise picks the most recently dropped
+ * member, but only if the last two dropped members are both alive, because either may have the latest writes.
  */
 function firstPrimary(partition: PartitionRecord, state: MetaState): Node | undefined {
   if (partition.last_drops.length > 0) {

@@ -23,7 +23,10 @@ export class Election {
     return this.leaderName;
   }
 
-  /** Queues for the lock. Resolves once the queue holds this meta; `onLead` is called when it gets to the front. */
+  /**
+   * Joins the lock queue and resolves once this meta's znode exists. `onLead` is called when that znode reaches the
+   * front.
+   */
   async enter(onLead: () => void): Promise<void> {
     const folder = `${this.lockRoot}/${LOCK_ID}`;
     await this.session.ensurePath(folder);

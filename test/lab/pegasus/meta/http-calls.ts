@@ -2,14 +2,17 @@
  * Answers GET `/meta/*` with the same tables as the shell, as JSON on one line. While the metas wait for recovery,
  * there are no tables, and the status is 200.
  */
-import { app, apps } from "../answers/apps";
+import { apps, buildAppTables } from "../answers/apps";
 import { clusterInfo, nodes } from "../answers/cluster";
 import { tablesJson } from "../answers/tables";
 import { json } from "../server/common-calls";
 import type { HttpResult } from "../server/http-server";
 import type { ClusterView } from "../server/protocol";
 
-/** How to answer a path. Undefined if the path is not served. The caller checks whether this meta may answer. */
+/**
+ * Returns the handler for a path, or undefined if the path is not served. The caller checks whether this meta may
+ * answer.
+ */
 export function metaCalls(
   path: string,
   query: URLSearchParams,
@@ -34,5 +37,5 @@ function oneApp(view: ClusterView, name: string, detailed: boolean): HttpResult 
     (candidate) => candidate.app_name === name && candidate.status === "AVAILABLE",
   );
   if (found === undefined) return { status: 404, body: `table not found: "${name}"` };
-  return json(tablesJson(app(found, "http", detailed)));
+  return json(tablesJson(buildAppTables(found, "http", detailed)));
 }

@@ -2,8 +2,8 @@
  * What the leading meta does once its tables are loaded: it answers config syncs, writes configurations, repairs
  * partitions, and runs the shell's commands.
  *
- * Changes are made one after the other, first in ZooKeeper and then in memory. So if a meta dies in between, it has
- * promised nothing that the next one cannot read.
+ * Changes are serialized, and written to ZooKeeper before memory, so that the next leader can read every change that
+ * was acknowledged.
  */
 import type { Config } from "../server/config";
 import type { Log } from "../server/log";
@@ -31,7 +31,7 @@ export class Leader {
     private readonly log: Log,
   ) {}
 
-  /** Starts to repair partitions, every `[meta_server] lb_interval_ms` like the real one. */
+  /** Starts to repair partitions, every `[meta_server] lb_interval_ms` like the real server. */
   start(): void {
     const round = this.config.number("meta_server", "lb_interval_ms", 10_000);
     setInterval(() => void this.cureAll(), round);
@@ -135,7 +135,7 @@ export class Leader {
     for (const app of this.state.apps.values()) if (app.status === "AVAILABLE") await this.cureApp(app);
   }
 
-  /** One partition after the other, because each placement counts for the next. */
+  /** Repairs the partitions sequentially, because each placement affects the load that the next placement considers. */
   private async cureApp(app: AppView): Promise<void> {
     for (const { pid } of app.partitions) await this.cure(pid);
   }
@@ -175,7 +175,7 @@ export class Leader {
     return turn;
   }
 
-  /** On a real cluster, about 12 s passed between the leader's start and the config sync that ended it. */
+  /** On a real cluster, about 12 s passed between the leader's start and the config sync that aborted the meta. */
   private dieOfUnknownReplica(gpid: string, node: string): void {
     if (this.doomed) return;
     this.doomed = true;

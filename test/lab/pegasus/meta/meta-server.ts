@@ -1,8 +1,8 @@
 /**
- * A stand-in meta server, from its start to its end.
+ * The life cycle of a stand-in meta server.
  *
  * Its phases are `starting`, `following`, `loading`, `waiting` (for `recover`), `recovering` and `leading`. While it is
- * `starting`, it has no ZooKeeper yet, and a GET of `/meta/*` ends the process with 139, like the real one. It also
+ * `starting`, it has no ZooKeeper yet, and a GET of `/meta/*` ends the process with 139, like the real server. It also
  * ends by itself whenever the real server does: if ZooKeeper is unreachable, if there are tables where recovery
  * expected none, if a replica is unknown, or if the session is lost.
  */
@@ -145,7 +145,6 @@ export class MetaServer {
     });
   }
 
-  /** A GET of `/meta/*`. */
   private get(path: string, query: URLSearchParams): HttpResult | undefined {
     const answer = metaCalls(path, query);
     if (answer === undefined) return undefined;

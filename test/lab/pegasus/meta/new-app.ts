@@ -1,11 +1,14 @@
-/** A new table, as made by `create` and the first start on an empty root: no partition has a replica, ballots are 0. */
+/**
+ * Builds the record of a new table, for `create` and for the first start on an empty root. Its partitions have no
+ * replicas and ballot 0.
+ */
 import type { AppRecord, PartitionRecord } from "../server/records";
 
 export interface NewApp {
   readonly name: string;
   readonly partitions: number;
   readonly replicas: number;
-  /** The first start on an empty root writes -1. */
+  /** The value of `init_partition_count`, which is -1 for the default tables of a first start. */
   readonly initPartitions: number;
   readonly envs?: Readonly<Record<string, string>>;
 }

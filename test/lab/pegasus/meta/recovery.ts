@@ -1,9 +1,10 @@
 /**
  * `recover`: rebuilds tables and partitions from what the listed replica servers hold.
  *
- * It asks all nodes at once. It writes only if all of them have answered (or may be skipped) and every partition has a
- * replica (or may be lost). Then each partition has a primary and no secondaries. Dropped tables are available again.
- * Tables have the envs with which a replica was created. Duplications and backup policies do not come back.
+ * The meta queries all nodes in parallel, and writes only if all of them have answered (or may be skipped) and every
+ * partition has a replica (or may be lost). Then each partition has a primary and no secondaries. Dropped tables are
+ * available again. Tables have the envs with which a replica was created. Duplications and backup policies do not come
+ * back.
  */
 import type { Release } from "../server/config";
 import { type AppView, type ErrorCode, type StoredReplica, call } from "../server/protocol";
@@ -46,7 +47,7 @@ export async function rebuild(
   return construct(collected, request.skipLostPartitions, hints);
 }
 
-/** Builds tables and partitions from replicas. Pure. */
+/** Derives the table and partition records from the collected replicas, without any I/O. */
 export function construct(collected: readonly Collected[], skipLost: boolean, hintsBefore = ""): Rebuilt {
   const named = withUniqueNames(collected);
   let hint = hintsBefore + named.hint;
@@ -71,8 +72,8 @@ export function construct(collected: readonly Collected[], skipLost: boolean, hi
 }
 
 /**
- * Each table is what the first node says. If two have the same name, the one with the highest id keeps it, even if it
- * was dropped. The others become `{name}__{id}` (`server_state::construct_apps`).
+ * Takes each table's record from the first node that reports it. Of several tables with the same name, the highest id
+ * keeps the name, even if that table was dropped. The others become `{name}__{id}` (`server_state::construct_apps`).
  */
 function withUniqueNames(collected: readonly Collected[]): { apps: readonly AppRecord[]; hint: string } {
   const byId = new Map([...collected].reverse().map(({ replica }) => [replica.app.app_id, replica.app]));

@@ -1,7 +1,6 @@
 /**
- * Which of the stand-in's calls a meta answers, depending on its role. A follower names the leader. A leader that waits
- * for `recover` accepts beacons and `start-recovery`. It answers everything else with ERR_UNDER_RECOVERY, even calls
- * that change nothing.
+ * The RPC handlers of a meta in each role. A follower names the leader. A leader that waits for `recover` accepts
+ * beacons and `start-recovery`. It answers everything else with ERR_UNDER_RECOVERY, even calls that change nothing.
  */
 import type { RpcHandlers } from "../server/http-server";
 import type { ErrorCode } from "../server/protocol";

@@ -1,8 +1,8 @@
 /**
  * What the leading meta keeps in memory: tables, replica servers, and the level.
  *
- * The level from `set_meta_level blind` is only here. A restart forgets it, and nothing in ZooKeeper shows that it was
- * ever set.
+ * The level from `set_meta_level blind` is held only in memory. A restart forgets it, and nothing in ZooKeeper shows
+ * that it was ever set.
  */
 import type { Config } from "../server/config";
 import type { AppView } from "../server/protocol";
@@ -18,7 +18,7 @@ interface KnownNode extends Node {
 export class MetaState {
   readonly apps = new Map<number, AppView>();
   private readonly known = new Map<string, KnownNode>();
-  /** The level that was set, even if another one is in force. */
+  /** The configured function level, which can differ from the effective `level`. */
   levelSet: string;
   private readonly minAlive: number;
 
@@ -27,9 +27,7 @@ export class MetaState {
     this.minAlive = config.number("meta_server", "min_live_node_count_for_unfreeze", 3);
   }
 
-  /**
-   * Takes over the tables that were loaded. Nodes that hold partitions count as alive until their grace period ends.
-   */
+  /** Adopts the tables loaded from ZooKeeper. Nodes that hold partitions count as alive until their grace period ends. */
   load(apps: readonly AppView[]): void {
     for (const app of apps) {
       this.apps.set(app.app_id, app);
@@ -56,14 +54,14 @@ export class MetaState {
     return this.known.get(node.name)?.alive === true;
   }
 
-  /** Returns the level that was set before. */
+  /** Returns the previously configured level. */
   setLevel(level: string): string {
     const old = this.levelSet;
     this.levelSet = level;
     return old;
   }
 
-  /** The level in force. If too few nodes are alive, `steady` and `lively` become `freezed`. */
+  /** The effective function level. If too few nodes are alive, `steady` and `lively` become `freezed`. */
   get level(): string {
     const all = this.nodes;
     const alive = all.filter((node) => node.alive).length;
@@ -71,7 +69,7 @@ export class MetaState {
     return frozen && this.allows("steady") ? "freezed" : this.levelSet;
   }
 
-  /** Whether the level that was set is at least this one. */
+  /** Compares against the configured level, not the effective level. */
   allows(level: string): boolean {
     return LEVELS.indexOf(this.levelSet) >= LEVELS.indexOf(level);
   }

@@ -1,7 +1,7 @@
 /**
  * The metadata in ZooKeeper. `<root>/apps` holds `lock` while the tables are written for the first time, and `unlock`
- * after that. Tables are in `<root>/apps/<id>`, and partitions in `<root>/apps/<id>/<partition>`. Next to them is what
- * a recovery does not bring back.
+ * after that. Tables are in `<root>/apps/<id>`, and partitions in `<root>/apps/<id>/<partition>`. Duplications and
+ * backup policies are stored alongside, and are lost in a recovery.
  *
  * The first write goes in this order: lock, tables, partitions, unlock. If a meta dies in between, `lock` stays. Then
  * the next meta starts over, and does not load half of the tables.
@@ -93,7 +93,7 @@ export class Storage {
     await this.session.ensure(`${this.root}/backup/${name}`, data);
   }
 
-  /** Children that are tables or partitions, without others such as `duplication`. */
+  /** Returns the numeric child names (table ids or partition indexes), skipping children such as `duplication`. */
   private async numbered(path: string): Promise<readonly number[]> {
     const names = await this.session.children(path);
     return names

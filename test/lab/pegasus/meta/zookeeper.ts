@@ -1,6 +1,6 @@
 /**
  * A real ZooKeeper session with the C client that Pegasus itself uses (npm `zookeeper`). So chroot suffixes, session
- * time-outs and ephemeral nodes behave as with the real server.
+ * timeouts and ephemeral nodes behave as with the real server.
  *
  * A meta server never closes its session but lets it time out. It repeats requests that were lost with a connection, as
  * long as the session lives. The real server does both. Tools close their sessions.
@@ -76,7 +76,7 @@ export class MetaSession {
     return value;
   }
 
-  /** The node's data, or undefined when there is none. */
+  /** Returns the znode's data, or undefined if the znode does not exist. */
   async get(path: string): Promise<string | undefined> {
     const { code, value } = await untilHeard<unknown>((heard) =>
       this.client.a_get(path, false, (code: number, _error: unknown, _stat: unknown, data: unknown) =>
@@ -95,7 +95,7 @@ export class MetaSession {
     expectDone(code, `set ${path}`);
   }
 
-  /** It is no error if the node does not exist. */
+  /** Succeeds even if the znode does not exist. */
   async remove(path: string): Promise<void> {
     const { code } = await untilHeard<undefined>((heard) =>
       this.client.a_delete_(path, -1, (code: number) => heard(code, undefined)),
@@ -103,7 +103,10 @@ export class MetaSession {
     if (code !== NO_NODE) expectDone(code, `delete ${path}`);
   }
 
-  /** Names of the children; none when the node itself is not there. `onChange` is called once, at the next change. */
+  /**
+   * Returns the names of the children, or an empty list if the znode does not exist. `onChange` is called once, at the
+   * next change.
+   */
   async children(path: string, onChange?: () => void): Promise<readonly string[]> {
     const { code, value } = await untilHeard<string[]>((heard) => {
       const done = (code: number, _error: unknown, names: string[]) => heard(code, names);

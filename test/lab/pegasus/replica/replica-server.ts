@@ -4,8 +4,8 @@
  * The lease (20 s) is shorter than the meta's grace period (22 s). So a server has always stopped serving before the
  * meta declares it dead. The lease counts from the last beacon that a leader acknowledged.
  *
- * While no meta answers, it tries them in turn, as in the recording `replica_beacons_meta_back_after_14s.txt`. So its
- * lease can end although a meta leads again.
+ * While no meta answers, the server tries the metas in turn, as in the recording
+ * `replica_beacons_meta_back_after_14s.txt`. So its lease can end although a meta leads again.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { commonCalls, STARTED } from "../server/common-calls";
@@ -52,7 +52,10 @@ export class ReplicaServer {
     for (;;) await pause(await this.beacon());
   }
 
-  /** @returns milliseconds until the next one. Source: Pegasus `slave_failure_detector_with_multimaster::end_ping`. */
+  /**
+   * @returns milliseconds until the next beacon. Modelled on Pegasus
+   * `slave_failure_detector_with_multimaster::end_ping`.
+   */
   private async beacon(): Promise<number> {
     const { config, log, self } = this.process;
     const interval = this.seconds("fd_beacon_interval_seconds", 3);
@@ -62,10 +65,10 @@ export class ReplicaServer {
     const sent = Date.now();
     const until = (ms: number) => Math.max(0, sent + ms - Date.now());
     const timeoutMs = Math.round((interval * 2) / 3);
-    // On a busy machine, a process that runs may need longer to answer than the lab's short time-out.
+    // On a busy machine, a process that runs may need longer to answer than the lab's short timeout.
     const reply = await call(master, "beacon", { node: self }, Math.max(timeoutMs, 2000));
     if (reply.err !== "ERR_OK") {
-      // A stopped meta costs the whole time-out, although the connection is refused at once.
+      // A stopped meta costs the whole timeout, although the connection is refused at once.
       const isStopped = reply.err === "ERR_NETWORK_FAILURE";
       if (isStopped) await pause(until(timeoutMs));
       const err = isStopped ? "ERR_TIMEOUT" : reply.err;

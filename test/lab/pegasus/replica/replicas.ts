@@ -26,7 +26,7 @@ interface Replica {
   status: Status;
   /** The members as this replica knows them. */
   config: PartitionRecord | undefined;
-  /** The envs of the last config sync. Until the first one, those of its record count. */
+  /** The table's envs from the last config sync. Until the first sync, the envs in the stored record apply. */
   envs?: AppRecord["envs"];
 }
 
@@ -49,7 +49,7 @@ export class Replicas {
     return [...this.replicas.values()].map((replica) => replica.stored);
   }
 
-  /** The lease has expired. The server stops serving, and the old metadata is no longer valid. */
+  /** Called when the lease expires: all replicas stop serving and discard their membership. */
   deactivate(): void {
     for (const replica of this.replicas.values()) {
       this.setStatus(replica, "PS_INACTIVE");
@@ -58,8 +58,8 @@ export class Replicas {
   }
 
   /**
-   * Takes over the meta's configuration for replicas that are not active. All replicas follow their table's envs, but
-   * their record keeps those of their creation. It only gets the table's name (`replica::on_config_sync`).
+   * Applies the meta's configuration to inactive replicas. Every replica obeys its table's current envs, but its stored
+   * record keeps the envs from its creation and only picks up a new table name (`replica::on_config_sync`).
    */
   async applyConfigs(partitions: readonly PartitionRecord[], apps: readonly AppRecord[]): Promise<void> {
     const byId = new Map(apps.map((app) => [app.app_id, app]));
@@ -97,7 +97,7 @@ export class Replicas {
     });
   }
 
-  /** The primary asks this server to hold a replica. */
+  /** Handles a primary's request to add a replica on this server. */
   learn({ app, config, of }: Calls["learn"]["request"]): Promise<Reply<"learn">> {
     return this.inTurn(config.pid, async () => {
       const replica = this.replicas.get(config.pid) ?? this.open(app, config);
@@ -109,7 +109,7 @@ export class Replicas {
     });
   }
 
-  /** The primary tells its secondaries who is in the group now. */
+  /** Handles a primary's announcement of the partition's current members. */
   groupCheck({ config }: Calls["group-check"]["request"]): Promise<Reply<"group-check">> {
     return this.inTurn(config.pid, async () => {
       const replica = this.replicas.get(config.pid);
@@ -126,7 +126,7 @@ export class Replicas {
     return { err: "ERR_OK", value: replica.stored.records[key] };
   }
 
-  /** Acknowledged once every member has it. */
+  /** Acknowledges a client's write once every member of the partition has stored it. */
   write(written: Written): Promise<Reply<"write">> {
     return this.inTurn(written.gpid, async () => {
       const replica = this.replicas.get(written.gpid);
@@ -142,7 +142,7 @@ export class Replicas {
     });
   }
 
-  /** The primary passes on what a client writes. */
+  /** Stores a client's write that the primary forwarded to this secondary. */
   prepare(written: Written): Promise<Reply<"prepare">> {
     return this.inTurn(written.gpid, async () => {
       const replica = this.replicas.get(written.gpid);
@@ -255,7 +255,9 @@ export class Replicas {
     );
   }
 
-  /** Does one thing at a time for each replica, because the next proposal may come before the last one is answered. */
+  /**
+   * Serializes the operations on each replica, because a proposal may arrive before the previous proposal is answered.
+   */
   private inTurn<T>(gpid: string, work: () => Promise<T>): Promise<T> {
     const turn = (this.turns.get(gpid) ?? Promise.resolve()).then(work);
     this.turns.set(

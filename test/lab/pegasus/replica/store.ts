@@ -1,6 +1,6 @@
 /**
  * The replicas on a replica server's own disk: `<data_dir>/replica/reps/<app>.<partition>.pegasus/stand-in.json`. Each
- * replica has its own folder, like on the real servers, so that a test can lose a partition by removing folders.
+ * replica has its own directory, like on the real servers, so that a test can lose a partition by removing directories.
  */
 import { mkdirSync, readFileSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -16,7 +16,7 @@ export class ReplicaStore {
     mkdirSync(this.folder, { recursive: true });
   }
 
-  /** Everything that can be read; a folder without its file is a lost replica. */
+  /** Loads all readable replicas. A directory without its file counts as a lost replica. */
   load(): readonly StoredReplica[] {
     return readdirSync(this.folder)
       .filter((name) => name.endsWith(".pegasus"))
@@ -29,7 +29,7 @@ export class ReplicaStore {
       });
   }
 
-  /** Writes all or nothing: after a power cut, the earlier state is still there. */
+  /** Replaces the file atomically, so that a power cut leaves the previous state intact. */
   save(replica: StoredReplica): void {
     const folder = join(this.folder, `${replica.gpid}.pegasus`);
     mkdirSync(folder, { recursive: true });

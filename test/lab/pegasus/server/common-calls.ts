@@ -25,7 +25,7 @@ export function commonCalls(config: Config): GetHandler {
   };
 }
 
-/** JSON as the real servers send it: one line, and a line end. */
+/** Formats JSON as the real servers do: on one line, with a trailing newline. */
 export function json(value: object): HttpResult {
   return { status: 200, body: `${JSON.stringify(value)}\n` };
 }

@@ -8,7 +8,7 @@
 import { readFileSync } from "node:fs";
 import { parseIni } from "../../../../core/editors/ini/parse-ini";
 
-/** 2.4 prints what 2.5 prints. Its `/config` knows fewer options. */
+/** The Pegasus release to imitate. 2.4 has the same output as 2.5, but its `/config` knows fewer options. */
 export type Release = "HEAD" | "2.5" | "2.4";
 
 export function readRelease(text: string | undefined): Release {
@@ -54,20 +54,21 @@ export class Config {
   }
 
   /**
-   * Sections whose names start with `prefix`, in the order of their names, which is that of the default tables' ids.
+   * Returns the sections whose names start with `prefix`, sorted by name, which is the order in which the default
+   * tables get their ids.
    */
   sectionsBelow(prefix: string): readonly ReadonlyMap<string, string>[] {
     const below = [...this.sections].filter(([name]) => name.startsWith(prefix));
     return below.sort(([a], [b]) => (a < b ? -1 : 1)).map(([, entries]) => entries);
   }
 
-  /** Which Pegasus to look like: `[stand_in] release = HEAD | 2.5 | 2.4`. */
+  /** The Pegasus release to imitate: `[stand_in] release = HEAD | 2.5 | 2.4`. */
   get release(): Release {
     return readRelease(this.text("stand_in", "release", "HEAD"));
   }
 }
 
-/** A version that nobody can mistake for that of a real server. */
+/** The `-stand-in` suffix keeps the version from being mistaken for that of a real server. */
 export function versionOf(release: Release): string {
   return `${release === "HEAD" ? "2.6" : release}.0-stand-in`;
 }

@@ -1,6 +1,6 @@
 /**
- * The one port of a stand-in process, for Pegasus's HTTP (GET) and the stand-in's own calls (POST). Replies have only
- * the three header lines of the real servers, and every body is text/plain.
+ * The single port of a stand-in process, which serves Pegasus's HTTP (GET) and the stand-in's own calls (POST). Replies
+ * have only the three header lines of the real servers, and every body is text/plain.
  */
 import { type IncomingMessage, type Server, type ServerResponse, createServer } from "node:http";
 import type { StandInProcess } from "./process";

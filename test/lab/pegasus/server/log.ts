@@ -1,5 +1,5 @@
 /**
- * Logs like Pegasus: everything goes to a file below the data folder, and errors also to stderr. A fatal line ends the
+ * Logs like Pegasus: everything goes to a file below the data directory, and errors also to stderr. A fatal line ends the
  * process with 134, the exit code of an abort. Lines are written synchronously, so that the reason is on the disk when
  * the process ends.
  */
@@ -44,7 +44,7 @@ export class Log {
   }
 }
 
-/** `I2026-11-22 08:33:14.876 (1795336394876000000 30527)` */
+/** Returns a prefix such as `I2026-11-22 08:33:14.876 (1795336394876000000 30527)`. */
 export function logHead(level: string): string {
   const now = new Date();
   return `${level}${stamp(now)} (${now.getTime()}000000 ${process.pid})`;

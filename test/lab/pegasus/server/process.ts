@@ -1,6 +1,7 @@
 /**
  * What every stand-in process does first: it reads its arguments, loads its config.ini, prints that it is a stand-in,
- * and finds out its own name and address. On SIGTERM it ends with code 0 without closing anything, like the real one.
+ * and finds out its own name and address. On SIGTERM it ends with code 0 without closing anything, like the real
+ * server.
  */
 import { lookup } from "node:dns/promises";
 import { hostname } from "node:os";
@@ -15,7 +16,7 @@ export interface StandInProcess {
   readonly port: number;
 }
 
-/** `CONFIG.ini -app_list <role>` */
+/** @param argv `CONFIG.ini -app_list <role>` */
 export async function startProcess(
   role: "meta" | "replica",
   argv: readonly string[],

@@ -20,7 +20,7 @@ export interface ClusterView {
   readonly primaryMetaServer: string;
   readonly zookeeperHosts: string;
   readonly zookeeperRoot: string;
-  /** The level in force. `levelSet` is the level that was set. */
+  /** The effective function level; `levelSet` is the configured level. */
   readonly level: string;
   readonly levelSet: string;
   /** Whether every replica server has reported since this meta became the leader. */
@@ -48,7 +48,7 @@ export interface Written {
 export type ChangeType = "ASSIGN_PRIMARY" | "UPGRADE_TO_PRIMARY" | "ADD_SECONDARY" | "DOWNGRADE_TO_INACTIVE";
 
 export interface Calls {
-  /** Shell → meta; `task` only names the call in error texts. */
+  /** Sent by the shell to a meta; `task` only names the call in error texts. */
   view: { request: { task: string }; reply: { view: ClusterView } };
   "control-meta": { request: { level: string }; reply: { oldLevel: string } };
   "create-app": {
@@ -74,33 +74,33 @@ export interface Calls {
     request: { nodes: readonly string[]; skipBadNodes: boolean; skipLostPartitions: boolean };
     reply: { hint: string };
   };
-  /** Replica server → meta. */
+  /** Sent by a replica server to a meta. */
   beacon: { request: { node: Node }; reply: { isMaster: boolean; primary: string; leaderSince: number } };
   "config-sync": {
     request: { node: Node; stored: readonly string[] };
-    /** Has the tables' records, so that the replicas follow what was configured. */
+    /** The reply includes the table records, so that replicas pick up changed envs and names. */
     reply: { partitions: readonly PartitionRecord[]; apps: readonly AppRecord[] };
   };
   "update-config": {
     request: { gpid: string; ballot: number; type: ChangeType; node: Node };
     reply: { config: PartitionRecord };
   };
-  /** Meta → replica server. */
+  /** Sent by a meta to a replica server. */
   "query-replicas": { request: object; reply: { replicas: readonly StoredReplica[] } };
   proposal: {
     request: { type: ChangeType; node: Node; app: AppRecord; config: PartitionRecord };
     reply: object;
   };
-  /** Primary → secondary. */
+  /** Sent by a primary to a secondary. */
   learn: { request: { app: AppRecord; config: PartitionRecord; of: StoredReplica }; reply: object };
   prepare: { request: Written; reply: object };
-  /** Client → primary. */
+  /** Sent by a client to a primary. */
   read: { request: { gpid: string; key: string }; reply: { value: string } };
   write: { request: Written; reply: object };
   "group-check": { request: { config: PartitionRecord }; reply: object };
-  /** Test → meta, at any time. */
+  /** Sent by tests to read the `hosts_list` that a meta has loaded. Answered in every phase. */
   loaded: { request: object; reply: { hostsList: string } };
-  /** Shell → any server. */
+  /** Sent by the shell to any server. */
   info: { request: object; reply: { version: string; started: string } };
 }
 

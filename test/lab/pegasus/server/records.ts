@@ -20,22 +20,22 @@ export interface AppRecord {
   readonly envs: Readonly<Record<string, string>>;
 }
 
-/** A replica server, by host name and by IP address. */
+/** Identifies a replica server by host name and by IP address. */
 export interface Node {
   /** `host:port`; the server's identity. In 2.5 it equals `ip`. */
   readonly name: string;
-  /** `ip:port` */
+  /** The server's address as `ip:port`. */
   readonly ip: string;
 }
 
 export interface PartitionRecord {
-  /** `app.partition` */
+  /** The partition's id, as `<app id>.<partition index>`. */
   readonly pid: string;
   readonly ballot: number;
   readonly max_replica_count: number;
   readonly primary: Node | undefined;
   readonly secondaries: readonly Node[];
-  /** The latest three, the latest last. */
+  /** Up to three most recently removed members, oldest first. */
   readonly last_drops: readonly Node[];
   readonly last_committed_decree: number;
 }

@@ -1,7 +1,7 @@
 /**
  * Splits a command line and reads its options like the real shell, which uses getopt. Short options may stand together
  * (`-dj`), long ones begin with `--`, and a value comes after a space or after `=`. For an unknown option, the error
- * has getopt's words, and the command then prints its usage.
+ * uses getopt's wording, and the command then prints its usage.
  */
 export interface OptionSpec {
   readonly long: string;
@@ -18,7 +18,10 @@ export type Options =
     }
   | { readonly ok: false; readonly problem: string };
 
-/** `"d:detailed o:output="`: short, long, and `=` for one that takes a value. */
+/**
+ * Parses a list such as `"d:detailed o:output="`. Each item is `short:long`, followed by `=` if the option takes a
+ * value.
+ */
 export function optionSpecs(text: string): readonly OptionSpec[] {
   return text
     .split(" ")

@@ -1,4 +1,4 @@
-/** What a shell command works with: the metas to ask, where to print, and the file that `-o` names. */
+/** State and helpers shared by the shell's commands, for calling the metas and printing results. */
 import { writeFileSync } from "node:fs";
 import { type Table, tableText, tablesJson, tablesText } from "../answers/tables";
 import type { Release } from "../server/config";
@@ -30,7 +30,7 @@ export function red(text: string): void {
   err(`\u001b[1m\u001b[38;2;255;000;000mERROR: ${text}\n\u001b[0m`);
 }
 
-/** The answer of a command that needs `use` before it. */
+/** Prints the error for a command that requires a preceding `use`. */
 export function noAppInUse(): Outcome {
   err("No app is using now\nUSAGE: use [app_name]\n");
   return "done";
@@ -46,7 +46,7 @@ export function ask<K extends keyof Calls>(
 }
 
 /**
- * The cluster as the leader sees it. If that fails, prints the error in the words of the command.
+ * Fetches the cluster's state from the leader. On failure, prints the message from `formatError` and returns undefined.
  * @param printError most commands of the real shell report a server's error on standard output
  */
 export async function view(
@@ -61,7 +61,7 @@ export async function view(
   return undefined;
 }
 
-/** Prints tables, or writes them to the file. A single table has no blank line after it. */
+/** Prints tables, or writes them to the file `options.output`. A single table has no blank line after it. */
 export function print(
   tables: readonly Table[],
   options: { json: boolean; output?: string | undefined; single?: boolean },

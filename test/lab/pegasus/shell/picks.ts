@@ -1,7 +1,7 @@
 /**
- * Chooses which meta the shell asks. The real shell picks one of `--cluster` at random, up to three times. If it picks
- * a stopped meta, that refuses at once, or the shell hangs until its time-out. So a request may fail although a meta
- * leads, and may take half a minute.
+ * Chooses which meta the shell asks. The real shell picks one of `--cluster` at random, up to three times. A stopped
+ * meta either refuses the connection at once or makes the shell hang until its timeout. So a request may fail although
+ * a meta leads, and may take half a minute.
  *
  * Here the picks depend on a seed: `[stand_in] seed` of the shell's config.ini, the host, and how many shells ran there
  * before. The picks of each shell are in `pegasus_shell.data/log/picks.log`, with its seed.
@@ -25,7 +25,10 @@ export class Picks {
   private readonly timeScale: number;
   private drawn = 0;
 
-  /** @param config of the shell. `time_scale` makes time-outs shorter, like the other times in the lab. */
+  /**
+   * @param config the shell's config.ini. Its `time_scale` shortens timeouts to match the lab's other shortened
+   * intervals.
+   */
   constructor(config: Config | undefined) {
     const shellsBefore = existsSync(LOG) ? readFileSync(LOG, "utf8").split("\nshell ").length : 0;
     this.seed = `${config?.text("stand_in", "seed", "1") ?? "1"} ${hostname()} ${shellsBefore}`;
@@ -54,7 +57,7 @@ export class Picks {
     return reply.err === "ERR_FORWARD_TO_OTHERS" ? { err: "ERR_TIMEOUT" } : reply;
   }
 
-  /** From 0 up to 1. */
+  /** Returns a deterministic pseudo-random number in [0, 1). */
   private draw(): number {
     const hash = createHash("sha256").update(`${this.seed} ${this.drawn++}`).digest();
     return hash.readUInt32BE() / 2 ** 32;
@@ -66,7 +69,7 @@ export class Picks {
   }
 }
 
-/** If a meta does not lead, we ask the leader that it names. */
+/** Calls a meta, and follows its redirect to the leader if it is not the leader itself. */
 async function askThrough<K extends keyof Calls>(
   meta: string,
   name: K,

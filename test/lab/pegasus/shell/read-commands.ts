@@ -2,8 +2,8 @@
  * Commands that only read: `cluster_info`, `nodes`, `ls`, `app`, `get_app_envs`, `get_meta_level`, `ddd_diagnose`,
  * `server_info`.
  */
-import { app as appTables, apps } from "../answers/apps";
-import { clusterInfo, nodes as nodeTables } from "../answers/cluster";
+import { buildAppTables, apps } from "../answers/apps";
+import { clusterInfo, nodes } from "../answers/cluster";
 import type { Table } from "../answers/tables";
 import { GIT_COMMIT } from "../server/config";
 import { type ClusterView, call } from "../server/protocol";
@@ -65,7 +65,7 @@ export async function nodesCommand(context: ShellContext, words: readonly string
   ];
   const tables: Table[] = [
     ...(parameters.length > 0 ? [{ name: "parameters", pairs: parameters }] : []),
-    ...nodeTables(found, options.flags.has("detailed"), status),
+    ...nodes(found, options.flags.has("detailed"), status),
   ];
   print(tables, { json: options.flags.has("json"), output });
   return "done";
@@ -109,7 +109,7 @@ export async function appCommand(context: ShellContext, words: readonly string[]
       ["detailed", String(detailed)],
     ],
   };
-  const tables = [parameters, ...appTables(table, "shell", detailed)];
+  const tables = [parameters, ...buildAppTables(table, "shell", detailed)];
   print(tables, { json: options.flags.has("json"), output: options.values.get("output") });
   return "done";
 }

@@ -2,8 +2,8 @@
  * The stand-in's interactive shell. It reads one command per line from standard input, and answers them one after the
  * other. At the end, its exit code is 0, even if commands failed.
  *
- * It has two habits of the real shell, because programs that read its output must cope with them. It prints two
- * warnings on each stream each time. If a command is unknown, it aborts (134) in the middle of the help.
+ * Two quirks of the real shell are reproduced, because programs that parse its output must cope with them: every run
+ * prints two warnings on each stream, and an unknown command aborts (134) in the middle of the help text.
  */
 import { createInterface } from "node:readline";
 import { GIT_COMMIT, versionOf } from "../server/config";
@@ -122,7 +122,7 @@ function help(): string {
     .join("")}`;
 }
 
-/** The name padded to 27, further lines below the first. */
+/** Pads the command's name to 27 columns and aligns continuation lines with the first line. */
 function usageOf(name: string, { usage }: Command): string {
   return usage.map((line, index) => `\t${(index === 0 ? name : "").padEnd(27)}${line}\n`).join("");
 }

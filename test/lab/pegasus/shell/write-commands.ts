@@ -137,7 +137,7 @@ export async function addBackupPolicyCommand(
   return "done";
 }
 
-/** Like the real shell, looks again and again until each partition has all of its replicas, or until nobody answers. */
+/** Like the real shell, polls until each partition has all of its replicas, or until no meta answers. */
 async function waitUntilReady(
   context: ShellContext,
   name: string,
