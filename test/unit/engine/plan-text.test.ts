@@ -18,7 +18,7 @@ test("steps are numbered, hosts form one column, and the same step on several ho
   expect(describeSteps(plan)).toEqual([
     "01 zk1, zk3  stop (follower)   undo: start",
     "02 zk2       stop (leader)   undo: start",
-    "03 zk9       fold",
+    "03 zk9       compact",
   ]);
 });
 

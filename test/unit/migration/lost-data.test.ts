@@ -3,6 +3,7 @@ import { Journal, type JournalStore } from "../../../core/engine/journal";
 import type { Plan } from "../../../core/engine/step";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
 import { findLostData } from "../../../core/migration/operations/lost-data";
+import { readJournalsScript } from "../../../core/migration/preflight/found-migrations";
 import { argumentsOfInstall } from "../../../core/zookeeper/steps/definition/arguments";
 import type { MemberData } from "../../../core/zookeeper/server/member-data";
 import { startStep } from "../../../core/zookeeper/steps/service/start";
@@ -38,6 +39,7 @@ async function inspect(
   { journal = [], wasInstalled, input }: Situation = {},
 ) {
   const runtime = new FakeRuntime(NAMES).having(argumentsOfInstall(ensemble(input)));
+  for (const host of runtime.hosts.values()) host.on(readJournalsScript, () => []);
   const store = new RemoteJournal(runtime.migration, [...runtime.hosts.values()]);
   for (const [number, event] of journal.entries()) await record(runtime, store, event, number);
   const data = members.map((kind, index) => ({ name: NAMES[index]!, ...DATA[kind] }));
