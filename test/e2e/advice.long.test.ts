@@ -271,7 +271,7 @@ describe("a target host that is unreachable at a live cutover is opened to clien
     const told = await betweenSteps(up, after("zk.cutover"), fault);
 
     expect(told.failed).toBe("");
-    expect(told.said).toContain(`${NAME}  deferred "let clients in`);
+    expect(told.said).toContain(`${NAME}  deferred "open client port`);
   }
 
   async function completeDeferredSteps(parent: string): Promise<void> {

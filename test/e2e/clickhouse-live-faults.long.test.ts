@@ -23,7 +23,9 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
       args["active"] = to;
     });
     await insertRow(scene.lab.clickhouse, "faults", ++rows);
-    expect(await moveLosing(scene, args, { name, fault, place })).toMatch(/live until nothing is missing/);
+    expect(await moveLosing(scene, args, { name, fault, place })).toMatch(
+      /replicate from \S+ until caught up/,
+    );
     await expectRowsOf(scene.lab.clickhouse, "faults", rows);
   });
 });

@@ -46,7 +46,7 @@ test("a run that dies before the restart is resumed, and destroy rolls back live
   await expectRows();
   const back = await scene.destroy(args());
   expect(back).toMatchObject({ failed: "" });
-  expect(back.said).toMatch(/follow zk-new\d live until nothing is missing/);
+  expect(back.said).toMatch(/replicate from zk-new\d until caught up/);
   await expectRows();
 });
 

@@ -68,7 +68,7 @@ test.each(["target", "source"] as const)(
       () => restartBroker(scene, "app2"),
     );
     expect(failed).toBe("");
-    expect(said.match(/its Kafka broker registered while following/g)).toHaveLength(1);
+    expect(said.match(/its Kafka broker registered during the move/g)).toHaveLength(1);
     await expectContainersDeleted(active === "target" ? "new" : "old");
     await expectBrokersWork();
   },

@@ -36,7 +36,7 @@ test("a live migration loses no acknowledged write", async () => {
   load = await stage.startLoad();
   await load.untilWriting();
   const there = ended(await stage.pulumi.up());
-  expect(there).toMatch(/follow zk-old\d live until nothing is missing/);
+  expect(there).toMatch(/replicate from zk-old\d until caught up/);
   expect(there).toMatch(/\d+ transactions came out the same; \d+ sessions ended/);
   await stage.expectComplete("new");
   const { writePauseSeconds } = await stage.pulumi.outputs();

@@ -70,7 +70,7 @@ describe.each(LABS)("%s, to %s", (kind, targetVersion) => {
     const state = await pulumi.export();
 
     const destroy = ended(await pulumi.destroy());
-    expect(destroy).toMatch(/follow zk-new\d live until nothing is missing/);
+    expect(destroy).toMatch(/replicate from zk-new\d until caught up/);
     await expectLoggedIn(lab, client);
     expect(await readWithoutLogin(stage.old[0]!)).toContain("NoAuth");
     expect(lab.host("zk-new1").peek(path)).toBeUndefined();

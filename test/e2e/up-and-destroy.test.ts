@@ -26,7 +26,7 @@ test("if up is killed while writes are paused, the next up resumes and loses no 
   await killed.done;
   const progress = readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8");
   expect(progress).toContain("WRITES PAUSED");
-  expect(progress).toMatch(/follow zk-old\d live until nothing is missing/);
+  expect(progress).toMatch(/replicate from zk-old\d until caught up/);
   await hold.release();
   ended(await stage.pulumi.run(["cancel", "--yes"]));
 
@@ -38,7 +38,7 @@ test("if up is killed while writes are paused, the next up resumes and loses no 
 
 test("destroy rolls back live, with everything that was written since", async () => {
   const destroy = ended(await stage.pulumi.destroy());
-  expect(destroy).toMatch(/follow zk-new\d live until nothing is missing/);
+  expect(destroy).toMatch(/replicate from zk-new\d until caught up/);
   expect(destroy).toMatch(/DONE +the source is active/);
   await stage.expectComplete("old");
 });

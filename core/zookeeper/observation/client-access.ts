@@ -1,11 +1,11 @@
 /**
  * Observes servers the way their clients see them: at the address in the connect string, from another host.
  *
- * `Server.status` alone cannot show that. It asks on the server's own host, and falls back to the reserved address,
- * which bypasses the firewall rule that keeps clients away from a replicating server.
+ * `Server.status` alone cannot show this, because it connects from the server's own host and falls back to the reserved
+ * address, which bypasses the firewall rule that keeps clients away from a replicating server.
  *
- * The probe is `srvr` rather than a session, because opening a session is a transaction. It would change the zxid that
- * proves an ensemble unused, and the relay would take it for a foreign write.
+ * The probe is `srvr` rather than a session, because opening a session is a transaction. That transaction would change
+ * the zxid that proves an ensemble unused, and the relay would treat it as a foreign write.
  */
 import { HostUnreachable, ifReachable } from "../../engine/errors";
 import { DialFailed, type Host } from "../../host/contract";
@@ -17,11 +17,11 @@ import { isLed, type SrvrAnswer } from "../protocol/srvr";
 export interface ClientAccess extends ServerStatus {
   /** Whether the server belongs to a quorum and answers at its client address. */
   readonly isOpen: boolean;
-  /** The hosts that tried the client address of a serving server in vain. */
+  /** Names of the hosts that could not connect to the client address although the server is serving. */
   readonly blockedFrom: readonly string[];
 }
 
-/** Like `Server.status`, but tells an unreachable host (no `answer`) from a slow server (`late`). */
+/** Like `Server.status`, but distinguishes an unreachable host (no `answer`) from a slow server (`late`). */
 export async function observeServer(server: Server): Promise<ServerStatus> {
   const { name, host } = server;
   const answer = await ifReachable(server.status({ quick: true }));
@@ -31,9 +31,11 @@ export async function observeServer(server: Server): Promise<ServerStatus> {
 }
 
 /**
- * If the server's own host is unreachable, `answer` is what the server told another host.
+ * Checks whether clients can reach a server. If its own host is unreachable, `answer` is the reply that another host
+ * received.
  *
- * @param otherHosts where to connect from. The first is enough unless it fails, so a healthy server costs one round trip.
+ * @param otherHosts hosts to connect from. The rest are tried only if the first fails, so a healthy server costs one
+ *   round trip.
  */
 export async function observeClientAccess(
   server: Server,

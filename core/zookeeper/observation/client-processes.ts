@@ -1,9 +1,9 @@
 /**
  * Finds the process behind each connection that a server sees, by matching it with the sockets of the clients' hosts.
  *
- * An address alone identifies nobody: one host runs several clients, and a host that forwards its client port lends its
- * address to every client that comes through it. NAT changes a client's address but seldom its port, so a connection is
- * matched by its source port first, and then by as much of its addresses as NAT has left unchanged.
+ * An address alone does not identify a client: one host runs several clients, and every client that is forwarded
+ * through a host appears with that host's address. NAT changes a client's address but seldom its port, so a connection
+ * is matched by its source port first, and then by the addresses that NAT has left unchanged.
  */
 import { ifReachable } from "../../engine/errors";
 import { attempt, ifKnown, known, type Fact } from "../../engine/fact";
@@ -23,9 +23,9 @@ export interface ServerConnection {
 
 type ClientProcess = Program & { readonly host: string };
 
-/** What the clients' hosts know about a connection. */
+/** What the scan of the clients' hosts has found out about a connection. */
 export interface Identity {
-  /** Its process, if that was found on one of the scanned hosts. */
+  /** The client's process, if it was found on a scanned host. */
   readonly program?: ClientProcess;
   /** The address that the process dialled. It differs from the server's if the connection is forwarded. */
   readonly dialled?: string;
@@ -54,7 +54,10 @@ export function scanHosts(hosts: readonly Host[], ports: readonly number[]): Pro
   );
 }
 
-/** A socket that fits several connections equally well identifies none of them. */
+/**
+ * Adds the client's process and host to each connection. A socket that matches several connections equally well is
+ * ignored.
+ */
 export function identifyConnections<Connection extends ServerConnection>(
   connections: readonly Connection[],
   scans: readonly HostScan[],
@@ -128,7 +131,7 @@ function isSameSocket(connection: ServerConnection, socket: ClientSocket): boole
   );
 }
 
-/** Either end may be in a container, whose address the other end never sees. */
+/** Matches a connection with a socket when either end is in a container, whose address the other end never sees. */
 function isBehindNat(connection: ServerConnection, socket: ClientSocket): boolean {
   const { own, peer } = connection;
   if (own.port !== undefined && own.port !== socket.peer.port) return false;
@@ -137,7 +140,10 @@ function isBehindNat(connection: ServerConnection, socket: ClientSocket): boolea
   );
 }
 
-/** The process dialled the very address that the server takes for the client's: that of a host that forwards. */
+/**
+ * A connection is forwarded if the address that the process dialled is the address that the server sees as the
+ * client's.
+ */
 function isForwarded({ peer }: ServerConnection, socket: ClientSocket): boolean {
   return !isLoopback(peer.address) && socket.peer.address === peer.address;
 }

@@ -1,8 +1,8 @@
 /**
- * The clients of an ensemble, on every port on which it takes any.
+ * Lists the clients of an ensemble on all of its client ports.
  *
- * They are named from the sockets of each server's process, since `cons` is not allowed everywhere and lists only one
- * port. The server's own count of connections then shows whether these are all.
+ * Clients are identified from the sockets of each server's process, because `cons` is not allowed everywhere and covers
+ * only one port. The server's own connection count then shows whether the list is complete.
  */
 import { ifReachable } from "../../engine/errors";
 import { ABSENT, attempt, ifKnown, known, unknown, type Fact } from "../../engine/fact";
@@ -15,7 +15,7 @@ import type { EnsembleFacts, SeenServer } from "./observe";
 import { formatAnswer, RESERVED_ADDRESS } from "../protocol/srvr";
 import { allPortsOf, clientPortsIn } from "../config/client-ports";
 
-/** One connection. `own` is the server's end. */
+/** A client's connection. `own` is the server's end. */
 export interface Client extends Pick<TcpConnection, "own" | "peer">, Identity {
   /** Short name of the server. */
   readonly server: string;
@@ -24,19 +24,18 @@ export interface Client extends Pick<TcpConnection, "own" | "peer">, Identity {
 export interface Clients {
   readonly named: readonly Client[];
   /**
-   * For each server that runs: how many more connections it counts. Absent if the count agrees. Unknown for a host whose
-   * processes could not be listed.
+   * By server name, how many more connections the server counts than were identified. The fact is absent if the counts
+   * agree, and unknown for a host whose processes could not be listed.
    */
   readonly unnamed: ReadonlyMap<string, Fact<number>>;
 }
 
-/** The result of {@link observeClients}. */
 interface ObservedClients extends Clients {
-  /** Names of the hosts that did not answer when their processes were to be listed. */
+  /** Names of the hosts that were unreachable when their processes were listed. */
   readonly unreachable: readonly string[];
 }
 
-/** @param hosts where the clients' processes are looked for, beside the ensemble's own hosts */
+/** @param hosts hosts to scan for client processes, in addition to the ensemble's own */
 export async function observeClients(
   ensemble: Ensemble,
   facts: EnsembleFacts,
@@ -70,8 +69,8 @@ export async function observeClients(
 }
 
 /**
- * A connection that closed before its host was scanned has no process there. It must not be reported as an unidentified
- * client, so the server's sockets are listed again if there is one.
+ * Finds the connections that closed before their client's host was scanned, by listing the server's sockets again.
+ * These connections have no process, but must not be reported as unidentified clients.
  */
 async function findClosed(server: Server, seen: SeenServer, clients: readonly Client[]): Promise<Client[]> {
   const unidentified = clients.filter(
@@ -90,16 +89,18 @@ function describeFailedScan(
   return isConnected ? [[host, unknown("connections from this host, which does not answer over SSH")]] : [];
 }
 
-/** The ports on which the server takes clients. */
 function clientPortsOf({ endpoint }: Server, { config, myid }: SeenServer): number[] {
   const entries = ifKnown(config)?.entries ?? new Map<string, string>();
   return allPortsOf({ ...clientPortsIn(entries, myid), clientPort: endpoint.port });
 }
 
-/** Connections come and go between our looks, so a count that disagrees is tried again. */
+/** Connections open and close between two queries, so a count that disagrees is retried. */
 const TRIES = 4;
 
-/** A connection counts if it lasts while the server answers `srvr`. So the four-letter words of others do not. */
+/**
+ * Counts only the connections that stay open while the server answers `srvr`, which excludes other tools' four-letter
+ * words.
+ */
 async function countClients(
   server: Server,
   seen: SeenServer,
@@ -109,7 +110,7 @@ async function countClients(
     const answer = await server.status();
     const after = await listConnections(server, seen);
     const named = [...after].flatMap(([key, { own, peer }]) =>
-      // Only we connect to the reserved address.
+      // Only this tool connects to the reserved address.
       before.has(key) && own.address !== RESERVED_ADDRESS ? [{ server: server.name, own, peer }] : [],
     );
     // Without a quorum, a server closes every connection.
@@ -118,7 +119,7 @@ async function countClients(
       const why = answer.kind === "serving" ? "does not count its connections" : formatAnswer(answer);
       return known({ named, unnamed: unknown(`a server that ${why}`) });
     }
-    // It has counted our question, too.
+    // The server's count includes the connection of our own `srvr`.
     const more = answer.connections - 1 - new Set([...before.keys(), ...after.keys()]).size;
     if (more <= 0 || tries === TRIES) return known({ named, unnamed: more <= 0 ? ABSENT : known(more) });
     before = after;
@@ -135,20 +136,23 @@ function toConnectionKey({ own, peer }: Pick<TcpConnection, "own" | "peer">): st
   return `${own.port} ${peer.address} ${peer.port}`;
 }
 
-/** `192.0.2.7`, or `kafka.Kafka of the user kafka on zk1`. It stays the same when the client connects again. */
+/**
+ * Returns `192.0.2.7` or `kafka.Kafka of the user kafka on zk1`, a label that stays the same when the client
+ * reconnects.
+ */
 export function formatClient({ peer, program, server }: Client): string {
   if (program) return `${program.name} of the user ${program.user} on ${program.host}`;
   return isLoopback(peer.address) ? `a program on ${server}` : peer.address;
 }
 
-/** The number of connections, by {@link formatClient}. */
+/** Counts the connections of each client, keyed by {@link formatClient}. */
 export function countByClient(clients: readonly Client[]): Map<string, number> {
   const counts = new Map<string, number>();
   for (const client of clients.map(formatClient)) counts.set(client, (counts.get(client) ?? 0) + 1);
   return counts;
 }
 
-/** `1 connection` */
+/** Returns `1 connection`, `2 connections` and so on. */
 export function formatConnections(count: number): string {
   return `${count} connection${count === 1 ? "" : "s"}`;
 }

@@ -1,4 +1,7 @@
-/** Finds on the hosts what the user need not write: ports, folders, supervisors, settings. `complete.ts` adds it to the arguments. */
+/**
+ * Discovers ports, directories, supervisors and settings on the hosts, so that the user need not declare them.
+ * `complete.ts` merges the result into the arguments.
+ */
 import { ifReachable } from "../../engine/errors";
 import { attempt, ifKnown, known } from "../../engine/fact";
 import type { Host } from "../../host/contract";
@@ -14,11 +17,11 @@ import { ensembleOf } from "../server/ensemble-of";
 import { allPortsOf, clientPortsIn, type ClientPorts } from "../config/client-ports";
 import type { Supervisor } from "../config/supervisor-schema";
 
-/** What the user has said about the server that is meant. */
+/** Arguments that select one server if a host runs several. */
 export type Hints = Pick<WrittenExisting, "clientPort" | "dataDir">;
 
 export interface RunningServer extends ClientPorts {
-  /** Short name of its host. */
+  /** Short name of the server's host. */
   readonly name: string;
   readonly process: Listener;
   readonly config: RunningConfig;
@@ -27,9 +30,10 @@ export interface RunningServer extends ClientPorts {
 }
 
 /**
- * The server of that host. What is found here is only a claim, like an argument: the preflight checks compare it with
- * every server, and refuse one that they cannot see.
- * @returns undefined if none runs, if it cannot be seen, or if the hints fit several
+ * Finds the ZooKeeper server that runs on a host. The result is trusted no more than an argument: the preflight checks
+ * compare it with every server, and refuse a server that they cannot inspect.
+ *
+ * @returns undefined if no server runs, if the server cannot be inspected, or if the hints match several
  * @throws HostUnreachable
  */
 export async function findServer(host: Host, hints: Hints): Promise<RunningServer | undefined> {
@@ -45,7 +49,7 @@ async function serversOn(host: Host, port: number | undefined): Promise<RunningS
     listenersOn({ host, port: port ?? DEFAULT_CLIENT_PORT }),
   ]);
   const all = [...byClass, ...byPort.filter(mayBeZooKeeper)];
-  const each = [...new Map(all.map((one) => [one.pid, one])).values()].map(async (process) => {
+  const each = [...new Map(all.map((listener) => [listener.pid, listener])).values()].map(async (process) => {
     const config = ifKnown(await readRunningConfig(host, process));
     const myid = config && (await readMyid(host, config.folders.dataDir));
     const ports = config && clientPortsIn(config.entries, myid);
@@ -57,18 +61,18 @@ async function serversOn(host: Host, port: number | undefined): Promise<RunningS
 function choose(all: readonly RunningServer[], { clientPort, dataDir }: Hints): RunningServer | undefined {
   const only = (some: readonly RunningServer[]) =>
     new Set(some.map(({ config }) => config.folders.dataDir)).size === 1 ? some[0] : undefined;
-  const on = (port: number) => all.filter((one) => allPortsOf(one).includes(port));
+  const on = (port: number) => all.filter((server) => allPortsOf(server).includes(port));
   if (dataDir === undefined) return only(clientPort === undefined ? all : on(clientPort));
-  const inFolder = (one: RunningServer) => one.config.folders.dataDir === trimSlash(dataDir);
+  const inFolder = (server: RunningServer) => server.config.folders.dataDir === trimSlash(dataDir);
   const listening = on(clientPort ?? DEFAULT_CLIENT_PORT);
-  // One with another folder is taken too, so that the checks name the wrong argument.
+  // A server with a different `dataDir` is accepted too, so that the preflight checks can name the wrong argument.
   if (listening.length > 0 || clientPort !== undefined) return listening.find(inFolder) ?? only(listening);
   return all.find(inFolder);
 }
 
 /**
- * Hosts that cannot be reached are left out.
- * @param earlier an earlier result, which is used only for what stopped servers cannot show
+ * Discovers the settings of an existing ensemble, skipping unreachable hosts.
+ * @param earlier a previous result, used only for facts that stopped servers cannot provide
  */
 export async function discoverExisting(
   hosts: readonly Host[],
@@ -76,11 +80,12 @@ export async function discoverExisting(
   earlier: FoundExisting = {},
 ): Promise<FoundExisting> {
   const each = await Promise.all(hosts.map((host) => ifReachable(findServer(host, hints))));
-  const running = each.flatMap((one) => one ?? []);
+  const running = each.flatMap((server) => server ?? []);
   const [first] = running;
   if (!first) return earlier;
   const { dataDir, dataLogDir } = first.config.folders;
-  // A member that is stopped shows no supervisor. If all others have the same, it has that too: `check-commands.ts` asks.
+  // A stopped member shows no supervisor, so it is assumed to have the one that all running members share.
+  // `check-commands.ts` verifies the assumption.
   const isShared = new Set(running.map(({ supervisor }) => JSON.stringify(supervisor))).size === 1;
   const supervisors = hosts.flatMap(({ name }, at) => {
     const { supervisor } = each[at] ?? (isShared ? first : { supervisor: earlier.supervisors?.[name] });
@@ -96,7 +101,7 @@ export async function discoverExisting(
   };
 }
 
-/** An ensemble that is only looked at, and so needs no commands. */
+/** Builds an ensemble that is only observed, and therefore needs no start or stop command. */
 export function lookedAt(
   place: Pick<WrittenExisting, "hosts" | "clientPort">,
   found: FoundExisting,

@@ -1,9 +1,9 @@
 /**
- * Chooses the server whose files are copied, or says why there is none.
+ * Chooses the donor, the server whose files are copied, or reports why no server qualifies.
  *
- * While an ensemble serves, its leader has every acknowledged write. If it does not serve (in a rollback from a
- * broken ensemble), we take the most advanced usable set of files. Every acknowledged write was synced by a quorum. So
- * if the disks of a quorum can be read, this set has all of them.
+ * While an ensemble serves, its leader has every acknowledged write. In a rollback from a broken ensemble, the server
+ * with the most advanced usable files is chosen instead. Every acknowledged write was synced by a quorum, so that
+ * server has all of them if the disks of a quorum can be read.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
 import { ifKnown } from "../../engine/fact";
@@ -23,9 +23,11 @@ export interface DonorChoice {
 }
 
 /**
- * For the way to the target. Refuses a source without exactly one leader and a serving quorum: nothing has to be
- * rescued from it in a hurry. The mode alone is not enough. A leader that has just lost its followers still answers as
- * leader for up to syncLimit ticks (ZooKeeper's `Leader.lead`), but can no longer acknowledge anything.
+ * Chooses the leader as the donor of a migration. A source without exactly one leader and a serving quorum is refused,
+ * because a migration is never urgent enough to start from a broken ensemble.
+ *
+ * The reported mode alone is not enough: a leader that has just lost its followers still answers as leader for up to
+ * syncLimit ticks (ZooKeeper's `Leader.lead`), but can no longer acknowledge writes.
  */
 export function chooseServing(facts: EnsembleFacts): DonorChoice {
   const problems = [...checkUnreachable(facts), ...checkLeaderServes(facts)];
@@ -35,7 +37,10 @@ export function chooseServing(facts: EnsembleFacts): DonorChoice {
   return { problems: checkQuorumServes(facts) };
 }
 
-/** For an ensemble that keeps serving. Nothing is stopped or staged on its hosts, so a quorum is enough. */
+/**
+ * Checks an ensemble that keeps serving during the move. Nothing is stopped or staged on its hosts, so a quorum is
+ * enough.
+ */
 export function checkQuorumServes(facts: EnsembleFacts): Problem[] {
   if (leaderWithQuorum(facts)) return [];
   const hiddenLeader = checkLeaderServes(facts);
@@ -53,8 +58,9 @@ export function checkQuorumServes(facts: EnsembleFacts): Problem[] {
 }
 
 /**
- * With `leaderServes=no`, a leader answers `srvr` like a server without a quorum (`Leader.lead` never hands it to the
- * connection factory), so neither its role nor its zxid can be read. Followers count too: an undo may elect one of them.
+ * With `leaderServes=no`, a leader answers `srvr` like a server without a quorum (`Leader.lead` never registers the
+ * server with the connection factory), so neither its role nor its zxid can be read. Followers are checked too, because
+ * they may be elected after an undo.
  */
 function checkLeaderServes({ servers }: EnsembleFacts): Problem[] {
   const names = servers
@@ -76,8 +82,8 @@ function checkLeaderServes({ servers }: EnsembleFacts): Problem[] {
 }
 
 /**
- * The leader, if a quorum serves. It has every acknowledged write, unless a quorum has elected another leader without
- * it.
+ * Returns the leader if a quorum is serving. That leader has every acknowledged write, unless a quorum has meanwhile
+ * elected another.
  */
 function leaderWithQuorum(facts: EnsembleFacts): ServerFacts | undefined {
   const serving = facts.servers.filter(
@@ -91,7 +97,10 @@ function leading({ server }: ServerFacts): Donor {
   return { donor: server.name, donorIs: "leader", donorLeads: true };
 }
 
-/** For the rollback. Works without a quorum. If too few disks can be read, it says what could be lost. */
+/**
+ * Chooses the donor of a rollback, even without a quorum. If too few disks can be read, the problems state which writes
+ * could be lost.
+ */
 export async function chooseAnyhow(
   ensemble: Ensemble,
   { acceptDataLoss, ...facts }: EnsembleFacts & { readonly acceptDataLoss: boolean },
@@ -105,7 +114,7 @@ export async function chooseAnyhow(
   if (leader && (await judge(leader)).files.kind === "usable") {
     return { chosen: leading(leader), problems: [] };
   }
-  const judged = await Promise.all(facts.servers.filter((one) => one.seen).map(judge));
+  const judged = await Promise.all(facts.servers.filter((candidate) => candidate.seen).map(judge));
   const usable = judged.flatMap(({ server, files }) =>
     files.kind === "usable" ? [{ server, lastZxid: files.lastZxid }] : [],
   );
@@ -124,7 +133,9 @@ export async function chooseAnyhow(
   };
   const needed = ensemble.servers.length - ensemble.quorum + 1;
   if (usable.length >= needed || acceptDataLoss) return { chosen, problems: [] };
-  const missing = ensemble.servers.filter(({ name }) => !usable.some((one) => one.server.name === name));
+  const missing = ensemble.servers.filter(
+    ({ name }) => !usable.some((candidate) => candidate.server.name === name),
+  );
   return {
     chosen,
     problems: [
@@ -133,7 +144,7 @@ export async function chooseAnyhow(
         code: "too-few-usable-disks",
         where: missing.map((server) => server.name).join(", "),
         found: `${usable.length} usable disk${usable.length === 1 ? "" : "s"} of ${ensemble.servers.length} (${best.server.name}, ${chosen.donorIs})`,
-        expected: `at least ${needed}: acknowledged writes may be on the others alone`,
+        expected: `at least ${needed}: acknowledged writes may exist only on the other disks`,
         fix:
           `Bring one of them back. Or set acceptDataLoss: true to roll back with ${best.server.name}: ` +
           `every write acknowledged after zxid ${showZxid(best.lastZxid)} would be lost, and none up to it.`,
@@ -143,9 +154,9 @@ export async function chooseAnyhow(
 }
 
 /**
- * A break in a log no longer matters once a snapshot covers it, and each new leader writes one
- * (`ZooKeeperServer.loadData`).
- * @param leader if the ensemble serves
+ * The fix is a restart, because every new leader writes a snapshot (`ZooKeeperServer.loadData`), and damage in a log no
+ * longer matters once a snapshot covers it.
+ * @param leader undefined if the ensemble does not serve
  */
 const checkUnusable = defineProblem(
   "data-files-unusable",
@@ -183,7 +194,7 @@ const leaderWithoutSnapshot = defineProblem(
   }),
 );
 
-/** Checks if the dataDir or dataLogDir argument is not where the running server keeps its data. */
+/** Reports each `dataDir` or `dataLogDir` argument that differs from the directory that the running server uses. */
 export function checkFolders(facts: EnsembleFacts, side: Folders): Problem[] {
   return facts.servers.flatMap(({ server, seen }) => {
     const config = ifKnown(seen?.config);
@@ -195,7 +206,7 @@ export function checkFolders(facts: EnsembleFacts, side: Folders): Problem[] {
         where: `${server.name}:${config.path ?? "zoo.cfg"}`,
         found: `${key}=${config.folders[key]}`,
         expected: `${key}=${side[key]}, as the arguments say`,
-        fix: `Correct the argument source.${key}: the data would be taken from the wrong folder. All servers need the same.`,
+        fix: `Correct the argument source.${key}: the data would be taken from the wrong directory. All servers must use the same path.`,
       }));
   });
 }
@@ -220,8 +231,8 @@ function formatMode({ server, seen }: ServerFacts): string {
 export interface Donor {
   /** The server whose files are copied: the leader, or the most advanced server if there is no leader. */
   readonly donor: string;
-  /** For the reviewer: `leader`, `last zxid 0x200000007`. */
+  /** Why the donor was chosen, as shown in the plan: `leader` or `last zxid 0x200000007`. */
   readonly donorIs: string;
-  /** Whether it was chosen because it leads. */
+  /** Whether the donor was chosen because it is the leader. */
   readonly donorLeads: boolean;
 }

@@ -1,4 +1,7 @@
-/** Who comes through the old addresses. The hosts that forward remember them, and the new servers know their sessions. */
+/**
+ * Lists the clients that still connect through the old addresses. The forwarding hosts record the clients' addresses,
+ * and the new servers know their sessions.
+ */
 import { ifReachable } from "../../engine/errors";
 import { connectionsOf } from "../../host/sockets";
 import { parseCons } from "../protocol/four-letter-words";
@@ -10,38 +13,46 @@ import { readSeen } from "../server/forwarding-rules";
 import { allPortsOf } from "../config/client-ports";
 
 export interface ForwardedClient {
-  /** Name of the old host. */
+  /** Name of the old host that forwards the client. */
   readonly through: string;
-  /** Absent if that host cannot be asked. */
+  /** The client's address. Absent if the forwarding host is unreachable. */
   readonly address?: string;
-  /** `0x1000a3f20000001`. Absent if it is not connected, or if the new server does not answer `cons`. */
+  /**
+   * The session id, such as `0x1000a3f20000001`. Absent if the client is not connected, or if the new server denies
+   * `cons`.
+   */
   readonly session?: string;
-  /** Its last request, in ISO 8601. Absent if its host cannot be asked. */
+  /** Time of the client's last request, in ISO 8601. Absent if the forwarding host is unreachable. */
   readonly lastSeen?: string;
-  /** Whether it is connected, or has sent a request in the last minute. */
+  /** Whether the client is connected, or has sent a request in the last minute. */
   readonly isCurrent: boolean;
 }
 
-/** A client that reconnects is still one. */
+/** A client still counts as current for this long after its last request, because it may be reconnecting. */
 const CURRENT_SECONDS = 60;
 
-/** Each connection that is open, and each other address that was seen in the last week. */
+/** Lists every open forwarded connection, and every other client address that was seen in the last week. */
 export async function observeForwarded(move: FromTo): Promise<ForwardedClient[]> {
   return (
     await Promise.all(move.from.servers.map((server) => observeThrough(server, partnerOf(move, server.name))))
   ).flat();
 }
 
-/** Every address from which the other ensemble may see that host. */
+/** Lists every address under which a server's host may appear to `seenFrom`. */
 export async function addressesOf({ host, address }: Server, seenFrom: Server): Promise<string[]> {
   const [own, named] = await Promise.all([
     ifReachable(readOwnAddresses(host)),
     ifReachable(resolveNames(seenFrom.host, [address])),
   ]);
-  return [address, ...(own ?? []), ...(named?.get(address) ?? [])].filter((one) => !isLoopback(one));
+  return [address, ...(own ?? []), ...(named?.get(address) ?? [])].filter(
+    (candidate) => !isLoopback(candidate),
+  );
 }
 
-/** Masquerading keeps a client's port unless it is taken. Then the client shows as an address without a session. */
+/**
+ * Connections are matched by source port, which masquerading keeps unless the port is taken. In that case the client is
+ * listed without a session.
+ */
 async function observeThrough(old: Server, partner: Server): Promise<ForwardedClient[]> {
   const [seen, addresses, connections, cons] = await Promise.all([
     ifReachable(readSeen(old.endpoint)),
@@ -53,17 +64,17 @@ async function observeThrough(old: Server, partner: Server): Promise<ForwardedCl
   const ports = (connections ?? []).flatMap(({ peer }) =>
     addresses.includes(peer.address) ? peer.port : [],
   );
-  const sessions = (cons?.kind === "answered" ? parseCons(cons.text) : []).filter((one) =>
-    addresses.includes(one.address),
+  const sessions = (cons?.kind === "answered" ? parseCons(cons.text) : []).filter((connection) =>
+    addresses.includes(connection.address),
   );
   const sessionAt = (port?: number) => {
-    const id = sessions.find((one) => one.port === port)?.sessionId;
+    const id = sessions.find((connection) => connection.port === port)?.sessionId;
     return id ? showZxid(BigInt.asUintN(64, id)) : undefined;
   };
   if (!seen) return ports.map((port) => ({ through, session: sessionAt(port), isCurrent: true }));
   const open = seen.filter(({ port }) => port !== undefined && ports.includes(port));
   const others = seen.filter(
-    ({ address, port }) => port === undefined && !open.some((one) => one.address === address),
+    ({ address, port }) => port === undefined && !open.some((client) => client.address === address),
   );
   const now = new Date().getTime();
   return [...open, ...others].map(({ address, port, secondsAgo }) => ({

@@ -1,4 +1,4 @@
-/** Reads the settings that the servers of an ensemble really have. */
+/** Reads the effective settings of an ensemble's running servers. */
 import { lt } from "semver";
 import { ifKnown } from "../../engine/fact";
 import type { Ensemble, Server } from "../server/ensemble";
@@ -8,7 +8,7 @@ import { Refusal } from "../../engine/errors";
 import { clientPortsIn, NO_PORT } from "../config/client-ports";
 import { configuredBy, readJaas, sectionOf, withTlsProtocol } from "../security/credentials";
 
-/** Servers whose configuration is not known are left out. `check-visible.ts` refuses those that run. */
+/** Omits servers whose configuration is unknown. `check-visible.ts` refuses such a server if it is running. */
 export async function observeSettings(ensemble: Ensemble, facts: EnsembleFacts): Promise<EnsembleSettings> {
   const each = await Promise.all(
     facts.servers.map(async ({ server: { name }, seen }) => {
@@ -19,7 +19,10 @@ export async function observeSettings(ensemble: Ensemble, facts: EnsembleFacts):
   return { version: facts.version, servers: new Map(each.flat()) };
 }
 
-/** Before 3.5.3, a server without a list answers these, too. They only read, and monitors and HBase use them. */
+/**
+ * Before 3.5.3, a server without a whitelist also answers these read-only four-letter words, which monitoring tools and
+ * HBase use.
+ */
 const WORDS_OF_OLD = "stat,wchs,dump,envi";
 
 async function readSettings(server: Server, seen: SeenServer): Promise<Settings | undefined> {
@@ -30,7 +33,7 @@ async function readSettings(server: Server, seen: SeenServer): Promise<Settings 
     seen.answer.kind === "serving" ? server.ask("conf") : undefined,
     readJaas(configuredBy(server.host, seen.process.value.pid, config)).catch(unlessRefused),
   ]);
-  // A file that is gone may have had a login for the server. One without a section for it has none.
+  // The JAAS setting is dropped only if the file has no server section. A missing file may have had one.
   if (jaas && !(["server", "quorumServer"] as const).some((use) => jaas.has(sectionOf(settings, use))))
     settings.delete(JAAS);
   const { tls } = clientPortsIn(config.entries, seen.myid) ?? {};
@@ -47,7 +50,10 @@ function unlessRefused(error: unknown): undefined {
   if (!(error instanceof Refusal)) throw error;
 }
 
-/** The file may have been edited since the server read it. `conf` says what it has in memory. */
+/**
+ * Overrides settings with the in-memory values from `conf`, because zoo.cfg may have been edited since the server
+ * started.
+ */
 function correct(settings: Map<string, string>, conf: string): void {
   for (const key of ["tickTime", "minSessionTimeout", "maxSessionTimeout", "maxClientCnxns"]) {
     const value = new RegExp(`^${key}=(\\d+)$`, "m").exec(conf)?.[1];

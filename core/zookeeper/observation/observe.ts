@@ -1,7 +1,7 @@
 /**
- * The description of a running ensemble, on which all checks and plans build. It is read from the servers themselves:
- * from each one's process, which may not run on the file in conf/, and from its answer to `srvr`. `clients.ts` adds who
- * is connected.
+ * Gathers the facts about a running ensemble on which all checks and plans build. The facts come from each server's
+ * answer to `srvr` and from its process, which may use a different file than the one in conf/. `clients.ts` adds the
+ * connected clients.
  */
 import { CommandFailed, HostUnreachable, Refusal } from "../../engine/errors";
 import { ABSENT, ifKnown, known, unknown, type Fact } from "../../engine/fact";
@@ -18,9 +18,9 @@ import type { Server, Ensemble, Member } from "../server/ensemble";
 import { supervisorOf } from "../discovery/supervisor";
 import type { Supervisor } from "../config/supervisor-schema";
 
-/** A file in a `version-2` folder. */
+/** A file in a `version-2` directory. */
 export interface StoredFile {
-  /** Without folder: `snapshot.100000005`. */
+  /** The base name, such as `snapshot.100000005`. */
   readonly name: string;
   readonly bytes: number;
 }
@@ -29,17 +29,23 @@ export interface ServerFacts {
   readonly server: Member;
   /** Absent when the host cannot be reached, or cannot list its processes and files. */
   readonly seen?: SeenServer;
-  /** Why not. */
+  /** The reason why `seen` is absent. */
   readonly unreachable?: string;
 }
 
-/** `check-visible.ts` refuses a server with an unknown fact, and one that answers although it has no process. */
+/**
+ * The facts about a server on a reachable host. `check-visible.ts` refuses a server if a fact is unknown, or if the
+ * server answers although it has no process.
+ */
 export interface SeenServer {
-  /** What listens on the client port. Unknown if that is a proxy. Absent, like the next two, while it is stopped. */
+  /**
+   * The process that listens on the client port; unknown if that is a proxy. Absent while the server is stopped, as are
+   * `config` and `supervisor`.
+   */
   readonly process: Fact<Listener>;
   readonly config: Fact<RunningConfig>;
   readonly supervisor: Fact<Supervisor>;
-  /** Its id in the ensemble, also while it is stopped. */
+  /** The server's id in the ensemble, which is known even while the server is stopped. */
   readonly myid?: string;
   readonly answer: SrvrAnswer;
   readonly snapshots: readonly StoredFile[];
@@ -50,14 +56,14 @@ export interface EnsembleFacts {
   readonly servers: readonly ServerFacts[];
   /** The one server that answers as leader (or standalone); absent when there is none or more than one. */
   readonly leader?: Member;
-  /** As the leader says it: `3.4.14`. */
+  /** The version that the leader reports, such as `3.4.14`. */
   readonly version?: string;
 }
 
 export async function observeEnsemble(ensemble: Ensemble): Promise<EnsembleFacts> {
   const found = await Promise.all(ensemble.servers.map(observeServer));
-  const servers = found.map((one) =>
-    isObserver(one, found) ? { ...one, server: { ...one.server, observer: true as const } } : one,
+  const servers = found.map((facts) =>
+    isObserver(facts, found) ? { ...facts, server: { ...facts.server, observer: true as const } } : facts,
   );
   const leaders = servers.filter(({ seen }) => seen?.answer.kind === "serving" && isLead(seen.answer.mode));
   const leader = leaders.length === 1 ? leaders[0] : undefined;
@@ -69,15 +75,15 @@ export async function observeEnsemble(ensemble: Ensemble): Promise<EnsembleFacts
   };
 }
 
-/** A server that does not serve is an observer if every configuration that names it says so. */
+/** A server that is not serving counts as an observer if every configuration that lists it marks it as an observer. */
 function isObserver({ seen }: ServerFacts, all: readonly ServerFacts[]): boolean {
   if (seen?.answer.kind === "serving") return seen.answer.mode === "observer";
-  const members = all.flatMap((one) => membersIn(entriesOf(one.seen)));
+  const members = all.flatMap((facts) => membersIn(entriesOf(facts.seen)));
   const lines = members.filter(({ id }) => id === seen?.myid);
   return lines.length > 0 && lines.every((line) => line.isObserver);
 }
 
-/** The settings of a server. Empty unless its configuration is known. */
+/** Returns the entries of a server's zoo.cfg, or an empty map if its configuration is unknown. */
 export function entriesOf(seen: SeenServer | undefined): ReadonlyMap<string, string> {
   return ifKnown(seen?.config)?.entries ?? new Map();
 }
@@ -138,22 +144,25 @@ async function inspect(server: Server): Promise<SeenServer> {
   return { process, config, supervisor, myid: myid && normalId(myid), answer, ...files };
 }
 
-/** A proxy beside the server's own process is that of its container's engine. */
+/**
+ * Picks the server's process among the listeners on its port. A proxy that listens next to it belongs to the container
+ * engine.
+ */
 function processIn(listeners: readonly Listener[], port: number): Fact<Listener> {
-  // A process that has ended since has no arguments.
+  // A process that has exited since it was listed has no arguments.
   const [first, ...others] = listeners.filter(({ args }) => args.length > 0);
   if (!first) return ABSENT;
   const [server, second] = [first, ...others].filter(mayBeZooKeeper);
   if (!server)
     return unknown(`port ${port} held by pid ${first.pid} (${first.args[0]}), which is not ZooKeeper`);
-  // A child that the JVM has just forked has its arguments and its sockets.
+  // A child that the JVM has just forked shares the JVM's arguments and sockets, and is not a second server.
   const isAnother = second !== undefined && second.args.join() !== server.args.join();
   return isAnother
     ? unknown(`two servers on port ${port}, pid ${server.pid} and ${second.pid}`)
     : known(server);
 }
 
-/** The host's own addresses in its connections to that port of other hosts, as its kernel reports them. */
+/** Lists the local addresses from which a host connects to `peerPort` on other hosts. */
 export async function connectsFrom(host: Host, peerPort: number): Promise<string[]> {
   const connections = await connectionsOf(host, { peer: peerPort });
   return connections.map(({ own }) => own.address);

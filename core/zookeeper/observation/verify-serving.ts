@@ -11,7 +11,7 @@ import { formatAnswer, highestZxid, isLead, isLed, runs } from "../protocol/srvr
 export const LEVELS = ["ok", "unknown", "warning", "critical"] as const;
 export type Level = (typeof LEVELS)[number];
 
-/** Something that is not as it should be. A critical finding fails the operation that is being verified. */
+/** A deviation from the expected state. A critical finding fails the operation that is being verified. */
 export interface Finding {
   readonly level: Exclude<Level, "ok">;
   readonly text: string;
@@ -22,9 +22,9 @@ export interface ServingOptions {
   readonly clientHosts?: readonly Host[];
   /** The highest zxid that a client is known to have seen on this ensemble. @default not checked */
   readonly acknowledgedZxid?: bigint;
-  /** Makes a lower zxid a warning. @default false */
+  /** Reports a zxid below `acknowledgedZxid` as a warning instead of a critical finding. @default false */
   readonly acceptDataLoss?: boolean;
-  /** Waits for an election that enough running servers may still win. @default false */
+  /** Waits for an election to finish if enough servers are running to form a quorum. @default false */
   readonly awaitsElection?: boolean;
 }
 
@@ -39,7 +39,7 @@ export interface ServingVerification {
 const ELECTION_TIMEOUT_MS = 60_000;
 const ELECTION_POLL_MS = 250;
 
-/** Changes nothing. Unreachable hosts are findings, not errors. */
+/** Checks the ensemble without changing anything. Unreachable hosts are reported as findings rather than thrown. */
 export async function verifyServing(
   ensemble: Ensemble,
   options: ServingOptions = {},
@@ -67,7 +67,7 @@ export function toFinding(level: Finding["level"], problem: Problem): Finding {
   return { level, text: formatProblem(problem) };
 }
 
-/** `leader`, `follower`, `stopped`, `no quorum`, `unreachable`, … */
+/** Returns a server's state for display, such as `leader`, `follower`, `stopped`, `no quorum` or `unreachable`. */
 export function formatMode({ answer }: ServerStatus): string {
   if (!answer) return "unreachable";
   if (answer.kind === "serving") return answer.mode;
@@ -138,7 +138,7 @@ function describeClosedServer(access: ClientAccess): Finding {
   };
 }
 
-/** An observer is known from an earlier plan, or from its own answer. */
+/** Excludes the observers, which are known either from an earlier plan or from their own answer to `srvr`. */
 function findVoters(servers: readonly ClientAccess[]) {
   const voters = servers.filter(
     ({ server, answer }) => !server.observer && !(answer?.kind === "serving" && answer.mode === "observer"),

@@ -1,4 +1,4 @@
-/** Asks a server with a four-letter word, also while it starts or follows behind our firewall rule. */
+/** Sends four-letter words to a server, even while it is starting or replicating behind the firewall rule. */
 import { setTimeout as pause } from "node:timers/promises";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
 import type { Dialler, Endpoint, Host } from "../../host/contract";
@@ -10,19 +10,19 @@ import { parseSrvr } from "../protocol/four-letter-words";
 import { ask, type AskOptions } from "../protocol/four-letter-words/ask";
 
 /**
- * If a 3.7 server is asked before its database is open, it accepts the connection but never answers
- * (NullPointerException in the command's thread). So we ask again after this time.
+ * A 3.7 server that is queried before its database is open accepts the connection but never answers
+ * (NullPointerException in the command's thread), so the query is repeated at this interval.
  */
 const ANEW_AFTER_MS = 2000;
 /** How long a busy server or a slow host may take to answer. */
 const BUSY_MS = 10_000;
 
-/** Gives up early. For cases where others wait, and a server that does not answer can be treated as down. */
+/** Sends `srvr` with a short timeout. Use it when clients are waiting and a silent server may be treated as down. */
 export async function askSrvr(server: Endpoint): Promise<SrvrAnswer> {
   return readSrvr(await askWithin(ANEW_AFTER_MS, server, "srvr"));
 }
 
-/** Waits longer. For decisions that depend on the answer: a slow server must not count as down. */
+/** Sends `srvr` with a long timeout. Use it when a slow server must not be mistaken for a stopped server. */
 export async function askPatiently(server: Endpoint): Promise<SrvrAnswer> {
   return readSrvr(await askWithin(BUSY_MS, server, "srvr"));
 }
@@ -34,12 +34,12 @@ function readSrvr(answer: Answer | Late): SrvrAnswer {
   return { kind: "serving", mode, version, zxid, nodeCount: nodeCount ?? 0, connections };
 }
 
-/** Waits as long as a busy server may need. */
+/** Sends a four-letter word, with a timeout that is long enough for a busy server. */
 export function askWord(server: Endpoint, word: Word): Promise<Answer | Late> {
   return askWithin(BUSY_MS, server, word);
 }
 
-/** Asks again every {@link ANEW_AFTER_MS}, and returns the first answer. */
+/** Repeats the query every {@link RETRY_INTERVAL_MS}, and returns the first answer. */
 async function askWithin(patienceMs: number, server: Endpoint, word: Word): Promise<Answer | Late> {
   const over = new AbortController();
   const asked: Promise<Answer | Late>[] = [];
@@ -60,12 +60,15 @@ async function askWithin(patienceMs: number, server: Endpoint, word: Word): Prom
 /** A connection over loopback that takes longer may have been dropped by the host's own firewall. */
 const LOOPBACK_MS = 200;
 
-/** While a server follows, its host refuses its usual address to us, too. */
+/**
+ * Falls back to the reserved address, because the firewall of a replicating server refuses this tool at the usual
+ * address too.
+ */
 async function askPastFirewall(server: Endpoint, word: Word, options: AskOptions): Promise<Answer> {
   const refused = await ask(server, word, options);
   if (refused.kind !== "refused" || server.address !== undefined) return refused;
   const second = ask({ ...server, address: RESERVED_ADDRESS }, word, options).catch((error: unknown) => {
-    // sshd may not forward to that address.
+    // sshd may forbid forwarding to the reserved address.
     if (error instanceof DialFailed) return refused;
     throw error;
   });
@@ -89,17 +92,20 @@ async function orLate(asked: Promise<Answer>): Promise<Answer | Late> {
   }
 }
 
-/** What came back from an address that did not refuse the connection. */
+/** The response from an address that accepted the connection. */
 export interface Reply {
-  /** `10.0.0.11:2181, asked from zk-old2` */
+  /** Where the query was sent, such as `10.0.0.11:2181, asked from zk-old2`. */
   readonly at: string;
-  /** Whether anything was said. If not, the connection was only accepted. */
+  /** Whether the server sent any data, rather than only accepting the connection. */
   readonly answers: boolean;
   /** The last zxid, if the server serves. */
   readonly zxid?: bigint;
 }
 
-/** @returns undefined if no connection was made */
+/**
+ * Sends `srvr` once, and waits for the answer until `deadline` resolves.
+ * @returns undefined if no connection was made
+ */
 export async function askOnce(server: Endpoint, timeUp: Promise<unknown>): Promise<Reply | undefined> {
   const { host } = server;
   const at = `${formatEndpoint(server)}, asked from ${host.name}`;

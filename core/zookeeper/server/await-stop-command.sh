@@ -4,7 +4,7 @@
 
 await_stop_command() {
   for lock in /run/pulumi-zookeeper/stop-"$1".*; do
-    # The command removes the file when it ends.
+    # The stop command removes its lock file when it ends.
     (flock -w 70 7) 2>/dev/null 7< "$lock" || [ ! -e "$lock" ] || return 1
   done
 }

@@ -1,15 +1,17 @@
 /**
  * Disables a stopped server, so that no supervisor, reboot, configuration management or colleague starts it by mistake.
  *
- * A server reads its transaction logs when it starts, and exits if one of them is not a log (`FileTxnLog`, 3.4 to 3.9).
- * So a disabled server gets such a file in `version-2`, which no agent manages. The text in it says what to do. The
- * `myid` of a member is renamed as well: without it, a server exits at once, before it binds a port or loads any data.
+ * A server reads its transaction logs when it starts, and exits if one is invalid (`FileTxnLog`, 3.4 to 3.9). A
+ * disabled server therefore gets an invalid log in `version-2`, a directory that no agent manages. The file's text
+ * explains how to start the server anyway. A member's `myid` is renamed as well, which makes the server exit before it
+ * binds a port or loads any data.
  *
- * Clean-up jobs delete old files named `log.*`, and some start scripts write `myid` again. So the file is dated in the
- * future, and has a twin that is a non-empty directory, which neither `find -delete` nor `rm -f` removes.
+ * Clean-up jobs delete old files named `log.*`, and some start scripts rewrite `myid`. The invalid log is therefore
+ * dated in the future, and is accompanied by a non-empty directory with a log's name, which neither `find -delete` nor
+ * `rm -f` removes.
  *
- * A server that follows live may run only while the firewall keeps clients out, and that rule is gone after a reboot.
- * So its file is a link to an empty log in /run, which is gone then too.
+ * A replicating server may run only while the firewall keeps clients out, and the firewall rule does not survive a
+ * reboot. For such a server, the file is a link to a valid empty log in /run, which disappears with the same reboot.
  *
  * Each change is a single rename, so a kill leaves either the old state or the new one.
  */
@@ -19,14 +21,14 @@ import { defineScript } from "../../host/script";
 import { dataFilePath, type Folders } from "./data/data-directory";
 
 export interface StoppedServer extends Folders {
-  /** Whether it is the only one of its ensemble. */
+  /** Whether the server is the only member of its ensemble. */
   readonly alone: boolean;
 }
 
 /** The name of `myid` while the server is disabled. `scripts/disabled-state.sh` has the same name. */
 export const RENAMED_MYID = "myid.stopped-by-pulumi-zookeeper.rename-to-myid-to-start";
 
-/** The id of a server, even if it is disabled. Undefined if it has none. */
+/** Reads a server's id, even if the server is disabled. Returns undefined if the server has no `myid`. */
 export async function readMyid(host: Host, dataDir: string): Promise<string | undefined> {
   const id = (await host.readFile(`${dataDir}/myid`)) ?? (await host.readFile(`${dataDir}/${RENAMED_MYID}`));
   return id?.toString().trim();
@@ -40,7 +42,7 @@ export async function disableServer(
   await host.exec(disableServerScript, { dataDir, dataLogDir, alone });
 }
 
-/** True if {@link disableServer} is still in effect. */
+/** Whether {@link disableServer} is still in effect. */
 export async function isDisabled(
   host: Host,
   { dataDir, dataLogDir, alone }: StoppedServer,
@@ -53,7 +55,7 @@ export async function enableServer(host: Host, { dataDir, dataLogDir }: Folders)
   await host.exec(enableServerScript, { dataDir, dataLogDir });
 }
 
-/** The same for a server that follows live: it can start only while {@link markClosed} is in effect. */
+/** Enables a replicating server so that it can start only while {@link markPortClosed} is in effect. */
 export async function enableWhileClosed(
   { host, port }: Endpoint<Host>,
   { dataDir, dataLogDir }: Folders,
@@ -61,12 +63,12 @@ export async function enableWhileClosed(
   await host.exec(enableServerScript, { dataDir, dataLogDir, closedMark: closedMarkOf(port) });
 }
 
-/** Whether {@link enableWhileClosed} is in effect. */
+/** Whether {@link enableWhilePortClosed} is in effect. */
 export async function startsOnlyWhileClosed(host: Host, dataLogDir: string): Promise<boolean> {
   return host.query(isLinkScript, { path: noLogIn(dataLogDir) });
 }
 
-/** Notes until the next reboot that the firewall keeps clients out of that port. */
+/** Records, until the next reboot, that the firewall keeps clients out of the port. */
 export async function markClosed({ host, port }: Endpoint<Host>): Promise<void> {
   await host.exec(markClosedScript, { mark: closedMarkOf(port) });
 }
@@ -75,23 +77,23 @@ export async function isMarkedClosed({ host, port }: Endpoint<Host>): Promise<bo
   return (await host.readFile(closedMarkOf(port))) !== undefined;
 }
 
-/** @param dataLogDir of a server that may start from now on, whatever the firewall does */
+/** @param dataLogDir if given, the server with this directory may from now on start regardless of the firewall */
 export async function unmarkClosed({ host, port }: Endpoint<Host>, dataLogDir?: string): Promise<void> {
   const link = dataLogDir === undefined ? undefined : noLogIn(dataLogDir);
   await host.exec(unmarkClosedScript, { mark: closedMarkOf(port), link });
 }
 
-/** The shell command that enables a server, for someone on the host. */
+/** Returns the shell command with which an operator enables a server manually. */
 export function enableByHand({ dataDir, dataLogDir, alone }: StoppedServer): string {
   return `rm -rf ${dataFilePath(dataLogDir, NO_LOG_PATTERN)}${alone ? "" : ` && mv ${dataDir}/${RENAMED_MYID} ${dataDir}/myid`}`;
 }
 
-/** The shell command that disables a server, for someone on the host. */
+/** Returns the shell command with which an operator disables a server manually. */
 export function disableByHand(dataLogDir: string): string {
   return `echo disabled-by-pulumi-zookeeper >${noLogIn(dataLogDir)}`;
 }
 
-/** The path of the file that disables a server. */
+/** Returns the path of the invalid log that disables a server. */
 export function noLogIn(dataLogDir: string): string {
   return dataFilePath(dataLogDir, NO_LOG);
 }

@@ -1,4 +1,4 @@
-/** Makes an {@link Ensemble} of its arguments. */
+/** Builds an {@link Ensemble} from its arguments. */
 import { gte } from "semver";
 import { namesOf } from "../../arguments/hosts";
 import type { ActiveSide } from "../../engine/operation";
@@ -14,7 +14,10 @@ import { commandsOf } from "../discovery/supervisor";
 import { clientPortsIn, type ClientPorts } from "../config/client-ports";
 import type { Commands } from "../config/supervisor-schema";
 
-/** It has no hosts yet, which is enough for planning. A context has those that can be asked. */
+/**
+ * The result is not connected to any hosts, which is enough for planning. Steps get a connected ensemble from their
+ * context.
+ */
 export function ensembleOf(
   side: ActiveSide,
   args: EnsembleArgs | ExistingArgs,
@@ -57,7 +60,7 @@ function ofManaged(args: EnsembleArgs): Own {
   };
 }
 
-/** With ZooKeeper's defaults, until its running servers have shown otherwise. */
+/** Assumes ZooKeeper's default limits until the running servers have been observed. */
 function ofExisting({ start, stop, supervisors, inContainers }: ExistingArgs): Own {
   const commandsOn = (name: string): Commands => {
     const supervisor = supervisors?.[name];
@@ -70,7 +73,6 @@ function ofExisting({ start, stop, supervisors, inContainers }: ExistingArgs): O
   return { commandsOn, inContainers, juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER, extendedTypes: false };
 }
 
-/** Whether the servers compute digests. */
 function digests(args: EnsembleArgs): boolean {
   return gte(args.version, "3.6.0") && isEnabled(settingsOf(args), "digest.enabled");
 }

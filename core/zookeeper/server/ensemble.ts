@@ -1,6 +1,7 @@
 /**
- * An ensemble and its servers, whether we installed it or its owners run it with their own commands. This is the only
- * way to talk to ZooKeeper. It is made from the current arguments (`ensemble-of.ts`), and is never stored.
+ * The model of an ensemble and its servers, whether this package installed them or their owners run them with their own
+ * commands. All communication with ZooKeeper goes through these types. An ensemble is built from the current arguments
+ * (`ensemble-of.ts`) and is never stored.
  */
 import type { Duplex } from "node:stream";
 import { gte } from "semver";
@@ -16,93 +17,118 @@ import type { ClientPorts } from "../config/client-ports";
 import type { Commands } from "../config/supervisor-schema";
 
 export interface Server {
-  /** Short name of its host. */
+  /** Short name of the server's host. */
   readonly name: string;
-  /** What clients dial. */
+  /** The address that clients connect to. */
   readonly address: string;
-  /** Set if it was found to have no vote. */
+  /** Set if the server was found to be a non-voting observer. */
   readonly observer?: true;
-  /** With all of its servers. */
+  /** The whole ensemble, even if the server was taken from a view. */
   readonly ensemble: Ensemble;
   readonly host: Host;
-  /** Its client port on its host, for the firewall and the kernel's list of sockets. */
+  /** The client port on the server's host, as the firewall and the kernel's socket list see it. */
   readonly endpoint: ServerPort;
   readonly folders: { readonly data: string; readonly log: string };
 
-  /** What ZooKeeper says of itself. @throws HostUnreachable */
+  /** Sends `srvr` and parses the answer. @throws HostUnreachable */
   status(options?: StatusOptions): Promise<SrvrAnswer>;
-  /** Whether it neither listens nor answers anywhere. @param patienceMs see `server/stopped.ts` */
+  /** Checks that the server neither listens nor answers at any address. @param timeoutMs see `server/stopped.ts` */
   observeStopped(patienceMs?: number): Promise<Observation<never>>;
-  /** Enables it, and starts it unless it runs. Resolves when it answers, with a quorum or without. */
+  /** Enables the server and starts it unless it is running. Resolves when it answers, with or without a quorum. */
   start(how?: StartOptions): Promise<void>;
-  /** Resolves when its process is gone. */
+  /** Resolves when the server's process has exited. */
   stop(how?: StopOptions): Promise<void>;
-  /** Keeps it from starting, see `disable.ts`. Does nothing if its disk is not writable: ask {@link isDisabled}. */
+  /**
+   * Prevents the server from starting (`disable.ts`). Does nothing if the disk is not writable, so check
+   * {@link isDisabled}.
+   */
   disable(): Promise<void>;
   isDisabled(): Promise<boolean>;
 
-  /** Opens a session. */
+  /** Opens a client session. */
   connect(options?: ConnectOptions): Promise<ZooKeeperClient>;
-  /** Sends a four-letter word, and waits as long as a busy server may need. `cons` has the clients of every port. */
+  /**
+   * Sends a four-letter word, with a timeout that suits a busy server. For `cons`, the answers of all client ports are
+   * joined.
+   */
   ask(word: Word): Promise<Answer | Late>;
-  /** Connects as a follower would. @param at as the configuration of the running server has it */
-  joinQuorum(at: QuorumAddress): Promise<Duplex>;
+  /**
+   * Connects to the quorum port, as a follower would.
+   * @param quorumAddress taken from the running server's configuration
+   */
+  joinQuorum(quorumAddress: QuorumAddress): Promise<Duplex>;
 }
 
 export interface StatusOptions {
-  /** Gives up after 2 s, not 10. For when others wait, and a silent server may count as down. @default false */
+  /**
+   * Times out after 2 s instead of 10 s. Use it when clients wait and a silent server may count as down.
+   * @default false
+   */
   readonly quick?: boolean;
-  /** The host that asks, at the address that clients use. @default its own */
+  /** The host to connect from, using the server's client address. @default the server's own host */
   readonly from?: Host;
-  /** Another address to ask at. */
+  /** Overrides the address to connect to. */
   readonly address?: string;
 }
 
 export interface StartOptions {
-  /** Whether it follows the other ensemble live. Then it starts only while its client port is closed. @default false */
+  /**
+   * Whether the server replicates the other ensemble. If so, it can start only while its client port is closed.
+   * @default false
+   */
   readonly follows?: boolean;
-  /** Whether it must not delete containers and TTL znodes, see `server/expiry.ts`. @default false */
+  /** Prevents the server from deleting containers and TTL znodes (`server/expiry.ts`). @default false */
   readonly suspendsExpiry?: boolean;
 }
 
 export interface StopOptions {
-  /** Disables it first, so that no supervisor starts it again. @default false */
+  /** Disables the server first, so that no supervisor restarts it. @default false */
   readonly disable?: boolean;
-  /** Kills it before the stop command runs, as a power cut does. For when clients wait. @default false */
+  /** Sends SIGKILL before running the stop command, which shortens the write pause. @default false */
   readonly kill?: boolean;
-  /** Does not wait for the stop command once the process is gone; the next start does. For when clients wait. @default false */
+  /**
+   * Returns as soon as the process has exited, which shortens the write pause. The next start waits for the stop
+   * command instead.
+   * @default false
+   */
   readonly detach?: boolean;
 }
 
-/** Where followers connect to a server that leads: `server.N=address:port:…`. */
+/** The address at which followers connect to a leader: `server.N=address:port:…`. */
 export interface QuorumAddress {
   readonly address: string;
   readonly port: number;
-  /** Whether the leader takes only servers with TLS or a login. @default false */
+  /** Whether the leader requires TLS or a login from the servers that join it. @default false */
   readonly isSecured?: boolean;
 }
 
-/** The status of one of several servers. `answer` is missing if its host cannot be reached. */
+/** A server with its answer to `srvr`. `answer` is absent if the host is unreachable. */
 export interface ServerStatus {
   readonly server: Server;
   readonly name: string;
   readonly answer?: SrvrAnswer;
 }
 
-/** What only running servers show of an ensemble that we did not install. A step that needs one has it in its params. */
+/**
+ * Properties that, for an ensemble that this package did not install, can only be read from running servers. A step
+ * that needs such a property stores it in its params.
+ */
 export interface EnsembleTraits {
-  /** As installed, or as its servers report it. Undefined if nobody has seen them run. */
+  /** The installed or reported ZooKeeper version. Undefined if the servers were never observed running. */
   readonly version?: string;
-  /** The largest request and the largest znode that its servers read, in bytes. ZooKeeper's default: 1 048 575. */
+  /** The size limit for requests and znodes, in bytes. ZooKeeper's default is 1 048 575. */
   readonly juteMaxBuffer: number;
-  /** Whether `extendedTypesEnabled=true`. Without it, servers delete TTL nodes at start, as dead ephemerals. */
+  /**
+   * Whether `extendedTypesEnabled=true`. Without it, servers mistake TTL znodes for dead ephemerals and delete them at
+   * start.
+   */
   readonly extendedTypes: boolean;
 }
 
 export type Member = Pick<Server, "name" | "address" | "observer">;
 
 export interface Installation {
-  /** Folder that holds bin/, conf/ and lib/. */
+  /** The directory that holds bin/, conf/ and lib/. */
   readonly home: string;
   readonly runAs: string;
   readonly maxHeap: string;
@@ -127,7 +153,7 @@ type Derived =
   | "overTls"
   | "on";
 
-/** Makes the servers of an ensemble. Tests pass fakes. */
+/** Creates the servers of an ensemble. Tests pass a factory of fakes. */
 export type MakeServer = (member: Member, ensemble: Ensemble, hosts: HostsByName) => Server;
 
 export class Ensemble implements EnsembleTraits, ClientPorts {
@@ -136,18 +162,23 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
   declare readonly tls?: ClientPorts["tls"];
   declare readonly dataDir: string;
   declare readonly dataLogDir: string;
-  /** For the server of that name. */
+  /** Returns the start and stop commands of the named server. */
   declare readonly commandsOn: (server: string) => Commands;
   /** Whether servers run in containers that have a network of their own. */
   declare readonly inContainers?: boolean;
-  /** Whether its hosts may forward its client port to the other ensemble. Then we dial it at the reserved address. */
+  /**
+   * Whether the hosts may forward the client port to the other ensemble. If so, this tool connects to the reserved
+   * address.
+   */
   declare readonly mayForward?: true;
   /** The argument `acceptEmptyMajority`, see `server/member-data.ts`. */
   declare readonly acceptsEmptyMajority?: true;
   declare readonly version?: string;
   declare readonly juteMaxBuffer: number;
   declare readonly extendedTypes: boolean;
-  /** The content of its znode /zookeeper/config, which clients may follow. Undefined if that is not known. */
+  /**
+   * The content of the znode /zookeeper/config, which clients may watch for the list of servers. Undefined if unknown.
+   */
   declare readonly membership?: string;
   /** Present if this package installed the ensemble. */
   declare readonly managed?: Installation;
@@ -169,7 +200,7 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
     } else this.servers = all.servers.map((member) => makeServer(member, this, hosts));
   }
 
-  /** What clients dial: one for each server, such as `10.0.0.1:2181`. */
+  /** The client address of each server, such as `10.0.0.1:2181`. */
   get addresses(): string[] {
     return this.servers.map(({ address }) => `${address}:${this.clientPort}`);
   }
@@ -190,12 +221,12 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
 
   /** @throws UnknownHost */
   server(name: string): Server {
-    const server = this.servers.find((one) => one.name === name);
+    const server = this.servers.find((candidate) => candidate.name === name);
     if (server) return server;
     throw new UnknownHost(name, namesIn(this));
   }
 
-  /** Asks all servers at the same time. */
+  /** Sends `srvr` to all servers concurrently. */
   status(options?: StatusOptions): Promise<ServerStatus[]> {
     return Promise.all(
       this.servers.map(async (server) => ({
@@ -206,12 +237,15 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
     );
   }
 
-  /** A view with these servers alone, in that order. Each still belongs to the whole ensemble. @throws UnknownHost */
+  /**
+   * Returns a view of only the named servers, in that order. Each server still refers to the whole ensemble.
+   * @throws UnknownHost
+   */
   only(names: readonly string[]): Ensemble {
     return new Ensemble({ ...this.#settings, view: names }, this.#makeServer, this.#hosts);
   }
 
-  /** The same ensemble with what was found on its hosts. @param found.observers names of servers without a vote */
+  /** Returns a copy with the given observed properties. `observers` names the servers that have no vote. */
   with({
     observers = [],
     ...traits
@@ -219,17 +253,19 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
     const servers = this.#settings.servers.map(({ name, address, observer }) =>
       observer || observers.includes(name) ? { name, address, observer: true as const } : { name, address },
     );
-    const found = Object.fromEntries(Object.entries<unknown>(traits).filter(([, one]) => one !== undefined));
+    const found = Object.fromEntries(
+      Object.entries<unknown>(traits).filter(([, value]) => value !== undefined),
+    );
     return new Ensemble({ ...this.#settings, ...found, servers }, this.#makeServer, this.#hosts);
   }
 
-  /** The same ensemble at its TLS port, if it has one. */
+  /** Returns a copy that connects to the TLS port, if the ensemble has one. */
   overTls(): Ensemble {
     const clientPort = this.tls?.securePort ?? this.clientPort;
     return new Ensemble({ ...this.#settings, clientPort }, this.#makeServer, this.#hosts);
   }
 
-  /** The same ensemble, reached through these hosts. */
+  /** Returns a copy whose servers are reached through the given hosts. */
   on(hosts: HostsByName): Ensemble {
     return new Ensemble(this.#settings, this.#makeServer, hosts);
   }
@@ -248,22 +284,22 @@ export function namesIn({ servers }: { readonly servers: readonly Pick<Server, "
   return servers.map(({ name }) => name);
 }
 
-/** Names of those that were found to have no vote, for a step's params. */
+/** Lists the names of the known observers, for a step's params. */
 export function observersIn({ servers }: { readonly servers: readonly Member[] }): string[] {
   return namesIn({ servers: servers.filter(({ observer }) => observer) });
 }
 
-/** `zk-old1, zk-old2` */
+/** Joins the servers' names for a message: `zk-old1, zk-old2`. */
 export function formatServers(ensemble: Parameters<typeof namesIn>[0]): string {
   return namesIn(ensemble).join(", ");
 }
 
-/** How many of the voters among them make a quorum. */
+/** Returns the size of a majority of the voting members. */
 export function quorumOf(members: readonly Member[]): number {
   return Math.floor(members.filter(({ observer }) => !observer).length / 2) + 1;
 }
 
-/** Containers came with 3.5. If nobody has seen the version, we assume that the servers do not know them. */
+/** Container znodes were added in 3.5. An unknown version is assumed not to support them. */
 export function knowsContainers({ version }: Pick<EnsembleTraits, "version">): boolean {
   return version !== undefined && gte(version, "3.5.0-alpha");
 }

@@ -1,10 +1,10 @@
 /**
- * Keeps servers that follow live from deleting empty containers and expired TTL znodes. Each leader does that by its own
- * clock (`ContainerManager`), and only the old one may.
+ * Keeps replicating servers from deleting empty containers and expired TTL znodes. Every leader does this by its own
+ * clock (`ContainerManager`), but during replication only the donor may.
  *
- * That takes a flag of the JVM, which cannot be changed while it runs. scripts/start.sh passes it in the environment, so
- * no file of the server's owners is changed, and any later start is without it.
- * After the cutover, the servers are restarted.
+ * Suspending the expiry takes a JVM flag, which cannot be changed at run time, so the servers are restarted after the
+ * cutover. scripts/start.sh passes the flag in the environment, so no file of the server's owners is changed and any
+ * later start is without the flag.
  */
 import { ifReachable, Refusal } from "../../engine/errors";
 import { defineScript } from "../../host/script";
@@ -27,7 +27,7 @@ export function expiryOf({ endpoint: { host, port, containedWith } }: Server): P
   return host.query(readExpiryScript, { port, containedWith });
 }
 
-/** @throws Refusal if the server's start command has not passed the flag on */
+/** @throws Refusal if the server's start command did not pass the flag to the JVM */
 export async function requireSuspended(server: Server): Promise<void> {
   if ((await expiryOf(server)) === "suspended") return;
   throw new Refusal([
@@ -41,7 +41,7 @@ export async function requireSuspended(server: Server): Promise<void> {
   ]);
 }
 
-/** The servers that run with that expiry. Hosts that cannot be reached are left out. */
+/** Lists the running servers that have the given expiry mode, skipping unreachable hosts. */
 export async function serversWith({ servers }: Ensemble, expiry: Expiry): Promise<Server[]> {
   const each = await Promise.all(servers.map((server) => ifReachable(expiryOf(server))));
   return servers.filter((_, at) => each[at] === expiry);
@@ -50,10 +50,11 @@ export async function serversWith({ servers }: Ensemble, expiry: Expiry): Promis
 const JOINED_WITHIN_MS = 600_000;
 
 /**
- * Restarts the servers that run with the other expiry: one at a time, the leader last, so that there is one election.
+ * Restarts the servers whose expiry mode differs from `wanted`, one at a time and the leader last, so that there is
+ * only one election.
  *
- * An ensemble that returns to normal expiry serves clients, so its restarts end early if the next one would cost it the
- * quorum. An ensemble that follows has no clients, and must not diverge, so it is restarted regardless.
+ * An ensemble that returns to normal expiry serves clients, so the restarts end early if the next would cost the
+ * quorum. A replicating ensemble has no clients and must not diverge, so it is restarted regardless.
  */
 export async function restartFor(
   ensemble: Ensemble,
@@ -71,7 +72,8 @@ export async function restartFor(
     say(
       `${next.name}  restart, so that it ${follows ? "keeps" : "deletes"} empty containers and expired TTL znodes`,
     );
-    // What it has acknowledged is synced. A leader that is asked to stop takes longer to let its followers go.
+    // Killing is safe, because acknowledged writes are synced, and a leader that shuts down gracefully releases its
+    // followers later.
     await next.server.stop({ kill: true });
     await next.server.start({ follows, suspendsExpiry: follows });
     left.delete(next.name);
@@ -79,7 +81,7 @@ export async function restartFor(
   }
 }
 
-/** Whether a quorum is left while one server restarts. With one or two voters, it is enough that all of them serve. */
+/** Whether a quorum remains while one server restarts. With one or two voters, it is enough that all of them serve. */
 export async function canSpareServer(ensemble: Ensemble): Promise<boolean> {
   const statuses = await ensemble.status();
   const observers = statuses.filter(({ answer }) => answer?.kind === "serving" && answer.mode === "observer");

@@ -1,4 +1,7 @@
-/** Which server takes the clients of which host. If it is down, they are refused, and try their next address. */
+/**
+ * Decides to which server each old host forwards its clients. If that server is down, the clients are refused and try
+ * their next address.
+ */
 import type { Server, FromTo } from "./ensemble";
 import type { Forwarding } from "./forwarding-rules";
 import { openPortsOf } from "../config/client-ports";
@@ -13,7 +16,7 @@ export function forwardingFrom(move: FromTo, name: string): Forwarding {
   return { host, port: endpoint.port, toAddress: partnerOf(move, name).address, pairs: portPairsOf(move) };
 }
 
-/** The plain port leads to the plain one, and the TLS port to the TLS port. */
+/** Pairs the client ports of the two ensembles: plaintext with plaintext, and TLS with TLS. */
 export function portPairsOf({ from, to }: FromTo): Forwarding["pairs"] {
   return (["plain", "secure"] as const).flatMap((kind) => {
     const [left, joined] = [openPortsOf(from)[kind], openPortsOf(to)[kind]];

@@ -1,8 +1,8 @@
 /**
  * Port forwarding: a host whose server is stopped forwards its client port to a server of the other ensemble. A client
- * that knows only the old addresses reconnects there, and keeps its session.
+ * that knows only the old addresses reconnects through that host and keeps its session.
  *
- * We reach the host's own server at {@link RESERVED_ADDRESS}, which is not forwarded.
+ * This tool reaches the host's own server at {@link RESERVED_ADDRESS}, which is not forwarded.
  */
 import { STATE_FOLDER } from "../../journal/folder";
 import type { Endpoint, Held, Host } from "../../host/contract";
@@ -23,7 +23,7 @@ import {
 } from "../../host/firewall/forwarding";
 import { RESERVED_ADDRESS } from "../protocol/srvr";
 
-/** Ports of a host, and where they lead. `port` names the forwarding. */
+/** The forwarded ports of a host and their destination. `port` identifies the forwarding on that host. */
 export interface Forwarding extends Endpoint<Host> {
   readonly toAddress: string;
   readonly pairs: readonly (readonly [from: number, to: number])[];
@@ -33,7 +33,10 @@ export async function beginForwarding(forwarding: Forwarding): Promise<void> {
   await forwarding.host.exec(beginForwardingScript, toDestinationParams(forwarding));
 }
 
-/** Starts the keeper. Call this after {@link beginForwarding}. */
+/**
+ * Starts the keeper, a process that reinstalls the rules after a firewall reload. Call this after
+ * {@link beginForwarding}.
+ */
 export async function keepForwarding({ host, port }: Endpoint<Host>): Promise<void> {
   await host.exec(startKeeperScript, toParams(port), { stdin: renderKeeper(toParams(port)) });
 }
@@ -43,7 +46,7 @@ export async function stopForwarding({ host, port }: Endpoint<Host>): Promise<vo
   await host.exec(stopForwardingScript, toParams(port));
 }
 
-/** Leaves nothing behind. */
+/** Removes the forwarding together with its keeper and its state files. */
 export async function removeForwarding({ host, port }: Endpoint<Host>): Promise<void> {
   await host.exec(removeForwardingScript, toParams(port));
 }
@@ -56,12 +59,12 @@ export function isOn(state: ForwardingState): boolean {
   return state === "kept" || state === "unkept";
 }
 
-/** For a trial. The forwarding is removed when it is released, or when this process dies. */
+/** Forwards a port for a trial. The forwarding is removed when the handle is released or this process dies. */
 export function forwardForAMoment(forwarding: Forwarding): Promise<Held> {
   return forwarding.host.spawn(tryForwardingScript, toDestinationParams(forwarding));
 }
 
-/** The host forgets its clients when it reboots, and when its firewall is reloaded. */
+/** Lists the clients that the host has forwarded. The list is cleared by a reboot or a firewall reload. */
 export function readSeen({ host, port }: Endpoint<Host>): Promise<Seen[]> {
   return host.query(listForwardedClientsScript, toParams(port));
 }

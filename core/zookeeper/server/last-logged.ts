@@ -14,8 +14,8 @@ import { listFiles, dataFilePath } from "./data/data-directory";
 const WINDOW_BYTES = 16 * 1024;
 
 /**
- * Reads the highest zxid in a server's transaction logs and snapshot names. Snapshots count because a follower has no
- * log of what it received while synchronizing with a leader (`Learner.syncWithLeader`).
+ * Reads the highest zxid in a server's transaction logs and snapshot names. Snapshots count because a follower does not
+ * log the data that it receives while synchronizing with a leader (`Learner.syncWithLeader`).
  *
  * @returns 0 if the files hold no transaction, or undefined if the newest log is corrupt
  */

@@ -1,9 +1,9 @@
 /**
  * Decides from the members' files in which order an ensemble may be started.
  *
- * An election picks the highest zxid among the servers that take part, and a server takes part only once it has loaded
- * its data. Empty members therefore win if they are a quorum by themselves, and then serve an empty tree. A single empty
- * member is enough to elect an outdated one while the most advanced member is still loading.
+ * An election picks the highest zxid among the participating servers, and a server participates only once it has loaded
+ * its data. Empty members therefore win if they form a quorum by themselves, and then serve an empty tree. A single
+ * empty member is enough to elect an outdated member while the most advanced member is still loading.
  *
  * @see org.apache.zookeeper.server.quorum.FastLeaderElection, ZOOKEEPER-261
  */
@@ -16,23 +16,25 @@ import { isLed, runs, type SrvrAnswer } from "../protocol/srvr";
 
 export interface MemberData {
   readonly name: string;
-  /** Whether it has a transaction log. Every acknowledged write since the last snapshot is only there. */
+  /** Whether the member has a transaction log, the only record of the writes since its last snapshot. */
   readonly hasLog: boolean;
-  /** The highest zxid in the names of its snapshots and logs, which it has reached at least. Undefined without files. */
+  /**
+   * The highest zxid in the member's file names, which is a lower bound on its last zxid. Undefined if it has no files.
+   */
   readonly fileZxid?: bigint;
-  /** Its last zxid, if it leads or follows. */
+  /** The member's last zxid, if it is a leader or follower. */
   readonly servingZxid?: bigint;
   readonly isRunning: boolean;
 }
 
 export interface StartOrder {
-  /** Started together. */
+  /** The members that are started together. */
   readonly first: readonly MemberData[];
-  /** Join one at a time after all of `first` have loaded their data, in this order. */
+  /** The members that join one at a time, in this order, after all of `first` have loaded their data. */
   readonly later: readonly MemberData[];
 }
 
-/** The zxid that the first leader of an ensemble starts from. Nothing has been written up to it. */
+/** The zxid that the first leader of an ensemble starts from. An ensemble at this zxid has never been written to. */
 const FIRST_EPOCH_ZXID = 1n << 32n;
 
 /** @throws HostUnreachable */
@@ -60,7 +62,10 @@ export function toMemberData(
   };
 }
 
-/** Members with a log start first. If there are none, those with the newest snapshot do, or all if none has one. */
+/**
+ * Members with a log start first. If no member has a log, the members with the newest snapshot do, or all if none has a
+ * snapshot.
+ */
 export function orderMembers(members: readonly MemberData[]): StartOrder {
   const zxidOf = ({ fileZxid = 0n }: MemberData) => fileZxid;
   const sorted = members.toSorted((a, b) => compareDescending(zxidOf(a), zxidOf(b)));
@@ -75,8 +80,8 @@ export function orderMembers(members: readonly MemberData[]): StartOrder {
 /**
  * Whether the member can be relied on to have the writes that it has acknowledged.
  *
- * @param expectedZxid a transaction that the ensemble is known to have reached. With it, a member needs no log if its
- *   snapshot reaches that far, and no files at all if nothing was ever written.
+ * @param expectedZxid a transaction that the ensemble is known to have reached. If given, a member needs no log when
+ *   its snapshot reaches that zxid, and no files at all when nothing was ever written.
  */
 export function hasData({ hasLog, fileZxid = 0n, servingZxid }: MemberData, expectedZxid?: bigint): boolean {
   if (hasLog || servingZxid !== undefined) return true;
@@ -88,7 +93,7 @@ export function hasTransactions({ hasLog, fileZxid = 0n }: MemberData): boolean 
   return hasLog || counterOf(fileZxid) > 0n;
 }
 
-/** `has no data`, or `has a snapshot but no transaction log`. For a member that fails {@link hasData}. */
+/** Explains why a member fails {@link hasData}. */
 export function describeMissingData({ fileZxid = 0n }: MemberData): string {
   return fileZxid === 0n ? "has no data" : "has a snapshot but no transaction log";
 }
@@ -97,8 +102,8 @@ export function describeMissingData({ fileZxid = 0n }: MemberData): string {
  * Refuses to start members without data if a whole quorum may have lost its data: a write that only this quorum
  * acknowledged would silently be gone. Members that could not be observed count as lost.
  *
- * @param ensemble with all its members. `acceptsEmptyMajority` skips the check
- * @param members those that were observed
+ * @param ensemble the whole ensemble. Its `acceptsEmptyMajority` skips the check
+ * @param members the members that could be observed
  * @param expectedZxid see {@link hasData}
  */
 export function checkEmptyMajority(
@@ -114,8 +119,8 @@ export function checkEmptyMajority(
 }
 
 /**
- * Refuses to start a member whose files are ahead of the servers that serve. Those have then formed a new ensemble
- * without the data, and after enough elections they would overwrite the member's files when it joins.
+ * Refuses to start a member whose files are ahead of the serving members. The serving members have then formed a new
+ * ensemble without the data, and after enough elections they would overwrite the member's files when it joins.
  */
 export function checkAheadOfLeader(ensemble: Ensemble, members: readonly MemberData[]): Problem[] {
   const serving = members.filter(({ servingZxid }) => servingZxid !== undefined);

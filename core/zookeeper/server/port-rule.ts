@@ -1,17 +1,15 @@
 /**
- * Two rules for the hosts' firewalls, so that clients that know both ensembles reconnect without noticing much.
+ * Two firewall rules for the client port, which let clients that know both ensembles reconnect with little delay.
  *
- * Servers that follow live refuse clients. Until the cutover, a write there would be lost, and would stop the relay.
+ * The rejecting rule keeps clients out of a replicating server, where a write before the cutover would be lost and
+ * would stop the relay. No ZooKeeper version can open its client port without a restart, so the server listens from the
+ * beginning and the firewall rejects all connections, even local ones, except this tool's to {@link RESERVED_ADDRESS}.
+ * The quorum ports stay open. A rejected client immediately tries its next address.
  *
- * A server cannot open its client port later without a restart, in any version. So it listens from the beginning, and
- * the host's firewall refuses all connections to it, also those from the host itself. Only ours get in, at
- * {@link RESERVED_ADDRESS}. The ports between the servers stay open. Clients are refused at once, so one that knows both
- * ensembles tries its next address.
+ * The silent rule drops the packets of the stopped servers' clients until the destination is open. Otherwise every
+ * address would refuse these clients, and they would back off before retrying (`zookeeper_interest` in the C library).
  *
- * Clients of the stopped servers get no answer until the other servers let them in. Otherwise every address would
- * refuse them, and they would pause before the next try (`zookeeper_interest` of the C library).
- *
- * The rule is separate from the host's own rules, and is gone after a reboot.
+ * Both rules are separate from the host's own rules, and do not survive a reboot.
  */
 import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
@@ -31,17 +29,21 @@ import { allPortsOf } from "../config/client-ports";
 
 export interface PortRule {
   readonly port: number;
-  /** The server's other client ports. They are closed and opened together with the first. @default none */
+  /** The server's other client ports, which are closed and opened together with `port`. @default none */
   readonly others?: readonly number[];
   /**
-   * Whether clients get no answer at all, not even that their connection has ended. @default false: they are refused
+   * Drops packets instead of rejecting them, so that clients do not even learn that their connection has ended.
+   * @default false
    */
   readonly silent?: boolean;
-  /** Whether a NAT rule may send the port on to a container. Those clients are refused, too. @default false */
+  /**
+   * Whether a NAT rule may redirect the port to a container. Redirected clients are then rejected too.
+   * @default false
+   */
   readonly published?: boolean;
 }
 
-/** The rule for that server's client ports. Asks no host. */
+/** Builds the rule for a server's client ports without contacting the host. */
 export function ruleOf({ ensemble }: Server, silent?: boolean): PortRule {
   return {
     port: ensemble.clientPort,
@@ -51,12 +53,12 @@ export function ruleOf({ ensemble }: Server, silent?: boolean): PortRule {
   };
 }
 
-/** Following may last for weeks. A host that has rebooted since has lost its rule. */
+/** Reinstalls the rejecting rule if a reboot has removed it, since replication may last for weeks. */
 export async function closeAgain(server: Server): Promise<void> {
   if (!(await isPortClosed(server.endpoint))) await close(server.host, ruleOf(server));
 }
 
-/** @throws Refusal if the host has no firewall that works */
+/** @throws Refusal if the host has no working firewall */
 export async function close(host: Host, rule: PortRule): Promise<void> {
   const failure = await applyRules(host, toRuleset(rule));
   if (failure !== undefined) throw new Refusal([withoutFirewall(host.name, failure)]);
@@ -66,7 +68,7 @@ export function observationOf(isClosed: boolean, wanted: boolean): Observation<n
   return { done: isClosed === wanted, found: isClosed ? "refuses clients" : "open to clients" };
 }
 
-/** For a preview: refuses hosts that have no firewall tool, or whose firewall does not work. */
+/** A preflight check that refuses hosts whose firewall tool is missing or does not work. */
 export async function checkFirewalls(servers: readonly Server[]): Promise<Problem[]> {
   const looked = await Promise.all(
     servers.map(async (server) => {
@@ -89,9 +91,9 @@ export async function letIn(host: Host, rule: PortRule): Promise<void> {
 }
 
 /**
- * Some clients have not noticed that their connection has ended. We tell them at once, if the kernel supports it.
- * Otherwise they are told at the kernel's next retry.
- * @param state of the connections to end, as `ss` names it
+ * Resets the connections on the client ports, so that clients notice immediately that the server is gone. If the kernel
+ * does not support this, they notice at the next TCP retransmission.
+ * @param state the TCP state of the connections to reset, as `ss` names it
  */
 export async function endConnections(server: Server, state: "fin-wait-1" | "connected"): Promise<void> {
   await resetConnections(server.host, listPorts(ruleOf(server)), state);

@@ -1,12 +1,12 @@
 /**
- * Tries out servers as a client. The test write goes to the first server, and all others must then have applied it.
+ * Probes servers as a client would. The test write goes to the first server, and all other servers must then apply it.
  *
- * It sets the data of a znode that does not exist. The leader turns that into an error transaction, which is proposed,
- * logged and committed like any other (`PrepRequestProcessor.pRequest`). So it needs no right on any znode, and changes
- * none.
+ * The write sets the data of a znode that does not exist. The leader turns it into an error transaction, which is
+ * proposed, logged and committed like any other (`PrepRequestProcessor.pRequest`), so the probe needs no permissions
+ * and changes no znode.
  *
- * Only one session is open at a time. Servers before 3.4.6 that begin to serve in the same millisecond give out the
- * same session ids (ZOOKEEPER-1622). Closing one of these sessions would end the others too.
+ * Only one session is open at a time, because servers before 3.4.6 that begin to serve in the same millisecond issue
+ * the same session ids (ZOOKEEPER-1622), and closing one such session would end the others too.
  */
 import { MigrationError } from "../../engine/errors";
 import { orNotYet, waitFor } from "../../engine/wait";
@@ -16,10 +16,10 @@ import type { Server } from "./ensemble";
 
 const PROBE = "/zookeeper/pulumi-zookeeper-probe";
 
-/** An ensemble that has just started may elect its leader once more. Then it closes every connection. */
+/** A freshly started ensemble may hold a second election, which closes every connection. */
 const SETTLES_WITHIN_MS = 30_000;
 
-/** Each server applies a transaction at a time of its own. */
+/** How long another server may take to apply the test write. */
 const SEEN_WITHIN_MS = 10_000;
 
 /** @throws MigrationError naming the server on which the write was not seen, or which does not stay connected */
@@ -28,8 +28,8 @@ export async function probeWrite(servers: readonly Server[]): Promise<void> {
 }
 
 /**
- * Opens a session and closes it again.
- * @returns the id that the server gave it
+ * Opens and closes a session.
+ * @returns the session id that the server assigned
  * @throws MigrationError if the server does not stay connected
  */
 export function probeSessionId(server: Pick<Server, "connect">): Promise<bigint> {
@@ -40,7 +40,7 @@ export function probeSessionId(server: Pick<Server, "connect">): Promise<bigint>
   });
 }
 
-/** Tries again as long as connections are lost. */
+/** Repeats the probe while it fails with a lost connection, for up to {@link SETTLE_TIMEOUT_MS}. */
 async function onceSettled<Result>(probe: () => Promise<Result>): Promise<Result> {
   let result: Result | undefined;
   const { done, found } = await waitFor(
@@ -61,11 +61,11 @@ async function probeOnce([first, ...others]: readonly Server[]): Promise<void> {
   for (const server of others) await expectApplied(server, zxid);
 }
 
-/** @returns the zxid of the write, or a later one */
+/** @returns the zxid of the write, or a later zxid */
 async function write(server: Server): Promise<bigint> {
   const writer = await server.connect();
   try {
-    // No znode has this version, so the write also fails if somebody has created this one.
+    // No znode has version -2, so the write fails even if the probe's path has been created.
     await writer.setData(PROBE, null, -2).catch((error: unknown) => {
       if (!(error instanceof KeeperError && REFUSED.includes(error.keeperCode))) throw error;
     });
@@ -75,10 +75,13 @@ async function write(server: Server): Promise<bigint> {
   }
 }
 
-/** A server that requires a login refuses the request itself. Then the write is that of our session. */
+/**
+ * The errors that the test write may fail with. A server that requires a login rejects the request outright, and the
+ * creation of the probe's session then serves as the write.
+ */
 const REFUSED: readonly number[] = [Code.noNode, Code.badVersion, Code.noAuth, Code.loginRequired];
 
-/** The session shows that this server takes clients, too. */
+/** Waits until a server has applied `zxid`. Opening a session first shows that the server also accepts clients. */
 async function expectApplied(server: Server, zxid: bigint): Promise<void> {
   await (await server.connect()).close();
   const observe = async () => ({ done: (await lastZxid(server)) >= zxid, found: "behind" });

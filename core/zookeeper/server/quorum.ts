@@ -6,12 +6,15 @@ import { isLed, runs, formatEach, type Answered } from "../protocol/srvr";
 import type { Ensemble } from "./ensemble";
 import { type Mode, parseMntr } from "../protocol/four-letter-words";
 
-/** Two servers of 3.4.14 were seen to take 42 s when the third was dead. That is more than one initLimit. */
+/**
+ * Two 3.4.14 servers have been seen to need 42 s to elect a leader while the third was dead, which is more than one
+ * initLimit.
+ */
 const LEADER_TIMEOUT_MS = 120_000;
 /** The time that a follower needs to sync with its new leader, or a busy server to answer. */
 const SETTLES_WITHIN_MS = 10_000;
 
-/** Whether the servers can accept writes. If enough of them may be running, we wait for an election to end. */
+/** Whether the ensemble can accept writes. Waits for an election to finish if a quorum may be running. */
 export async function servesWithQuorum(ensemble: Ensemble): Promise<boolean> {
   const { serves } = await waitFor(() => findQuorum(ensemble, mayRun), {
     timeoutMs: SETTLES_WITHIN_MS,
@@ -19,7 +22,10 @@ export async function servesWithQuorum(ensemble: Ensemble): Promise<boolean> {
   return serves;
 }
 
-/** Only waits for servers that are known to run, because this wait is long and a dead host looks like a slow server. */
+/**
+ * Waits for a leader only if a quorum is known to be running, because the timeout is long and a dead host looks like a
+ * slow server.
+ */
 export async function waitForLeader(ensemble: Ensemble): Promise<void> {
   const observation = await waitFor(() => findQuorum(ensemble, runs), {
     timeoutMs: LEADER_TIMEOUT_MS,
@@ -32,20 +38,20 @@ export async function waitForLeader(ensemble: Ensemble): Promise<void> {
   }
 }
 
-/** Whether so many servers are known to be down that the others are no quorum. */
+/** Whether so many servers are known to be down that the rest cannot form a quorum. */
 export async function isQuorumDown(ensemble: Ensemble): Promise<boolean> {
   const answers = await ensemble.voters.status({ quick: true });
-  const maybeUp = answers.filter((one) => mayRun(one) || one.answer === undefined);
+  const maybeUp = answers.filter((status) => mayRun(status) || status.answer === undefined);
   return maybeUp.length < ensemble.quorum;
 }
 
 /**
- * A leader alone is not a quorum yet. It answers first, and its followers answer once they are synced. If less than a
- * majority is started, there is nothing to wait for: the others are started later, or cannot be started.
+ * Checks whether a quorum is serving. A leader alone is not enough, since its followers answer only once they are
+ * synced. The result is also `done` if less than a majority is started, because waiting would not help.
  */
 async function findQuorum(
   ensemble: Ensemble,
-  isStarted: (one: Answered) => boolean,
+  isStarted: (status: Answered) => boolean,
 ): Promise<Observation & { readonly serves: boolean }> {
   const answers = await ensemble.voters.status({ quick: true });
   const quorum = ensemble.quorum;
@@ -54,32 +60,35 @@ async function findQuorum(
   return { done, found: formatEach(answers), serves };
 }
 
-/** Includes servers that are slow to answer. */
-function mayRun(one: Answered): boolean {
-  return runs(one) || one.answer?.kind === "late";
+/** Counts a server that is slow to answer as running. */
+function mayRun(status: Answered): boolean {
+  return runs(status) || status.answer?.kind === "late";
 }
 
-/** @throws MigrationError if they have not joined in that time */
+/** @throws MigrationError if the servers have not all joined within `timeoutMs` */
 export async function awaitJoined(ensemble: Ensemble, timeoutMs: number): Promise<void> {
   const { done, found } = await waitFor(() => haveJoined(ensemble), { timeoutMs });
   if (!done)
     throw new MigrationError("server-not-joined", `${found}. Check the servers' logs for the reason.`);
 }
 
-/** Observers count as joined. The leader does not count them as synced. */
+/**
+ * Checks that there is one leader and that all other servers have joined it. The leader's count of synced followers
+ * excludes observers.
+ */
 export async function haveJoined({ servers }: Ensemble): Promise<Observation<never>> {
   const answers = await Promise.all(servers.map((server) => server.status()));
   const modes = answers.map((answer) => (answer.kind === "serving" ? answer.mode : answer.kind));
   const found = servers.map(({ name }, index) => `${name} ${modes[index]}`).join(", ");
-  // With standaloneEnabled=false, a single server leads.
+  // With standaloneEnabled=false, a single server reports itself as leader.
   const lead = servers.length === 1 && modes[0] !== "leader" ? "standalone" : "leader";
   const leader = servers[modes.indexOf(lead)];
-  const count = (mode: Mode) => modes.filter((one) => one === mode).length;
+  const count = (mode: Mode) => modes.filter((reported) => reported === mode).length;
   const complete = count(lead) === 1 && count("follower") + count("observer") === servers.length - 1;
   if (!complete || !leader) return { done: false, found };
   if (servers.length === 1) return { done: true, found };
   const mntr = await leader.ask("mntr");
-  // If the server does not allow mntr, we only have its answer to srvr.
+  // If the server does not allow `mntr`, the answers to `srvr` have to suffice.
   if (mntr.kind !== "answered") return { done: true, found };
   const synced = parseMntr(mntr.text).syncedFollowers ?? 0;
   return { done: synced === count("follower"), found: `${found}, ${synced} synced` };

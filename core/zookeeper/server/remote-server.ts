@@ -1,4 +1,4 @@
-/** A real {@link Server}: it is reached through its host. */
+/** The production implementation of {@link Server}, which reaches ZooKeeper through the server's host. */
 import type { Duplex } from "node:stream";
 import type { Observation } from "../../engine/step";
 import type { Endpoint, Host, HostsByName } from "../../host/contract";
@@ -99,14 +99,14 @@ class RemoteServer implements Server {
     // `cons` lists only the connections of the port on which it is asked (`ConsCommand`).
     const ports = word === "cons" ? allPortsOf(this.ensemble) : [this.ensemble.clientPort];
     const answers = await Promise.all(
-      ports.map((port) => this.#pastFirewall(this.#endpointAt(port), (at) => askWord(at, word))),
+      ports.map((port) => this.#pastFirewall(this.#endpointAt(port), (endpoint) => askWord(endpoint, word))),
     );
-    const texts = answers.flatMap((one) => (one.kind === "answered" ? one.text : []));
+    const texts = answers.flatMap((answer) => (answer.kind === "answered" ? answer.text : []));
     return answers.find(({ kind }) => kind !== "answered") ?? { kind: "answered", text: texts.join("") };
   }
 
   joinQuorum({ address, port, isSecured }: QuorumAddress): Promise<Duplex> {
-    // In a container, the configuration has a name or a wildcard that means nothing on the host.
+    // A containerized server is configured with a name or wildcard address that is meaningless on the host.
     const dial = async () => this.host.dial(port, (await containerAddressOf(this.endpoint)) ?? address);
     return isSecured ? joinSecured(this.endpoint, address, dial) : dial();
   }
@@ -114,16 +114,21 @@ class RemoteServer implements Server {
   #endpointAt(port: number): ServerPort {
     const { inContainers, mayForward, dataDir, tls } = this.ensemble;
     const isLocal = tls?.isPlainLocal && port === tls.plainPort;
-    const at = {
+    const endpoint = {
       host: this.host,
       port,
       ...(inContainers && { containedWith: dataDir }),
       ...(isLocal ? { address: "127.0.0.1" } : mayForward && { address: RESERVED_ADDRESS }),
     };
-    return port === tls?.securePort ? { ...at, secure: (socket) => startClientTls(socket, at) } : at;
+    return port === tls?.securePort
+      ? { ...endpoint, secure: (socket) => startClientTls(socket, endpoint) }
+      : endpoint;
   }
 
-  /** While a server in a container follows, its published port is closed. Its host still reaches the container. */
+  /**
+   * Falls back to the container's address, because the published port of a replicating server is closed but its host
+   * still reaches the container.
+   */
   async #pastFirewall<Said extends { readonly kind: string }>(
     endpoint: Endpoint,
     ask: (endpoint: Endpoint) => Promise<Said>,

@@ -1,4 +1,7 @@
-/** Starts servers on the files that they have, in the order of `member-data.ts`: as stages of a plan, or from an undo. */
+/**
+ * Starts servers on their existing files in the order that `member-data.ts` determines, either as stages of a plan or
+ * from an undo.
+ */
 import { gather, ifReachable, Refusal } from "../../engine/errors";
 import { inOrder } from "../../engine/in-order";
 import type { Host } from "../../host/contract";
@@ -13,7 +16,7 @@ import {
 } from "./member-data";
 import { awaitJoined } from "./quorum";
 
-/** For an election and a full sync, in an ensemble whose own limits are not known. */
+/** Allows for an election and a full sync in an ensemble whose own limits are unknown. */
 export const JOIN_TIMEOUT_MS = 120_000;
 
 /** Running members without data would vote in the next election, so they are stopped first unless there is a leader. */
@@ -23,17 +26,19 @@ export function findPrematureVoters({ first, later }: StartOrder): MemberData[] 
 }
 
 export interface RestartOptions {
-  /** Returns the members that may be started before this one, including itself. Called only if it has no data. */
+  /**
+   * Returns the members that may be started first, including the server itself. Called only if the server has no data.
+   */
   readonly findPeers: () => Promise<Ensemble> | Ensemble;
   /** A transaction that the ensemble is known to have reached, see {@link hasData}. */
   readonly expectedZxid?: bigint;
 }
 
 /**
- * Starts a stopped server again. If it has lost its data since, its peers are started first. May be called for several
- * servers of an ensemble at the same time.
+ * Restarts a stopped server. If the server has lost its data in the meantime, its peers are started first. May be
+ * called concurrently for several servers of an ensemble.
  *
- * @throws Refusal `empty-majority`, once the members with data run
+ * @throws Refusal `empty-majority`, after the members with data have been started
  */
 export async function restartMember(
   server: Server,
@@ -66,7 +71,7 @@ async function startInOrder(name: string, peers: Ensemble, expectedZxid: bigint 
   }
 }
 
-/** Each member that joins, with the members that must have a leader before it starts. */
+/** Lists the members that join later, each with the members that must have elected a leader before it starts. */
 export function listJoins(
   ensemble: Ensemble,
   { first, later }: StartOrder,
@@ -77,7 +82,10 @@ export function listJoins(
   });
 }
 
-/** Two concurrent calls of zkServer.sh would launch two JVMs, and leave the pid of the one that exits. */
+/**
+ * Deduplicates starts, because two concurrent calls of zkServer.sh would launch two JVMs and record the pid of the JVM
+ * that exits.
+ */
 const startsUnderWay = new WeakMap<Host, Promise<void>>();
 
 function startOnce(server: Server): Promise<void> {

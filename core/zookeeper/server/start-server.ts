@@ -1,6 +1,6 @@
 /**
- * Starts a server on its host, even if a dead server left its pid file there, or a supervisor starts it at the same
- * time.
+ * Starts a server on its host, even if a dead server has left a pid file behind or a supervisor starts the server at
+ * the same time.
  */
 import { CommandFailed, formatOutput, MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
@@ -53,7 +53,8 @@ export async function startServer(
     .exec(startScript, params, { timeoutMs: START_TIMEOUT_MS })
     .catch((failure: Error) => unlessStarted(server, failure))
     .catch((failure: Error) => void (failed = failure));
-  // We check while the command still runs, because zkServer.sh sleeps for a second. If it fails, we stop waiting.
+  // Polling begins while the command is still running, because zkServer.sh sleeps for a second. A failed command ends
+  // the wait.
   const look = async () => {
     if (failed) throw failed;
     const answer = await server.status();
@@ -73,7 +74,7 @@ export async function startServer(
   if (suspendsExpiry) await requireSuspended(server);
 }
 
-/** 1 MB a second. Three servers that shared two cores were ten times as fast. */
+/** A conservative 1 MB/s. Three servers that shared two cores were measured to load ten times as fast. */
 const LOADS_BYTES_PER_MS = 1000;
 
 async function loadTimeOf({ host, ensemble }: Server): Promise<number> {
@@ -81,7 +82,7 @@ async function loadTimeOf({ host, ensemble }: Server): Promise<number> {
   return Math.max(0, ...snapshots.map(({ bytes }) => bytes)) / LOADS_BYTES_PER_MS;
 }
 
-/** If a supervisor was faster, the start command fails although the server runs. */
+/** Ignores a failed start command if the server is running anyway, because a supervisor started it first. */
 async function unlessStarted({ name, host, endpoint, ensemble }: Server, failure: Error): Promise<void> {
   const { dataDir } = ensemble;
   const { start } = ensemble.commandsOn(name);

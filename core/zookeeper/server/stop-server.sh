@@ -7,8 +7,8 @@
 # - DETACH: if not empty, the command may outlive the call. It holds a lock for `await_stop_command` while it runs. A
 #   login that cannot create the lock file waits for the command instead.
 #
-# The processes are watched rather than the command, because zkServer.sh sleeps for a second and exits with 0 whatever
-# happened, and nobody can write during that second.
+# The processes are watched rather than the command, because zkServer.sh always exits with 0, and first sleeps for a
+# second that would add to the write pause.
 
 . ../discovery/servers.sh
 

@@ -1,6 +1,6 @@
 /**
- * Stops a server on its host. It is stopped when its process is gone, not when `zkServer.sh stop` prints STOPPED. That
- * script sends a signal, waits for a second and prints without looking.
+ * Stops a server on its host. The server counts as stopped when its process has exited, not when `zkServer.sh stop`
+ * prints STOPPED, because that script only sends a signal and sleeps for a second.
  */
 import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
@@ -29,18 +29,18 @@ export const awaitStopScript = defineScript<{ port: number }>(__dirname, "script
 );
 
 interface How {
-  /** How long it may take. @default 60 */
+  /** The timeout for the process to exit. @default 60 */
   readonly seconds?: number;
   /**
-   * Whether to kill it before the stop command runs, as a power cut does. Then it counts as stopped once it can do
-   * nothing any more. The kernel takes longer, up to a second, to free the memory of a large server and its port.
+   * Whether to send SIGKILL before the stop command runs. The server then counts as stopped as soon as it can no longer
+   * execute, although the kernel may need up to a second more to free a large server's memory and port.
    *
    * @default false
    */
   readonly kill?: boolean;
   /**
-   * Whether to return as soon as the process is gone, while the stop command may still run. Meant for the write pause.
-   * Whoever starts the server again must first wait for that command: see {@link awaitStopCommand}.
+   * Whether to return as soon as the process has exited, while the stop command may still be running. This shortens the
+   * write pause. The next start must first call {@link awaitStopCommand}.
    *
    * @default false
    */
@@ -48,8 +48,9 @@ interface How {
 }
 
 /**
- * Stops the server, and waits until every process that listened is gone and the stop command has ended. The command is
- * terminated after `seconds`. Its exit code alone is no failure, since many commands fail on a server that was killed.
+ * Stops the server, and waits until every listening process has exited and the stop command has ended. The command is
+ * terminated after `seconds`. A non-zero exit code alone is not an error, since many commands fail on a server that was
+ * killed.
  *
  * @throws MigrationError with the command's output and exit code, if a process is left
  */
@@ -86,7 +87,7 @@ export async function awaitStopCommand({ host, port }: Endpoint<Host>): Promise<
   );
 }
 
-/** Only whether a process of the host listens. For a ZooKeeper server, ask `observeStopped`. */
+/** Checks only that no process on the host listens on the port. For a ZooKeeper server, use `observeStopped`. */
 export async function isFree(server: Endpoint<Host>): Promise<Observation<never>> {
   const listeners = await listenersOn(server);
   if (listeners.length === 0) return { done: true, found: `nobody listens on ${server.port}` };

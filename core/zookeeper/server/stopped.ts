@@ -1,8 +1,8 @@
 /**
- * Decides whether a server is stopped: no process of its host listens on its port, and it answers nowhere.
+ * Decides whether a server is stopped: no process on its host listens on its port, and no address answers.
  *
- * Neither is enough alone. A server behind NAT answers although nothing listens on its host, and sometimes only to other
- * hosts. A server that hangs, or is behind a firewall, is silent although it runs.
+ * Neither condition is enough alone. A server behind NAT answers although nothing listens on its host, and sometimes
+ * only to other hosts. A server that hangs or is behind a firewall is silent although it is running.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { ifReachable } from "../../engine/errors";
@@ -16,13 +16,13 @@ import { forwardingOf, isOn } from "./forwarding-rules";
 import { RESERVED_ADDRESS } from "../protocol/srvr";
 
 /**
- * Milliseconds to wait for hosts that are neither answered nor refused, as behind a firewall that drops packets.
- * They always get as long as the search for the process takes, which grows with the distance to the hosts.
+ * How long to wait for connections that are neither accepted nor refused, as behind a firewall that drops packets. The
+ * wait always lasts at least as long as the search for the process, so it grows with the latency to the hosts.
  */
 export const PATIENCE_MS = {
-  /** Clients are held by our own firewall rule, so other hosts never get an answer. */
+  /** During the cutover, the firewall rule that holds the clients also keeps other hosts from getting an answer. */
   cutover: 40,
-  /** Writes may be paused. */
+  /** Short, because writes may be paused while a step runs. */
   step: 250,
   preview: 2000,
 } as const;
@@ -31,9 +31,9 @@ export const PATIENCE_MS = {
 const PORT_FREED_WITHIN_MS = 3000;
 
 /**
- * @param patienceMs one of {@link PATIENCE_MS}. With `cutover`, a connection that is only accepted does not count: the
- * server was killed a moment ago
- * @throws HostUnreachable if its own host cannot be asked
+ * @param timeoutMs one of {@link STOP_PROBE_TIMEOUT_MS}. With `cutover`, a connection that is accepted but not answered
+ *   is ignored, because the server was killed a moment ago
+ * @throws HostUnreachable if the server's own host is unreachable
  */
 export async function observeStopped(
   runtime: HostsByName,
@@ -59,9 +59,9 @@ export async function observeStopped(
 }
 
 /**
- * Sends `srvr` to every known address of the server, from its own host and from two others, all at the same time. One
- * of the two may be down. Hosts that cannot be reached add nothing.
- * @param timeUp ends the wait for those that have not replied
+ * Sends `srvr` concurrently to every known address of the server, from its own host and from two other hosts in case
+ * one is down. Unreachable hosts contribute no replies.
+ * @param deadline ends the wait for outstanding replies
  */
 export async function askEverywhere(
   runtime: HostsByName,
@@ -70,7 +70,7 @@ export async function askEverywhere(
 ): Promise<Reply[]> {
   const replies = await askAtUsualAddresses(runtime, server, timeUp);
   if (replies.length === 0 || server.address !== RESERVED_ADDRESS) return replies;
-  // The other ensemble answers there if the host forwards its port. One that we cannot ask may do that, too.
+  // If the host forwards its port, the replies came from the other ensemble. An unreachable host may be forwarding too.
   const state = await ifReachable(forwardingOf(server));
   if (state && !isOn(state)) return replies;
   return [(await askOnce(server, after(PATIENCE_MS.step))) ?? []].flat();
@@ -93,15 +93,18 @@ async function askAtUsualAddresses(
   return (await Promise.all([...own, ...others])).flatMap((reply) => reply ?? []);
 }
 
-/** Does not keep the process alive. */
+/** Sleeps without keeping the process alive. */
 function after(ms: number): Promise<void> {
   return pause(ms, undefined, { ref: false });
 }
 
-/** The hosts of an ensemble follow each other in the list, so at least one of these is of the same, if it has two. */
+/**
+ * Returns the two adjacent hosts in the list. An ensemble's hosts are listed together, so at least one is a peer if the
+ * server has any.
+ */
 function neighboursOf(runtime: HostsByName, name: string): Host[] {
   const names = runtime.hostNames;
-  const at = names.indexOf(name);
-  const neighbours = new Set([names.at(at - 1), names[(at + 1) % names.length]]);
+  const index = names.indexOf(name);
+  const neighbours = new Set([names.at(index - 1), names[(index + 1) % names.length]]);
   return [...neighbours].flatMap((one) => (one === undefined || one === name ? [] : [runtime.host(one)]));
 }

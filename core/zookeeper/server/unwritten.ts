@@ -1,6 +1,7 @@
 /**
- * Prepares a server that no client has ever used. Such a server of 3.4 may have neither a snapshot nor a log, which looks
- * exactly like a wrong `dataDir`. Opening a session makes it log a transaction, and thereby show where it writes.
+ * Prepares a server that no client has ever used. On 3.4, such a server may have neither a snapshot nor a log, which
+ * looks exactly like a wrong `dataDir`. Opening a session makes the server log a transaction, and thereby reveals where
+ * it writes.
  */
 import { waitFor } from "../../engine/wait";
 import type { Server } from "./ensemble";
@@ -13,14 +14,15 @@ const EMPTY_TREE_NODE_COUNT = 4;
 /** A leader may answer once its followers have logged a transaction, shortly before its own log has it. */
 const LOG_TIMEOUT_MS = 10_000;
 
-/** Whether an answer to `srvr` shows that clients have no znodes on a server without snapshots. */
+/** Whether the node count from `srvr` shows that a server without snapshots holds no client znodes. */
 export function isEmptyTree({ nodeCount }: { readonly nodeCount: number }): boolean {
   return nodeCount <= EMPTY_TREE_NODE_COUNT;
 }
 
 /**
- * Makes sure that a server without snapshots whose tree is empty has a transaction log. Does nothing to other servers.
- * @returns whether it is such a server. Then its logs hold the whole tree, in whichever epoch they begin.
+ * Makes sure that a server with an empty tree and no snapshot has a transaction log. Does nothing to other servers.
+ * @returns whether the server has an empty tree and no snapshot. If so, its logs hold the whole tree, whichever epoch
+ *   they begin in.
  */
 export async function ensureEmptyTreeIsLogged(server: Server): Promise<boolean> {
   const { snapshots, logs } = await listFiles(server.host, server.ensemble);
@@ -29,7 +31,7 @@ export async function ensureEmptyTreeIsLogged(server: Server): Promise<boolean> 
   if (answer.kind !== "serving" || !isEmptyTree(answer)) return false;
   if (logs.length > 0) return true;
   await probeSessionId(server);
-  // If no log appears, the folder is wrong, and staging refuses it.
+  // If no log appears, the configured directory is wrong, and staging refuses it.
   const observeLog = async () => ({ done: Boolean(await readLastLoggedZxid(server)), found: "no log" });
   await waitFor(observeLog, { timeoutMs: LOG_TIMEOUT_MS });
   return true;

@@ -1,7 +1,8 @@
 /**
- * Answers "has a client written there?" for a server or an ensemble, from the transaction logs. The servers need not run.
+ * Determines from the transaction logs whether a client has written to a server or an ensemble. The servers need not
+ * run.
  *
- * Every step that replaces or deletes data asks here first, and may proceed only if the answer is `absent`.
+ * Every step that replaces or deletes data checks this first, and may proceed only if the result is `absent`.
  */
 import { formatSome, ifReachable } from "../../engine/errors";
 import { ABSENT, ifKnown, known, unknown, type Fact } from "../../engine/fact";
@@ -11,25 +12,28 @@ import { listFiles } from "./data/data-directory";
 import type { Ensemble, Server } from "./ensemble";
 
 /**
- * - `known`: the kinds of writes with their top-level znodes, such as `create /app`. Never empty, but possibly incomplete.
+ * The clients' writes that were found in the logs.
+ *
+ * - `known`: the kinds of writes with their top-level znodes, such as `create /app`. Never empty, but possibly
+ *   incomplete.
  * - `absent`: no client has written.
  * - `unknown`: no write was found, but one cannot be ruled out.
  */
 export type Writes = Fact<readonly string[]>;
 
-/** The servers to read, and how many servers of the whole ensemble acknowledge a write. */
+/** The servers to read, and the quorum size of their whole ensemble. */
 type Members = Pick<Ensemble, "servers" | "quorum">;
 
 const MAX_LISTED_WRITES = 5;
 
-/** @param since undefined if it was not recorded, which makes the result `unknown` */
+/** @param since the baseline, or undefined if none was recorded, which makes the result `unknown` */
 export function writesSince(members: Members, since: Since | undefined): Promise<Writes> {
   return collectWrites(members, (server) => readServerWrites(server, since));
 }
 
 /**
- * Like {@link writesSince}, for servers whose files do not all have the same starting point. Every acknowledged write is
- * in the logs of a quorum, so there is none if no server has one and fewer than a quorum are unreadable or unreachable.
+ * Like {@link readWritesSince}, for servers with different baselines. Every acknowledged write is in the logs of a
+ * quorum, so the result is `absent` if no server has a write and fewer than a quorum are unreadable or unreachable.
  */
 export async function collectWrites(
   { servers, quorum }: Members,
@@ -53,17 +57,17 @@ export async function readServerWrites(
 }
 
 /**
- * Reads the writes on a server that replicates live, other than the relay's. Only a firewall rule keeps clients out of
- * such a server, and somebody may have removed it. From the cutover on, `undo-guard.ts` does the checking.
+ * Reads the writes on a replicating server that did not come from the relay. Only a firewall rule keeps clients out of
+ * such a server, and the rule may have been removed. From the cutover on, `undo-guard.ts` makes this check.
  *
- * @param seedZxid the zxid that the server began with, in decimal. @default that of its oldest snapshot
+ * @param seedZxid the zxid that the server began with, in decimal. @default the zxid of its oldest snapshot
  * @throws HostUnreachable
  */
 export async function readReplicaWrites(server: Server, seedZxid?: string): Promise<Writes> {
   return readServerWrites(server, { zxid: seedZxid ?? (await findSeedZxid(server)), follows: true });
 }
 
-/** `create /app, setData /clickhouse and 3 more` */
+/** Formats writes for a message: `create /app, setData /clickhouse and 3 more`. */
 export function formatChanges(writes: readonly string[]): string {
   return formatSome(writes, MAX_LISTED_WRITES);
 }

@@ -1,4 +1,4 @@
-/** The steps that a move by snapshot is made of. Their order is in `plan.ts`. */
+/** The handlers of the steps of snapshot and live moves. The plans in `migration/plan/` define their order. */
 import { handlersOf } from "./definition/define-step";
 import { closePort } from "./fence/close-port";
 import { followOrigin } from "./cutover/follow-step";

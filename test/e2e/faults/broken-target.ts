@@ -19,7 +19,7 @@ export const BROKEN_TARGET: Faults = {
     await scene.cutPower([dead, await scene.newLeader()]);
     const refused = await scene.back();
     expect(refused.failed).toMatch(new RegExp(`1 usable disk of 3 \\(${alive}, last zxid 0x[0-9a-f]+\\)`));
-    expect(refused.failed).toContain("at least 2: acknowledged writes may be on the others alone");
+    expect(refused.failed).toContain("at least 2: acknowledged writes may exist only on the other disks");
     expect(refused.failed).toMatch(
       /acceptDataLoss: true to roll back with \S+: every write acknowledged after zxid 0x[0-9a-f]+ would be lost/,
     );

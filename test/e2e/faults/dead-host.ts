@@ -101,7 +101,7 @@ export const DEAD_ON_THE_WAY_BACK: Faults = {
     const again = await within(scene.back());
     expect(again.failed).toContain("nothing is lost");
     const away = await within(scene.forward());
-    expect(away.failed).toContain("version-2 keeps what was brought there");
+    expect(away.failed).toContain("version-2 keeps the copied data");
     expect((await within(scene.back())).failed).toContain("acceptDataLoss: true");
     expect(await within(scene.backAcceptingLoss())).toMatchObject({ failed: "" });
     await scene.expectWhole("source");

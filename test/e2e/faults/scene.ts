@@ -135,7 +135,7 @@ export class FaultScene extends Scene {
   protected override async move(args: MigrationArgs, to: ActiveSide, onStep?: OnStep): Promise<Told> {
     const told = await super.move(args, to, onStep);
     // Detects a silent fallback to a snapshot in a live migration. Only a rollback from a broken target may fall back.
-    if (!this.strategy && to === "target") expect(told.said).not.toContain("bring the rest of");
+    if (!this.strategy && to === "target") expect(told.said).not.toContain("copy the rest of");
     this.active = told.failed === "" ? to : undefined;
     return told;
   }

@@ -147,7 +147,7 @@ test("after an undo, the source must have reached the zxid of the fence, unless 
 test("deferred steps are reported until a later run has completed them", async () => {
   const move = { ...moved(migration()).runs[0]!, deferred: new Set(["open zk-new3"]) };
   expect(await verify(readHistory([move]))).toEqual([
-    "warning: zk-new3: deferred while it was unreachable: let clients in on port 2181. Once the host is back, run: pulumi up",
+    "warning: zk-new3: deferred while it was unreachable: open client port 2181. Once the host is back, run: pulumi up",
   ]);
 
   const steps = stepsOf(move.plan).filter(({ id }) => move.deferred.has(id));

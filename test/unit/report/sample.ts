@@ -87,7 +87,7 @@ export const forward = sampleRun(
       host: "zk-new1",
       description: "stage the newest snapshot and the closed logs of zk-old2 while it serves",
       takes: 3.4,
-      undo: "remove what was staged",
+      undo: "remove staged files",
     },
     {
       phase: "fence",
@@ -207,7 +207,7 @@ export const undone = sampleRun(
       host: "zk-new1",
       description: "stage the newest snapshot",
       takes: 3,
-      undo: "remove what was staged",
+      undo: "remove staged files",
     },
     { phase: "fence", host: "zk-old1", description: "stop (follower)", takes: 1, undo: "start" },
     {

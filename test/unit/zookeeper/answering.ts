@@ -5,12 +5,13 @@ import { DialFailed } from "../../../core/host/contract";
 import type { Mode } from "../../../core/zookeeper/protocol/four-letter-words";
 import { SRVR_3_4_14 } from "../host/fourlw-recorded";
 
-/** A server's mode, or why there is none. Without a quorum it runs, but does not serve. Dead hosts may be late. */
+/** A fake server's mode, or the reason why it reports none. `late` imitates a dead host that times out. */
 export type State = Mode | "no quorum" | "late" | "stopped" | "unreachable";
 
 /**
- * @param synced the synced followers in its mntr. Absent if it does not allow mntr
- * @param words other answers, by word
+ * Returns a socket that answers four-letter words like a server in `state`, or throws if the connection would fail.
+ * @param synced the number of synced followers in `mntr`. If absent, the server denies `mntr`
+ * @param words overrides the answers to these words
  */
 export function answering(state: State, synced?: number, words: Record<string, string> = {}): Duplex {
   if (state === "stopped") throw new DialFailed("zk", "refused", { reason: "nobody listens", fix: "" });

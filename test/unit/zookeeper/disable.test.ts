@@ -44,7 +44,7 @@ afterEach(() => rmSync(join(folders.dataDir, ".."), { recursive: true }));
 
 const names = () => [...readdirSync(folders.dataDir), ...readdirSync(join(folders.dataLogDir, "version-2"))];
 
-test("a member's myid is renamed, says what to do, and comes back as it was", async () => {
+test("renames a member's myid to a name that explains itself, and restores it unchanged", async () => {
   expect(await isDisabled(host, folders)).toBe(false);
   await disableServer(host, folders);
   await disableServer(host, folders);
@@ -63,13 +63,13 @@ test("a member's myid is renamed, says what to do, and comes back as it was", as
 });
 
 test.each([
-  ["stands alone", true, host],
+  ["is standalone", true, host],
   [
     "has a myid that cannot be renamed",
     false,
     shellHost("zk1", 'mv() { [ "$2" != myid ] && command mv "$@"; }'),
   ],
-])("a server that %s gets a log that is none, with the way out in it", async (_, alone, on) => {
+])("a server that %s gets an invalid log that explains how to enable it", async (_, alone, on) => {
   const server = { ...folders, alone };
   expect(await isDisabled(on, server)).toBe(false);
   await disableServer(on, server);
@@ -84,7 +84,7 @@ test.each([
   expect(names()).toEqual(["myid", "version-2"]);
 });
 
-test("what a person on the host is told to do does the same", async () => {
+test("the manual command for the operator enables a server too", async () => {
   for (const server of [folders, { ...folders, alone: true }]) {
     await disableServer(host, server);
     execFileSync("sh", ["-c", enableByHand(server)]);
@@ -92,13 +92,13 @@ test("what a person on the host is told to do does the same", async () => {
   }
 });
 
-test("a disk that takes no change is no error, and is told", async () => {
+test("does not fail on a read-only disk, and reports the server as not disabled", async () => {
   const full = shellHost("zk1", "mv() { return 1; }");
   await disableServer(full, folders);
   expect(await isDisabled(full, folders)).toBe(false);
 });
 
-test("a myid that somebody has written since is kept, and does not enable the server", async () => {
+test("keeps a myid that was written in the meantime, which does not enable the server", async () => {
   await disableServer(host, folders);
   writeFileSync(myid, "3\n");
   expect(await isDisabled(host, folders)).toBe(true);
@@ -136,7 +136,7 @@ test.each([
   expect(names()).toEqual(["myid", "version-2", NO_LOG_DIR, NO_LOG]);
 });
 
-test("a server that replicates keeps only the link into /run, and that does not age either", async () => {
+test("a replicating server keeps only the link into /run, which also survives clean-up by age", async () => {
   await disableServer(host, folders);
   await enableWhileClosed({ host, port: 2181 }, folders);
   runJob(REMOVE_WHAT_IS_OLD_NEXT_YEAR);

@@ -1,4 +1,4 @@
-/** What the plans of a move know about both kinds of ensembles. */
+/** Tests building managed and existing ensembles from their arguments. */
 import { ensembleOf } from "../../../core/zookeeper/server/ensemble-of";
 import type { EnsembleInput } from "../inputs";
 import { ensemble, existing, hosts } from "./samples";
@@ -14,7 +14,7 @@ test.each([
   expect(ensembleOf("target", ensemble({ jvm: { flags } })).juteMaxBuffer).toBe(bytes);
 });
 
-test("a managed side runs its own scripts as its user, or by systemd", () => {
+test("a managed ensemble runs zkServer.sh as its own user, or uses systemd", () => {
   const side = ensembleOf("target", ensemble({ jvm: { flags: ["-Djute.maxbuffer=4194304"] } }));
   expect(side.commandsOn("zk-new1").stop).toBe(
     "runuser -u zookeeper -- /opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh stop",
@@ -29,7 +29,7 @@ test("a managed side runs its own scripts as its user, or by systemd", () => {
   );
 });
 
-test("what its servers are held to: the digest in their log, where they take one", () => {
+test("a managed ensemble has a digest log only if its servers compute digests", () => {
   const log = "/alidata1/log/zookeeper/zookeeper.log";
   const digestLog = (change: Partial<EnsembleInput>) =>
     ensembleOf("target", ensemble(change)).managed?.digestLog;
@@ -41,14 +41,14 @@ test("what its servers are held to: the digest in their log, where they take one
   expect(digestLog({ jvm: { flags }, zooCfg: { "digest.enabled": "true" } })).toBe(log);
 });
 
-test("its servers' own /zookeeper/config", () => {
+test("a managed ensemble knows the content of its /zookeeper/config", () => {
   expect(ensembleOf("target", ensemble()).membership).toBe(
     "server.1=10.0.0.21:3181:4181:participant\nserver.2=10.0.0.22:3181:4181:participant\n" +
       "server.3=10.0.0.23:3181:4181:participant\nversion=0",
   );
 });
 
-test("an existing side runs its owners' commands, with the limits that were found or ZooKeeper's own", () => {
+test("an existing ensemble uses its owners' commands, and the observed limits or ZooKeeper's defaults", () => {
   const parsed = { ...existing, clientPort: 2181 };
   expect(ensembleOf("source", parsed).commandsOn("zk-old1").start).toBe("zkServer.sh start");
   expect(ensembleOf("source", parsed)).toMatchObject({
@@ -68,7 +68,7 @@ test.each([
   [3, 2],
   [4, 3],
   [5, 3],
-])("of %i servers %i are a quorum", (size, quorum) => {
+])("an ensemble of %i servers has a quorum of %i", (size, quorum) => {
   const names = Array.from({ length: size }, (_, index) => `zk${index}`);
   expect(ensembleOf("target", ensemble({ hosts: hosts(names, "10.0.0.1") })).quorum).toBe(quorum);
 });

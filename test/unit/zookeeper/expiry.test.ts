@@ -1,4 +1,4 @@
-/** Suspending the expiry of containers and TTL znodes at a start, and the restarts that resume it. */
+/** Tests suspending the expiry of containers and TTL znodes at start, and the restarts that resume it. */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -85,7 +85,7 @@ test("the unit is known for an installed ensemble, and for a discovered one with
   );
 });
 
-/** Fake servers zk1, zk2, … that keep their role across a restart. Those that run have `expiry`. */
+/** Sets up fake servers zk1, zk2, … that keep their role across a restart. The running servers start with `expiry`. */
 function setUp(states: readonly State[], expiry: Expiry) {
   const names = states.map((_, index) => `zk${index + 1}`);
   const runtime = new FakeRuntime(names).having({ ensemble: (side) => fakeEnsemble(side, names) });
@@ -113,9 +113,9 @@ function setUp(states: readonly State[], expiry: Expiry) {
 }
 
 test.each<[string, Expiry, boolean, true | undefined]>([
-  ["follows a tree with containers", "suspended", true, true],
-  ["follows a tree without containers", "normal", true, undefined],
-  ["does not follow", "normal", false, true],
+  ["replicates a tree with containers", "suspended", true, true],
+  ["replicates a tree without containers", "normal", true, undefined],
+  ["does not replicate", "normal", false, true],
 ])("a server that %s is started with %s expiry", async (_, expected, follows, hasExpiring) => {
   const { runtime, ensemble, expiries } = setUp(["stopped"], "normal");
   const sums = { znodes: 5, digest: "1", aclDigest: "1", dataBytes: 0, sessions: 0, ephemerals: 0 };
@@ -146,7 +146,7 @@ test.each<[readonly State[], readonly string[]]>([
   expect(restarted).toEqual(expected);
 });
 
-test("an ensemble that follows is restarted even without a server to spare, since it has no clients", async () => {
+test("a replicating ensemble is restarted even without a server to spare, since it has no clients", async () => {
   const { ensemble, restarted } = setUp(["leader", "follower", "stopped"], "normal");
   await restartFor(ensemble, "suspended", () => undefined);
   expect(restarted).toEqual(["zk2", "zk1"]);

@@ -1,4 +1,4 @@
-/** What is read from nftables, and what a forwarded port cannot carry. */
+/** Tests parsing the clients that nftables has recorded, and refusing clients that cannot be forwarded. */
 import { checkIpv4 } from "../../../core/migration/preflight/check-forwarding";
 import { parseSeen } from "../../../core/host/firewall/forwarding";
 
@@ -6,7 +6,7 @@ test.each([
   ["192.0.2.7 . 43210 expires 9m58s500ms", { address: "192.0.2.7", port: 43210, secondsAgo: 1.5 }],
   ["192.0.2.7 . 43210 timeout 10m expires 600s", { address: "192.0.2.7", port: 43210, secondsAgo: 0 }],
   ["192.0.2.7 expires 6d23h ", { address: "192.0.2.7", secondsAgo: 3600 }],
-])("an element of a set: %s", (element, seen) => expect(parseSeen(element)).toEqual(seen));
+])("parses the nftables set element %s", (element, seen) => expect(parseSeen(element)).toEqual(seen));
 
 test("a client over IPv6 is refused", () => {
   const at = (address: string) => ({

@@ -1,4 +1,4 @@
-/** Ensembles and hosts as a user would write them, for tests that change one thing at a time. */
+/** Sample ensembles and hosts as a user would declare them, for tests that change one thing at a time. */
 import type { EnsembleArgs } from "../../../core/zookeeper/config/args";
 import type { EnsembleInput } from "../inputs";
 import type { Mode } from "../../../core/zookeeper/protocol/four-letter-words";
@@ -10,7 +10,7 @@ import { ABSENT, known } from "../../../core/engine/fact";
 
 export const SHA512 = "ab".repeat(64);
 
-/** Hosts of the given names with addresses from `first` on. */
+/** Builds hosts with the given names and consecutive addresses that begin at `first`. */
 export function hosts(names: readonly string[], first: string) {
   const [prefix, last] = [first.replace(/\d+$/, ""), Number(/\d+$/.exec(first)?.[0])];
   return Object.fromEntries(
@@ -40,7 +40,7 @@ export const existing = {
   stop: "zkServer.sh stop",
 };
 
-/** A server of `side` that serves, changed as asked. */
+/** Builds the facts of a serving server of `side`, with `change` applied. */
 export function serving(
   side: Ensemble,
   name: string,
@@ -60,7 +60,7 @@ export function serving(
   return { server, seen };
 }
 
-/** The configuration of a server that runs with these lines of zoo.cfg. */
+/** Builds the observed configuration of a server that runs with these zoo.cfg entries. */
 export function configOf(entries: Readonly<Record<string, string>>, path?: string): SeenServer["config"] {
   const { dataDir = existing.dataDir, dataLogDir = dataDir } = entries;
   return known({

@@ -1,4 +1,4 @@
-/** When servers count as one ensemble: there is a leader, and all others have joined it. */
+/** Tests the steps that start and stop servers and wait for them to form a quorum. */
 import { CommandFailed } from "../../../core/engine/errors";
 import type { Step } from "../../../core/engine/step";
 import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
@@ -15,7 +15,7 @@ import { answering, type State } from "./answering";
 import { isDisabledScript } from "../../../core/zookeeper/server/disable";
 import { fakeDataDirectory } from "../data-files";
 
-/** @param synced the synced followers in the leader's mntr. Absent if it does not allow mntr */
+/** @param synced the number of synced followers in the leader's `mntr`. If absent, the leader denies `mntr` */
 function lookAt(modes: readonly State[], synced?: number) {
   const { runtime } = ensembleOf(modes, synced);
   const ensemble = runtime.ensemble("source");
@@ -41,7 +41,7 @@ test.each<[boolean, string, readonly State[]]>([
   [true, "it is stopped, and the others serve", ["stopped", "leader", "follower"]],
   [false, "only one of the others serves", ["unreachable", "leader", "stopped"]],
   [false, "the others have no leader", ["unreachable", "read-only", "read-only"]],
-])("%s: a stopped server may stay so where %s", async (may, _, modes) => {
+])("an undo may leave a server stopped (%s) if %s", async (may, _, modes) => {
   const { runtime } = ensembleOf(modes);
   let seconds = 0;
   const clock = jest.spyOn(performance, "now").mockImplementation(() => (seconds += 5) * 1000);
@@ -49,14 +49,14 @@ test.each<[boolean, string, readonly State[]]>([
   expect(answered).toBe(may);
 });
 
-test("a server that may stay stopped: a follower that has not synced with the new leader yet is waited for", async () => {
+test("waits for a follower to sync before it decides that a server may stay stopped", async () => {
   const { runtime } = ensembleOf(["unreachable", "leader", "no quorum"]);
   let asked = 0;
   runtime.host("zk3").dial = async () => answering(++asked < 3 ? "no quorum" : "follower");
   expect(await canStayStopped(runtime)).toBe(true);
 });
 
-test("a stopped server that is started again has not come back before a quorum serves", async () => {
+test("the undo of a stop waits until a quorum serves", async () => {
   const { runtime } = ensembleOf(["leader", "no quorum", "stopped"]);
   let asked = 0;
   runtime.host("zk2").dial = async () => answering(++asked < 3 ? "no quorum" : "follower");
@@ -64,7 +64,7 @@ test("a stopped server that is started again has not come back before a quorum s
   expect(asked).toBe(3);
 });
 
-test("a stopped server that is started again does not wait for those that nobody sees run", async () => {
+test("the undo of a stop does not wait for servers that are not known to be running", async () => {
   const { runtime } = ensembleOf(["no quorum", "late", "late"]);
   await expect(stop.handler.undo!(contextOf(stopOf(runtime), runtime))).resolves.toBeUndefined();
 });
@@ -72,7 +72,7 @@ test("a stopped server that is started again does not wait for those that nobody
 test.each([
   ["a supervisor was faster", 7, false],
   ["a supervisor is about to start it", undefined, true],
-  ["nobody has started it", undefined, false],
+  ["nothing else has started the server", undefined, false],
 ])("the start command fails: %s", async (_, listener, isStarting) => {
   const { runtime } = ensembleOf(["stopped"]);
   const host = runtime.host("zk1");
@@ -120,44 +120,47 @@ function stopOf(runtime: FakeRuntime, how: Parameters<typeof stopStep>[2] = {}):
 }
 
 test.each<[string, boolean, readonly State[], boolean]>([
-  ["the tail has come, and it alone is out of reach", true, ["unreachable", "stopped", "stopped"], true],
-  ["the tail has come, and a quorum is out of reach", true, ["unreachable", "unreachable", "stopped"], false],
-  ["the tail has not come", false, ["unreachable", "stopped", "stopped"], false],
-])("a stopped server whose host is out of reach: %s", async (_, brought, modes, holds) => {
-  const { runtime } = ensembleOf(modes);
-  runtime.host("zk1").down = "no route";
-  const step = stopOf(runtime, { mayBeLostAfter: "tail" });
-  const context = { ...contextOf(step, runtime), has: (id: string) => brought && id === "tail" };
-  await expect(stop.handler.observe(context)).rejects.toThrow("zk1: no route");
-  expect(await stop.handler.canResumeWithoutHost?.(context)).toBe(holds);
-});
+  ["the tail is copied, and no other host is unreachable", true, ["unreachable", "stopped", "stopped"], true],
+  ["the tail is copied, and a quorum is unreachable", true, ["unreachable", "unreachable", "stopped"], false],
+  ["the tail is not copied yet", false, ["unreachable", "stopped", "stopped"], false],
+])(
+  "decides whether a run can resume without a stopped server's unreachable host: %s",
+  async (_, brought, modes, holds) => {
+    const { runtime } = ensembleOf(modes);
+    runtime.host("zk1").down = "no route";
+    const step = stopOf(runtime, { mayBeLostAfter: "tail" });
+    const context = { ...contextOf(step, runtime), has: (id: string) => brought && id === "tail" };
+    await expect(stop.handler.observe(context)).rejects.toThrow("zk1: no route");
+    expect(await stop.handler.canResumeWithoutHost?.(context)).toBe(holds);
+  },
+);
 
-describe("a server that is left", () => {
+describe("the stop step of an abandoned server", () => {
   const left = (runtime: FakeRuntime) => contextOf(stopOf(runtime, { disable: true }), runtime);
 
-  /** @param isKept whether it cannot start by itself */
+  /** @param isDisabled whether the server is prevented from starting */
   function lookAtLeft(isKept: boolean, applied: boolean) {
     const { runtime } = ensembleOf(["stopped", "stopped", "stopped"]);
     runtime.host("zk1").on(isDisabledScript, () => isKept);
     return stop.handler.observe({ ...left(runtime), applied });
   }
 
-  test("is down, and cannot start by itself", async () => {
+  test("is done if the server is stopped and disabled", async () => {
     expect(await lookAtLeft(true, false)).toMatchObject({ done: true });
   });
 
-  test("is down, and somebody has let it start: it may have run since", async () => {
+  test("is not done if the server was enabled again, because it may have run since", async () => {
     expect(await lookAtLeft(false, false)).toMatchObject({
       done: false,
-      found: expect.stringContaining("free to start"),
+      found: expect.stringContaining("not disabled"),
     });
   });
 
-  test("was just stopped, on a disk that takes no change: nobody is kept from going on", async () => {
+  test("is done right after the stop even if a read-only disk prevents disabling", async () => {
     expect(await lookAtLeft(false, true)).toMatchObject({ done: true });
   });
 
-  test("has a host that does not come back in time: what to do on it is told", async () => {
+  test("prints the manual start command if the host is unreachable during the undo", async () => {
     const { runtime } = ensembleOf(["stopped", "stopped", "stopped"]);
     runtime.host("zk1").down = "no route";
     const undone = stop.handler.undo!(left(runtime));
@@ -170,7 +173,7 @@ describe("a server that is left", () => {
 test.each<[string, Parameters<typeof lookAt>]>([
   ["followers, all of them synced", [["follower", "leader", "follower"], 2]],
   ["followers, and a leader that does not allow mntr", [["follower", "leader", "follower"]]],
-  ["an observer, whom the leader does not count", [["follower", "leader", "follower", "observer"], 2]],
+  ["an observer, which the leader does not count", [["follower", "leader", "follower", "observer"], 2]],
   ["one server", [["standalone"]]],
 ])("%s: joined", async (_, given) => {
   expect(await lookAt(...given)).toMatchObject({ done: true });

@@ -1,4 +1,4 @@
-/** A server is stopped if no process listens and it answers nowhere. The hosts are fakes. */
+/** A server counts as stopped if no process listens on its port and no address answers. The hosts are fakes. */
 import { PassThrough } from "node:stream";
 import { HostUnreachable } from "../../../core/engine/errors";
 import { observeStopped, PATIENCE_MS } from "../../../core/zookeeper/server/stopped";
@@ -12,38 +12,44 @@ beforeEach(() => (runtime = new FakeRuntime(["zk1", "zk2", "zk3"])));
 const observe = (patienceMs?: number) =>
   observeStopped(runtime, { host: runtime.host("zk1"), port: 2181 }, patienceMs);
 
-/** Lets zk2 reach another server at zk1's address than zk1 itself does. */
+/** Makes zk1's address answer only when zk2 connects to it. */
 function onlyFromZk2(dial: () => Promise<ReturnType<typeof answering>>): void {
   Object.assign(runtime.host("zk2"), { network: undefined, dial });
 }
 
-test("nobody listens, and every address refuses", async () => {
+test("a server is stopped if no process listens and every address refuses", async () => {
   expect(await observe()).toMatchObject({ done: true });
 });
 
-test("a process that listens is not stopped, however silent it is", async () => {
+test("a server is not stopped while its process listens, even if it never answers", async () => {
   fakeSockets(runtime.host("zk1"), { listener: 7 });
   expect(await observe()).toEqual({ done: false, found: "pid 7 listens on 2181" });
 });
 
-test.each(["zk1", "127.0.0.1", "::1"])("no process listens, but it answers at %s", async (at) => {
-  runtime.host("zk1").dial = async (_, address) => answering(address === at ? "no quorum" : "stopped");
-  expect(await observe()).toEqual({ done: false, found: expect.stringContaining(`an answer at ${at}:2181`) });
-});
+test.each(["zk1", "127.0.0.1", "::1"])(
+  "a server is not stopped if it answers at %s, although no process listens",
+  async (at) => {
+    runtime.host("zk1").dial = async (_, address) => answering(address === at ? "no quorum" : "stopped");
+    expect(await observe()).toEqual({
+      done: false,
+      found: expect.stringContaining(`an answer at ${at}:2181`),
+    });
+  },
+);
 
-test("it answers only to another host", async () => {
+test("a server is not stopped if it answers only to another host", async () => {
   onlyFromZk2(async () => answering("follower"));
   expect(await observe()).toEqual({ done: false, found: expect.stringContaining("asked from zk2") });
 });
 
-test("another host that never connects is not waited for", async () => {
+test("does not wait for another host whose connection attempt hangs", async () => {
   let giveUp = (_: Error): void => undefined;
   onlyFromZk2(() => new Promise((_, reject) => (giveUp = reject)));
   expect(await observe(PATIENCE_MS.cutover)).toMatchObject({ done: true });
   giveUp(new HostUnreachable("zk2", { code: "ssh-unreachable", reason: "no answer", fix: "" }));
 });
 
-test("a port that accepts and says nothing runs, unless its server was just killed", async () => {
+test("a port that accepts connections without answering counts as running, unless the server was just killed", async () => {
   onlyFromZk2(async () => Object.assign(new PassThrough(), { write: () => true }));
   expect(await observe()).toEqual({
     done: false,

@@ -1,6 +1,7 @@
 /**
- * Backs up the `version-2` folders of a stopped server, and restores them. Both rename, so they are instant and need no
- * space. A folder that is replaced is deleted only if it has no transaction log: then no server has taken a write in it.
+ * Backs up and restores the `version-2` directories of a stopped server. Both operations are renames, so they are
+ * instant and need no disk space. A replaced directory is deleted only if it has no transaction log, which shows that
+ * it holds no writes.
  */
 import type { Host } from "../../../host/contract";
 import { BACKUP_PREFIX } from "../../protocol/files/file-name";
@@ -8,11 +9,14 @@ import type { Folders } from "./data-directory";
 import { defineScript } from "../../../host/script";
 
 export interface Backup extends Folders {
-  /** The run that makes it. The folders are called `version-2.aside-RUN`. */
+  /** Id of the run that makes the backup. The backup directories are named `version-2.aside-RUN`. */
   readonly run: string;
 }
 
-/** Leaves empty folders. If the run has a backup already, that one stays. */
+/**
+ * Moves `version-2` to the backup and leaves empty directories in its place. An existing backup of the same run is
+ * kept.
+ */
 export async function backUp(host: Host, backup: Backup): Promise<void> {
   await host.exec(backUpScript, toParams(backup));
 }
@@ -22,12 +26,14 @@ export async function restore(host: Host, backup: Backup): Promise<void> {
   await host.exec(restoreScript, toParams(backup));
 }
 
-/** Whether there is a backup that was not restored. Then `version-2` does not hold the server's own data. */
+/** Whether an unrestored backup exists, which means that `version-2` does not hold the server's own data. */
 export async function hasBackup(host: Host, backup: Backup): Promise<boolean> {
   return host.query(hasBackupScript, toParams(backup));
 }
 
-/** @returns `empty` if the folders are as {@link backUp} leaves them, or else what was found */
+/**
+ * @returns `empty` if the directories are as {@link backUpVersionDirs} leaves them, and otherwise the first difference
+ */
 export async function observeBackup(host: Host, backup: Backup): Promise<string> {
   return host.query(observeBackupScript, toParams(backup));
 }

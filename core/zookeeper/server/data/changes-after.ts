@@ -8,19 +8,20 @@ import { headerOf, isRelayed } from "../../protocol/mark";
 import { listFiles, type Folders } from "./data-directory";
 import { walkLogs, type LogPosition } from "./walk-logs";
 
-/** The last transaction that is safe, because the other ensemble has it too. */
+/** The last transaction that both ensembles have. Only later writes are reported. */
 export interface Since {
   readonly zxid: string;
-  /** Where this server's log has it. Saves reading what comes before. */
+  /** The position of that transaction in this server's log, which avoids reading the earlier records. */
   readonly end?: LogPosition;
-  /** Whether the server has followed live. Then what the relay wrote does not count. @default false */
+  /** Whether the server has replicated live, in which case the relay's writes are ignored. @default false */
   readonly follows?: boolean;
 }
 
 /**
- * Sessions, failed requests such as our own test write, and what a leader deletes by itself do not count.
- * @returns kinds of writes with their top-level znodes, such as `create /app`. Undefined if none was found, but there
- *   may be some: `since` is unknown, or a log is missing or corrupt.
+ * Lists the clients' writes after `since`. Ignores session events, failed requests such as the test write, and the
+ * leader's own deletions.
+ * @returns the kinds of writes with their top-level znodes, such as `create /app`. Undefined if no write was found but
+ *   writes cannot be ruled out, because `since` is unknown or a log is missing or corrupt.
  */
 export async function changesAfter(
   host: Host,
@@ -32,7 +33,8 @@ export async function changesAfter(
   const { snapshots, logs } = await listFiles(host, folders);
   const changes = new Set<string>();
   const snapshotZxids = snapshots.map(({ name }) => zxidOf(name));
-  // Autopurge deletes the oldest files. If the rest begins with a new epoch, the zxids alone do not show that.
+  // Autopurge deletes the oldest files. If the remaining logs begin with a new epoch, their zxids alone do not reveal
+  // the gap.
   let isStartMissing =
     snapshots.length > 0 &&
     snapshotZxids.every((zxid) => zxid > safe) &&
@@ -48,7 +50,8 @@ export async function changesAfter(
     }
     if (txn.zxid > last) last = txn.zxid;
     if (since.follows && isRelayed(headerOf(payload))) {
-      // A standby outlives its first logs. They had no write of a client, or the relay would have stopped there.
+      // A long-running replica purges its first logs. The purged logs held no client writes, or the relay would have
+      // stopped.
       isStartMissing = false;
       return;
     }

@@ -1,12 +1,12 @@
 # shellcheck shell=sh
 # The names in a data directory, and functions for scripts that replace `version-2`. See data-directory.ts.
 #
-# - `find_server_owner DATA_DIR LOG_DIR` prints the `uid:gid` that a server's files need. The server is stopped by then, so
-#   this is the owner of the last snapshot or log that its process wrote, or else of its directories. A data directory
-#   alone does not tell: it may be root's and writable for a group. Root's files are skipped, because root can use any file.
+# - `find_server_owner DATA_DIR LOG_DIR` prints the `uid:gid` that a stopped server's files need: the owner of its
+#   newest snapshot or log, or else of its directories. The directory's owner alone is unreliable, because it may belong
+#   to root and be group-writable. Root's files are skipped, because root can use any file.
 # - `create_version_dir OWNER` creates `version-2` in the working directory.
 
-# The same as in protocol/files/file-name.ts, which explains them.
+# These names are also defined, and explained, in protocol/files/file-name.ts.
 NO_LOG_PATTERN='log.7ffffffffffffff[ef]'
 # shellcheck disable=SC2034 # used by the scripts that include this file
 NO_LOG=log.7fffffffffffffff NO_LOG_DIR=log.7ffffffffffffffe BACKUP_NAME_REGEX='version-2[.]aside-[[:alnum:]-]+([.][0-9]+)?'

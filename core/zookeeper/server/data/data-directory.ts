@@ -24,7 +24,7 @@ export interface DataFiles {
   readonly logs: readonly NamedFile[];
 }
 
-/** @param folder a `dataDir` or `dataLogDir` */
+/** @param directory a `dataDir` or `dataLogDir` */
 export function versionDir(folder: string): string {
   return `${folder}/${VERSION_DIR}`;
 }
@@ -34,7 +34,7 @@ export function versionDirs({ dataDir, dataLogDir }: Folders): string[] {
   return [...new Set([dataDir, dataLogDir])].map(versionDir);
 }
 
-/** @param folder the `dataDir` for a snapshot, the `dataLogDir` for a transaction log */
+/** @param directory the `dataDir` for a snapshot, the `dataLogDir` for a transaction log */
 export function dataFilePath(folder: string, name: string): string {
   return `${versionDir(folder)}/${name}`;
 }
@@ -51,7 +51,10 @@ export function listFiles(host: Pick<Host, "query">, { dataDir, dataLogDir }: Fo
   return host.query(listFilesScript, { dataDir, dataLogDir });
 }
 
-/** The last log that begins at or before `zxid + 1`, and all later ones. A server would replay these. */
+/**
+ * Selects the logs that a server would replay after `zxid`: the last log that begins at or before `zxid + 1`, and all
+ * later logs.
+ */
 export function logsFrom(logs: readonly NamedFile[], zxid: bigint): string[] {
   const first = logs.findLast(({ name }) => zxidOf(name) <= zxid + 1n);
   return logs.filter((log) => log === first || zxidOf(log.name) > zxid + 1n).map(({ name }) => name);

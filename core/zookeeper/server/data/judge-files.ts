@@ -1,6 +1,6 @@
 /**
- * Reads the files on a server's disk and checks them: snapshots from the newest back until one is whole, then every log
- * from there on. Each file is read only once. A caller that wants a copy taps the stream.
+ * Validates the files on a server's disk: the snapshots from the newest backwards until one is complete, and then every
+ * later log. Each file is read only once, so a caller that wants a copy taps the stream.
  */
 import { Refusal } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
@@ -18,7 +18,10 @@ import { unpacked } from "../../protocol/files/unpack";
 import { tee } from "./tee";
 import { dataFilePath, listFiles, logsFrom, type DataFiles, type Folders } from "./data-directory";
 
-/** Gets a copy of every file that is checked. Compressed snapshots are unpacked first. `total` is its size, if that is known. */
+/**
+ * Receives the content of every file that is validated, with snapshots decompressed. `total` is the file's size in
+ * bytes, if known.
+ */
 export type Tap = (
   kind: "snapshot" | "log",
   file: { readonly name: string; readonly total?: number },
@@ -26,7 +29,7 @@ export type Tap = (
 ) => Promise<void>;
 
 export interface JudgedFiles extends Listing {
-  /** What the newest whole snapshot holds. */
+  /** Summary of the newest complete snapshot. */
   readonly tree: TreeSummary | undefined;
 }
 
@@ -45,7 +48,7 @@ export async function judgeServer(host: Host, folders: Folders, tap?: Tap): Prom
     break;
   }
   const logs: LogFacts[] = [];
-  // List again: the server may have started another log while we read a large snapshot.
+  // The logs are listed again, because the server may have started a new log while a large snapshot was being read.
   const { logs: present } = await listFiles(host, folders);
   for (const name of logsFrom(present, from)) {
     logs.push({ name, verdict: await readLog({ host, folder: folders.dataLogDir, name }, tap) });
@@ -58,8 +61,8 @@ export type Usable =
   | { readonly kind: "unusable"; readonly why: string };
 
 /**
- * Checks whether a server's files make a whole tree. The server may be running.
- * @param listed the files that were found there
+ * Checks whether a complete tree can be rebuilt from a server's files. The server may be running.
+ * @param listed the files that an earlier observation found on the server
  */
 export async function judgeFiles(
   host: Host,
@@ -78,7 +81,7 @@ export async function judgeFiles(
 
 interface ServerFile {
   readonly host: Host;
-  /** dataDir or dataLogDir. */
+  /** The `dataDir` or `dataLogDir` that holds the file. */
   readonly folder: string;
   readonly name: string;
   readonly total?: number;
@@ -101,11 +104,11 @@ async function readSnapshotFacts(
     const plain = unpacked(name, source as AsyncIterable<Buffer>);
     await tee(plain, tap ? [judge, (content) => tap("snapshot", { name, total }, content)] : [judge]);
   } catch (error) {
-    // A compressed file that is damaged breaks the stream for every reader.
+    // A damaged compressed file fails the stream for every reader.
     if (!(error instanceof BrokenFile)) throw error;
     facts = { name, whole: false, broken: error };
   }
-  if (!facts) throw new Error(`${name} was not judged`);
+  if (!facts) throw new Error(`${name} was not validated`);
   return { facts, summary: summary.result() };
 }
 
@@ -117,11 +120,11 @@ async function readLog({ host, folder, name }: ServerFile, tap: Tap | undefined)
   const path = dataFilePath(folder, name);
   const source = await host.readStream(path, { withoutPadding: true });
   await tee(source, tap ? [judge, (content) => tap("log", { name }, content)] : [judge]);
-  if (!verdict) throw new Error(`${name} was not judged`);
+  if (!verdict) throw new Error(`${name} was not validated`);
   return verdict;
 }
 
-/** @throws Refusal that says why the files are not a usable set */
+/** @throws Refusal if the files are not a usable set */
 export function requireSet(listing: Listing): FileSet {
   const chosen = chooseSet(listing, undefined);
   if (chosen.ok) return chosen.set;

@@ -2,8 +2,8 @@
 import { PassThrough } from "node:stream";
 
 /**
- * Every reader gets all of `source`, or stops early if it has seen enough. If one reader fails, the others end with its
- * error. So a file that is checked while it is written is never half checked or half written.
+ * Passes all of `source` to every reader. A reader may stop early. If a reader fails, the others end with the same
+ * error, so a file that is validated while it is written is never left half validated or half written.
  */
 export async function tee(
   source: AsyncIterable<Buffer>,
@@ -21,16 +21,16 @@ export async function tee(
     throw error;
   };
   const all = [pump(), ...readers.map((reader, index) => reader(pipes[index] as PassThrough))];
-  const settled = await Promise.allSettled(all.map((one) => one.catch(stop)));
-  // The first failure made the others fail, so we report that one.
-  const failed = settled.find((one): one is PromiseRejectedResult => one.status === "rejected");
+  const settled = await Promise.allSettled(all.map((task) => task.catch(stop)));
+  // The first failure is reported, because it caused the others.
+  const failed = settled.find((outcome): outcome is PromiseRejectedResult => outcome.status === "rejected");
   if (failed) throw failed.reason;
 }
 
 async function send(pipe: PassThrough, chunk: Buffer): Promise<void> {
   failIfErrored(pipe);
   if (pipe.destroyed || pipe.write(chunk)) return;
-  // Not `once`: only one of the two events comes, and the listener for the other would stay after each chunk.
+  // `events.once` would leak: only one of the two events fires, and the other listener would remain after each chunk.
   await new Promise<void>((resolve) => {
     const settled = () => {
       pipe.off("drain", settled).off("close", settled);
@@ -41,7 +41,7 @@ async function send(pipe: PassThrough, chunk: Buffer): Promise<void> {
   failIfErrored(pipe);
 }
 
-/** A reader that stops early destroys its pipe with an AbortError. That is not a failure. */
+/** Ignores the AbortError with which a reader that stops early destroys its pipe. */
 function failIfErrored(pipe: PassThrough): void {
   if (pipe.errored && pipe.errored.name !== "AbortError") throw pipe.errored;
 }

@@ -15,14 +15,17 @@ export interface LogPosition {
 
 interface Logs {
   readonly dataLogDir: string;
-  /** All that are there, oldest first. */
+  /** All logs of the server, oldest first. */
   readonly logs: readonly NamedFile[];
   readonly after: bigint;
-  /** Where these logs have `after`. Saves reading what comes before. */
+  /** The position of `after` in these logs, which avoids reading the earlier records. */
   readonly end?: LogPosition;
 }
 
-/** Of a corrupt log, the part before the break is visited. @returns false if there was one */
+/**
+ * Visits each transaction after the given zxid. A corrupt log is visited up to the damage.
+ * @returns false if a log is corrupt
+ */
 export async function walkLogs(
   host: Host,
   { dataLogDir, logs, after, end }: Logs,
@@ -40,9 +43,9 @@ export async function walkLogs(
 
 interface LogFiles {
   readonly dataLogDir: string;
-  /** Oldest first. */
+  /** The logs' file names, oldest first. */
   readonly names: readonly string[];
-  /** The offset of a record at which to begin in one of the logs. @default each is read from its beginning */
+  /** The record at which to start reading one of the logs. @default every log is read from its beginning */
   readonly start: LogPosition | undefined;
 }
 

@@ -1,10 +1,10 @@
-/** Writes one stream to all servers at the same time, and reads it only once. The file gets the owner of `version-2`. */
+/** Writes one stream to a data file on several servers concurrently. The file gets the same owner as `version-2`. */
 import type { Host } from "../../../host/contract";
 import { tee } from "./tee";
 import { dataFilePath, versionDir } from "./data-directory";
 
 /**
- * @param file `folder` is dataDir or dataLogDir; the file goes into its version-2
+ * @param file `folder` is the dataDir or dataLogDir in whose `version-2` the file is created
  * @returns the SHA-256 of what every host read back
  * @throws Error if they read back different contents
  */

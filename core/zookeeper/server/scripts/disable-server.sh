@@ -1,6 +1,6 @@
 #!/bin/sh
 # Renames a member's myid, and puts a file and a directory that are not logs among the transaction logs.
-# Never fails, because any one part is enough: myid may be mounted, or the disk of the logs may be full.
+# Never fails, because any single measure is enough: myid may be a mount point, or the log disk may be full.
 . ../../../host/safe-paths.sh
 . ./disabled-state.sh
 : "${data_dir?}" "${data_log_dir?}" "${alone?}"

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# What the scripts that disable and enable a server share. disable.ts explains the mechanism.
+# Definitions shared by the scripts that disable and enable a server. disable.ts explains the mechanism.
 . ../data/data-directory.sh
 : "${data_dir?}" "${data_log_dir?}"
 # The timestamp is for `touch -t`. File systems with 32-bit timestamps end in January 2038.

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Undoes disable-server.sh. With `closed_mark`, the file that is not a log becomes a link to that mark instead.
-# If somebody, such as configuration management, has written a new myid meanwhile, the new myid is kept.
+# Undoes disable-server.sh. With `closed_mark`, the invalid log is replaced by a link to that mark instead of being
+# removed. A myid that was written in the meantime, for example by configuration management, is kept.
 . ../../../host/safe-paths.sh
 . ./disabled-state.sh
 : "${data_dir?}" "${closed_mark?}"

@@ -33,7 +33,8 @@ start_server() (
   if [ -n "$systemd_unit" ]; then
     # A killed shell may have left a drop-in behind.
     remove_drop_in
-    # A drop-in would replace the unit's own value. Without one, the caller finds the flag missing and refuses.
+    # A drop-in would override the unit's own _JAVA_OPTIONS, so none is added. The caller then finds the flag missing
+    # and refuses.
     if [ -n "$suspends_expiry" ] && ! unit_has_java_options; then
       trap remove_drop_in EXIT
       add_drop_in

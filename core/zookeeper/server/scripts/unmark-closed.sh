@@ -1,5 +1,5 @@
 #!/bin/sh
-# Removes the mark of a closed client port, and before that the link to it, if `link` is given.
+# Removes the mark of a closed client port. If `link` is given, that link to the mark is removed first.
 . ../../../host/safe-paths.sh
 : "${mark?}" "${link?}"
 set -e

@@ -1,9 +1,9 @@
 /**
- * Copies the last transactions after the ensemble that was followed has stopped. It replaces the tail of a move by
- * snapshot, and returns the same.
+ * Replays the last transactions once `from` has stopped. This step is the live counterpart of the snapshot strategy's
+ * tail step, and returns the same result.
  *
- * Consumers are restarted after it. Their old sessions are ended, so that no consumer waits for its own ephemerals.
- * Other clients keep theirs (`kept-sessions.ts`), with their own timeouts (`timeouts.ts`).
+ * Consumers are restarted afterwards, so their old sessions are closed, or each consumer would wait for its own
+ * ephemerals. Other clients keep their sessions (`kept-sessions.ts`) with their original timeouts (`timeouts.ts`).
  */
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
@@ -37,7 +37,7 @@ export const cutover = defineMoveStep({
   params: relayParams.extend({ fencedBy: fencedByParam, ...fencedLogsParams.shape }),
   result: tailResult,
   describe: ({ params }) => ({
-    action: `bring the last transactions of ${params.donor}; end the consumers' old sessions`,
+    action: `replay the last transactions of ${params.donor}; end the consumers' old sessions`,
     verifies: "each transaction since the snapshot came out the same",
   }),
   observe: runsOnce("nothing is missing", "no cutover yet"),
@@ -56,7 +56,7 @@ export const cutover = defineMoveStep({
     say(`${relay.progress().verified} transactions came out the same; ${ended.sessions} sessions ended`);
     for (const id of ended.brokers)
       say(
-        `session ${showZxid(id)} is ended: its Kafka broker registered while following, and registers again`,
+        `session ${showZxid(id)} is ended: its Kafka broker registered during the move, and registers again`,
       );
     await retireRelay(runtime, relay);
     return { lastZxid: lastZxid.toString(), zxid: ended.zxid.toString(), end };

@@ -1,6 +1,6 @@
 /**
- * Lets one ensemble follow the other live. The step is done when almost nothing is missing there. The relay
- * continues during the next steps, until the cutover.
+ * Replicates `from` to `to`. The step is done when the lag is small, and the relay keeps running in the background
+ * until the cutover.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { z } from "zod";
@@ -24,8 +24,8 @@ export function followStep(move: MoveArgs, facts: MoveFacts): Step {
 }
 
 /**
- * Runs right before the followed ensemble stops. The writers may have taken long to pause, and the relay may have failed
- * meanwhile. Then it is started again, or refused, while that one still serves.
+ * Checks the relay right before `from` is stopped. The relay may have failed while the writers were pausing, and is
+ * then restarted, or the move refused, while `from` still serves.
  */
 export function stillFollowsStep(move: MoveArgs, facts: MoveFacts): Step {
   return followOrigin.step(move, {
@@ -39,16 +39,16 @@ function paramsOf({ from, to }: MoveArgs, { donor }: MoveFacts) {
   return { donor, knowsContainers: knowsContainers(to), fromObservers: observersIn(from) };
 }
 
-/** In transactions. So few do not delay the cutover noticeably. */
+/** A lag this small does not delay the cutover noticeably. */
 const NEXT_TO_NOTHING = 100;
 /**
- * In transactions: the work of a second or two. The writers continue, so the relay may fall behind again. It
- * catches up at the cutover.
+ * The largest lag at which the step still counts as done, about a second or two of work. Clients keep writing, so the
+ * relay may fall behind again after catching up; the cutover replays the rest.
  */
 const SOON_BROUGHT = 1_000;
 const LOOK_EVERY_MS = 100;
 const SAY_EVERY_MS = 1_000;
-/** How long the relay may go on without catching up any further. */
+/** How long the relay may run without reducing its lag. */
 const PATIENCE_MS = 120_000;
 
 export const followOrigin = defineMoveStep({
@@ -58,13 +58,13 @@ export const followOrigin = defineMoveStep({
   params: relayParams.extend({ fromObservers: namesParam, again: z.boolean().optional() }),
   describe: ({ params }) =>
     params.again
-      ? { action: "make sure that it still follows" }
-      : { action: `follow ${params.donor} live until nothing is missing`, undo: "stop following" },
+      ? { action: "check that replication is live" }
+      : { action: `replicate from ${params.donor} until caught up`, undo: "stop replicating" },
   async observe({ runtime, from, to, params, resultIfAny }) {
-    // Clients may have written there since the cutover. Following is no longer possible, and no longer needed.
+    // After the cutover, clients may have written to `to`, so replication is neither possible nor needed.
     if (resultIfAny(tail)) return { done: true, found: "past the cutover" };
     const relay = runningRelay(runtime);
-    if (!relay) return { done: false, found: "not followed" };
+    if (!relay) return { done: false, found: "not replicating" };
     const { behind } = relay.progress();
     const done = behind <= SOON_BROUGHT && !relay.isSuspending;
     if (done && params.again) {
@@ -86,7 +86,7 @@ export const followOrigin = defineMoveStep({
       const now = performance.now();
       const progress = relay.progress();
       if (relay.isReady && !relay.isSuspending && progress.behind <= NEXT_TO_NOTHING) return;
-      // The run continues after the fence, so the rest is in the log.
+      // A run that is resumed after the fence cannot catch up here. The cutover reads the rest from the donor's log.
       if (!relay.isReady && (await isQuorumDown(from))) return;
       if (progress.behind < nearest.behind || relay.isSuspending)
         nearest = { behind: progress.behind, at: now };
@@ -99,11 +99,13 @@ export const followOrigin = defineMoveStep({
   undo: ({ runtime }) => endRelay(runtime),
 });
 
-type Seen = Pick<RelayProgress, "behind" | "verified"> & { /** In milliseconds. */ readonly at: number };
+type Seen = Pick<RelayProgress, "behind" | "verified"> & {
+  /** The time of the sample, in milliseconds. */ readonly at: number;
+};
 
 /**
- * `18592 transactions behind, 8000 a second, about 3 s left`. The writers continue, so the relay catches up more slowly
- * than it relays.
+ * Returns a line such as `18592 transactions behind, 8000 a second, about 3 s left`. The estimate uses the rate at
+ * which the lag shrinks, which is lower than the relay's throughput because clients keep writing.
  */
 export function formatProgress(before: Seen, now: Seen): string {
   const seconds = (now.at - before.at) / 1000;
@@ -120,7 +122,7 @@ function tooSlow({ behind }: RelayProgress): Refusal {
       where: "relay",
       found: `${behind} transactions behind, and not fewer for ${PATIENCE_MS / 1000} s: clients write faster than it can be relayed`,
       expected: "an ensemble that catches up",
-      fix: "Run the same command again when less is written, or use strategy snapshot.",
+      fix: "Run the same command again when the write load is lower, or use strategy snapshot.",
     },
   ]);
 }

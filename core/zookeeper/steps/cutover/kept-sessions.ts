@@ -1,17 +1,17 @@
 /**
  * Decides which sessions survive the cutover.
  *
- * A consumer that is restarted for the cutover opens a new session, and would wait for the ephemerals of its old one. So
- * the old one is ended. A session counts as a consumer's only if `cons` lists it at a socket of the consumer's own process.
- * If that cannot be seen, the session is kept: a consumer then waits for one session timeout, whereas another client would
- * lose its locks.
+ * A consumer that is restarted for the cutover opens a new session and would wait for the ephemerals of its old
+ * session, so the old session is closed. A session counts as a consumer's only if `cons` lists it at a socket of the
+ * consumer's own process. When in doubt the session is kept: a consumer then waits for one session timeout, whereas
+ * another client would lose its locks.
  *
  * - With `forwardClientPort`, every client can reach the new servers, so all other sessions are kept.
- * - Without it, only sessions with a connected client are kept, except those of declared writers. The client may know
- *   both ensembles.
+ * - Otherwise, only sessions with a connected client are kept, since that client may know both ensembles. The sessions
+ *   of declared writers are not kept.
  *
- * The servers are asked three times, and all answers count. A run that is interrupted after the fence repeats the last two
- * queries against stopped servers, and then has only the first answer.
+ * The servers are queried three times, and the answers are combined. A run that is interrupted after the fence repeats
+ * the last two queries against stopped servers, and then has only the first answer.
  */
 import { z } from "zod";
 import { ifReachable } from "../../../engine/errors";
@@ -43,18 +43,18 @@ const askedParam = z.enum(["before it follows", "before the pause", "before it s
 type Asked = z.output<typeof askedParam>;
 
 const ACTIONS: Readonly<Record<Asked, string>> = {
-  "before it follows": "find the sessions of clients that are not consumers: they are kept",
-  "before the pause": "find the sessions that began while following",
-  "before it stops": "find those that began since",
+  "before it follows": "list the sessions to keep: all clients that are not consumers",
+  "before the pause": "list the sessions opened during replication",
+  "before it stops": "list newly opened sessions",
 };
 
 const consumerSessionSchema = z.object({
-  /** In decimal, as all session ids here. */
+  /** The session id in decimal, like all session ids in this file. */
   session: zxidParam,
   consumer: nameParam,
   host: nameParam,
   pid: z.int().positive(),
-  /** The process's name and user. They are only compared. */
+  /** The process's name and user, used only for comparison. */
   program: z.string(),
 });
 
@@ -66,13 +66,13 @@ const answerSchema = z.object({
   sessions: z.array(zxidParam),
   /** If present, all sessions except these are kept. */
   allBut: z.array(zxidParam).optional(),
-  /** The source address of each connected session. Absent if the servers were not asked. */
+  /** The source address of each connected session. Absent if the servers were not queried. */
   connected: z.record(zxidParam, z.string()).optional(),
   /** Names of the servers that did not answer `cons`. */
   silent: z.array(nameParam).optional(),
   /** The sessions that this query has attributed to consumers. */
   ofConsumers: z.array(consumerSessionSchema).optional(),
-  /** Those of them that are kept, and that must be closed when their consumer is restarted. */
+  /** The consumers' sessions that are kept, and must be closed when their consumer is restarted. */
   closedOnRestart: z.array(consumerSessionSchema).optional(),
 });
 
@@ -91,11 +91,14 @@ const idOf = (asked: Asked) => `sessions ${asked}`;
 
 const paramsSchema = z.object({
   asked: askedParam,
-  /** Where consumers and their writers were found to connect from. These are only compared, and never dialled. */
+  /**
+   * The addresses that consumers and their writers were found to connect from. They are only compared, never connected
+   * to.
+   */
   consumersAt: z.array(z.string()).readonly(),
   /** The declared addresses of the writers. */
   writersAt: z.array(z.string()).readonly().optional(),
-  /** Whether {@link keepsDeadSessions} is true of the ensemble that is joined. */
+  /** Whether {@link canKeepDeadSessions} is true of the destination. */
   lingers: z.literal(true).optional(),
 });
 
@@ -105,7 +108,7 @@ export const keepSessions = defineServerStep({
   params: paramsSchema,
   result: answerSchema,
   describe: ({ params }) => ({ action: ACTIONS[params.asked] }),
-  observe: runsOnce("found", "not looked for yet"),
+  observe: runsOnce("found", "not listed yet"),
   async apply(context): Promise<SessionsAnswer> {
     const { runtime, server, params, say: log } = context;
     const { ensemble } = server;
@@ -145,12 +148,12 @@ export const keepSessions = defineServerStep({
 
 type Results = Pick<StepContext<unknown>, "resultIfAny">;
 
-/** The answers so far, the oldest first. */
+/** Returns the results of the session queries so far, oldest first. */
 export function collectAnswers({ resultIfAny }: Results): SessionsAnswer[] {
   return askedParam.options.flatMap((asked) => resultIfAny(keepSessions, idOf(asked)) ?? []);
 }
 
-/** Tells whether a session is kept, by all answers so far. */
+/** Returns a predicate that tells whether a session is kept, according to all queries so far. */
 export function keptIn(results: Results): (session: bigint) => boolean {
   const answers = collectAnswers(results);
   const keepsOthers = answers.some(({ allBut }) => allBut);
@@ -173,14 +176,15 @@ export function findSessionsClosedOnRestart(
 }
 
 /**
- * Whether its leader cannot shorten the deadline that a session got while the ensemble followed. Before 3.5,
- * `SessionTrackerImpl.touchSession` ignores a touch that would. An unknown version counts as such.
+ * Whether the ensemble's leader is unable to shorten the extended deadline that a session got during replication.
+ * Before 3.5, `SessionTrackerImpl.touchSession` ignores a touch that would shorten it. An unknown version counts as
+ * older than 3.5.
  */
 export function keepsDeadSessions(ensemble: Pick<EnsembleTraits, "version">): boolean {
   return !knowsContainers(ensemble);
 }
 
-/** For a preview. @param move `the rollback` */
+/** Returns the preview's warning about {@link canKeepDeadSessions}. @param move a noun phrase such as `the rollback` */
 export function warnOfDeadSessions(move: string): string {
   return (
     `ZooKeeper 3.4 cannot shorten a session's deadline: a client that dies or is restarted soon after ${move} may keep ` +
@@ -188,7 +192,7 @@ export function warnOfDeadSessions(move: string): string {
   );
 }
 
-/** For a preview: servers whose clients would lose their sessions. */
+/** Returns a preview line for each server whose clients would lose their sessions. */
 export async function formatEndingSessions(ensemble: Ensemble): Promise<string[]> {
   const { silent } = await listSessions(ensemble);
   return silent.map(
@@ -201,7 +205,7 @@ interface SessionConnection extends ServerConnection {
 }
 
 /**
- * Asks every server for `cons`, which 3.5 and later deny by default.
+ * Sends `cons` to every server. ZooKeeper 3.5 and later deny the command by default.
  * @returns the connections that have a session, and the names of the servers that did not answer
  */
 export async function listSessions({
@@ -231,7 +235,8 @@ async function attributeSessions(
   clients: readonly SessionConnection[],
   earlier: readonly SessionsAnswer[],
 ): Promise<ConsumerSession[]> {
-  // Listing processes takes a round trip and a walk through /proc, which the pause can nearly always do without.
+  // Listing processes takes a round trip and a walk through /proc, so the write pause skips it unless a consumer may
+  // have a new session.
   const isPaused = params.asked === "before it stops";
   const mayBeNewOfConsumer = ({ session, peer: { address } }: SessionConnection) =>
     !earlier.some(({ connected }) => connected?.[session] !== undefined) &&
@@ -255,15 +260,15 @@ async function attributeSessions(
       program: `${name} ${user}`,
     })),
   );
-  // In the pause, or in a run that is resumed, a consumer may be stopped. Another program would then be the only client
-  // on its host, and be taken for it.
+  // During the pause or in a resumed run, a consumer may be stopped. Another program would then be the only client on
+  // its host, and would be mistaken for the consumer.
   const known = earlier.flatMap(({ ofConsumers = [] }) => ofConsumers);
   const isKnownProgram = ({ consumer, program }: ConsumerSession) =>
     known.some((before) => before.consumer === consumer && before.program === program);
   return params.asked === "before it follows" ? owned : owned.filter(isKnownProgram);
 }
 
-/** A consumer that is forwarded dials the ports of the other ensemble. */
+/** A forwarded consumer connects to the ports of the other ensemble. */
 function listDialledPorts(runtime: RuntimeContext, ensemble: Ensemble): number[] {
   const ensembles = ensemble.mayForward
     ? [runtime.ensemble("source"), runtime.ensemble("target")]

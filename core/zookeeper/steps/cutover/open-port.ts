@@ -9,7 +9,8 @@ import { observationOf, isPortClosed, letIn, ruleOf } from "../../server/port-ru
 import { formatPorts } from "../../config/client-ports";
 
 /**
- * From then on, clients that know both ensembles write there. So the source's own files no longer have everything.
+ * Opens the client port of a destination server. From then on, clients that know both ensembles may write to it, and
+ * the files of `from` become outdated.
  */
 export function openPortStep({ consumersAt }: MoveArgs, server: Server): Step {
   return openPort.step(
@@ -18,7 +19,9 @@ export function openPortStep({ consumersAt }: MoveArgs, server: Server): Step {
   );
 }
 
-/** Clients may connect again. Since no server runs there, they are refused at once and try the next address. */
+/**
+ * Lifts the hold on a stopped server's port, so that its clients are refused immediately and try their next address.
+ */
 export function releaseClientsStep(server: Server): Step {
   return openPort.step({ server }, { id: `release ${server.name}`, params: { silent: true } });
 }
@@ -26,12 +29,15 @@ export function releaseClientsStep(server: Server): Step {
 export const openPort = defineServerStep({
   kind: "zk.openPort",
   role: "resume",
-  /** Without `silent`, the server has followed. From now on it also starts after a reboot. */
+  /**
+   * `silent` lifts the hold on a stopped server. Otherwise the step opens a replicating server and re-enables its start
+   * after a reboot.
+   */
   params: z.object({ silent: z.literal(true).optional() }),
   describe: ({ server, params }) => ({
     action: params.silent
       ? "let waiting clients reconnect"
-      : `let clients in on port ${formatPorts(server.ensemble)}`,
+      : `open client port ${formatPorts(server.ensemble)}`,
   }),
   async observe(context) {
     const { server, params } = context;

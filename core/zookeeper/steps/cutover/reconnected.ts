@@ -1,8 +1,8 @@
 /**
- * Checks that the clients whose sessions were kept at a cutover have come back to them.
+ * Checks that the clients whose sessions were kept at the cutover have reconnected.
  *
- * A client has reconnected if `cons` lists its session, or if the transaction log has a request of it after the cutover.
- * The log covers the client that has finished its work and closed its session in the meantime.
+ * A client has reconnected if `cons` lists its session, or if the transaction log has a request from that session after
+ * the cutover. The log covers clients that have finished their work and closed their sessions in the meantime.
  */
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
@@ -28,9 +28,9 @@ const MAX_NAMED_CLIENTS = 20;
 const clientsSchema = z
   .array(
     z.object({
-      /** In decimal. */
+      /** The session id, in decimal. */
       session: zxidParam,
-      /** Where it was connected from before the cutover. Absent if its server denied `cons`. */
+      /** The client's address before the cutover. Absent if its server denied `cons`. */
       address: z
         .string()
         .regex(/^[\w.:%-]+$/)
@@ -53,7 +53,7 @@ type ReconnectResult = z.output<typeof resultSchema>;
 
 /**
  * @param move a finished move to `ensemble`
- * @returns undefined if that move has promised no client its session
+ * @returns undefined if the move kept no client's session
  */
 export function checkReconnectedStep(move: Run, ensemble: Ensemble): Step | undefined {
   const clients = listPromisedClients(move);
@@ -63,7 +63,9 @@ export function checkReconnectedStep(move: Run, ensemble: Ensemble): Step | unde
     : checkReconnected.step({ ensemble }, { params: { clients, cutoverZxid } });
 }
 
-/** It never fails because of a client: the move is complete, and only the client's owner can bring it back. */
+/**
+ * A missing client never fails this step, because the move is complete and only the client's owner can bring it back.
+ */
 export const checkReconnected = defineEnsembleStep({
   kind: "zk.checkReconnected",
   id: "check reconnected clients",
@@ -102,7 +104,10 @@ export const checkReconnected = defineEnsembleStep({
   },
 });
 
-/** The last lines of a run: a warning for each group of clients that has not reconnected, or that all have. */
+/**
+ * Returns the closing lines of a run: a warning for each group of clients that has not reconnected, or a confirmation
+ * that all have.
+ */
 export function describeReconnected({ reconnected, expired, missing, silent }: ReconnectResult): string[] {
   if (expired.length + missing.length === 0)
     return [`verified: ${reconnected} of ${reconnected} clients whose sessions were kept have reconnected`];
@@ -128,7 +133,10 @@ function formatClients(clients: ReconnectResult["missing"]): string {
   return `${named.join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
 }
 
-/** Consumers and their writers are left out, because they are restarted, and have checks of their own. */
+/**
+ * Lists the clients whose sessions were kept. Consumers and their writers are excluded, because they are restarted and
+ * have their own checks.
+ */
 function listPromisedClients(move: Run): ReconnectResult["missing"] {
   if (!handOverSessions.isIn(move.plan)) return [];
   const results: Parameters<typeof keptIn>[0] = { resultIfAny: (kind, id) => kind.resultIn(move, id) };
@@ -139,7 +147,7 @@ function listPromisedClients(move: Run): ReconnectResult["missing"] {
   );
   const writers = keepSessions.paramsIn(move.plan)?.writersAt ?? [];
 
-  // A kept session may have had no client. Only an answer of all servers shows that.
+  // A kept session may have had no connected client, which only a query that all servers answered can show.
   const complete = answers.findLast(({ silent }) => silent?.length === 0)?.connected;
   const survivors = handOverSessions.resultIn(move)?.sessions;
   const survived = survivors && new Set(survivors);
@@ -150,9 +158,12 @@ function listPromisedClients(move: Run): ReconnectResult["missing"] {
     .filter(({ address }) => address === undefined || !writers.includes(address));
 }
 
-/** What the leader's log says about sessions since the cutover. Ids are in decimal. */
+/** Tracks the activity of sessions in the leader's log since the cutover. Session ids are in decimal. */
 class SessionLog {
-  /** Sessions in which a client has sent a request. Clients count their requests from 1, and a leader's own have 0. */
+  /**
+   * The sessions in which a client has sent a request. A client's cxid starts at 1, whereas the leader's own requests
+   * have cxid 0.
+   */
   readonly active = new Set<string>();
   readonly expired = new Set<string>();
   private reader: LogReader | undefined;
@@ -162,7 +173,10 @@ class SessionLog {
     private readonly cutoverZxid: bigint,
   ) {}
 
-  /** A log that cannot be read clears nobody: those clients are then reported as missing. */
+  /**
+   * Reads the leader's new transactions. Read errors are ignored, and the affected clients are then reported as
+   * missing.
+   */
   async catchUp(signal: AbortSignal): Promise<void> {
     const statuses = await this.ensemble.status({ quick: true });
     const [leader] = statuses.flatMap(({ server, answer }) =>

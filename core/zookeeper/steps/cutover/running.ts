@@ -1,7 +1,7 @@
 /**
- * The relay of this process. It runs in parallel with the steps of a plan, from the step that begins to follow to the
- * cutover. It ends with them, or when the connections to their hosts end. A later process starts
- * another relay, which continues.
+ * Holds the relay of this process, which runs in the background from the replicate step to the cutover. The relay ends
+ * with the cutover, with an undo, or when the connections to the hosts close. A later process starts a new relay that
+ * resumes the replication.
  */
 import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
@@ -16,26 +16,29 @@ import type { Peer } from "../../relay/peers";
 import { Relay } from "../../relay/relay";
 import { restartFor } from "../../server/expiry";
 
-/** What all steps of the relay need. */
+/** The params that all steps of the relay share. */
 export const relayParams = z.object({
-  /** The server that leads the ensemble that is followed. It is stopped last. */
+  /** The leader of `from`, which is stopped last. */
   donor: nameParam,
-  /** Whether the servers that follow run 3.5 or later. */
+  /** Whether the destination runs 3.5 or later. */
   knowsContainers: z.boolean(),
 });
 
 const relays = new WeakMap<AbortSignal, Relay>();
-/** Relays that are past their cutover, and only keep sessions alive. No later step may mistake one for a running relay. */
+/**
+ * Relays that are past their cutover and only keep sessions alive. They are held separately so that no later step
+ * mistakes one for a running relay.
+ */
 const holders = new WeakMap<AbortSignal, Relay>();
 
-/** The relay that already runs, if it has not failed. */
+/** Returns the running relay, or undefined if none was started or it has failed. */
 export function runningRelay({ ending }: Pick<RuntimeContext, "ending">): Relay | undefined {
   return relays.get(ending);
 }
 
 /**
- * The relay that runs, or else a new one.
- * @throws Refusal if the ensemble that follows cannot be joined, or if the two are no longer the same
+ * Returns the running relay, or starts a new relay.
+ * @throws Refusal if the relay cannot join the destination, or if the two ensembles have diverged
  */
 export async function ensureRelay(context: ContextOf<typeof relayParams, FromTo>): Promise<Relay> {
   const { runtime, params, result, from, to, say } = context;
@@ -64,14 +67,16 @@ export async function endRelay(runtime: RuntimeContext): Promise<void> {
   }
 }
 
-/** Ends the relay after the cutover. If sessions were kept, it keeps them alive until {@link releaseSessions}. */
+/**
+ * Ends replication after the cutover. If sessions were kept, the relay keeps them alive until {@link releaseSessions}.
+ */
 export async function retireRelay(runtime: RuntimeContext, relay: Relay): Promise<void> {
   relays.delete(runtime.ending);
   holders.set(runtime.ending, relay);
   if (relay.openSessions.length === 0) await relay.stop();
 }
 
-/** @returns the sessions that survived the cutover, or undefined if this process has not run it */
+/** @returns the sessions that survived the cutover, or undefined if another process ran the cutover */
 export async function releaseSessions({ ending }: RuntimeContext): Promise<bigint[] | undefined> {
   const relay = holders.get(ending);
   holders.delete(ending);
@@ -79,17 +84,14 @@ export async function releaseSessions({ ending }: RuntimeContext): Promise<bigin
   return relay?.openSessions;
 }
 
-/**
- * Each server's own configuration says where to join it when it leads. For a stopped server, we read another server's
- * configuration.
- */
+/** Finds the quorum address of each server in its own configuration, or, for a stopped server, in another server's. */
 async function peersOf(ensemble: Ensemble): Promise<Peer[]> {
   const { servers } = await observeEnsemble(ensemble);
   const config = servers.find(({ seen }) => seen?.config.state === "known")?.seen?.config;
   return Promise.all(
     servers.map(async ({ server: { name }, seen }) => {
       const server = ensemble.server(name);
-      // If the ensemble is down, the relay says that it has no leader.
+      // If the ensemble is down, a placeholder is returned, and the relay then reports that there is no leader.
       if (!config && seen?.config.state !== "unknown")
         return { server, quorum: { address: server.address, port: 0 } };
       const id = await readMyid(server.host, server.folders.data);

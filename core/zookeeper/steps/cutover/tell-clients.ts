@@ -1,6 +1,6 @@
 /**
- * Ends the connections of the clients that wait. This comes after `releaseClientsStep` on every host. Otherwise a
- * client could try a host that still gives no answer, and its kernel tries again only after a second.
+ * Resets the connections of the waiting clients. This runs after `releaseClientsStep` on every host, because a client
+ * could otherwise try a host that still drops packets, and its kernel would retry only after a second.
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
@@ -16,10 +16,10 @@ export const tellClients = defineServerStep({
   kind: "zk.resetConnections",
   role: "resume",
   params: z.object({}),
-  describe: () => ({ action: "tell waiting clients that it is stopped" }),
-  observe: runsOnce("told", "not told yet"),
+  describe: () => ({ action: "reset the waiting clients' connections" }),
+  observe: runsOnce("reset", "not reset yet"),
   async apply({ server }) {
-    // The server was killed. Its connections may still be there while the kernel frees its memory.
+    // The server was killed, but its connections may linger while the kernel frees its memory.
     await endConnections(server, "connected");
   },
 });

@@ -1,7 +1,7 @@
 /**
- * The two steps around the cutover that give kept sessions their own timeouts back (`timeouts.ts`).
+ * The two steps around the cutover that restore the original timeouts of the kept sessions (`timeouts.ts`).
  *
- * Both only hasten or complete what the cutover does by itself, so they have nothing to do without a running relay.
+ * Both only speed up or complete work that the cutover does anyway, so they do nothing without a running relay.
  */
 import { z } from "zod";
 import { defineProblem, Refusal } from "../../../engine/errors";
@@ -18,15 +18,15 @@ export function restoreTimeoutsStep(move: FromTo): Step {
 }
 
 /**
- * Runs before the pause, because a session's deadline is short for a moment after its timeout was restored. If the run
- * were killed at that moment of the cutover, the session would expire before its client is let in.
+ * Runs before the write pause, because a session's deadline is briefly short after its timeout is restored. If the run
+ * were killed at that moment during the cutover, the session would expire before its client could reconnect.
  */
 export const restoreTimeouts = defineMoveStep({
   kind: "zk.restoreTimeouts",
   id: "restore session timeouts",
   role: "prepare",
   params: z.object({}),
-  describe: () => ({ action: "give the sessions that are kept their own timeouts back" }),
+  describe: () => ({ action: "restore the original timeouts of the kept sessions" }),
   observe: runsOnce("restored", "not restored yet"),
   async apply(context) {
     const relay = runningRelay(context.runtime);
@@ -46,7 +46,10 @@ export function handOverSessionsStep(move: FromTo): Step {
   return handOverSessions.step(move, { params: {} });
 }
 
-/** Runs once clients are let in. Until then, the relay has kept their sessions alive. */
+/**
+ * Stops the relay from keeping the sessions alive. Runs once the client port is open and the clients can ping for
+ * themselves.
+ */
 export const handOverSessions = defineMoveStep({
   kind: "zk.detachSessions",
   id: "detach sessions",
@@ -54,7 +57,7 @@ export const handOverSessions = defineMoveStep({
   params: z.object({}),
   /** The sessions that survived the cutover, in decimal. Absent if another process has run the cutover. */
   result: z.object({ sessions: z.array(zxidParam).optional() }),
-  describe: () => ({ action: "leave it to the clients to keep their sessions alive" }),
-  observe: runsOnce("handed over", "not handed over yet"),
+  describe: () => ({ action: "stop keeping the clients' sessions alive" }),
+  observe: runsOnce("detached", "not detached yet"),
   apply: async ({ runtime }) => ({ sessions: (await releaseSessions(runtime))?.map(String) }),
 });

@@ -1,4 +1,4 @@
-/** Makes the {@link Arguments} of operations. Those of a migration come from `state/args.ts`. */
+/** Builds the {@link Arguments} of operations other than a migration, whose arguments come from `state/args.ts`. */
 import type { ActiveSide } from "../../../engine/operation";
 import type { EnsembleArgs } from "../../config/args";
 import type { Ensemble } from "../../server/ensemble";
@@ -28,7 +28,7 @@ export function argumentsOfInstall(args: EnsembleArgs): Arguments {
   };
 }
 
-/** The same arguments, with ensembles that are reached through these hosts. */
+/** Returns the same arguments with their ensembles connected to the given hosts. */
 export function argumentsOn(args: Arguments, hosts: () => HostsByName): Arguments {
   const made: Partial<Record<ActiveSide, Ensemble>> = {};
   return { ...args, ensemble: (side) => (made[side] ??= args.ensemble(side).on(hosts())) };

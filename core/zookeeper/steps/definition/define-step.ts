@@ -1,10 +1,9 @@
 /**
- * Defines a kind of step: its params, its words for the reviewer, how it observes the host, what it does, and how it is
- * undone.
+ * Defines a kind of step: its params, its description in the plan, and how it is observed, applied and undone.
  *
- * One process plans the steps, and another one may carry them out. In between, they are JSON in a journal, which root on
- * any host can write. So params only name things. What they name is found in the current arguments each time, and params
- * and results are checked against their schemas when they are read.
+ * One process plans the steps, and another may run them. In between they are stored as JSON in a journal, which root on
+ * any host can write. Params therefore hold only names, which are resolved against the current arguments on every use,
+ * and params and results are validated against their schemas when they are read.
  */
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
@@ -25,7 +24,7 @@ import type { Host } from "../../../host/contract";
 import type { Arguments, RuntimeContext } from "./runtime";
 import type { Ensemble, Server, FromTo } from "../../server/ensemble";
 
-/** An object that JSON can hold. For example, a zxid must be a string and not a bigint. */
+/** An object that can be stored as JSON. For example, a zxid must be a string rather than a bigint. */
 type Storable<T> = { readonly [Key in keyof T]: StorableValue<T[Key]> };
 type StorableValue<T> = T extends Json | undefined
   ? T
@@ -33,47 +32,47 @@ type StorableValue<T> = T extends Json | undefined
     ? never
     : Storable<T>;
 
-/** What a step works with. Its kind adds what it is about, such as `server`. */
+/** The context that a step runs in. The step's scope adds its subject, such as `server`. */
 export interface StepContext<Params> extends Omit<HandlerContext<RuntimeContext>, "result"> {
   readonly params: Params;
-  /** The machine that is changed. */
+  /** The host that the step acts on. */
   readonly host: Host;
   /**
-   * What an earlier step of this run returned.
-   * @param id needed if a plan has several steps of that kind
-   * @throws Error if that step has not been done: the order of the plan is wrong
+   * Returns the result of an earlier step of this run.
+   * @param id required if a plan has several steps of that kind
+   * @throws Error if that step is not done, which means that the plan is in the wrong order
    */
   result<Result>(of: Returning<Result>, id?: string): Result;
-  /** The same, or undefined if there is no result. */
+  /** Like `result`, but returns undefined if there is no result. */
   resultIfAny<Result>(of: Returning<Result>, id?: string): Result | undefined;
 }
 
-/** The part of a kind of step that is needed to read its result. */
+/** The part of a step definition that is needed to read the step's result. */
 interface Returning<Result> {
   readonly kind: string;
   readonly id?: string;
-  /** What its step returned in that run. @param id needed if the kind has none */
+  /** Returns the result of this kind's step in a run. @param id required if the definition has no fixed id */
   resultIn(run: Pick<Run, "results"> | undefined, id?: string): Result | undefined;
-  /** The typed result of a step of this kind, found in the journal by its id. */
+  /** Validates and returns the result in a journal entry of a step of this kind. */
   resultOf(done: { readonly result: JsonObject }): Result;
 }
 
 /** The name of a host, a consumer or the like, in a step's params. */
 export const nameParam = z.string().regex(/^[A-Za-z0-9][\w.-]*$/);
-/** The id of another step. It is only looked up. */
+/** The id of another step, used only as a lookup key. */
 export const stepIdParam = z.string().regex(/^[\w .-]+$/);
-/** In decimal, since JSON has no bigint. */
+/** A zxid or session id in decimal, since JSON has no bigint. */
 export const zxidParam = z.string().regex(/^-?\d+$/);
 export const versionParam = z.string().regex(/^\d+\.\d+\.\d+[\w.+-]*$/);
 export const sideParam = z.enum(["source", "target"]);
 
-/** A step in words. */
+/** The texts that describe a step in a plan. */
 export interface Description {
-  /** @default that of its kind */
+  /** @default the role of the step definition */
   readonly role?: Role;
-  /** For the reviewer, without the host: `stop (follower)`. */
+  /** What the step does, as the operator reads it next to the host's name: `stop (follower)`. */
   readonly action: string;
-  /** Absent if this step is not undone, even if its kind has an `undo`. */
+  /** What the undo does. Absent if this step is not undone, even if its definition has an `undo`. */
   readonly undo?: string;
   /** See {@link Step.brief}. */
   readonly brief?: string;
@@ -81,15 +80,18 @@ export interface Description {
   readonly verifies?: string;
 }
 
-/** What some kinds of steps are about, such as a server: how params name it, and how it is found again. */
+/** Defines how the subject of a step, such as a server, is stored in params and resolved again. */
 interface Scope<Names extends z.ZodRawShape, Subject> {
   readonly names: z.ZodObject<Names>;
   name(subject: Subject): z.output<z.ZodObject<Names>>;
-  /** The host of a step that names none. */
+  /** The default host of a step on this subject. */
   host?(subject: Subject): string | undefined;
-  /** Asks no host. @throws MigrationError if the arguments no longer have it */
+  /**
+   * Resolves the subject without contacting a host.
+   * @throws MigrationError if the arguments no longer contain the subject
+   */
   find(names: z.output<z.ZodObject<Names>>, args: Arguments, host: string): Subject;
-  /** Called before a step uses its host. @throws UnknownHost if that is not one of the subject's */
+  /** Called before a step uses its host. @throws UnknownHost if the host does not belong to the subject */
   checkHost?(subject: Subject, host: string): void;
 }
 
@@ -99,26 +101,26 @@ export interface PreviewCheck {
   readonly name: string;
   /**
    * - `always`: the step changes nothing that lasts or that clients notice, and needs no earlier step.
-   * - `unlessHostsChange`: the same, but its outcome depends on the installation or on earlier steps.
-   * - `never`: the step writes something, or needs what earlier steps produce.
+   * - `unlessHostsChange`: like `always`, but the outcome depends on the installation or on earlier steps.
+   * - `never`: the step writes something, or needs the results of earlier steps.
    */
   readonly runs: "always" | "unlessHostsChange" | "never";
 }
 
-/** See {@link Handler} for when each is called. */
+/** See {@link Handler} for when each method is called. */
 export interface StepDefinition<Params, Result, Subject> {
-  /** Its name in plans and journals: `zk.tail`. */
+  /** The name of the kind in plans and journals, such as `zk.tail`. */
   readonly kind: string;
-  /** The id of its step. Only for a kind that a plan has at most once. */
+  /** A fixed step id, for a kind that occurs at most once in a plan. */
   readonly id?: string;
   readonly role: Role;
-  /** Required for a check that a plan has before the write pause. */
+  /** Required for every check that runs before the write pause. */
   readonly preview?: PreviewCheck;
-  /** Names, and facts that were found when planning. Never a command, a path, a port, an address or a secret. */
+  /** Holds names and facts found during planning, and never a command, path, port, address or secret. */
   readonly params: z.ZodObject & z.ZodType<Params>;
-  /** What `apply` returns, for later steps, the report and the rollback. */
+  /** The schema of the value that `apply` returns for later steps, the report and the rollback. */
   readonly result?: z.ZodType<Result>;
-  /** Pure. The subject is made from the arguments alone, so facts must come from the params. */
+  /** Must be pure. The subject is built from the arguments alone, so observed facts must come from the params. */
   describe(step: Subject & { readonly params: Params; readonly hostName: string }): Description;
   observe(context: StepContext<Params> & Subject): Promise<Observation<NoInfer<Result>>>;
   apply(context: StepContext<Params> & Subject): Promise<NoInfer<Result> | void>;
@@ -127,37 +129,40 @@ export interface StepDefinition<Params, Result, Subject> {
   canResumeWithoutHost?(context: StepContext<Params> & Subject): Promise<boolean>;
 }
 
-/** What a planner decides. The rest of a step follows from its kind. */
+/** The fields of a step that a planner sets. The definition supplies the rest. */
 type Planning<Params> = Omit<Step, "id" | "kind" | "host" | "params" | keyof Texts> & {
   readonly id?: string;
   readonly host?: string;
   readonly params: Params;
 };
 
-/** A step as a journal needs to have it. */
+/** The fields of a step that are read back from the journal. */
 type Stored = Pick<Step, "id" | "host" | "params">;
 
 export interface DefinedHandler extends Handler<RuntimeContext> {
   readonly preview?: PreviewCheck;
-  /** @throws MigrationError if the params do not fit the kind, or name what the arguments do not have */
+  /** @throws MigrationError if the params do not match the schema, or name something that is not in the arguments */
   describe(step: Stored, args: Arguments): Texts;
-  /** Whether a step of this kind could have returned that. */
+  /** Whether a step of this kind could have returned `result`. */
   isResult(result: JsonObject): boolean;
 }
 
 export interface DefinedStep<Params, Result, Subject> extends Returning<Result> {
   readonly handler: DefinedHandler;
-  /** A step of this kind, for a plan. */
+  /** Creates a step of this kind for a plan. */
   step(subject: Subject, planning: Planning<Params>): Step;
   isIn(plan: Pick<Plan, "stages">): boolean;
-  /** The params of its first step in that plan. Undefined if there is none, or if they do not fit the kind. */
+  /**
+   * Returns the params of the plan's first step of this kind, or undefined if there is no such step or its params are
+   * invalid.
+   */
   paramsIn(plan: Pick<Plan, "stages">): Params | undefined;
 }
 
-/** The context of a kind's steps, for its helpers: `ContextOf<typeof params, { server: Server }>`. */
+/** The context type for a step's helper functions: `StepContextFor<typeof params, { server: Server }>`. */
 export type ContextOf<Params extends z.ZodType, Subject> = StepContext<z.output<Params>> & Subject;
 
-/** Makes the function that defines kinds of steps about one sort of thing, such as {@link defineServerStep}. */
+/** Creates a function, such as {@link defineServerStep}, that defines steps for one type of subject. */
 export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>(
   scope: Scope<Names, Subject>,
 ) {
@@ -179,7 +184,7 @@ export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>
         ...defined({ undo: undoes, brief, verifies: verifies }),
       };
     };
-    // Assigned and not spread, so that `host` stays a getter.
+    // `Object.assign` is used instead of a spread, so that `host` stays a getter.
     const contextOf = (context: HandlerContext<RuntimeContext>) => {
       const found = read(context.step, context.runtime);
       const checkHost = () => scope.checkHost?.(found, context.step.host);
@@ -208,7 +213,7 @@ export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>
           id: idOf({ kind, id: flags.id ?? id }),
           kind,
           host,
-          // What could not be read again fails here, before anything is changed.
+          // Invalid params fail here, during planning, rather than when the journal is read back.
           params: defined(all.parse({ ...scope.name(subject), ...params })) as JsonObject,
           ...textsOf({ ...subject, params }, host),
         };
@@ -225,7 +230,7 @@ export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>
   };
 }
 
-/** For a step on one server. Its params get `side`, and its host says which server. */
+/** Defines a step on one server. `side` is added to the params, and the step's host identifies the server. */
 export const defineServerStep = stepDefiner({
   names: z.object({ side: sideParam }),
   name: ({ server }: { readonly server: Server }) => ({ side: server.ensemble.side }),
@@ -233,7 +238,9 @@ export const defineServerStep = stepDefiner({
   find: ({ side }, args, host) => ({ server: args.ensemble(side).server(host) }),
 });
 
-/** For a step about one ensemble. Its params get `side`. It is shown under the first server, unless it names a host. */
+/**
+ * Defines a step on one ensemble. `side` is added to the params, and the host defaults to the ensemble's first server.
+ */
 export const defineEnsembleStep = stepDefiner({
   names: z.object({ side: sideParam }),
   name: ({ ensemble }: { readonly ensemble: Ensemble }) => ({ side: ensemble.side }),
@@ -241,7 +248,10 @@ export const defineEnsembleStep = stepDefiner({
   find: ({ side }, args) => ({ ensemble: args.ensemble(side) }),
 });
 
-/** For a step about both ensembles. Its params get `to`. It is shown under the first server there, unless it names a host. */
+/**
+ * Defines a step on both ensembles. `to` is added to the params, and the host defaults to the destination's first
+ * server.
+ */
 export const defineMoveStep = stepDefiner({
   names: z.object({ to: sideParam }),
   name: ({ to }: FromTo) => ({ to: to.side }),
@@ -255,8 +265,8 @@ export const defineMoveStep = stepDefiner({
 function parse<Value>(schema: z.ZodType<Value>, stored: unknown, what: string): Value {
   const { data, error } = schema.safeParse(stored);
   if (!error) return data;
-  const fields = error.issues.flatMap((one) =>
-    one.code === "unrecognized_keys" ? one.keys : one.path.join("."),
+  const fields = error.issues.flatMap((issue) =>
+    issue.code === "unrecognized_keys" ? issue.keys : issue.path.join("."),
   );
   throw new MigrationError(
     "journal-entry-invalid",
@@ -265,7 +275,7 @@ function parse<Value>(schema: z.ZodType<Value>, stored: unknown, what: string): 
   );
 }
 
-/** A step that was found done may have no result. */
+/** A step that was observed as already done has an empty result. */
 function isEmpty(result: JsonObject): boolean {
   return Object.keys(result).length === 0;
 }
@@ -283,7 +293,8 @@ export function handlersOf(
 }
 
 /**
- * Observes a step that leaves nothing to see on its host. It counts as done only if this process has just applied it.
+ * Creates the `observe` of a step that leaves no trace on its host. Such a step counts as done only right after this
+ * process has applied it, so a resumed run applies it again.
  */
 export function runsOnce(done: string, notYet: string) {
   return async ({ applied }: { readonly applied: boolean }): Promise<Observation<never>> => ({
@@ -292,7 +303,10 @@ export function runsOnce(done: string, notYet: string) {
   });
 }
 
-/** Whether the step is about to be applied. One that may be applied twice needs no look then, while clients wait. */
+/**
+ * Whether the step has not been applied yet. An idempotent step can then skip its observation, which shortens the write
+ * pause.
+ */
 export function isAhead({
   applied,
   has,

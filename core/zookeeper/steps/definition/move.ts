@@ -1,4 +1,4 @@
-/** The input for planning a move of a whole ensemble's data: what is wanted, and what was found. */
+/** The inputs for planning a move of a whole ensemble: the requested arguments and the observed facts. */
 import type { Route } from "../../../engine/route";
 import type { Stage, Step } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
@@ -7,38 +7,38 @@ import type { Donor } from "../../observation/donor";
 
 export interface MoveArgs extends FromTo {
   readonly route: Route;
-  /** What the consumers do to stop writing, and to continue if nothing was moved. */
+  /** The stages that stop the consumers from writing. Undoing them lets the consumers resume. */
   readonly consumerFence: readonly Stage[];
   readonly acceptDataLoss: boolean;
   /**
-   * The addresses of the consumers and of their writers. Set only if other clients are accepted or forwarded. In a live move, the
-   * sessions of these other clients continue.
+   * The addresses of the consumers and their writers. Set only if other clients are accepted or forwarded, in which
+   * case a live move keeps the other clients' sessions.
    */
   readonly consumersAt?: readonly string[];
-  /** The addresses that were declared to have only the consumers' writers. @default none */
+  /** The addresses from which, according to the arguments, only the consumers' writers connect. @default none */
   readonly writersAt?: readonly string[];
 }
 
-/** Names of servers. */
+/** The names of the servers that a move can reach. */
 export interface ReachableHosts {
-  /** Those that are left, and can be reached. The others cannot be stopped, and are not needed. */
+  /** The reachable servers of `from`. The unreachable servers cannot be stopped, and the move does not need them. */
   readonly reachableFrom: readonly string[];
-  /** Those that get the data. */
+  /** The reachable servers of `to`, which receive the data. */
   readonly reachableTo: readonly string[];
-  /** Those of them that run. Absent for an offline plan. */
+  /** The servers of `reachableTo` that are running. Absent for an offline plan. */
   readonly runningTo?: readonly string[];
 }
 
 export interface MoveFacts extends ReachableHosts, Donor {
-  /** The last zxid of `to` that `from` has too, in decimal. Absent if there is none, or a loss is accepted. */
+  /** The last zxid of `to` that `from` also has, in decimal. Absent if there is none, or if data loss is accepted. */
   readonly toUnchangedSince?: string;
-  /** The server of the target on whose host the files are compacted. The target has the newer of the two versions. */
+  /** The target server whose host compacts the files. The target is used because it has the newer ZooKeeper version. */
   readonly compactOn: string;
-  /** In a rollback: what the source's znode /zookeeper/config said before the move, if that is known. */
+  /** In a rollback, the content of the source's /zookeeper/config before the migration, if known. */
   readonly membership?: string;
 }
 
-/** Whether `to` follows `from` live, with its sessions, before the fence. */
+/** Whether `to` replicates `from`, sessions included, before the fence. */
 export function follows({ route }: Pick<MoveArgs, "route">): boolean {
   return route.strategy === "live";
 }
@@ -47,13 +47,13 @@ export function targetOf({ from, to }: FromTo): Ensemble {
   return to.side === "target" ? to : from;
 }
 
-/** The staging folder, for a step on the host that compacts. */
+/** Returns the host and path of the staging directory, for a step that runs on the compaction host. */
 export function stagingOf(context: FromTo & { readonly step: Step }): { host: Host; folder: string } {
   const { host, folders } = targetOf(context).server(context.step.host);
   return { host, folder: `${folders.data}/.pulumi-zookeeper-staging` };
 }
 
-/** Their hosts. @throws UnknownHost if one is not a server of that ensemble */
+/** @throws UnknownHost if a name is not a server of the ensemble */
 export function hostsOf(ensemble: Ensemble, names: readonly string[]): Host[] {
   return names.map((name) => ensemble.server(name).host);
 }

@@ -1,14 +1,14 @@
-/** What several steps of a move have in their params and results. */
+/** Schemas that several steps of a move share in their params and results. */
 import { z } from "zod";
 import { nameParam } from "./define-step";
 import { parseFileName } from "../../protocol/files/file-name";
 
 export const namesParam = z.array(nameParam).readonly();
 
-/** The name of a snapshot or a log. It has no slash, so a journal cannot choose the folder. */
+/** The name of a snapshot or log. Slashes are rejected, so that a forged journal cannot choose the directory. */
 export const fileNameParam = z.string().refine((name) => parseFileName(name) !== undefined);
 
-/** See `ServerLimits`. */
+/** The stored form of `ServerLimits`. */
 export const limitsParam = z.object({
   juteMaxBuffer: z.number(),
   extendedTypes: z.boolean(),
@@ -16,5 +16,5 @@ export const limitsParam = z.object({
   acceptDataLoss: z.boolean(),
 });
 
-/** See `TreeSums`. */
+/** The stored form of `TreeSums`. */
 export const treeSums = z.object({ znodes: z.number(), digest: z.string(), aclDigest: z.string() });

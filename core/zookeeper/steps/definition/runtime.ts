@@ -1,4 +1,4 @@
-/** The current arguments, as steps see them. A step's params only name things, and these find them. */
+/** The current arguments, as steps see them. Steps use these accessors to resolve the names in their params. */
 import type { ActiveSide } from "../../../engine/operation";
 import type { Connections, UserCommand } from "../../../host/contract";
 import type { EnsembleArgs } from "../../config/args";
@@ -12,13 +12,19 @@ export interface Arguments {
   installed(): EnsembleArgs;
   /** The znodes that the strategy `tree` copies. @throws MigrationError if the arguments have another strategy */
   treeRoots(): readonly string[];
-  /** All arguments of that consumer. Its driver knows their type. @throws MigrationError if there is none of that name */
+  /**
+   * Returns all arguments of a consumer, whose full type only its driver knows.
+   * @throws MigrationError if no consumer has that name
+   */
   consumer(name: string): { readonly kind: string; readonly name: string };
   /** Every host of every consumer. */
   consumerHosts(): readonly ConsumerHost[];
-  /** The user's own checks of that consumer. */
+  /** Returns the user's own verification commands for a consumer. */
   verifyCommands(consumer: string): readonly UserCommand[];
 }
 
-/** What one operation works with: its opened hosts, and the current arguments with ensembles that can be asked. */
+/**
+ * The context of one operation: its host connections, and the current arguments with ensembles connected to those
+ * hosts.
+ */
 export interface RuntimeContext extends Connections, Arguments {}

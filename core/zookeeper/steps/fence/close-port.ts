@@ -1,4 +1,4 @@
-/** Closes a server's client port in its host's firewall. Clients are refused, or they wait. */
+/** Closes a server's client port in the host's firewall, so that clients are either refused or held waiting. */
 import { z } from "zod";
 import { HostUnreachable, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
@@ -22,17 +22,17 @@ export function holdClientsStep(server: Server): Step {
 export const closePort = defineServerStep({
   kind: "zk.closePort",
   role: "fence",
-  /** See `PortRule`. */
+  /** Holds clients instead of refusing them. See `PortRule`. */
   params: z.object({ silent: z.literal(true).optional() }),
   describe({ server, params }) {
     const port = formatPorts(server.ensemble);
     return params.silent
-      ? { action: `let clients on port ${port} wait (firewall)`, undo: "let them go on" }
-      : { action: `refuse clients on port ${port} until the cutover (firewall)`, undo: "let clients in" };
+      ? { action: `hold clients on port ${port} (firewall)`, undo: "release them" }
+      : { action: `refuse clients on port ${port} until the cutover (firewall)`, undo: "open the port" };
   },
   async observe(context) {
     const { endpoint } = context.server;
-    // This rule only makes clients wait, and they wait for us, too.
+    // The silent rule is not queried, because it only delays clients and the query would lengthen their pause.
     if (context.params.silent) return observationOf(!isAhead(context), true);
     return observationOf(
       (await Promise.all([isPortClosed(endpoint), isMarkedClosed(endpoint)])).every(Boolean),
@@ -44,16 +44,17 @@ export const closePort = defineServerStep({
     if (!params.silent) await markClosed(server.endpoint);
   },
   async undo({ server, host, params }) {
-    // The server that followed was stopped before. If that failed, clients that know both ensembles would write there.
+    // The replicating server should be stopped by now. If it still runs, opening the port would let clients write to
+    // it.
     if (!params.silent && !(await server.observeStopped()).done)
       throw new MigrationError(
         "port-rule-still-needed",
-        `${host.name}: ZooKeeper still runs there, so no client is let in. Stop it.`,
+        `${host.name}: ZooKeeper still runs there, so its port stays closed. Stop it.`,
       );
     if (!params.silent) await unmarkClosed(server.endpoint);
     await letIn(host, ruleOf(server, params.silent));
     if (params.silent) await endConnections(server, "fin-wait-1");
   },
-  // The host may be gone for good, and a reboot removes the rule. Whether the others serve is for `stop.ts` to say.
+  // The host may be gone for good, and a reboot removes the rule anyway. `stop.ts` checks that the other servers serve.
   canSkipUndo: async ({ params }, failure) => params.silent === true && failure instanceof HostUnreachable,
 });

@@ -1,5 +1,5 @@
 /**
- * Proves that the donor's log holds every write that the fenced ensemble acknowledged.
+ * Verifies that the donor's log holds every write that the fenced ensemble acknowledged.
  *
  * A leader does not need its own log for a quorum. If its disk stalls, the followers alone acknowledge writes, and a
  * leader that has lost its followers no longer reports a zxid. Only the logs of the stopped voters show such writes.
@@ -20,7 +20,7 @@ export const fencedLogsParams = z.object({
   fromObservers: namesParam.optional(),
   /**
    * Set if the donor is not the leader, and was chosen for having the most advanced usable files. With `lossAccepted`,
-   * the user has given up whatever the donor lacks.
+   * the user has accepted losing the writes that the donor lacks.
    */
   chosenByFiles: z.enum(["complete", "lossAccepted"]).optional(),
 });

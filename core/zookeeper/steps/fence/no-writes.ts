@@ -1,6 +1,6 @@
 /**
- * Waits until nobody writes to an ensemble that keeps serving other clients. If a consumer did not pause, the copied
- * files would not have what it writes during the copy.
+ * Waits until writes have stopped on an ensemble that keeps serving other clients. If a consumer failed to pause, its
+ * writes during the copy would be missing from the copied files.
  */
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
@@ -20,13 +20,13 @@ export const noWrites = defineServerStep({
   id: "await no writes",
   role: "fence",
   params: z.object({
-    /** How long there must be no write. */
+    /** How long the zxid must stay unchanged. */
     unchangedMs: z.number(),
     timeoutMs: z.number(),
   }),
-  /** Of the last write. */
+  /** The zxid of the last write. */
   result: z.object({ zxid: zxidParam }),
-  describe: () => ({ action: "wait until the last zxid stands still" }),
+  describe: () => ({ action: "wait until the zxid stops changing" }),
   observe: runsOnce("the zxid stood still", "not watched yet"),
   async apply({ server, host, params }) {
     let last: { zxid: bigint; since: number } | undefined;
@@ -34,7 +34,7 @@ export const noWrites = defineServerStep({
       async () => {
         const answer = await server.status();
         if (answer.kind !== "serving") {
-          // The other servers may take writes meanwhile. So the wait begins again when this one is back.
+          // The other servers may accept writes in the meantime, so the wait starts over when this server is back.
           last = undefined;
           return { done: false, found: formatAnswer(answer) };
         }

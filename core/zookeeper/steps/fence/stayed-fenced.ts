@@ -1,6 +1,6 @@
 /**
- * Makes sure that the ensemble that we moved away from does not serve. Somebody may have started it by hand, or it
- * started when its hosts booted. Consumers that still point to it would write data there that the copy does not have.
+ * Checks that the abandoned ensemble is not serving. An operator or a reboot may have restarted it, and consumers that
+ * still point to it would then write data that the destination lacks.
  */
 import { z } from "zod";
 import { NeedsDecision } from "../../../engine/advice";
@@ -30,7 +30,8 @@ export const stayedFenced = defineEnsembleStep({
     action: `the ${ensemble.side === "source" ? "old" : "new"} ensemble does not serve`,
   }),
   async observe({ runtime, ensemble }) {
-    // A host that we cannot reach, or that does not reach its own server, may still serve others.
+    // Other hosts probe too, because a server may still serve clients although its own host is unreachable or cannot
+    // connect to it.
     const [own, ...replies] = await Promise.all([
       ensemble.status().then(highestZxid),
       ...ensemble.servers.map(({ endpoint }) => askEverywhere(runtime, endpoint)),
@@ -44,7 +45,7 @@ export const stayedFenced = defineEnsembleStep({
     const supervisors = await formatSupervisors(ensemble);
     const undo =
       "If no consumer was repointed yet and nobody has used the target, set active: source and run pulumi up instead: " +
-      "the source then goes on with all of it.";
+      "the source then continues with all of its data.";
     throw new NeedsDecision(
       "fenced-ensemble-serves",
       `${formatServers(ensemble)}: found the ensemble serving, expected it stopped since the fence: somebody has enabled its ` +
@@ -54,13 +55,16 @@ export const stayedFenced = defineEnsembleStep({
   },
 });
 
-/** What to do about an ensemble that was left, and serves again. */
+/** Returns the instructions for stopping an abandoned ensemble that is serving again. */
 export function stopAgainByHand({ servers, commandsOn, dataLogDir }: Ensemble): string {
   const stop = [...new Set(servers.map(({ name }) => commandsOn(name).stop))].join(" or ");
   return `Stop it again, on each of its hosts: ${disableByHand(dataLogDir)}; ${stop}; then run the same command again.`;
 }
 
-/** For each running server with a supervisor: a sentence that names it and says how to stop the server for good. */
+/**
+ * Returns a sentence for each running, supervised server that names the supervisor and the command that stops the
+ * server for good.
+ */
 export async function formatSupervisors(ensemble: Ensemble): Promise<string> {
   const told = ensemble.servers.map(async ({ host, endpoint }) => {
     const process = (await ifReachable(processesOf(endpoint)))?.find(mayBeZooKeeper);

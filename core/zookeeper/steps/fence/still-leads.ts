@@ -1,9 +1,9 @@
 /**
- * Makes sure that the server whose files are copied still leads, right before its ensemble is stopped.
+ * Checks that the donor is still the leader, right before its ensemble is stopped.
  *
- * Only the leader has everything that is acknowledged up to the last moment, so it is stopped last. Another server may
- * take the lead while a move is prepared, or while its run is interrupted. If no server can lead any more, nothing is
- * acknowledged either. That is the case when a run starts over after it has stopped them.
+ * Only the leader has every write up to the last moment, so it is stopped last. Another server may be elected while a
+ * move is being prepared or while its run is interrupted. The check also passes if too few servers are running to elect
+ * any leader, as when a run starts over after the fence, because no write can be acknowledged then.
  */
 import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
@@ -17,7 +17,7 @@ import type { MoveArgs, MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
 
 const params = z.object({
-  /** Those that can be reached. */
+  /** Names of the reachable servers of `from`. */
   servers: namesParam,
   observers: namesParam,
 });
@@ -36,7 +36,7 @@ export function stillLeadsStep({ from }: MoveArgs, { donor, reachableFrom: serve
   );
 }
 
-/** Long enough for an election or a busy server, but not longer, because the writers are waiting. */
+/** Long enough for an election or a busy server, but no longer, because the writers are paused. */
 const PATIENCE_MS = 10_000;
 
 export const stillLeads = defineServerStep({
@@ -44,7 +44,7 @@ export const stillLeads = defineServerStep({
   role: "check",
   preview: { name: "whether the leader has changed", runs: "always" },
   params,
-  describe: () => ({ action: "make sure that it still leads" }),
+  describe: () => ({ action: "check that it is still leader" }),
   async observe(context) {
     const { held, found } = await leadOf(context);
     return { done: held, found };
@@ -65,7 +65,7 @@ export const stillLeads = defineServerStep({
   },
 });
 
-/** `done` once the leader is known, so not during an election. `held` if this server leads, or no server can. */
+/** The result is `done` once no election is under way, and `held` if this server leads or no server can. */
 async function leadOf({
   server,
   params: { servers, observers },
@@ -76,7 +76,7 @@ async function leadOf({
   const leads = ({ answer }: Answered) => answer?.kind === "serving" && isLead(answer.mode);
   const serving = answers.filter(isLed);
   const moved = serving.some((one) => leads(one) !== (one.name === server.name));
-  // A leader that has just lost its followers still answers as leader. Without a quorum it does not count.
+  // A leader that has just lost its followers still answers as leader, so a serving quorum is required too.
   const leadsMost = serving.some(leads) && isMost(serving);
   const held = !moved && (leadsMost || !isMost(answers.filter(runs)));
   return { done: moved || held, held, found: formatEach(answers) };

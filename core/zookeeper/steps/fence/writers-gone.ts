@@ -1,6 +1,6 @@
 /**
- * Waits until the writers that connect to ZooKeeper directly have disconnected. Only their connections show whether
- * their `pause` has ended them, and a writer that stays connected may still write.
+ * Waits until the writers that connect directly to ZooKeeper have disconnected. Their connections are the only evidence
+ * that the `pause` command has worked, and a writer that stays connected may still write.
  */
 import { z } from "zod";
 import { ifReachable } from "../../../engine/errors";
@@ -13,7 +13,7 @@ import { mayBeZooKeeper, processesOf } from "../../discovery/process";
 import { allPortsOf } from "../../config/client-ports";
 
 interface Writers {
-  /** The one that they leave. */
+  /** The ensemble that the writers must disconnect from. */
   readonly ensemble: Ensemble;
   readonly consumer: { readonly name: string; readonly writers: { readonly addresses: readonly string[] } };
 }
@@ -55,7 +55,7 @@ export const writersGone = defineWritersStep({
 
 async function areGone({ ensemble, consumer }: Writers): Promise<Observation<never>> {
   const { addresses } = consumer.writers;
-  // A host that is gone serves nobody. If it must not be gone, other steps find out.
+  // An unreachable host is assumed to have no clients. Other steps fail if the move needs that host.
   const lists = await Promise.all(ensemble.servers.map((server) => ifReachable(peersOf(server))));
   const left = addresses.filter((address) => lists.some((clients) => clients?.includes(address)));
   return {

@@ -37,7 +37,7 @@ export const cleanSource = defineServerStep({
   },
 });
 
-/** The directories whose content {@link cleanSource} would delete on that server's host, sorted. */
+/** Lists, in sorted order, the directories whose content {@link cleanSource} would delete on a server's host. */
 export async function listSourceData({ host, folders }: Server): Promise<string[]> {
   return host.query(listSourceDataScript, { dataDir: folders.data, dataLogDir: folders.log });
 }

@@ -19,7 +19,7 @@ export const disableSource = defineServerStep({
     await server.stop({ disable: true });
     const { done, found } = await server.observeStopped();
     if (done && (await server.isDisabled())) return;
-    const reason = done ? "its folders cannot be written" : found;
+    const reason = done ? "its directories are not writable" : found;
     throw new MigrationError(
       "source-not-disabled",
       `${server.name}: could not be stopped and disabled: ${reason}. Fix that, and run pulumi up again.`,

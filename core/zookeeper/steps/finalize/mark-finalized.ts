@@ -1,6 +1,6 @@
 /**
- * Marks a host of the target: the rollback is closed. `pulumi destroy` then removes the resources and touches no host,
- * even if Pulumi's state was lost.
+ * Records on a target host that the migration is finalized and can no longer be rolled back. `pulumi destroy` then
+ * removes the resources without touching any host, even if Pulumi's state was lost.
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";

@@ -1,4 +1,4 @@
-/** The steps that try, begin, keep, stop and remove the forwarding of a client port (`rules.ts`). */
+/** The steps that try, begin, keep, stop and remove the forwarding of a client port (`forwarding-rules.ts`). */
 import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
@@ -33,14 +33,15 @@ const trial = defineMoveStep({
   async apply(move) {
     const { to, run } = move;
     const backup = { dataDir: to.dataDir, dataLogDir: to.dataLogDir, run };
-    // A run that has made its backups passed this trial before it started over. By now, our own rule may refuse it.
+    // A run that has made its backups passed the trial before it started over. By now, the closed client port may make
+    // the trial fail.
     if ((await Promise.all(to.servers.map(({ host }) => hasBackup(host, backup)))).includes(true)) return;
     const problems = await tryForwarding(move);
     if (problems.length > 0) throw new Refusal(problems);
   },
 });
 
-/** Comes after the other side is open, and before the clients that wait are told. */
+/** Must run after the destination is open, and before the waiting clients' connections are reset. */
 export function forwardStep(move: FromTo, { name }: Server): Step {
   return forward.step(move, { id: `forward ${name}`, host: name, params: {} });
 }
@@ -73,7 +74,7 @@ const keep = defineServerStep({
   apply: ({ server }) => keepForwarding(server.endpoint),
 });
 
-/** For a host whose server is about to take clients again. */
+/** Stops the forwarding on a host whose own server is about to accept clients again. */
 export function stopForwardingStep(server: Server): Step {
   return stop.step({ server }, { id: `stop forwarding ${server.name}`, params: {}, pointOfNoReturn: true });
 }

@@ -1,6 +1,6 @@
 /**
- * Tries the forwarding on a spare port of each host, from another host. Forwarded packets pass parts of a firewall that
- * others do not, and Docker and firewalld drop them there.
+ * Tests the forwarding on a spare port of each host, by connecting from another host. Forwarded packets traverse
+ * firewall chains that other packets do not, and Docker and firewalld drop them in those chains.
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { listen } from "../../../host/listen";
@@ -14,20 +14,23 @@ import { allPortsOf } from "../../config/client-ports";
 
 const SPARE_PORT = 21810;
 
-/** Where no server of `to` runs, we listen on its port meanwhile. Its firewall must not refuse clients yet. */
+/**
+ * Listens temporarily on the client ports of `to` where no server runs. The firewall of `to` must not refuse clients
+ * yet.
+ */
 export async function tryForwarding(move: FromTo): Promise<Problem[]> {
   const { from, to } = move;
   const listening = await Promise.all(to.servers.map(({ host }) => listen(host, allPortsOf(to))));
   try {
     return (await Promise.all(from.servers.map((server) => tryOn(move, server)))).flat();
   } finally {
-    await Promise.all(listening.map((one) => one.release()));
+    await Promise.all(listening.map((listener) => listener.release()));
   }
 }
 
 async function tryOn(move: FromTo, server: Server): Promise<Problem[]> {
   const problems: Problem[] = [];
-  // One at a time: each trial changes the host's routing, and puts it back.
+  // The trials run one at a time, because each changes the host's routing and then restores it.
   for (const [, toPort] of portPairsOf(move))
     if (problems.length === 0) problems.push(...(await tryTo(move, server, toPort)));
   return problems;
@@ -39,7 +42,9 @@ async function tryTo(move: FromTo, { name, host, address }: Server, toPort: numb
   const held = await forwardForAMoment(forwarding);
   try {
     if (held.firstLine !== "ready") return [withoutRules(name, held.firstLine)];
-    const other = [...move.from.servers, ...move.to.servers].find((one) => one.name !== name) as Server;
+    const other = [...move.from.servers, ...move.to.servers].find(
+      (candidate) => candidate.name !== name,
+    ) as Server;
     const { kind, reason } = await tryPort({ host: other.host, port, address });
     if (kind === "open") return [];
     return [
@@ -65,7 +70,7 @@ const withoutRules = defineProblem("forwarding-not-possible", (where: string, wh
   fix: "Install them. Or repoint every client as a consumer.",
 }));
 
-/** Only systemd starts the keeper at boot. */
+/** Warns about hosts without systemd, where nothing restores the forwarding after a reboot. */
 export async function warnOfReboot({ servers }: Ensemble): Promise<string[]> {
   const hasSystemd = await Promise.all(servers.map(({ host }) => host.query(hasSystemdScript, {})));
   const without = servers.filter((_, index) => !hasSystemd[index]);

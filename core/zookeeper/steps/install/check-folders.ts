@@ -1,4 +1,7 @@
-/** The preflight of an ensemble's folders: where their links lead, and whether they hold files of others. */
+/**
+ * Preflight checks of an ensemble's directories: where their symbolic links lead, and whether they hold unrelated
+ * files.
+ */
 import { posix } from "node:path";
 import type { Problem } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
@@ -26,9 +29,9 @@ const listDirectoryScript = defineScript<{ directory: string; args: readonly str
 ).returning(({ stdout }) => stdout.split("\n").filter((path) => path !== ""));
 
 /**
- * Folders that the installed configuration names already are left out. They were given away before, and a refusal would
- * only keep the ensemble from being repaired.
- * @param host must be root there
+ * Checks that each directory can safely be given to the server's user. Directories that the installed configuration
+ * already names are skipped, because they already belong to that user and a refusal would only prevent repairs.
+ * @param host must be connected as root
  */
 export async function checkFolders(host: Host, args: EnsembleArgs): Promise<Problem[]> {
   const given = [homeOf(args), ...FOLDER_ARGUMENTS.map((argument) => args[argument])];
@@ -58,8 +61,8 @@ export async function checkFolders(host: Host, args: EnsembleArgs): Promise<Prob
           code: "folder-not-exclusive",
           where: `${host.name}:${args[argument]}`,
           found: reason,
-          expected: `a folder for this ensemble alone: it is given to ${args.runAs}, and closed to everybody else`,
-          fix: `Set ${argument} to a new folder, such as /srv/zookeeper/${argument.replace(/Dir$/, "")}.`,
+          expected: `a directory for this ensemble alone: it is given to ${args.runAs} and closed to other users`,
+          fix: `Set ${argument} to a new directory, such as /srv/zookeeper/${argument.replace(/Dir$/, "")}.`,
         },
       ];
     }),
@@ -69,29 +72,32 @@ export async function checkFolders(host: Host, args: EnsembleArgs): Promise<Prob
 
 interface Folder {
   readonly argument: FolderArgument;
-  /** With all links resolved. */
+  /** The path with all symbolic links resolved. */
   readonly real: string;
 }
 
 function whyMisplaced({ real }: Folder, home: string, all: readonly Folder[]): string | undefined {
-  if (isSystemFolder(real)) return `the system's folder ${real}`;
+  if (isSystemFolder(real)) return `the system directory ${real}`;
   if (isIn(home, real)) return `${real}, inside the release, which is replaced and removed`;
   const data = all.find((other) => /^(version-2|myid)/.test(posix.relative(other.real, real)));
   return data && `${real}, inside ZooKeeper's own files in ${data.argument}, which a move replaces`;
 }
 
-/** One folder may lie in another, and so may the release. The folders between them count as ours if nothing else is there. */
+/**
+ * Describes the unrelated files in a directory. Another of the ensemble's directories, or the release, may be nested in
+ * it, and the directories in between are accepted if they hold nothing else.
+ */
 async function othersIn(
   host: Host,
   { real }: Folder,
   { home, folders }: { readonly home: string; readonly folders: readonly Folder[] },
 ): Promise<string | undefined> {
-  const inside = [home, ...folders.map((one) => one.real)].filter((one) => one !== real);
-  const names = folders.filter((one) => one.real === real).flatMap(({ argument }) => OWN_NAMES[argument]);
+  const inside = [home, ...folders.map((other) => other.real)].filter((path) => path !== real);
+  const names = folders.filter((other) => other.real === real).flatMap(({ argument }) => OWN_NAMES[argument]);
   const skipped = [
     ...inside,
     ...[...names, "lost+found"].map((name) => posix.join(real, name)),
-    // What an installation that was cut off has left beside the release.
+    // Leftovers of an interrupted installation next to the release.
     ...[".apache-zookeeper-*", ".unpack-*"].map((name) => posix.join(posix.dirname(home), name)),
   ];
   const paths = await host.query(listDirectoryScript, {
@@ -99,5 +105,5 @@ async function othersIn(
     args: skipped.flatMap((path) => ["-o", "-path", path]),
   });
   const others = paths.filter((path) => !inside.some((own) => isIn(path, own)));
-  return others.length === 0 ? undefined : `files of others, such as ${others.slice(0, 3).join(", ")}`;
+  return others.length === 0 ? undefined : `unrelated files, such as ${others.slice(0, 3).join(", ")}`;
 }

@@ -1,4 +1,4 @@
-/** Checks what a host must offer before ZooKeeper is installed on it. Pure. */
+/** Checks the observed facts of each host against the requirements for installing ZooKeeper. Contacts no host. */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import type { Listener } from "../../../host/sockets";
 import type { EnsembleArgs } from "../../config/args";
@@ -8,12 +8,12 @@ import { settingsOf } from "../../config/config-files";
 import { MAIN_CLASS } from "../../discovery/process";
 import { isEnabled } from "../../config/setting-values";
 
-/** Room for the release, some snapshots and logs. With less, the installation would only fail later. */
+/** Free disk space for the release and some snapshots and logs. With less, the installation would fail later anyway. */
 const NEEDED_KIB = 1024 * 1024;
-/** With a larger difference, times in the journal and in the servers' logs can no longer be compared. */
+/** With a larger clock offset, the times in the journal and in the servers' logs can no longer be compared. */
 const CLOCK_TOLERANCE_MS = 30_000;
 
-/** All reasons not to install, from every host. Empty if there are none. */
+/** Returns the problems of all hosts that prevent the installation. */
 export function checkPreflight(args: EnsembleArgs, facts: readonly HostFacts[]): Problem[] {
   const hosts = facts.flatMap(({ name, seen, unreachable }) =>
     seen ? checkHost(args, name, seen) : [unreachableHost(name, unreachable ?? "no answer")],
@@ -30,7 +30,7 @@ const checkFolder = defineProblem(
   (args: EnsembleArgs, argument: "dataDir" | "dataLogDir" | "logDir") => ({
     where: argument,
     found: args[argument],
-    expected: `a folder outside of ${homeOf(args)}, which is replaced and removed with its release`,
+    expected: `a directory outside of ${homeOf(args)}, which is replaced and removed with its release`,
     fix: `Choose another ${argument}.`,
   }),
 );
@@ -47,7 +47,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
   const check = (problem: Omit<Problem, "where"> & { readonly where?: string }) =>
     problems.push({ where: name, ...problem });
   if (!seen.isRoot) {
-    // Other users would see less, because programs in sbin are not on their PATH. So the other checks are skipped.
+    // The remaining checks are skipped, because other users see less: the programs in sbin are not on their PATH.
     check({
       code: "install-needs-root",
       found: "a login that is not root",
@@ -72,7 +72,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
       code: "systemd-missing",
       found: "a host that does not run systemd",
       expected: "systemd, since service is systemd",
-      fix: "Set service: zkServer, and see to it yourself that the servers start after a reboot.",
+      fix: "Set service: zkServer, and arrange for the servers to start after a reboot.",
     });
   }
   if (args.service === "systemd" && seen.otherUnit !== undefined) {
@@ -109,7 +109,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
     check({
       code: "other-version-installed",
       found: `ZooKeeper ${seen.otherVersion} installed, with this dataDir`,
-      expected: `${args.version}, or none: the version of an ensemble stays`,
+      expected: `${args.version}, or none: an ensemble cannot change its version`,
       fix:
         `Keep version: ${seen.otherVersion}; or make a second ZooKeeperEnsemble on other hosts, move to it with a ` +
         "ZkDataMigration, then remove this one.",
@@ -120,7 +120,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
       code: "jvm-flags-refused",
       found: `jvm.flags with which Java ${seen.java.version} does not start: ${seen.refusedFlags}`,
       expected: "flags that it knows",
-      fix: "Remove it from jvm.flags. You need no flags for a log of the garbage collection: there is one.",
+      fix: "Remove it from jvm.flags. Garbage collection is already logged without any flags.",
     });
   }
   for (const [path, owner] of seen.foreignFiles) {
@@ -128,14 +128,14 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
       code: "old-data-owner-differs",
       found: `older data that belongs to ${owner}`,
       expected: `${args.runAs}, as whom the server runs and reads it`,
-      fix: `Choose other folders. Or, if no other server uses this data, run \`chown -R ${args.runAs}: ${path.replace(/(\/version-2)\/.*/, "$1")}\`.`,
+      fix: `Choose other directories. Or, if no other server uses this data, run \`chown -R ${args.runAs}: ${path.replace(/(\/version-2)\/.*/, "$1")}\`.`,
       where: `${name}:${path}`,
     });
   }
-  // A folder that is named inside the release, or that another version has, is refused for that reason already.
+  // A directory inside the release, or in use by another version, has already been refused for that reason.
   if (foldersInHome(args).length === 0 && seen.otherVersion === undefined)
     problems.push(...(seen.folders ?? []));
-  // If another version is installed, its own server may be the one that listens.
+  // Ports are not checked if another version is installed, because that version's server may be the listener.
   for (const [argument, port] of seen.otherVersion === undefined ? portsOf(args) : []) {
     const listener = seen.listeners.get(port);
     if (listener && !isOurs(args, listener)) {
@@ -155,7 +155,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
         code: "install-disk-full",
         found: `${Math.floor(free / 1024)} MiB free`,
         expected: `at least ${NEEDED_KIB / 1024} MiB`,
-        fix: "Free some space, or choose another folder.",
+        fix: "Free some space, or choose another directory.",
         where: `${name}:${dir}`,
       });
     }
@@ -217,13 +217,13 @@ const targetLeaderHidden = defineProblem("leader-serves-unsupported", () => ({
   fix: "Leave that setting out of zooCfg and jvm.flags.",
 }));
 
-/** `5120m` → 5242880 */
+/** Converts a JVM heap size to KiB: `5120m` → 5242880. */
 export function kibibytesOf(heap: string): number {
   const unit = { k: 1, m: 2 ** 10, g: 2 ** 20 }[heap.slice(-1).toLowerCase()] ?? NaN;
   return parseInt(heap) * unit;
 }
 
-/** `pid 77 (java)` */
+/** Formats a process as `pid 77 (java)`. */
 function formatListener({ pid, args }: Listener): string {
   return `pid ${pid} (${args[0]?.split("/").pop() ?? "?"})`;
 }

@@ -1,6 +1,6 @@
 /**
- * Checks the release before any host gets it. A file on the operator's machine is read whole. Of a URL, each host
- * fetches the beginning, and checks the SHA-512 when it installs.
+ * Checks the release archive before it is sent to any host. A file on the operator's machine is read in full. For a
+ * URL, each host fetches only the first bytes, and checks the SHA-512 later, during the installation.
  */
 import { createHash } from "node:crypto";
 import { readFile } from "node:fs/promises";
@@ -13,7 +13,7 @@ import type { EnsembleArgs } from "../../config/args";
 
 type Release = Pick<EnsembleArgs, "distribution" | "version">;
 
-/** Enough of an archive for the name of its first file. */
+/** Enough of an archive to read the name of its first file. */
 const HEAD_BYTES = 4096;
 
 const downloadHeadScript = defineScript<{ url: string; bytes: number }>(
@@ -24,7 +24,7 @@ const downloadHeadScript = defineScript<{ url: string; bytes: number }>(
   error: output.all("error").at(-1),
 }));
 
-/** @param hosts those that do not have the release yet */
+/** @param hosts the hosts that do not have the release yet */
 export async function checkRelease(release: Release, hosts: readonly Host[]): Promise<Problem[]> {
   const { url, path = "" } = release.distribution;
   if (hosts.length === 0) return [];
@@ -66,13 +66,16 @@ async function checkUrl(release: Release, url: string, host: Host): Promise<Prob
   ];
 }
 
-/** A tar archive begins with the name of its first file, in 100 bytes. Apache's is `apache-zookeeper-3.7.1-bin/…`. */
+/**
+ * Checks the version in the first file name, which fills the first 100 bytes of a tar archive:
+ * `apache-zookeeper-3.7.1-bin/…`.
+ */
 function checkHead({ version }: Release, origin: string, head: Buffer): Problem[] {
   let first: string;
   try {
     first = gunzipSync(head, { finishFlush: constants.Z_SYNC_FLUSH }).toString("latin1", 0, 100);
   } catch {
-    return [otherRelease(`${origin}, which is no .tar.gz`, version)];
+    return [otherRelease(`${origin}, which is not a .tar.gz`, version)];
   }
   const named = /zookeeper-(\d+\.\d+\.\d+(?:-alpha|-beta)?)/.exec(first)?.[1] ?? version;
   return named === version ? [] : [otherRelease(`ZooKeeper ${named} in ${origin}`, version)];

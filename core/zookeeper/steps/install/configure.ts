@@ -1,4 +1,4 @@
-/** Writes the configuration files of a server that does not run, and creates the folders that they name. */
+/** Writes the configuration files of a stopped server, and creates the directories that they refer to. */
 import { posix } from "node:path";
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
@@ -16,7 +16,7 @@ const createDirectoriesScript = defineScript<{ user: string; args: readonly stri
 );
 
 const params = z.object({
-  /** Those that are missing or different on the host, without their folders. */
+  /** Base names of the files that are missing or different on the host. */
   files: z.array(nameParam),
   javaMajor: z.int(),
 });

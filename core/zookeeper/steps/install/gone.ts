@@ -1,9 +1,9 @@
 /**
- * Finds the servers whose hosts are gone for good. The ensemble is removed without them, so that they cannot block a
+ * Finds the servers whose hosts are permanently gone. The ensemble is removed without them, so that they cannot block a
  * rollback.
  *
- * A host that only we cannot reach is not gone. The others still see its server, which may have clients that nobody has
- * counted.
+ * A host is not gone just because SSH cannot reach it. If other hosts still see its server, that server may have
+ * clients that no check has counted.
  */
 import { defineProblem } from "../../../engine/errors";
 import { ifReachable, Refusal } from "../../../engine/errors";
@@ -11,7 +11,7 @@ import { findReachable } from "../../../host/reachable";
 import { runs } from "../../protocol/srvr";
 import type { Ensemble, Server } from "../../server/ensemble";
 
-/** @throws Refusal if a server still runs on a host that we cannot reach */
+/** @throws Refusal if a server still runs on a host that SSH cannot reach */
 export async function findGone({ servers }: Ensemble): Promise<readonly Server[]> {
   const reachable = await findReachable(servers.map(({ host }) => host));
   const gone = servers.filter(({ name }) => !reachable.has(name));
@@ -27,7 +27,6 @@ export async function findGone({ servers }: Ensemble): Promise<readonly Server[]
   return gone;
 }
 
-/** Whether the server answers to another host. */
 async function sees(other: Server, server: Server): Promise<boolean> {
   return runs({ answer: await ifReachable(server.status({ quick: true, from: other.host })) });
 }

@@ -1,16 +1,16 @@
 /**
- * Finds the version of a host's Java, and tries `jvm.flags` with it. A JVM does not start with a flag that it does not
- * know, and Java 17 does not know many flags of Java 8. Flags that would take memory, open a port or write a file are
- * left out.
+ * Finds the version of a host's Java, and tests `jvm.flags` with it. A JVM refuses to start with an unknown flag, and
+ * Java 17 has dropped many flags of Java 8. Flags that would allocate memory, open a port or write a file are not
+ * tested.
  */
 import type { Host } from "../../../host/contract";
 import { defineScript } from "../../../host/script";
 import type { EnsembleArgs } from "../../config/args";
 
 export interface JavaFacts {
-  /** `17.0.15`, and its major number (8 for 1.8). Absent if there is no Java on the PATH. */
+  /** The version, such as `17.0.15`, and its major number (8 for 1.8). Absent if there is no Java on the PATH. */
   readonly java?: { readonly version: string; readonly major: number };
-  /** The error message of this Java for the flags. */
+  /** The error message with which this Java rejected the flags. */
   readonly refusedFlags?: string;
   /** The error message of a Java that does not start at all. */
   readonly javaError?: string;

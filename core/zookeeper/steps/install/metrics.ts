@@ -1,6 +1,6 @@
 /**
- * Waits until a started server serves its metrics. Otherwise dashboards and alerts would miss it, and nobody would
- * notice.
+ * Waits until a started server exposes its metrics. Otherwise the server would silently be missing from dashboards and
+ * alerts.
  */
 import { z } from "zod";
 import type { Observation, Step } from "../../../engine/step";

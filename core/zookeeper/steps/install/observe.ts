@@ -18,11 +18,14 @@ const findExposedFilesScript = defineScript<{ args: readonly string[] }>(
 export interface ServerState {
   readonly name: string;
   readonly javaMajor: number;
-  /** Whether the release is unpacked where it should be. */
+  /** Whether the release is unpacked in its home directory. */
   readonly unpacked: boolean;
-  /** `no answer`: the server runs and may serve, but its answer does not tell. */
+  /** `no answer` means that the server is running and may be serving, but did not report its mode. */
   readonly mode: "down" | "no quorum" | "no answer" | "leader" | "follower" | "standalone";
-  /** Content of each configuration file that exists. One with secrets counts only if it is closed to others. */
+  /**
+   * The content of each existing configuration file, by path. A file with secrets is omitted if other users can read
+   * it.
+   */
   readonly files: ReadonlyMap<string, string>;
   readonly data: MemberData;
 }
@@ -31,7 +34,7 @@ export interface EnsembleObserved {
   readonly servers: readonly ServerState[];
 }
 
-/** @param hosts from a preflight without problems: every host was reached and has Java */
+/** @param hosts the facts from a successful preflight, so every host is reachable and has Java */
 export async function observeServers(
   runtime: RuntimeContext,
   args: EnsembleArgs,
@@ -48,7 +51,8 @@ async function observeServer(
   const javaMajor = seen?.java?.major ?? 0;
   const host = runtime.host(name);
   const wanted = configFiles(args, name, javaMajor);
-  // Listed before the servers are asked, so that a server that serves is never behind its own files.
+  // The files are listed before the server is queried, so that a serving server never appears to be behind its own
+  // files.
   const dataFiles = await listFiles(host, args);
   const [answer, open, ...contents] = await Promise.all([
     runtime.ensemble("target").server(name).status(),
@@ -61,7 +65,7 @@ async function observeServer(
     const content = open.includes(file.path) ? undefined : contents[at];
     if (content !== undefined) files.set(file.path, content.toString(encodingOf(file)));
   }
-  // A move that continued without this server has renamed its myid. Starting the server renames it back.
+  // A server that a move has disabled has a renamed myid, which is renamed back when the server is started.
   const myid = `${args.dataDir}/myid`;
   const renamed = files.has(myid) ? undefined : await host.readFile(`${args.dataDir}/${RENAMED_MYID}`);
   if (renamed && mode === "down") files.set(myid, renamed.toString("utf8"));
@@ -75,7 +79,7 @@ async function observeServer(
   };
 }
 
-/** The paths of those with secrets that others may read. */
+/** Returns the paths of the files with secrets that other users can read. */
 export async function openAmong(host: Host, files: readonly ConfigFile[]): Promise<string[]> {
   const args = files.flatMap(({ path, mode }) => (mode === SECRET_MODE ? path : []));
   return args.length === 0 ? [] : host.query(findExposedFilesScript, { args });

@@ -1,14 +1,14 @@
-/** What a host's own settings may put in the way of a server that is not installed yet. */
+/** Reports host settings that would keep a newly installed server from running. */
 import type { Problem } from "../../../engine/errors";
 import { splitFirstWord } from "../../../host/script";
 
 const WORDS: Readonly<Record<string, (path: string) => readonly [found: string, fix: string]>> = {
-  readOnly: (path) => [`${path} on a file system that is read-only`, "Choose another folder."],
+  readOnly: (path) => [`${path} on a file system that is read-only`, "Choose another directory."],
   noexec: (path) => [`${path} on a file system that is mounted noexec`, "Choose another installDir."],
-  inodes: (path) => [`fewer than 1000 free inodes for ${path}`, "Free some, or choose another folder."],
+  inodes: (path) => [`fewer than 1000 free inodes for ${path}`, "Free some, or choose another directory."],
   closed: (path) => [
     `${path}, which the servers' user may not enter`,
-    `Run chmod o+x ${path}, or choose other folders.`,
+    `Run chmod o+x ${path}, or choose other directories.`,
   ],
   fileSize: () => [
     "a limit on the size of files (ulimit -f)",

@@ -1,4 +1,7 @@
-/** Plans the removal of an ensemble: stop the followers, then the leader, then remove what was installed. Pure. */
+/**
+ * Plans the removal of an ensemble: stop the followers, then the leader, then remove the installed files. Contacts no
+ * host.
+ */
 import type { Plan, Stage } from "../../../engine/step";
 import type { EnsembleArgs } from "../../config/args";
 import { type Ensemble, formatServers } from "../../server/ensemble";
@@ -6,7 +9,7 @@ import type { EnsembleFacts } from "../../observation/observe";
 import { stopStep } from "../service/stop";
 import { removeStep } from "./remove";
 
-/** @param ensemble without the hosts that are gone */
+/** @param ensemble a view without the servers whose hosts are permanently gone */
 export function planRemoval(args: EnsembleArgs, ensemble: Ensemble, facts: EnsembleFacts): Plan {
   const isLeader = (name: string) => facts.leader?.name === name;
   const stops = (leader: boolean): Stage => ({

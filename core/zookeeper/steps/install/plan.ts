@@ -1,15 +1,15 @@
 /**
- * Plans the installation of an ensemble, and every later change of it.
+ * Plans the installation of an ensemble, and every later change to it.
  *
- * Servers that are down, or run without a quorum, are prepared side by side. Those with data are started together, and
- * the others then join one at a time (`server/member-data.ts`). Then we wait for all servers. If one cannot join, for
- * example because of an argument that an earlier run applied to it alone, the change stops there while the others still
- * serve.
+ * Servers that are down or have no quorum are prepared concurrently. The servers with data are started together, and
+ * the others then join one at a time (`server/member-data.ts`). The plan then waits for all servers. If a server cannot
+ * join, for example because an earlier run applied a setting only to that server, the change stops while the others
+ * still serve.
  *
- * After that, we change the servers that serve, one at a time: followers first, the leader last. Each one must be
- * synced before we touch the next, so there is always a quorum. A server that is already as it should be is left alone.
+ * The serving servers are then changed one at a time, followers first and the leader last. Each must be synced before
+ * the next is stopped, so there is always a quorum. A server that is up to date is left alone.
  *
- * Pure: facts come from `observe.ts`, steps are run by `engine/execute.ts`.
+ * Planning is pure: the facts come from `observe.ts`, and `engine/execute.ts` runs the steps.
  */
 import { namesOf } from "../../../arguments/hosts";
 import type { Plan, Stage, Step } from "../../../engine/step";
@@ -46,7 +46,7 @@ export function planEnsemble(args: EnsembleArgs, observed: EnsembleObserved, lea
     .filter(serves)
     .sort((a, b) => LEADER_LAST.indexOf(a.mode) - LEADER_LAST.indexOf(b.mode));
   const joined = joinedStep(ensemble, ensemble.servers[0] as Server, joinTimeoutMs(args));
-  // If some servers are left down, we do not wait for all to join.
+  // If some servers are left down, the plan does not wait for the servers to join.
   const wait = (step: Step): Stage => ({ phase: "start", steps: left.length > 0 ? [] : [step] });
   const started = idle.filter((state) => !left.includes(state));
   const joining = started.filter(({ data }) => order.later.includes(data));
@@ -76,7 +76,7 @@ export function planEnsemble(args: EnsembleArgs, observed: EnsembleObserved, lea
 }
 
 /**
- * Says how the servers differ from what is wanted. Empty if they do not.
+ * Describes how the servers differ from the arguments, one line for each difference.
  * @param leaveDown whether servers may be down
  */
 export function driftOf(args: EnsembleArgs, observed: EnsembleObserved, leaveDown = false): string[] {
@@ -108,8 +108,8 @@ interface Joining {
 }
 
 /**
- * Each server is configured only when its turn has come. With its `myid` and an enabled unit, systemd or a reboot could
- * start it at any moment, also after this run was interrupted.
+ * Plans the start of the servers without data. Each is configured only right before its start, because once it has a
+ * `myid` and an enabled unit, systemd or a reboot could start it at any moment, even after this run is interrupted.
  */
 function planJoining(args: EnsembleArgs, { ensemble, observed, order, joining }: Joining): Stage[] {
   if (joining.length === 0) return [];
@@ -134,8 +134,8 @@ function planJoining(args: EnsembleArgs, { ensemble, observed, order, joining }:
 }
 
 /**
- * Installs and configures the servers side by side. Afterwards none of them runs.
- * @param configuredLater those that are only installed
+ * Plans the concurrent installation and configuration of servers, which leaves all of them stopped.
+ * @param configuredLater the servers that are installed but not yet configured
  */
 function prepare(
   args: EnsembleArgs,
@@ -171,14 +171,14 @@ function startSteps(ensemble: Ensemble, states: readonly ServerState[]): Step[] 
   return states.map((state) => startStep(ensemble, ensemble.server(state.name)));
 }
 
-/** Files that are missing or different on the host. */
+/** Lists the configuration files that are missing or different on the host. */
 export function differing(args: EnsembleArgs, state: ServerState): ConfigFile[] {
   return configFiles(args, state.name, state.javaMajor).filter(
     (file) => state.files.get(file.path) !== file.content,
   );
 }
 
-/** Long enough for an election and a full sync, with the ensemble's own limits. */
+/** Allows for an election and a full sync within the ensemble's own limits. */
 function joinTimeoutMs(args: EnsembleArgs): number {
   return 30_000 + args.tickTime * (args.initLimit + args.syncLimit);
 }

@@ -1,4 +1,4 @@
-/** Looks at every host before ZooKeeper is installed on any. `check-preflight.ts` judges what was found. */
+/** Inspects every host before ZooKeeper is installed on any. `check-preflight.ts` evaluates the facts. */
 import { namesOf } from "../../../arguments/hosts";
 import type { Problem } from "../../../engine/errors";
 import { CommandFailed, HostUnreachable, Refusal } from "../../../engine/errors";
@@ -26,9 +26,9 @@ export interface HostFacts {
 }
 
 export interface SeenHost extends JavaFacts {
-  /** The ports that we need and somebody already listens on, with the process. */
+  /** The listening process for each required port that is already in use. */
   readonly listeners: ReadonlyMap<number, Listener>;
-  /** Free KiB on the disk of each folder. The folder may not exist yet. */
+  /** Free KiB on the disk of each directory. The directory need not exist yet. */
   readonly freeKiB: ReadonlyMap<string, number>;
   readonly memoryKiB: number;
   /** Host clock minus operator clock. */
@@ -42,15 +42,15 @@ export interface SeenHost extends JavaFacts {
   /** Whether the release is unpacked. */
   readonly unpacked: boolean;
   readonly runsSystemd?: boolean;
-  /** The file of a unit that has the name of ours, and is another one. */
+  /** The path of an unrelated unit file with the same name as the unit that would be installed. */
   readonly otherUnit?: string;
-  /** Older data that does not belong to the user that the servers run as, each with its owner. */
+  /** The owner of each existing data path that does not belong to the servers' user. */
   readonly foreignFiles: ReadonlyMap<string, string>;
-  /** Reasons not to give the folders to the servers' user, or why a server could not use them. */
+  /** Problems that make the directories unsafe to give to the servers' user, or unusable for a server. */
   readonly folders?: readonly Problem[];
   /** Pids of running ZooKeeper servers, other than ours, that keep their data in dataDir or dataLogDir. */
   readonly dataUsers?: readonly number[];
-  /** Another ZooKeeper that listens on our client port, and how many znodes it serves. */
+  /** An unrelated ZooKeeper server that listens on the client port, with the number of znodes that it serves. */
   readonly otherServer?: { readonly pid: number; readonly znodes?: number };
 }
 
@@ -94,7 +94,7 @@ async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: st
     );
     const clockOffsetMs = measureClockOffset(clockMs, askedAt, Date.now());
     const [listeners, java, unfit, dataUsers] = await Promise.all([
-      // Without root, we may not see which process uses a port. That problem comes first.
+      // Only root can see which process uses a port, and a login without root is refused first anyway.
       seen.isRoot ? portsTaken(host, args) : new Map<number, Listener>(),
       lookAtJava(host, args),
       seen.isRoot ? checkFolders(host, args) : [],
@@ -121,17 +121,17 @@ async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: st
   }
 }
 
-/** Those of the ensemble's ports that somebody listens on. */
+/** Finds the listener on each of the ensemble's ports that is in use. */
 async function portsTaken(host: Host, args: EnsembleArgs): Promise<Map<number, Listener>> {
   const taken = await listenersOnPorts(
     host,
     portsOf(args).map(([, port]) => port),
   );
-  // If several processes share a port, the first one counts.
+  // If several processes share a port, the first is kept.
   return new Map(taken.reverse().map((listener) => [listener.port, listener]));
 }
 
-/** Finds other servers in our data directories, whatever their ports, and also through links and volumes. */
+/** Finds other servers that use the ensemble's data directories, on any port and even through links or volumes. */
 async function findDataUsers(host: Host, args: EnsembleArgs): Promise<number[]> {
   const others = (await allServersOn(host)).filter((process) => !isOurs(args, process));
   const pids = others.map(async (process) => {
@@ -182,7 +182,7 @@ function measureClockOffset(clockMs: number, askedAt: number, answeredAt: number
   return clockMs < askedAt ? clockMs - askedAt : clockMs > answeredAt ? clockMs - answeredAt : 0;
 }
 
-/** Whether this is the server that we manage: it runs with the configuration in our own folder. */
+/** Whether a process is the managed server, which is recognized by the path of its configuration. */
 export function isOurs(args: EnsembleArgs, listener: Listener): boolean {
   const home = homeOf(args);
   return listener.args.some((arg) => arg === `${home}/bin/../conf/zoo.cfg` || arg === `${home}/conf/zoo.cfg`);

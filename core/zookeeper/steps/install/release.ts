@@ -1,4 +1,4 @@
-/** Where a release is on a host: its archive until it is unpacked, then its folder. */
+/** Locates a release on a host: its archive before unpacking, and its home directory afterwards. */
 import type { Host } from "../../../host/contract";
 import type { EnsembleArgs } from "../../config/args";
 
@@ -6,7 +6,7 @@ export function archiveOf({ installDir, version }: EnsembleArgs): string {
   return `${installDir}/.apache-zookeeper-${version}-bin.tar.gz`;
 }
 
-/** @param home folder that holds bin/, conf/ and lib/ */
+/** @param home the directory that holds bin/, conf/ and lib/ */
 export async function isUnpacked(host: Host, home: string): Promise<boolean> {
   return (await host.run(["test", "-x", `${home}/bin/zkServer.sh`], { accept: [0, 1] })).code === 0;
 }

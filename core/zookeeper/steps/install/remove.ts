@@ -1,4 +1,7 @@
-/** Removes what was installed on a host, after its server is stopped. Removes its data too, if that is asked for. */
+/**
+ * Removes the installed files from a host after its server is stopped. With `removeData`, the server's data is removed
+ * too.
+ */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
@@ -30,9 +33,12 @@ const removeEmptyDirectoriesScript = defineScript<{ args: readonly string[] }>(
 );
 
 interface Removed {
-  /** Removed with everything in them. */
+  /** Paths that are removed recursively. */
   readonly paths: readonly string[];
-  /** Only what matches these expressions is removed from each, and then the folder if it is empty. */
+  /**
+   * Directories from which only the entries that match `names` are removed. A directory that ends up empty is removed
+   * too.
+   */
   readonly folders: readonly { readonly path: string; readonly names: readonly string[] }[];
 }
 
@@ -76,14 +82,17 @@ export const remove = defineInstallStep({
       { args: await pathsOf(host, { paths, folders }) },
       { timeoutMs: 120_000 },
     );
-    // One may lie in another, so the longest comes first.
+    // The directories may be nested, so the longest path is removed first.
     const emptied = folders.map(({ path }) => path).sort((a, b) => b.length - a.length);
     if (emptied.length > 0) await host.exec(removeEmptyDirectoriesScript, { args: emptied });
     if (unit) await host.run(["systemctl", "daemon-reload"]);
   },
 });
 
-/** A failed update may have left a path in `files` that was refused. */
+/**
+ * Lists what to remove, except the paths in `files` that belong to others. A failed update may have left such a path in
+ * the arguments.
+ */
 async function ownOf(host: Host, installed: EnsembleArgs): Promise<Removed> {
   const { paths, folders } = removedOf(installed, host.name);
   const foreign = await foreignAmong(host, installed);

@@ -1,10 +1,10 @@
 /**
- * Tries a real login before writes pause. A client whose login fails gets AuthFailed, and a Java client then never
- * connects again, not even after a rollback.
+ * Tests a real login before writes are paused. A client whose login fails gets AuthFailed, after which a Java client
+ * never reconnects, not even after a rollback.
  *
- * The new servers cannot take it: they are stopped, or follow and must not be written to. So each new host runs an empty
- * standalone server with the same settings and files for a moment, and ZooKeeper's own client logs in there. It uses a
- * password of the JAAS file, or the host's keytab, and the host's certificate.
+ * The new servers cannot be used for the test, because they are either stopped or replicating and must not be written
+ * to. Instead, each new host briefly runs an empty standalone server with the same settings and files, and ZooKeeper's
+ * own client logs in with the host's certificate and either a password from the JAAS file or the host's keytab.
  */
 import { z } from "zod";
 import { namesOf } from "../../../arguments/hosts";
@@ -28,7 +28,7 @@ import { configuredFor, readCredentials, tlsIn, type Credentials } from "../../s
 import { formatJaas, isKerberos, usersOf, type LoginModule } from "../../security/jaas";
 import { splitPrincipal } from "../../security/keytab";
 
-/** None for an ensemble whose clients need neither a login nor TLS. */
+/** Returns no steps if the ensemble's clients need neither a login nor TLS. */
 export function tryLoginSteps(installed: EnsembleArgs): Step[] {
   const settings = settingsOf(installed);
   if (!settings.has(JAAS) && !tlsIn(settings).includes("ssl")) return [];
@@ -56,7 +56,7 @@ export const tryLogin = defineInstallStep({
   preview: { name: "a client's login", runs: "unlessHostsChange" },
   params: z.object({}),
   describe: () => ({
-    action: "try a client's login, at an empty server with the same settings on a spare port",
+    action: "try a client's login against a temporary server with the same settings",
   }),
   observe: runsOnce("it works", "not tried yet"),
   async apply({ host, installed, say }) {
@@ -94,7 +94,7 @@ export const tryLogin = defineInstallStep({
   },
 });
 
-/** The real server's, without what makes it a member, and without its ports and folders. */
+/** Builds the trial server's zoo.cfg from the real server's, without the membership, ports and directories. */
 function serverEntries(
   { server: { settings, host } }: Credentials,
   portKey: string,
@@ -114,10 +114,10 @@ function serverEntries(
 
 interface Client {
   readonly usesTls: boolean;
-  /** `ZKClientConfig` */
+  /** The client's `ZKClientConfig` properties. */
   readonly entries: Readonly<Record<string, string>>;
   readonly jaas: string;
-  /** Of the identities that the server must give it. */
+  /** The ACL schemes of the identities that the server must grant the client. */
   readonly schemes: readonly string[];
 }
 
@@ -135,9 +135,10 @@ async function clientOf({ server: { settings, host }, login, tls: { ssl } }: Cre
       clientCnxnSocket: "org.apache.zookeeper.ClientCnxnSocketNetty",
     }),
     "sasl.client": String(module !== undefined),
-    // In FIPS mode, which is the default of 3.9, a client does not use DIGEST-MD5. The real ones do.
+    // In FIPS mode, the default in 3.9, the trial client would not use DIGEST-MD5, although the real clients do.
     ...(module && !isKerberos(module) && { "fips-mode": "false" }),
-    // Clients make the server's principal from the name that they dial, unless all servers share one.
+    // Clients derive the server's principal from the host name that they connect to, unless all servers share one
+    // principal.
     ...(login &&
       isKerberos(login) &&
       ((await namesItsHost(host, login))

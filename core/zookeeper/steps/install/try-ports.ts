@@ -1,6 +1,6 @@
 /**
- * Tries every port of a new ensemble from each host that will need it, by the address that it will use. New hosts are
- * often in no security group yet, and a name may resolve only for the operator.
+ * Tests every port of a new ensemble from each host that will need it, at the address that the host will use. New hosts
+ * are often not in a security group yet, and a name may resolve only on the operator's machine.
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { DialFailed, formatEndpoint, type Endpoint, type Host } from "../../../host/contract";
@@ -13,14 +13,17 @@ import { allPortsOf } from "../../config/client-ports";
 
 export interface TriedPorts {
   readonly problems: readonly Problem[];
-  /** What could not be tried, one line each. */
+  /** One line for each connection that could not be tested. */
   readonly untried: readonly string[];
 }
 
 interface Options {
   /** The consumers' hosts, each with the port that it will dial. */
   readonly clients?: readonly Endpoint<Host>[];
-  /** Whether we listen on ports that no server has yet, and try the ports between the servers. @default true */
+  /**
+   * Whether to listen temporarily on the ports that have no server yet, and to test the quorum ports too.
+   * @default true
+   */
   readonly listens?: boolean;
 }
 
@@ -35,7 +38,7 @@ export async function tryPorts(
   try {
     const own = await Promise.all(servers.map((server, at) => checkOwn(server, held[at]?.ports ?? [])));
     const all = (
-      await Promise.all(servers.map((one) => statesOf(one, listens ? ports : allPortsOf(ensemble))))
+      await Promise.all(servers.map((server) => statesOf(server, listens ? ports : allPortsOf(ensemble))))
     ).flat();
     const isPeers = ({ port }: Port) => port === args.peerPort || port === args.electionPort;
     const tried = await Promise.all([
@@ -49,7 +52,7 @@ export async function tryPorts(
       ...servers.map(({ host }) =>
         tryFrom(
           host,
-          all.filter((one) => isPeers(one) && one.server.name !== host.name),
+          all.filter((state) => isPeers(state) && state.server.name !== host.name),
           notFromPeer,
         ),
       ),
@@ -62,14 +65,14 @@ export async function tryPorts(
       untried: [...deaf, ...tried.flatMap(({ untried }) => untried)],
     };
   } finally {
-    await Promise.all(held.map((one) => one.release()));
+    await Promise.all(held.map((listener) => listener.release()));
   }
 }
 
 const CANNOT_LISTEN =
   "a firewall that rejects connections was not ruled out, since there is no perl or python to listen with";
 
-/** A port as its own host sees it. Hosts that cannot be reached are reported elsewhere. */
+/** The state of a port as seen from its own host. Unreachable hosts are reported elsewhere. */
 interface Port {
   readonly server: Server;
   readonly port: number;
@@ -93,7 +96,7 @@ async function tryFrom(
   const dials = await Promise.all(
     ports.map(async ({ server: { address }, port, isOpen }) => {
       const { kind, reason } = await tryPort({ host, port, address });
-      // If nobody listens there, "refused" shows that the host can be reached.
+      // If nothing listens on the port, a refused connection shows that the host is reachable.
       const isShut = kind === "refused" ? isOpen : kind === "unanswered" || kind === "failed";
       return { kind, reason, isShut, to: formatEndpoint({ host, port, address }) };
     }),
@@ -106,7 +109,9 @@ async function tryFrom(
   };
 }
 
-/** We talk to a server through the sshd of its own host. */
+/**
+ * Checks that a host's sshd can connect to the host's own ports, because this tool reaches a server through that sshd.
+ */
 async function checkOwn({ host }: Server, ports: readonly number[]): Promise<Problem[]> {
   const dials = ports.map(async (port) => {
     try {

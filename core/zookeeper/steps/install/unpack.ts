@@ -1,6 +1,6 @@
 /**
- * Unpacks a release under a name that starts with a dot, and renames it when it is complete. So an interrupted run
- * leaves nothing that looks installed.
+ * Unpacks a release into a hidden directory and renames it when it is complete, so that an interrupted run leaves
+ * nothing that looks installed.
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";

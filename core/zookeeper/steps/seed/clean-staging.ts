@@ -15,7 +15,7 @@ export const cleanStaging = defineMoveStep({
   id: "clean staging",
   role: "cleanup",
   params: z.object({}),
-  describe: () => ({ action: "remove what was staged" }),
+  describe: () => ({ action: "remove staged files" }),
   async observe(context) {
     const { host, folder } = stagingOf(context);
     const isThere = await exists(host, folder);

@@ -1,6 +1,6 @@
 /**
- * Compacts the staged files into one snapshot, with an offline start of the newer ZooKeeper. That takes longer for larger
- * trees, so we do it while the donor serves.
+ * Compacts the staged files into one snapshot by starting the newer ZooKeeper version offline. The duration grows with
+ * the tree, so this runs while the donor still serves.
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
@@ -21,7 +21,7 @@ export const compact = defineMoveStep({
   role: "copy",
   preview: { name: "loading the copied data", runs: "never" },
   params: z.object({ juteMaxBuffer: z.number() }),
-  /** The snapshot, in the staging folder. */
+  /** The name of the compacted snapshot in the staging directory. */
   result: z.object({ name: fileNameParam }),
   describe: (move) => ({
     action: `compact the files into one snapshot with ZooKeeper ${targetOf(move).version}, offline`,

@@ -1,7 +1,7 @@
 /**
- * Copies a server's newest whole snapshot, and the logs from there on, into the staging folder of the host that compacts
- * them. The server keeps serving meanwhile. If a log is still being written, we copy what it has so far.
- * `bring-tail.ts` copies the rest later.
+ * Copies a server's newest complete snapshot and all later logs to the staging directory on the compaction host, while
+ * the server keeps serving. A log that is still being written is copied up to its current end, and `bring-tail.ts`
+ * copies the rest later.
  */
 import { Refusal } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
@@ -19,31 +19,28 @@ import { removePath } from "../../../host/safe-paths";
 import { defineScript } from "../../../host/script";
 
 export interface Staging {
-  /** Where the files come from. */
+  /** The donor's host. */
   readonly from: Host;
   readonly folders: Folders;
-  /** The host that compacts, and its staging folder. */
+  /** The compaction host. `folder` is its staging directory. */
   readonly on: Host;
   readonly folder: string;
   /** See `Listing.isEmptyTree`. @default false */
   readonly isEmptyTree?: boolean;
-  /** Gets lines of progress. @default nobody */
+  /** Receives progress lines. @default progress is discarded */
   readonly say?: (line: string) => void;
 }
 
-/** What was copied, and where to continue in the donor's last log. */
+/** The copied files, and the position at which to resume reading the donor's last log. */
 export interface CopiedSet {
   readonly set: FileSet;
   /** The log with the set's last transaction, and the offset of that transaction. Undefined if the set has no log. */
   readonly last: { readonly log: string; readonly offset: number } | undefined;
-  /** Lines of zoo.cfg that a server needs to load the set as it is. */
+  /** The zoo.cfg lines that a server needs to load the set without losing znodes. */
   readonly settings: readonly string[];
 }
 
-/**
- * @throws Refusal if the files do not make a whole tree, or the other ensemble could not load it. We check this before the
- *   fence
- */
+/** @throws Refusal if the files do not form a complete tree, or if the destination could not load the tree */
 export async function copySet(
   staging: Staging,
   to: { readonly where: string; readonly limits: ServerLimits },
@@ -60,8 +57,8 @@ export async function copySet(
 }
 
 /**
- * Servers recognise TTL znodes only if a setting tells them to. With that setting, they have trouble with session ids
- * that look like TTLs, which servers before 3.4.6 give out (ZOOKEEPER-1622). No set has both.
+ * Enables TTL support only if the set has TTL znodes. Servers need the setting to recognize such znodes, but with it
+ * they misread the TTL-like session ids that servers before 3.4.6 issue (ZOOKEEPER-1622). No set contains both.
  */
 function settingsFor(set: FileSet, tree: TreeSummary | undefined): string[] {
   const of353 = (tree?.ttls353.count ?? 0) > 0;
@@ -72,7 +69,7 @@ function settingsFor(set: FileSet, tree: TreeSummary | undefined): string[] {
 /** All lines of zoo.cfg that a set may need. */
 export const TTL_SETTINGS = { any: "extendedTypesEnabled=true", of353: "emulate353TTLNodes=true" };
 
-/** Ends an offline server that still runs there, and removes what was staged. */
+/** Kills any offline server that is still running in the staging directory, and removes the directory. */
 export async function removeStaged(on: Host, folder: string): Promise<void> {
   await on.exec(stopOfflineScript, { folder });
   await removePath(on, folder);
@@ -81,9 +78,9 @@ export async function removeStaged(on: Host, folder: string): Promise<void> {
 const TRIES = 3;
 
 /**
- * A leader applies a write when a quorum of the others has synced it, which may be just before its own log is synced. A
- * snapshot taken at that moment is ahead of the log that we read. Then we read everything again, because only a whole
- * set compacts into one exact state.
+ * Copies and validates the files, retrying if the snapshot is ahead of the logs. A leader applies a write once a quorum
+ * of the others has synced it, possibly before its own log is synced, and a snapshot taken at that moment would not
+ * compact into one exact state.
  */
 async function copyJudged({
   from,
@@ -105,9 +102,9 @@ async function copyJudged({
 }
 
 /**
- * Deletes the staged files that are not in the set, and cuts each log after its last good record. The offline server would load a
- * snapshot that we rejected as if it were whole. The chosen snapshot is cut after its tree: whether a server can read
- * what may follow depends on its settings.
+ * Deletes the staged files that are not in the set, because the offline server would load a rejected snapshot as if it
+ * were complete. Truncates each log after its last good record, and the snapshot after its tree, because whether a
+ * server can read the snapshot's trailer depends on its settings.
  */
 async function leaveTheSet({ on, folder }: Staging, set: FileSet, listing: JudgedFiles): Promise<void> {
   const used = new Map([

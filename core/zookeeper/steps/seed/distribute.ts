@@ -1,10 +1,10 @@
 /**
- * Copies the compacted snapshot to every server that gets the data. It is read once, rewritten for these servers on the
- * way, sealed with new checksums, and written to all of them at the same time. Each host reads back what it wrote.
+ * Copies the compacted snapshot to every destination server. The snapshot is read once, adapted to the destination,
+ * given new checksums, and written to all servers concurrently. Each host reads back what it wrote.
  *
- * Servers that follow live keep the sessions. These must last until the relay keeps them alive. The servers
- * also start in an epoch that the other ensemble will not reach in the meantime, because a server refuses a client that has
- * seen a newer transaction than its own.
+ * In a live move the sessions are kept, with timeouts that last until the relay keeps them alive. The servers also
+ * start in an epoch that `from` will not reach in the meantime, because a server refuses a client that has seen a newer
+ * zxid than its own.
  */
 import { Readable } from "node:stream";
 import { z } from "zod";
@@ -45,21 +45,24 @@ export const distribute = defineMoveStep({
   params: z.object({
     servers: namesParam,
     limits: limitsParam,
-    /** See {@link MoveFacts.membership}. It is only the content of a znode. The target's comes from the arguments. */
+    /**
+     * See {@link MoveFacts.membership}. The value is only stored in a znode. The target's membership comes from the
+     * arguments instead.
+     */
     membership: z.string().optional(),
     follows: z.boolean(),
   }),
   result: treeSums.extend({
-    /** Of the snapshot. */
+    /** The snapshot's file name. */
     name: fileNameParam,
     sha256: z.string(),
     zxid: zxidParam,
     dataBytes: z.number(),
     sessions: z.number(),
     ephemerals: z.number(),
-    /** Whether it has container or TTL znodes. */
+    /** Whether the tree has container or TTL znodes. */
     hasExpiring: z.literal(true).optional(),
-    /** What /zookeeper/config said before. In a rollback it must say this again. */
+    /** The previous content of /zookeeper/config, which a rollback restores. */
     membershipBefore: z.string().optional(),
   }),
   describe: ({ params }) => ({ action: `distribute it to ${params.servers.join(", ")}` }),
@@ -106,17 +109,17 @@ export const distribute = defineMoveStep({
   },
 });
 
-/** Each election begins a new epoch. No ensemble has this many elections while another one follows it. */
+/** Each election begins a new epoch, and no ensemble holds this many elections while it is being replicated. */
 const EPOCHS_AHEAD = 1000n;
 
-/** A server takes its epoch from these files if they exist and are not behind its snapshot (`QuorumPeer`). */
+/** Writes the epoch files, from which a server takes its epoch unless they are behind its snapshot (`QuorumPeer`). */
 async function beginEpoch(hosts: readonly Host[], dataDir: string, epoch: bigint): Promise<void> {
   for (const name of ["acceptedEpoch", "currentEpoch"]) {
     await writeToEach(hosts, { folder: dataDir, name }, Readable.from([Buffer.from(String(epoch))]));
   }
 }
 
-/** Whether every server holds exactly one snapshot and no log. */
+/** Checks that every server holds exactly one snapshot and no log. */
 async function isDistributed({ servers, dataDir, dataLogDir }: Ensemble): Promise<Observation<never>> {
   const folders = [...new Set([dataDir, dataLogDir])];
   const counts = await Promise.all(

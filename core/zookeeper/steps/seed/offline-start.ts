@@ -1,12 +1,12 @@
 /**
- * Compacts a staged set into one snapshot, by starting a ZooKeeper server offline on the set. The server loads the
- * snapshot, replays the logs and writes the result as a new snapshot before it serves anybody. We do this while the
- * donor serves. So if the newer version cannot load the set, we find out before the fence.
+ * Compacts a staged set into one snapshot by starting a ZooKeeper server offline. The server loads the snapshot,
+ * replays the logs and writes a new snapshot before it begins to serve. This runs while the donor serves, so a set that
+ * the newer version cannot load is detected before the fence.
  *
- * In a rollback, this server runs beside one that serves. So it gets the lowest priority, and the kernel kills it
- * first if memory runs short. It listens only on loopback, at an address that nothing connects from, because a port
- * cannot be bound at an address where a connection uses it. We end it as soon as it serves. A minute later it would
- * begin to expire the sessions that it read, and delete their ephemerals.
+ * In a rollback, the offline server shares its host with a production server, so it gets the lowest CPU priority and is
+ * the OOM killer's first choice. It listens on a loopback address that no connection uses as its source, because a port
+ * cannot be bound at an address where a connection occupies it. The server is killed as soon as it serves, since a
+ * minute later it would begin to expire the loaded sessions and delete their ephemerals.
  */
 import { MigrationError } from "../../../engine/errors";
 import type { Host, Script } from "../../../host/contract";
@@ -16,7 +16,7 @@ import { defineScript } from "../../../host/script";
 import { dataFilePath } from "../../server/data/data-directory";
 
 export interface OfflineStart {
-  /** Where the set was staged. */
+  /** The staging directory. */
   readonly folder: string;
   /** The unpacked release to start. */
   readonly home: string;
@@ -25,23 +25,23 @@ export interface OfflineStart {
   readonly juteMaxBuffer: number;
   /** The set begins at the very first transaction and has no snapshot. */
   readonly trustEmpty: boolean;
-  /** Lines of zoo.cfg. Without them, the server would delete znodes of the set. */
+  /** The zoo.cfg lines without which the server would delete znodes of the set. */
   readonly settings: readonly string[];
-  /** The last transaction of the set: the snapshot must be of exactly this state. */
+  /** The last transaction of the set. The compacted snapshot must be at exactly this zxid. */
   readonly lastZxid: bigint;
 }
 
 const COMPACT_TIMEOUT_MS = 900_000;
-/** Passing an option keeps the server out of the shell of `Host.warmUp`, which it would outlive. */
+/** Passing a timeout keeps the server out of the shared shell of `Host.warmUp`, which the server would outlive. */
 const START_TIMEOUT_MS = 30_000;
 
-/** @returns the name of the snapshot, see {@link compactedPath} */
+/** @returns the name of the snapshot, see {@link getCompactedPath} */
 export async function compactOffline(host: Host, options: OfflineStart): Promise<string> {
   const { folder, home, runAs: user, maxHeap, juteMaxBuffer, lastZxid } = options;
   // An interrupted run may have left its server running on the same files.
   await host.exec(stopOfflineScript, { folder });
   const port = await freePort(host, 20_000 + (process.pid % 20_000));
-  // The folder belongs to the server's user from here on, so only that user writes to it.
+  // From here on, the directory belongs to the server's user, so only that user writes to it.
   await host.exec(chownStagingScript, { folder, user });
   const [trustEmpty, settings] = [String(options.trustEmpty), options.settings.join("\n")];
   await host.exec(
@@ -60,7 +60,7 @@ export async function compactOffline(host: Host, options: OfflineStart): Promise
   );
 }
 
-/** The name of the snapshot of exactly `lastZxid`, if there is one. */
+/** Returns the name of the snapshot at exactly `lastZxid`, if it exists. */
 export async function compactedSnapshot(
   host: Host,
   folder: string,
@@ -101,7 +101,9 @@ const showOfflineErrorsScript = runAsUser(
   ),
 );
 
-/** Wraps a script so that it runs as `user`. Root must not follow the links that the folder's owner may plant. */
+/**
+ * Wraps a script so that it runs as `user`, because root must not follow links that the directory's owner may plant.
+ */
 function runAsUser<Params, Result>(
   script: Script<Params, Result>,
 ): Script<Params & { user: string }, Result> {

@@ -1,6 +1,6 @@
 /**
- * Copies the donor's newest snapshot and its logs to the host that compacts them, and checks them. We do this while the
- * donor serves. So if the other ensemble could not load them, we find out before the fence.
+ * Copies the donor's newest snapshot and its logs to the compaction host, and validates them. This runs while the donor
+ * serves, so files that the destination could not load are detected before the fence.
  */
 import { z } from "zod";
 import { HostUnreachable } from "../../../engine/errors";
@@ -33,7 +33,7 @@ export const stage = defineMoveStep({
   role: "copy",
   params: z.object({
     donor: nameParam,
-    /** Those that will load the files. */
+    /** Names of the destination servers that will load the files. */
     servers: namesParam,
     limits: limitsParam,
     /** Kept for the rollback, see `earlier-move.ts`. */
@@ -41,17 +41,18 @@ export const stage = defineMoveStep({
   }),
   /** See `CopiedSet`. */
   result: z.object({
-    /** Of the last transaction that was staged. */
+    /** The zxid of the last staged transaction. */
     lastZxid: zxidParam,
     /** The set begins at the very first transaction and has no snapshot. */
     trustEmpty: z.boolean(),
-    // Other lines of zoo.cfg could make the server load other classes, or open other folders.
+    // Only known lines are accepted, because other zoo.cfg lines could make the server load other classes or open other
+    // directories.
     settings: z.array(z.string().refine((line) => Object.values(TTL_SETTINGS).includes(line))).readonly(),
     last: z.object({ log: fileNameParam, offset: z.int().min(0) }).optional(),
   }),
   describe: ({ params }) => ({
     action: `stage the newest snapshot and the logs of ${params.donor} while it serves, and check them`,
-    undo: "remove what was staged",
+    undo: "remove staged files",
   }),
   observe: runsOnce("staged", "not staged yet"),
   async apply(context) {

@@ -1,8 +1,8 @@
 /**
- * Finds what the servers that get the data could not load, or would delete when they start.
+ * Finds data that the destination servers could not load, or would delete when they start.
  *
- * We check the newest snapshot and the compacted tree while the other ensemble still serves, so such a refusal causes no pause.
- * After the fence, we only check the little that was written since.
+ * The newest snapshot and the compacted tree are checked while `from` still serves, so a refusal causes no write pause.
+ * After the fence, only the few transactions since staging are checked.
  */
 import type { Problem } from "../../../engine/errors";
 import { type EnsembleTraits, knowsContainers } from "../../server/ensemble";
@@ -12,13 +12,13 @@ import { OpCode, UNKNOWN_TO_34 } from "../../protocol/files/txn-types";
 import type { ZnodeKind } from "../../protocol/files/znode";
 
 export interface ServerLimits {
-  /** Bytes. */
+  /** The size limit for requests and znodes, in bytes. */
   readonly juteMaxBuffer: number;
   /** Whether these servers keep TTL znodes. */
   readonly extendedTypes: boolean;
-  /** Whether they know containers, and the transactions that came with them. */
+  /** Whether the servers support container znodes and the related transaction types. */
   readonly containers: boolean;
-  /** Whether znodes may be lost if their kind is deleted there. */
+  /** Whether the user accepts losing the kinds of znodes that these servers do not support. */
   readonly acceptDataLoss: boolean;
 }
 
@@ -27,7 +27,10 @@ export function limitsOf(traits: EnsembleTraits, acceptDataLoss: boolean): Serve
   return { juteMaxBuffer, extendedTypes, containers: knowsContainers(traits), acceptDataLoss };
 }
 
-/** Kinds that these servers do not know, or have not enabled. They take such znodes for ephemerals of dead sessions. */
+/**
+ * Lists the kinds of znodes that the servers do not support or have not enabled, and would delete as ephemerals of dead
+ * sessions.
+ */
 export function kindsDeletedBy({ containers, extendedTypes }: ServerLimits): ReadonlySet<ZnodeKind> {
   return new Set<ZnodeKind>([
     ...(containers ? [] : (["container"] as const)),
@@ -36,8 +39,8 @@ export function kindsDeletedBy({ containers, extendedTypes }: ServerLimits): Rea
 }
 
 /**
- * Types of transactions that we rewrite in older terms for these servers: types that they do not know, types whose
- * znodes they would delete, and `reconfig`, which is not about their ensemble.
+ * Lists the transaction types that must be rewritten for these servers: unsupported types, types whose znodes the
+ * servers would delete, and `reconfig`, which applies to the other ensemble.
  */
 export function unknownTypes(limits: ServerLimits): ReadonlySet<number> {
   const deleted = kindsDeletedBy(limits);
@@ -60,7 +63,7 @@ export function checkUnfit(where: string, limits: ServerLimits, tree: TreeSummar
   ];
 }
 
-/** Like {@link checkUnfit}, for what was written since. */
+/** Like {@link checkTreeLoadable}, for the transactions since staging. */
 export function checkTail(where: string, limits: ServerLimits, { largest, created }: WrittenTail): Problem[] {
   return [
     ...checkLargest(where, limits, { what: "a transaction", ...largest }),
@@ -76,7 +79,7 @@ function checkLargest(
   limits: ServerLimits,
   { what, path, bytes }: { readonly what: string; readonly path: string; readonly bytes: number },
 ): Problem[] {
-  // A znode is in one record with its path and stat (DataTree.serializeNode), so we leave some room for them.
+  // A znode shares its record with its path and stat (DataTree.serializeNode), so the size includes a margin for them.
   const needed = bytes + 1024;
   if (needed <= limits.juteMaxBuffer) return [];
   return [
@@ -112,7 +115,10 @@ function checkDeleted(
     }));
 }
 
-/** @param where the file or the ensemble that has the tree */
+/**
+ * Refuses `ip:` ACLs, which forwarding breaks.
+ * @param where the file or ensemble that holds the tree, for the message
+ */
 export function checkAddressAcls(where: string, { aclSchemes }: TreeSummary): Problem[] {
   const found = aclSchemes.get("ip");
   if (!found) return [];

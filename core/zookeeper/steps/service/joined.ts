@@ -1,4 +1,4 @@
-/** Waits until servers that were started form one ensemble: one leader, and every other server synced. */
+/** Waits until the started servers form one ensemble, with one leader and every other server synced. */
 import { z } from "zod";
 import type { Step, Stage } from "../../../engine/step";
 import { defineEnsembleStep, nameParam } from "../definition/define-step";
@@ -30,8 +30,8 @@ export const joined = defineEnsembleStep({
 });
 
 /**
- * Plans how the members without data join, once the others are started. Before each one starts, all that run must have
- * synced with a leader, unless they are too few to elect one. The caller waits for the last member.
+ * Plans how the members without data join once the others are started. Before each member starts, all running members
+ * must have synced with a leader, unless they are too few to elect one. The caller waits for the last member.
  *
  * @param planStart returns the stages that start one member
  */

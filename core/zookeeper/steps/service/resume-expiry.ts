@@ -6,7 +6,7 @@ import { formatServers, type Ensemble } from "../../server/ensemble";
 import { restartMember } from "../../server/start-order";
 import { expiryOf, restartFor, canSpareServer } from "../../server/expiry";
 
-/** @param servers names of those that have the flag, or had it when an earlier run began */
+/** @param servers names of the servers whose expiry is suspended, or was when an earlier run began */
 export function resumeExpiryStep(ensemble: Ensemble, servers: readonly string[]): Step {
   return resumeExpiry.step({ ensemble }, { params: { servers } });
 }
@@ -23,7 +23,8 @@ export const resumeExpiry = defineEnsembleStep({
     const { servers } = ensemble.only(params.servers);
     const expiries = await Promise.all(servers.map(expiryOf));
     const due = servers.filter((_, index) => expiries[index] !== "normal");
-    // Every run plans this step again for the servers that still have the flag.
+    // The restart can be postponed, because every run plans this step again for the servers whose expiry is still
+    // suspended.
     if (applied && due.length > 0 && !expiries.includes(undefined) && !(await canSpareServer(ensemble))) {
       const postponed = `the restart of ${formatServers({ servers: due })} is postponed, because it would cost the quorum`;
       say(
@@ -37,7 +38,7 @@ export const resumeExpiry = defineEnsembleStep({
     };
   },
   async apply({ ensemble, params, say }) {
-    // A run that was killed may have left one stopped.
+    // A run that was killed may have left a server stopped.
     const { servers } = ensemble.only(params.servers);
     await Promise.all(servers.map((server) => restartMember(server, { findPeers: () => ensemble })));
     await restartFor(ensemble, "normal", say);

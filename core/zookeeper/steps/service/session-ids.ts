@@ -1,12 +1,13 @@
 /**
- * Makes sure that servers before 3.4.6 give out different session ids, after we have started them together.
+ * Makes sure that servers before 3.4.6 that were started together issue different session ids.
  *
- * Their ids count up from the millisecond in which they joined. For dates from 2022 on, that time overflows into the
- * byte that should tell the servers apart (ZOOKEEPER-1622). If two clients get the same id, the leader refuses every
+ * A server's ids count up from the millisecond in which it joined. For dates from 2022 on, that time overflows into the
+ * byte that should distinguish the servers (ZOOKEEPER-1622). If two clients get the same id, the leader refuses every
  * write of the first with "Session moved". ClickHouse then refuses inserts and does not recover, although its tables
  * look healthy.
  *
- * A restart gives a follower new ids. We never restart the leader, because then all servers would join together again.
+ * A restart gives a follower new ids. The leader is never restarted, because all servers would then join together
+ * again.
  */
 import { lt } from "semver";
 import { z } from "zod";
@@ -30,20 +31,22 @@ const params = z.object({
   observers: z.array(nameParam),
   version: versionParam,
   /**
-   * Whether the move is live. Then we cannot open a session to see the ids: the relay would take its end for a write by
-   * somebody else. So we restart the followers without looking. No writer waits for that.
+   * Whether the move is live. The ids cannot be probed then, because the relay would treat the probe's session as a
+   * foreign write, so the followers are restarted unconditionally. This happens before the write pause.
    */
   follows: z.boolean().optional(),
 });
 
 type Context = ContextOf<typeof params, { readonly ensemble: Ensemble }>;
 
-/** For servers that a plan has started. Empty if their ids cannot be the same. */
+/** Plans the check for servers that the plan has started. Returns no steps if their ids cannot collide. */
 export function sessionIdsSteps(ensemble: Ensemble, follows?: boolean): Step[] {
   return stepsFor(sessionIds, ensemble, follows);
 }
 
-/** For servers that a plan is about to stop. If it is undone, this runs after they were started again. */
+/**
+ * Plans the check for servers that the plan is about to stop. It runs only in an undo, after the servers are restarted.
+ */
 export function sessionIdsOnUndoSteps(ensemble: Ensemble): Step[] {
   return stepsFor(sessionIdsOnUndo, ensemble);
 }
@@ -113,11 +116,13 @@ async function restartFollowers(context: Context): Promise<void> {
 /** The lower bits of a session id count the sessions (`SessionTrackerImpl.initializeNextSession`). */
 const COUNTER_BITS = 16n;
 
-/** Of two followers with the same ids, both are restarted. Either may already have a client that cannot write. */
+/**
+ * If two followers issue the same ids, both are restarted, because either may already have a client that cannot write.
+ */
 async function toRestart(context: Context): Promise<Server[]> {
   const serving = await findServing(context);
   const followers = serving.filter((one) => !leads(one)).map(({ server }) => server);
-  // A single follower has no other to join with, and its leader needs it for the quorum.
+  // A single follower cannot collide with another follower, and its leader needs it for the quorum.
   if (context.params.follows) return followers.length > 1 ? followers : [];
   const joinedAt = new Map<string, bigint>();
   for (const { server } of serving) joinedAt.set(server.name, (await probeSessionId(server)) >> COUNTER_BITS);
@@ -128,7 +133,10 @@ async function toRestart(context: Context): Promise<Server[]> {
 /** The time that a follower needs to sync once there is a leader. Writers may be waiting, so it is short. */
 const SYNCS_WITHIN_MS = 10_000;
 
-/** Waits for servers that run but do not serve yet. A server that is down gets new ids when it comes back. */
+/**
+ * Lists the serving servers, after waiting for running servers to sync. A stopped server gets new ids when it comes
+ * back.
+ */
 async function findServing({ ensemble, params: { servers }, say }: Context): Promise<ServerStatus[]> {
   const observe = async () => {
     const answers = await ensemble.only(servers).status();

@@ -1,4 +1,7 @@
-/** Starts one server. It counts as started when it answers. `joined.ts` checks for a quorum, once all are started. */
+/**
+ * Starts one server, which counts as started when it answers. `joined.ts` waits for a quorum once all servers are
+ * started.
+ */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { defineServerStep } from "../definition/define-step";
@@ -7,13 +10,13 @@ import { observeStarted } from "../../server/start-server";
 import { distribute } from "../seed/distribute";
 
 const params = z.object({
-  /** Whether it follows the other ensemble live. */
+  /** Whether the server replicates the other ensemble. */
   follows: z.boolean().optional(),
-  /** Whether it starts without the other ensemble's data. */
+  /** Whether the server starts on its own files rather than on the other ensemble's data. */
   ownFiles: z.boolean().optional(),
-  /** Whether it has lost its data, and gets it from the members that run. */
+  /** Whether the server has lost its data, and will sync from the running members. */
   withoutData: z.boolean().optional(),
-  /** Whether it runs for other clients, too. Then an undo leaves it running. */
+  /** Whether the server also serves other clients, in which case an undo leaves it running. */
   servesOthers: z.boolean().optional(),
 });
 

@@ -1,6 +1,6 @@
 /**
- * Stops one server. If its ensemble is left for good, the server is also kept from starting again: what it wrote after
- * its files were copied would be lost.
+ * Stops one server. If its ensemble is being abandoned, the server is also disabled, because any write that it accepted
+ * after its files were copied would be lost.
  */
 import { z } from "zod";
 import { HostUnreachable, ifReachable, MigrationError } from "../../../engine/errors";
@@ -23,20 +23,20 @@ import { restartMember } from "../../server/start-order";
 import { PATIENCE_MS } from "../../server/stopped";
 
 const params = z.object({
-  /** What the reviewer is told of the server. */
+  /** A remark about the server that is shown in the step's description. */
   note: z
     .string()
     .regex(
       /^(leader|follower|standalone|no quorum|no answer|or whichever leads then|last zxid 0x[\da-f]+|its data is replaced)$/,
     )
     .optional(),
-  /** Id of a step. Once that step is done, this host may be out of reach, as long as the other servers are down. */
+  /** The id of a step after which this host may be unreachable, provided that the other servers are down. */
   mayBeLostAfter: stepIdParam.optional(),
-  /** Whether to kill its process, as a power cut does, before the stop command runs. Used when clients wait. */
+  /** Whether to send SIGKILL before the stop command runs, which shortens the write pause. */
   kill: z.boolean().optional(),
-  /** Whether it runs for other clients, too. Then an undo starts it again. */
+  /** Whether the server also serves other clients, in which case an undo restarts it. */
   servesOthers: z.boolean().optional(),
-  /** Whether its ensemble is left for good. */
+  /** Whether to disable the server because its ensemble is being abandoned. */
   disable: z.boolean().optional(),
   observers: z.array(nameParam),
 });
@@ -44,7 +44,7 @@ const params = z.object({
 type How = Omit<z.output<typeof params>, "observers">;
 type Context = ContextOf<typeof params, { readonly server: Server }>;
 
-/** The server may start again when its host boots. So we keep checking until the plan itself starts it. */
+/** The step is rechecked until the plan itself starts the server, because a reboot of the host may restart it. */
 export function stopStep(ensemble: Ensemble, { name }: Pick<Server, "name">, how: How): Step {
   const server = ensemble.server(name);
   return stop.step(
@@ -58,8 +58,8 @@ export function stopStep(ensemble: Ensemble, { name }: Pick<Server, "name">, how
 }
 
 /**
- * Stops one server of the ensemble that is left, and keeps it from starting again. Undoing this starts it, and
- * waits for a leader once a majority is started.
+ * Stops and disables a server of the abandoned ensemble. The undo restarts the server, and waits for a leader once a
+ * majority is running.
  */
 export function fenceStep(ensemble: Ensemble, server: Pick<Server, "name">, how: How = {}): Step {
   return stopStep(ensemble, server, { ...how, disable: true });
@@ -73,7 +73,7 @@ export const stop = defineServerStep({
   kind: "zk.stop",
   role: "fence",
   params,
-  /** The last zxid of the server. The step that copies its files checks that they reach this far. */
+  /** The server's last zxid. The step that copies the logs checks that they reach this zxid. */
   result: z.object({ zxid: zxidParam.optional() }),
   describe: ({ params: { note, disable, servesOthers } }) => ({
     action: note === undefined ? "stop" : `stop (${note})`,
@@ -82,7 +82,8 @@ export const stop = defineServerStep({
   observe: stayedStopped,
   async apply({ server, run, params: { disable, kill } }) {
     const { dataDir, dataLogDir } = server.ensemble;
-    // A run that starts over stops servers that hold its own copy. No supervisor may restart them on it.
+    // A run that starts over stops servers that hold its earlier copy. They are disabled so that no supervisor restarts
+    // them on that copy.
     const disables = disable === true || (await hasBackup(server.host, { dataDir, dataLogDir, run }));
     const [answer] = await Promise.all([server.status({ quick: true }), disables && server.disable()]);
     await server.stop({ kill, detach: disable });
@@ -114,7 +115,7 @@ export const stop = defineServerStep({
     }
     await waitForLeader(ensembleIn(context));
   },
-  // One server may be missing if the others serve. Its host may be gone for good.
+  // The undo may skip a server, whose host may be gone for good, if the other servers form a quorum.
   canSkipUndo: (context) => servesWithQuorum(ensembleIn(context)),
   // An unreachable server may have restarted, but it cannot accept writes while the others deny it a quorum.
   async canResumeWithoutHost(context) {
@@ -132,13 +133,13 @@ async function stayedStopped(context: Context): Promise<Observation<never>> {
     disable && server.isDisabled(),
   ]);
   if (!now.done || !disable || isDisabled) return now;
-  if (!applied) return { done: false, found: "stopped, but free to start: it may have run since" };
-  // For example because its disk cannot be written. That must not keep anybody from rolling back.
-  say("stopped, but it could not be kept from starting again: make sure that nobody starts it");
+  if (!applied) return { done: false, found: "stopped but not disabled, and may have run since" };
+  // Disabling can fail, for example on a read-only disk, and that must not block a rollback.
+  say("stopped, but could not be disabled: make sure that nobody starts it");
   return now;
 }
 
-/** A server whose folders still hold the run's copy must not be started as a peer. */
+/** Excludes the servers whose directories still hold the run's copy, because they must not be started as peers. */
 async function findRestartablePeers(context: Context): Promise<Ensemble> {
   const ensemble = ensembleIn(context);
   if (context.params.disable) return ensemble;

@@ -1,9 +1,10 @@
 /**
- * Copies what the donor wrote since staging to every server that gets the data, as one log that follows the snapshot.
- * The donor's logs are read once, and all servers are written at the same time.
+ * Copies the donor's transactions since staging to every destination server, as one log that continues the snapshot.
+ * The donor's logs are read once, and all servers are written concurrently.
  *
- * Reading starts at the last staged transaction, which must still be there. A server that lost the lead may have cut
- * its log back (`Learner.syncWithLeader`, TRUNC). Then the compacted snapshot holds writes that were never acknowledged.
+ * Reading starts at the last staged transaction, which must still be in the log. A server that lost the lead may have
+ * truncated its log (`Learner.syncWithLeader`, TRUNC), in which case the compacted snapshot holds writes that were
+ * never acknowledged.
  */
 import { defineProblem, Refusal } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
@@ -24,7 +25,7 @@ export interface TailSource {
   readonly from: Host;
   readonly folders: Folders;
   readonly last: CopiedSet["last"];
-  /** The highest zxid that any server of its ensemble is known to have reached. */
+  /** The highest zxid that any server of `from` is known to have reached. */
   readonly atLeast: bigint | undefined;
 }
 
@@ -35,7 +36,7 @@ export interface TailTarget {
 }
 
 export interface BroughtTail extends WrittenTail {
-  /** Name of the log that every server got. Undefined if nothing was left to copy. */
+  /** Name of the log that every server received. Undefined if nothing was left to copy. */
   readonly log: string | undefined;
   /** The donor's logs, up to their end. */
   readonly chain: Chain;
@@ -56,7 +57,7 @@ export async function bringTail(
   })();
   const removal = { versionDir: versionDir(target.dataLogDir), keepPattern: NO_LOG_PATTERN };
   await Promise.all(target.hosts.map((host) => host.exec(removeEarlierTail, removal)));
-  // A log is named after its first transaction. We know it once the first bytes arrive.
+  // A log is named after its first zxid, which is known once the first bytes arrive.
   const first = await bytes.next();
   const log = first.done ? undefined : `log.${writer.firstZxid?.toString(16)}`;
   if (!first.done && log !== undefined) {

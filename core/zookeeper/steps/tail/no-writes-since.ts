@@ -1,6 +1,6 @@
 /**
- * Makes sure that nobody wrote to a shared source while it was copied. `no-writes.ts` watches for only two seconds, and
- * misses a client that writes rarely. This check covers the whole time of the copy.
+ * Checks that no client wrote to a shared source at any time during the copy. `no-writes.ts` watches for only two
+ * seconds, and misses a client that writes rarely.
  */
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
@@ -21,15 +21,16 @@ export const noWritesSince = defineServerStep({
   id: "check no writes",
   role: "check",
   params: z.object({}),
-  describe: () => ({ action: "nobody wrote there while it was copied" }),
-  observe: runsOnce("the zxid stood still", "not looked yet"),
+  describe: () => ({ action: "check for writes made during the copy" }),
+  observe: runsOnce("the zxid stood still", "not checked yet"),
   async apply({ server, result }) {
     const before = BigInt(result(noWrites).zxid);
     const answer = await server.status();
     if (answer.kind === "serving" && answer.zxid === before) return;
     const { lastZxid: zxid, end } = result(tail);
     const writes = await readServerWrites(server, { zxid, end });
-    // A stopped consumer leaves sessions behind, which may expire during the copy.
+    // The zxid may advance without a client's write, because the sessions of a stopped consumer may expire during the
+    // copy.
     if (answer.kind === "serving" && writes.state === "absent") return;
     throw new MigrationError(
       "written-during-copy",

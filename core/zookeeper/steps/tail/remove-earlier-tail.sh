@@ -1,8 +1,8 @@
 #!/bin/sh
 # Removes the logs that an interrupted attempt left in `version-2`. Prints nothing.
 #
-# The folder was emptied for this run, so any log is the tail of such an attempt, and may begin at another zxid. The
-# entries that disable the server match `keep_pattern`, and must stay until the migration starts it.
+# The directory was emptied for this run, so any log in it is the tail of an earlier attempt, and may begin at another
+# zxid. The entries that disable the server match `keep_pattern`, and must stay until the migration starts the server.
 . ../../../host/safe-paths.sh
 : "${version_dir?}" "${keep_pattern?}"
 

@@ -1,6 +1,6 @@
 /**
- * Copies what the donor wrote since staging, as one log that follows the snapshot. This runs after the fence, and
- * nothing else is copied while nobody can write. Its duration depends on the time since staging, not on the size of the
+ * Copies the donor's transactions since staging, as one log that continues the snapshot. This is the only copying that
+ * happens during the write pause, and its duration depends on the time since staging rather than on the size of the
  * tree.
  */
 import { z } from "zod";
@@ -26,20 +26,20 @@ import { stage } from "../seed/stage";
 import { limitsOf, unknownTypes } from "../seed/unfit";
 
 export const tailResult = z.object({
-  /** The log that the servers got. Absent if nothing was left to copy. */
+  /** The name of the log that the servers received. Absent if nothing was left to copy. */
   log: fileNameParam.optional(),
   /**
-   * The zxid of the fence: the last transaction of the ensemble that is left. The logs of its stopped voters have shown
-   * that no later write was acknowledged (`fenced-logs.ts`). The records that end its sessions come after it.
+   * The zxid of the fence, which is the last transaction of `from`. The logs of the stopped voters have shown that no
+   * later write was acknowledged (`fenced-logs.ts`). The records that close the sessions come after this zxid.
    */
   lastZxid: zxidParam,
-  /** The last transaction of the other ensemble, once it has loaded the log. */
+  /** The destination's last zxid once it has loaded the log. */
   zxid: zxidParam,
-  /** Where to continue reading the donor's logs, to find what was written later. */
+  /** The position at which to resume reading the donor's logs to find later writes. */
   end: z.object({ log: fileNameParam, bytes: z.int().min(0) }).optional(),
 });
 
-/** Ids of the steps whose results tell how far the ensemble that is left had come. */
+/** Ids of the steps whose results hold the last zxids that `from` reported. */
 export const fencedByParam = z.array(stepIdParam);
 
 export function fenceIds({ route, from }: MoveArgs, { reachableFrom }: MoveFacts): string[] {
@@ -68,9 +68,9 @@ export const tail = defineMoveStep({
   }),
   result: tailResult,
   describe: ({ params: { donor, servers } }) => ({
-    action: `bring the rest of ${donor}'s log to ${servers.join(", ")}; end the sessions in it`,
+    action: `copy the rest of ${donor}'s log to ${servers.join(", ")}; end the sessions in it`,
   }),
-  observe: runsOnce("the log is whole", "not brought yet"),
+  observe: runsOnce("the log is whole", "not copied yet"),
   async apply(context) {
     const { from, to, params, result, say } = context;
     const { last, lastZxid } = result(stage);
@@ -109,7 +109,7 @@ export const tail = defineMoveStep({
   },
 });
 
-/** The highest zxid that a server reported just before it was stopped, or when nobody wrote any more. */
+/** Returns the highest zxid that a server reported just before it was stopped, or once writes had ceased. */
 export function reachedBefore(
   fencedBy: readonly string[],
   { resultIfAny }: Pick<StepContext<unknown>, "resultIfAny">,

@@ -1,4 +1,4 @@
-/** Keeps what the destination has below the roots as a dump beside the journal, because the copy overwrites it. */
+/** Dumps the destination's znodes below the roots to a file next to the journal, because the copy overwrites them. */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { dumpTree } from "../../tree/dump";
@@ -16,7 +16,7 @@ export const backUpData = defineTreeStep({
   role: "prepare",
   params: treeParams,
   result: z.object({ znodes: z.number(), path: z.string(), bytes: z.number(), sha256: z.string() }).partial(),
-  describe: ({ roots }) => ({ action: `keep a dump of ${roots.join(", ")} as found, beside the journal` }),
+  describe: ({ roots }) => ({ action: `back up ${roots.join(", ")} to a dump beside the journal` }),
   async observe(context) {
     const { runtime, host, run, applied } = context;
     if (applied) return { done: true, found: "backed up" };
@@ -31,7 +31,7 @@ export const backUpData = defineTreeStep({
     const { to, roots, excluded } = treeIn(context);
     const dump = dumpTree(to, roots, { excluded });
     const kept = await keepDump(runtime, { host, name: dumpOf(run) }, dump);
-    say(`what was there is kept in ${kept.path}`);
+    say(`the old znodes are in ${kept.path}`);
     return { ...kept };
   },
 });

@@ -1,4 +1,4 @@
-/** Copies everything once while the clients still work, so that little is left to copy once they are stopped. */
+/** Copies the whole tree while the clients are still running, so that little is left to copy once they are stopped. */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { runsOnce } from "../definition/define-step";
@@ -18,7 +18,7 @@ export const copyBulk = defineTreeStep({
   id: "copy bulk",
   role: "copy",
   params: treeParams,
-  /** The counts of `copy-counts.ts`, or why it stopped. Only people read them. */
+  /** The counts of `copy-counts.ts`, or the reason why the copy stopped. The result is informational only. */
   result: z.record(z.string(), z.union([z.number(), z.string(), z.array(z.string())]).optional()),
   describe: ({ roots }) => ({
     action: `copy ${roots.join(", ")} while its clients work; ephemerals stay behind`,
@@ -37,10 +37,11 @@ export const copyBulk = defineTreeStep({
       return { ...counts, seconds };
     } catch (error) {
       if (!(error instanceof TreeStopped) || error instanceof StoppedByAcl) throw error;
-      // What was not reached may hold an ACL that would stop the second copy, after the fence.
+      // The znodes that were not reached may have an ACL that would stop the second copy, after the fence.
       const [masked] = (await surveyTree(from, roots, { excluded })).masked;
       if (masked !== undefined) throw refuseMasked(from, masked);
-      // A client that still writes got in the way. The copy after the stop does the rest, or says why it cannot.
+      // A concurrent write interfered. The second copy, after the clients are stopped, copies the rest or reports why
+      // it cannot.
       say(`the bulk copy stopped early: ${error.message}`);
       return { stopped: error.message };
     }

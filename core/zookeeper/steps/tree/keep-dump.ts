@@ -1,4 +1,4 @@
-/** Keeps a dump of what is about to be overwritten, beside the journal. */
+/** Saves a dump of the znodes that are about to be overwritten, next to the journal. */
 import { folderOf, makeFolder } from "../../../journal/folder";
 import type { Host, Written } from "../../../host/contract";
 import type { RuntimeContext } from "../definition/runtime";
@@ -9,9 +9,9 @@ export interface KeptDump extends Written {
 }
 
 /**
- * Never overwrites an earlier dump. A run that starts over, or was killed while it cleared a root, finds its own
- * leftovers there. Only its first dump has what was there before. A dump that was cut off never got its final name.
- * @param file where to keep it; `name` is the file's name without its ending
+ * Writes a dump without overwriting an earlier dump. A run that starts over, or was killed while clearing a root, dumps
+ * its own leftovers, so only the first dump holds the original data. An interrupted dump never gets its final name.
+ * @param file the host, and the file's name without its extension
  */
 export async function keepDump(
   runtime: RuntimeContext,
@@ -26,7 +26,6 @@ export async function keepDump(
   }
 }
 
-/** Whether a dump of that name was kept. */
 export function isKept(runtime: RuntimeContext, host: Host, name: string): Promise<boolean> {
   return exists(host, dumpPath(runtime, name));
 }

@@ -1,4 +1,4 @@
-/** The steps that a move over the wire is made of. Their order is in `plan.ts`. */
+/** The handlers of the steps of the tree strategy, which copies znodes through the client protocol. */
 import { handlersOf } from "../definition/define-step";
 import { copyBulk } from "./copy-bulk";
 import { verifyCopy } from "./verify-copy";

@@ -1,9 +1,9 @@
 /**
- * Starts a target that we have left stopped, before a part of the tree is copied to it over the wire.
+ * Starts a target that an earlier run left stopped, before the tree strategy copies znodes to it.
  *
- * After a rollback of a whole ensemble, its files hold an outdated copy of the source, including other applications'
- * znodes. They are set aside, so that the target starts empty. None of this is undone: a target of this strategy may serve
- * other clients from the moment it runs.
+ * After a rollback of a whole ensemble, the target's files hold an outdated copy of the source, including other
+ * applications' znodes. The files are backed up so that the target starts empty. None of this is undone, because a
+ * target of this strategy may serve other clients from the moment it runs.
  */
 import { z } from "zod";
 import { stagesOf, type Stage } from "../../../engine/step";
@@ -39,7 +39,7 @@ export const retireData = defineServerStep({
   describe: () => ({ action: "rename the outdated version-2 to version-2.aside-…, so that it starts empty" }),
   observe: observeRetired,
   async apply(context) {
-    // A run that starts over applies every step again. The new folders may hold other clients' writes by then.
+    // A run that starts over applies every step again, and by then the new directories may hold other clients' writes.
     if ((await observeRetired(context)).done) return;
     const { server } = context;
     await refuseRunning(server);

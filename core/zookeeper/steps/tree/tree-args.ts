@@ -1,4 +1,4 @@
-/** Which parts of a tree are copied, and from where to where. */
+/** Describes which subtrees the tree strategy copies, and between which ensembles. */
 import { z } from "zod";
 import type { RuntimeContext } from "../definition/runtime";
 import type { ContextOf } from "../definition/define-step";
@@ -6,11 +6,11 @@ import { nameParam, sideParam, stepDefiner } from "../definition/define-step";
 import { namesIn, type Ensemble, type FromTo } from "../../server/ensemble";
 import { namespaceOn, type Namespace } from "../../tree/namespace";
 
-/** With only the servers that are used. */
+/** `from` and `to` are views with only the servers that the copy uses. */
 export interface TreePart extends FromTo {
   /** Paths on the servers, without any chroot. */
   readonly roots: readonly string[];
-  /** Left out on both sides, with everything below, for example where clients queue for a lock. */
+  /** Subtrees that are ignored on both sides, such as a znode under which clients queue for a lock. */
   readonly excluded: readonly string[];
 }
 
@@ -23,7 +23,10 @@ export interface Tree {
 
 type Subject = Omit<TreePart, "excluded">;
 
-/** The roots come from the arguments: a copy removes what only one side has below them. */
+/**
+ * The roots come from the arguments rather than the journal, because a copy deletes the destination's extra znodes
+ * below them.
+ */
 export const defineTreeStep = stepDefiner({
   names: z.object({ to: sideParam, fromServers: z.array(nameParam), toServers: z.array(nameParam) }),
   name: ({ from, to }: Subject) => ({ to: to.side, fromServers: namesIn(from), toServers: namesIn(to) }),
@@ -35,17 +38,17 @@ export const defineTreeStep = stepDefiner({
   }),
 });
 
-/** These znodes were found in the consumers' files. They are only compared, and can only leave something out. */
+/** The excluded paths come from the consumers' files. They are safe to store, because they can only narrow the copy. */
 export const treeParams = z.object({ excluded: z.array(z.string()) });
 
 export function treeIn({ runtime, from, to, roots, params }: ContextOf<typeof treeParams, Subject>): Tree {
   return treeOf(runtime, { from, to, roots, excluded: params.excluded });
 }
 
-/** The name of the secret that has one `user:password` in each line. */
+/** The name of the secret that holds one `user:password` per line. */
 export const DIGESTS = "strategy.digests";
 
-/** The identities that every session of a copy has, on both sides. */
+/** Returns a reader of the digest credentials that every session of a copy authenticates with, on both sides. */
 export function digestsIn(runtime: Pick<RuntimeContext, "secret">): () => string[] {
   return () => runtime.secret(DIGESTS)?.split("\n") ?? [];
 }

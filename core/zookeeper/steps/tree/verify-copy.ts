@@ -1,6 +1,6 @@
 /**
- * Copies what has changed since the first copy, once nobody writes any more, and verifies that both sides are equal. This
- * is one step: if the sides differ because somebody still wrote, the next run must copy that before it compares.
+ * Copies the changes since the bulk copy once writes have stopped, and verifies that both sides are equal. Both happen
+ * in one step, because if a late write makes the sides differ, the next run must copy that write before comparing.
  */
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
@@ -32,7 +32,10 @@ export const verifyCopy = defineTreeStep({
   apply: (context) => copyAndVerify(treeIn(context), context.say),
 });
 
-/** Copies what differs, removes what is gone, and compares both sides. @throws MigrationError if they still differ */
+/**
+ * Copies changed znodes, removes deleted znodes, and compares both sides.
+ * @throws MigrationError if they still differ
+ */
 export async function copyAndVerify(
   { from, to, roots, excluded }: Tree,
   say: (line: string) => void,

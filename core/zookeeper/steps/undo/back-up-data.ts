@@ -1,6 +1,7 @@
 /**
- * Empties the folders from which a server will start, by renaming them (`backup.ts`). The server stays disabled until
- * the move starts it. The undo restores the folders, and refuses while they hold something that is nowhere else.
+ * Empties the data directories of a destination server by renaming them (`backup.ts`). The server stays disabled until
+ * the move starts it. The undo restores the directories, but refuses if that would discard data that exists nowhere
+ * else.
  */
 import { z } from "zod";
 import { CommandFailed, Refusal, MigrationError } from "../../../engine/errors";
@@ -26,15 +27,18 @@ import {
 import { ABSENT, unknown } from "../../../engine/fact";
 
 const params = z.object({
-  /** Those of the other ensemble's servers that have no vote. */
+  /** Names of the observers of `from`. */
   fromObservers: namesParam,
-  /** Those of its own ensemble's servers that have no vote. @default none */
+  /** Names of the observers of the server's own ensemble. @default none */
   observers: namesParam.optional(),
   /** See `Route.toServesOthers`. */
   servesOthers: z.boolean(),
-  /** Set if the server ran when the move was planned. It may have taken a write since its logs were read. */
+  /**
+   * Set if the server was running when the move was planned, since it may have accepted a write after its logs were
+   * read.
+   */
   unchangedSince: zxidParam.optional(),
-  /** Whether the server then follows live. */
+  /** Whether the server replicates live after the backup. */
   follows: z.boolean(),
 });
 
@@ -101,7 +105,7 @@ function backupOf({ server: { folders }, run }: Context): Backup {
 async function staysDisabled({ server, params: { servesOthers }, resultIfAny }: Context): Promise<boolean> {
   if (servesOthers) return false;
   if (server.ensemble.side === "source" || resultIfAny(tail)) return true;
-  // The restored folder says what was there.
+  // The restored directory shows whether the server was disabled before the move.
   return exists(server.host, noLogIn(server.folders.log));
 }
 
@@ -122,7 +126,7 @@ const readWritesSincePlanned: ReadWrites = async (context, server) => {
     : readServerWrites(server, { zxid });
 };
 
-/** @throws Refusal if the server's files have writes of clients, or if too few servers can rule that out */
+/** @throws Refusal if the server's files have client writes, or if too few servers can rule out such writes */
 async function refuseWrites(context: Context, readWrites: ReadWrites): Promise<void> {
   const { name, folders } = context.server;
   const own = await readWrites(context, context.server);
@@ -137,14 +141,14 @@ async function refuseWrites(context: Context, readWrites: ReadWrites): Promise<v
           ? `writes of clients that the other ensemble does not have: ${formatChanges(writes.value)}`
           : "logs with a gap or damage, and too few other servers whose logs can tell whether clients have written",
       expected: "no writes of clients, since these files are about to be replaced",
-      fix: "They stay as they are. Run pulumi preview: it says how to go on.",
+      fix: "They stay as they are. Run pulumi preview to see how to continue.",
     },
   ]);
 }
 
 /**
- * Decides for a server whose own logs cannot tell. A voter that has writes of clients keeps them by refusing its own
- * step, so only the number of voters that cannot tell matters here.
+ * Consults the other voters when a server's own logs are inconclusive. A voter that has client writes protects them by
+ * refusing its own step, so only the number of inconclusive voters matters here.
  */
 function askOtherVoters(context: Context, readWrites: ReadWrites): Promise<Writes> {
   const { voters } = context.server.ensemble.with({ observers: context.params.observers });
@@ -158,12 +162,16 @@ function askOtherVoters(context: Context, readWrites: ReadWrites): Promise<Write
           throw error;
         },
       );
-    // That server's own step runs at the same time, and may rename its folders once while we read them.
+    // The read is retried once, because the voter's own step runs concurrently and may rename its directories during
+    // the read.
     return (await canTell()) || (await canTell()) ? ABSENT : unknown("logs that cannot tell");
   });
 }
 
-/** Once the tail is copied, this server has all the data. If the other side cannot serve, this may be the only copy. */
+/**
+ * Refuses the undo if this server has received all the data and `from` is not serving, because this may be the only
+ * copy.
+ */
 async function keepOnlyCopy(context: Context): Promise<void> {
   const { runtime, server } = context;
   const other = runtime.ensemble(server.ensemble.side === "source" ? "target" : "source");
@@ -171,7 +179,7 @@ async function keepOnlyCopy(context: Context): Promise<void> {
   if (!(await isComplete(context)) || (await servesWithQuorum(from))) return;
   throw new MigrationError(
     "only-copy-kept",
-    `${server.name}:${versionDir(server.folders.data)} keeps what was brought there: the ensemble that it was taken from does not ` +
+    `${server.name}:${versionDir(server.folders.data)} keeps the copied data: the ensemble that it was copied from does not ` +
       "serve, and this may be the only copy. Start that ensemble, and run the same command again.",
   );
 }
@@ -184,13 +192,13 @@ export async function refuseRunning(server: Server): Promise<void> {
       code: "server-runs-during-backup",
       where: server.name,
       found: `a server that runs (${found})`,
-      expected: "a stopped server: its folders are about to be changed",
+      expected: "a stopped server: its directories are about to be changed",
       fix: "Find out who started it, stop it, and run the same command again.",
     },
   ]);
 }
 
-/** Looks at the files themselves, because a run that started over may have emptied the folders since. */
+/** Checks the files themselves, because a run that started over may have emptied the directories since the copy. */
 async function isComplete({ server: { host, folders }, resultIfAny }: Context): Promise<boolean> {
   const [distributed, brought] = [resultIfAny(distribute), resultIfAny(tail)];
   if (!distributed || !brought) return false;

@@ -1,7 +1,7 @@
 /**
  * Keeps an undo from restarting a fenced ensemble that has lost its data since it was stopped, for example because its
- * data directory did not outlive the process. Such servers would elect a leader, serve an old or empty tree, and the
- * undo would then set the only complete copy aside.
+ * data directory did not outlive the process. Such servers would elect a leader and serve an old or empty tree, and the
+ * undo would then replace the only complete copy.
  *
  * The files are checked rather than the restarted servers: by then clients would be connected, and every election raises
  * the epoch, so a zxid from `srvr` can exceed the fence's even though the data is gone.
@@ -24,7 +24,7 @@ import { namesParam } from "../definition/params";
 import { stage } from "../seed/stage";
 import { tail } from "../tail/tail";
 
-/** Belongs in a stage before the first server of `from` is stopped. */
+/** Must be planned in a stage before the first server of `from` is stopped. */
 export function dataGuardStep(move: MoveArgs, { donor, reachableFrom }: MoveFacts): Step {
   return dataGuard.step(move, {
     host: donor,
@@ -42,7 +42,7 @@ export const dataGuard = defineMoveStep({
   result: z.object({ zxid: zxidParam.optional() }),
   describe: ({ params }) => ({
     action: "record the last acknowledged zxid",
-    undo: `go on only if the files of ${params.servers.join(", ")} still reach that zxid`,
+    undo: `proceed only if the files of ${params.servers.join(", ")} still reach that zxid`,
   }),
   observe: runsOnce("recorded", "not recorded yet"),
   async apply({ from, params }) {
@@ -57,7 +57,8 @@ export const dataGuard = defineMoveStep({
     const { servers, quorum } = from.with({ observers: params.observers }).voters;
     const gaps = await Promise.all(servers.map((server) => describeGap(server, required)));
     const lacking = gaps.filter((gap) => gap !== undefined);
-    // Every quorum then includes a server that has the data, and the server with the highest zxid wins the election.
+    // If fewer than a quorum lack the data, every quorum includes a server that has it, and the highest zxid wins the
+    // election.
     if (lacking.length < quorum) return;
     const loss =
       `The ${from.side} has lost data since it was stopped: ${lacking.join(", ")}; expected transactions up to ` +
@@ -87,8 +88,9 @@ export function findFenceZxid({ found }: Pick<Run, "found">, servers: readonly S
 }
 
 /**
- * Only zxids from `srvr` are certain to be on a quorum, and one with counter 0 marks a new epoch, not a transaction. The
- * staged zxid may be uncommitted, so it only proves that there was some data.
+ * Picks the zxid that the files must reach. Only zxids from `srvr` are certain to be on a quorum, except that a counter
+ * of 0 marks a new epoch rather than a transaction. The staged zxid may be uncommitted, so it only shows that there was
+ * some data.
  */
 function selectRequiredZxid(
   reported: readonly ({ readonly zxid?: string } | undefined)[],
@@ -99,7 +101,9 @@ function selectRequiredZxid(
   return counterOf(BigInt(staged?.lastZxid ?? 0)) > 0n ? 1n : undefined;
 }
 
-/** @returns undefined if the server has the data, or if its host is unreachable, so that the undo cannot start it */
+/**
+ * @returns undefined if the server has the data, or if its host is unreachable and the undo therefore cannot start it
+ */
 async function describeGap(server: Server, required: bigint): Promise<string | undefined> {
   try {
     const zxid = await readLastLoggedZxid(server);

@@ -1,9 +1,9 @@
 /**
  * Brings back a server that a rollback had to leave out, because its host was unreachable.
  *
- * Its files are from before the migration, or are a copy from an abandoned attempt. Their zxids may mean other
- * transactions than in the ensemble that serves now, so the leader cannot be trusted to correct them. They are backed
- * up, and the server starts empty and gets the leader's snapshot (`LearnerHandler.syncFollower`).
+ * The server's files date from before the migration, or are a copy from an abandoned attempt. Their zxids may denote
+ * different transactions than in the serving ensemble, so the leader cannot be trusted to correct them. The files are
+ * backed up, and the server starts empty and receives the leader's snapshot (`LearnerHandler.syncFollower`).
  */
 import { z } from "zod";
 import { defineProblem, Refusal } from "../../../engine/errors";
@@ -21,7 +21,10 @@ import { namesParam } from "../definition/params";
 const JOIN_TIMEOUT_MS = 600_000;
 const ELECTION_TIMEOUT_MS = 60_000;
 
-/** @param leftOut every server that has to rejoin, including this one. None of them counts as a holder of the data. */
+/**
+ * @param leftOut every server that has to rejoin, including `server`. These servers do not count towards the quorum
+ *   that holds the data.
+ */
 export function rejoinStep(server: Server, leftOut: readonly Server[]): Step {
   const params = { leftOut: namesIn({ servers: leftOut }), observers: observersIn(server.ensemble) };
   return rejoin.step({ server }, { id: rejoinId(server), params });
@@ -43,7 +46,8 @@ export const rejoin = defineServerStep({
     const { host, folders, endpoint } = server;
     const ensemble = server.ensemble.with({ observers: params.observers });
     const holders = namesIn(ensemble.voters).filter((name) => !params.leftOut.includes(name));
-    // Checked before the stop, which must not cost the quorum, and after it, because this server may have led.
+    // The quorum is checked before the stop, which must not break it, and again afterwards, because this server may
+    // have been the leader.
     await awaitServing(ensemble.only(holders), ensemble.quorum, ELECTION_TIMEOUT_MS);
     await server.stop({ disable: true });
     await awaitServing(ensemble.only(holders), ensemble.quorum, ELECTION_TIMEOUT_MS);

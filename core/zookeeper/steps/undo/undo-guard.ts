@@ -1,9 +1,9 @@
 /**
- * Keeps an undo from losing what clients have written on the ensemble that got the data.
+ * Keeps an undo from losing writes that clients have made on the destination.
  *
- * Once it is open, any client that knows its addresses can write there, declared or not. An undo, or a run
- * that starts over, would replace that data. So both begin here: stop it, and only then read its logs. If a
- * client has written, it is started again, and the move is past its point of no return.
+ * Once the destination is open, any client that knows its addresses can write to it, whether declared or not. An undo,
+ * or a run that starts over, would replace that data, so both first stop the destination and then read its logs. If a
+ * client has written, the destination is restarted and the move is past its point of no return.
  */
 import { z } from "zod";
 import { adviseDataLoss, NeedsDecision } from "../../../engine/advice";
@@ -21,14 +21,14 @@ import { formatChanges, writesSince, type Writes } from "../../server/writes-sin
 import { ABSENT, unknown } from "../../../engine/fact";
 
 const params = z.object({
-  /** Those that the move starts. */
+  /** Names of the destination servers that the move starts. */
   servers: namesParam,
   observers: namesParam,
 });
 
 type Context = ContextOf<typeof params, { readonly ensemble: Ensemble }>;
 
-/** Belongs into the stage that lets clients in. */
+/** Must be planned in the stage that opens the client ports. */
 export function undoGuardStep({ to }: MoveArgs, { reachableTo: servers }: MoveFacts): Step {
   return undoGuard.step(
     { ensemble: to },
@@ -43,12 +43,12 @@ export const undoGuard = defineEnsembleStep({
   params,
   describe: (step) => ({
     action: "from now on, an undo first checks for writes of clients",
-    undo: `stop ${step.params.servers.join(", ")}; go on only if no client has written there`,
+    undo: `stop ${step.params.servers.join(", ")}; proceed only if no client has written`,
   }),
   observe: async () => ({ done: true, found: "nothing to do" }),
   apply: async () => undefined,
   async undo(context) {
-    // Without all the data, it was never opened.
+    // Without a tail result, the destination never had all the data and so was never opened.
     const zxid = context.resultIfAny(tail)?.zxid;
     const writes = zxid === undefined ? ABSENT : await stopAndRead(context, zxid);
     if (writes.state === "absent") return;
@@ -72,8 +72,9 @@ function ensemblesOf({ ensemble, params: { servers, observers } }: Context) {
 }
 
 /**
- * A server that does not start may be why the move has failed. The move stays all the same.
- * @returns the messages of what has failed
+ * Restarts the destination. Failures are collected rather than thrown, because a server that does not start may be the
+ * reason why the move failed, and the move stands regardless.
+ * @returns the messages of the failures
  */
 async function startAgain(context: Context): Promise<string[]> {
   const { whole, started } = ensemblesOf(context);

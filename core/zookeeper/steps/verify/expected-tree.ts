@@ -1,6 +1,6 @@
 /**
- * Computes what the servers must hold, from the files that they were given. This runs while the servers
- * load those files, so the verification does not make the pause longer.
+ * Computes the tree that the servers must hold from the files that they received. This runs while the servers load the
+ * same files, so the verification does not lengthen the write pause.
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
@@ -16,7 +16,7 @@ export const expectedSums = treeSums.extend({ zxid: zxidParam });
 
 export type ExpectedTree = z.output<typeof expectedSums>;
 
-/** All servers have the same files, so we read those of the first. */
+/** Reads the files of the first server only, because all servers have the same files. */
 export function expectedTreeStep({ to }: MoveArgs, { reachableTo: [first = ""] }: MoveFacts): Step {
   return expectedTree.step({ server: to.server(first) }, { params: {} });
 }
@@ -32,7 +32,7 @@ export const expectedTree = defineServerStep({
   observe: runsOnce("computed", "not computed yet"),
   async apply({ server: { host, folders }, result, resultIfAny }) {
     const { name, zxid, znodes, digest, aclDigest } = result(distribute);
-    // Servers that follow live start before there is a tail.
+    // In a live move, the servers start before there is a tail.
     const { log, zxid: end } = resultIfAny(tail) ?? {};
     if (log === undefined || end === undefined) return { znodes, digest, aclDigest, zxid };
     const file = (path: string) => ({

@@ -1,11 +1,11 @@
 /**
- * Compares what a server has loaded with what it must hold. The digest comes from one of these places:
+ * Compares the tree that a server has loaded with the expected tree. The digest comes from one of three places:
  *
- * - Servers from 3.6 on log it when they load (`FileTxnSnapLog`).
- * - Some other servers write what they loaded as a new snapshot before they serve, for example leaders before 3.4.6 and
- *   from 3.5 on (`ZooKeeperServer.loadData`). We compute the digest of that file, ACLs included.
- * - If there is neither, as with 3.4.14, we read the tree from the leader (`served-tree.ts`). The other servers have
- *   exactly the same files, so for them we only compare the number of znodes.
+ * - Servers from 3.6 on log the digest when they load (`FileTxnSnapLog`).
+ * - Some other servers write the loaded tree as a new snapshot before they serve, for example leaders before 3.4.6 and
+ *   from 3.5 on (`ZooKeeperServer.loadData`). The digest is then computed from that file, ACLs included.
+ * - Otherwise, as with 3.4.14, the tree is read from the leader (`served-tree.ts`). The other servers have exactly the
+ *   same files, so only their number of znodes is compared.
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
@@ -23,7 +23,10 @@ import { defineScript } from "../../../host/script";
 const OWN_NODES = 2;
 
 export interface Expected extends ExpectedTree {
-  /** Whether clients have written since the servers loaded it. Then only what they first loaded counts. @default false */
+  /**
+   * Whether clients have written since the servers loaded the tree. If so, only the initially loaded state is compared.
+   * @default false
+   */
   readonly hasChanged?: boolean;
 }
 
@@ -38,7 +41,7 @@ export async function compareAnswer(
     return { isServing: false, problems: [differs(`no answer (${answer.kind})`, "a serving server")] };
   }
   const more = answer.nodeCount - expected.znodes;
-  // A new leader begins a new epoch, so the zxid is never lower than the one distributed.
+  // A new leader begins a new epoch, so the server's zxid may be higher than the distributed zxid, but never lower.
   const zxid = BigInt(expected.zxid);
   const problems = [
     ...(!expected.hasChanged && (more < 0 || more > OWN_NODES)
@@ -50,9 +53,9 @@ export async function compareAnswer(
 }
 
 /**
- * Compares what the server wrote when it loaded its files.
- * @param distributed name of the snapshot that it was given
- * @returns undefined if it wrote nothing
+ * Compares the digest that the server logged, or the snapshot that it wrote, when it loaded its files.
+ * @param distributed name of the snapshot that the server received
+ * @returns undefined if the server recorded neither
  */
 export async function compareLoaded(
   { host, ensemble }: Server,
@@ -75,7 +78,8 @@ export const findLastMatchScript = defineScript<{ file: string; pattern: string 
 
 async function compareLogged(host: Host, logFile: string, expected: Expected): Promise<Problem[]> {
   const zxid = BigInt(expected.zxid).toString(16);
-  // A server that was restarted since has loaded the clients' writes too.
+  // If clients have written, the zxid selects the original load, because a restart since then has loaded their writes
+  // too.
   const pattern = `Snapshot loaded in${expected.hasChanged ? `.* zxid is 0x${zxid},` : ""}`;
   const logged = await host.query(findLastMatchScript, { file: logFile, pattern }, { accept: "any" });
   const found = /highest zxid is 0x([0-9a-f]+), digest is (-?\d+)/.exec(logged);
@@ -95,7 +99,7 @@ async function compareWritten(host: Host, path: string, expected: TreeSums): Pro
   return compareSums(`${host.name}:${path}`, summary, expected);
 }
 
-/** Compares the tree in the leader's memory, for servers that write nothing about what they loaded. */
+/** Compares the tree in the leader's memory, for servers that record nothing about the tree that they loaded. */
 export async function compareServed(
   ensemble: Ensemble,
   expected: TreeSums,
@@ -116,5 +120,5 @@ const check = defineProblem("loaded-tree-differs", (where: string, found: string
   where,
   found,
   expected,
-  fix: "The copy is not what was distributed: nothing may go on from it.",
+  fix: "The loaded tree differs from the distributed one, and must not be used.",
 }));

@@ -1,7 +1,9 @@
 /**
- * Verifies that the started ensemble holds what was distributed. Every server has the expected number of znodes and is
- * not behind. The tree that it loaded has the digest that we computed from the files. A write on one server is seen on
- * all others. No consumer is repointed before this.
+ * Verifies that the started ensemble holds the distributed data, before any consumer is repointed:
+ *
+ * - Every server has the expected number of znodes and is not behind.
+ * - The loaded tree has the digest that was computed from the files.
+ * - A write on one server is seen on all others.
  */
 import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
@@ -20,7 +22,9 @@ import { readServerWrites } from "../../server/writes-since";
 
 const params = z.object({
   servers: namesParam,
-  /** They follow live, so nobody else may write there, and neither may we. */
+  /**
+   * Whether the servers are replicating. If so, the test write is skipped, because only the relay may write to them.
+   */
   follows: z.boolean(),
 });
 
@@ -39,12 +43,15 @@ export const verifyTree = defineEnsembleStep({
   role: "verify",
   preview: { name: "verifying the copied data", runs: "never" },
   params,
-  /** What was compared, for the report. */
+  /** The values that were compared, for the report. */
   result: expectedSums.extend({
     servers: namesParam,
     /** Servers whose whole tree was compared. */
     trees: namesParam,
-    /** The last zxid after this step, such as `0x200000008`. While it stays the same, nobody has used the ensemble. */
+    /**
+     * The last zxid after this step, such as `0x200000008`. As long as the zxid stays the same, no client has used the
+     * ensemble.
+     */
     zxidAfterProof: z
       .string()
       .regex(/^0x[0-9a-f]+$/)
@@ -65,7 +72,7 @@ export const verifyTree = defineEnsembleStep({
       return compareTrees(context, { ...expected, hasChanged: true });
     });
     const compared = { servers, trees, ...expected };
-    if (context.params.follows) return { ...compared, probe: "no test write, since the servers follow live" };
+    if (context.params.follows) return { ...compared, probe: "no test write, since the servers replicate" };
     const started = ensemble.only(servers);
     await probeWrite(started.servers);
     const zxid = highestZxid(await started.status());
@@ -77,7 +84,10 @@ export const verifyTree = defineEnsembleStep({
   },
 });
 
-/** Servers that do not follow are open as soon as they start. Any client that knows their addresses may write at once. */
+/**
+ * Outside a live move, the servers are open as soon as they start, so any client that knows their addresses may already
+ * have written.
+ */
 async function haveClientsWritten(context: Context, { zxid }: ExpectedTree): Promise<boolean> {
   if (context.params.follows) return false;
   const started = context.ensemble.only(context.params.servers);

@@ -22,7 +22,7 @@ async function check(from: { path: string } | { url: string }, sha512 = sum, ver
   return problems.map(formatProblem).join();
 }
 
-test("a file that is another, or is not there", async () => {
+test("refuses a file that is missing or has a different checksum", async () => {
   expect(await check({ path: `${path}.gone` })).toContain(`found no file ${path}.gone that can be read`);
   expect(await check({ path }, SHA512)).toContain(
     `found SHA-512 ${sum} of ${path}; expected SHA-512 ${SHA512}`,
@@ -30,15 +30,18 @@ test("a file that is another, or is not there", async () => {
   expect(await check({ path }, sum.toUpperCase())).toBe("");
 });
 
-test.each([{ path }, { url: `file://${path}` }])("the release of another version: %j", async (from) => {
-  expect(await check(from)).toBe("");
-  expect(await check(from, sum, "3.8.4")).toMatch(/found ZooKeeper 3\.7\.1 in .*version 3\.8\.4/);
-});
+test.each([{ path }, { url: `file://${path}` }])(
+  "refuses the release of another version: %j",
+  async (from) => {
+    expect(await check(from)).toBe("");
+    expect(await check(from, sum, "3.8.4")).toMatch(/found ZooKeeper 3\.7\.1 in .*version 3\.8\.4/);
+  },
+);
 
-test("a URL that cannot be fetched, or that answers with a page", async () => {
+test("refuses a URL that cannot be fetched or that returns a web page", async () => {
   expect(await check({ url: `file://${path}.gone` })).toMatch(
     /^zk1: distribution.url: found no download of .*curl/,
   );
   writeFileSync(join(folder, "login.html"), "<html>");
-  expect(await check({ url: `file://${folder}/login.html` })).toContain("which is no .tar.gz");
+  expect(await check({ url: `file://${folder}/login.html` })).toContain("which is not a .tar.gz");
 });

@@ -1,4 +1,7 @@
-/** An ensemble takes no folder of others, and its removal deletes no file of others. Scripts run in a real shell. */
+/**
+ * An installation claims no directory that holds unrelated files, and a removal deletes no unrelated file. The scripts
+ * run in a real shell.
+ */
 import {
   mkdirSync,
   mkdtempSync,
@@ -59,7 +62,7 @@ const OURS = [
   "logs/zookeeper-zookeeper-server-zk1.out",
 ];
 
-test("a system folder is refused as the ensemble's own", () => {
+test("refuses a system directory as an ensemble's directory", () => {
   const parsed = ensembleSchema.safeParse(
     ensembleInput({ dataDir: "/", logDir: "/var/log", removeData: true }),
   );
@@ -75,49 +78,49 @@ test.each([
   expect(ensembleSchema.safeParse(ensembleInput({ logDir })).success).toBe(isAccepted);
 });
 
-test("folders that are new, or hold only what an ensemble has left, are accepted", async () => {
+test("accepts directories that are new or hold only an ensemble's leftovers", async () => {
   expect(await found()).toEqual([]);
   files(...OURS, "data/lost+found/1");
   expect(await found()).toEqual([]);
 });
 
-test("files of others are named, also behind a link", async () => {
+test("reports unrelated files, even behind a symbolic link", async () => {
   files("shared/mysql/ibdata1", "logs/syslog");
   symlinkSync(join(top, "shared"), join(top, "data"));
   expect(await found()).toEqual([
-    "files of others, such as shared/mysql, shared/mysql/ibdata1",
-    "files of others, such as logs/syslog",
+    "unrelated files, such as shared/mysql, shared/mysql/ibdata1",
+    "unrelated files, such as logs/syslog",
   ]);
 });
 
-test("one folder may be another, or hold another and the release, but nothing else", async () => {
+test("lets directories coincide or contain each other and the release, but nothing else", async () => {
   const nested = { dataDir: "opt", dataLogDir: "opt", logDir: "opt/var/logs" };
   files("opt/myid", `${HOME}/bin/zkServer.sh`, "opt/var/logs/gc.log");
   expect(await found(nested)).toEqual([]);
   files("opt/var/mail");
-  expect(new Set(await found(nested))).toEqual(new Set(["files of others, such as opt/var/mail"]));
+  expect(new Set(await found(nested))).toEqual(new Set(["unrelated files, such as opt/var/mail"]));
 });
 
-test("a folder is refused if it leads to the system's, into the release, or into the data", async () => {
+test("refuses a directory that resolves to a system directory, into the release or into the data", async () => {
   files(`${HOME}/data/myid`);
   symlinkSync("/var/tmp", join(top, "txn"));
   symlinkSync(join(top, HOME, "data"), join(top, "data"));
   expect(await found()).toEqual([
     expect.stringContaining("inside the release"),
-    "the system's folder /var/tmp",
+    "the system directory /var/tmp",
   ]);
   const inData = { dataDir: "a", dataLogDir: "a", logDir: "a/version-2/logs" };
   expect(await found(inData)).toEqual([expect.stringContaining("inside ZooKeeper's own files in dataDir")]);
 });
 
-test("a folder that the installed ensemble has already is not refused for what was put there since", async () => {
+test("does not refuse an installed ensemble's directory because of files that were added later", async () => {
   files("data/notes", "logs/notes", `${HOME}/conf/zoo.cfg`);
   writeFileSync(join(top, HOME, "conf/zoo.cfg"), `dataDir=${top}/data\n`);
   writeFileSync(join(top, HOME, "conf/java.env"), `export ZOO_LOG_DIR='${top}/logs'\n`);
   expect(await found()).toEqual([]);
 });
 
-test("removeData removes what ZooKeeper and we have made, and a folder only if nothing else is in it", async () => {
+test("removeData removes the ensemble's own files, and a directory only if it is then empty", async () => {
   mkdirSync(join(top, "disk"));
   symlinkSync(join(top, "disk"), join(top, "data"));
   files(...OURS, `${HOME}/bin/zkServer.sh`, "data/mysql/version-2", "logs/syslog");

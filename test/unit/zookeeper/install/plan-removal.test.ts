@@ -1,4 +1,4 @@
-/** What is removed together with an ensemble, and what stays. */
+/** Tests which files are removed with an ensemble, and in which order its servers stop. */
 import { planRemoval } from "../../../../core/zookeeper/steps/install/plan-removal";
 import { stepsOf } from "../../../../core/engine/step";
 import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
@@ -14,7 +14,7 @@ function removalOf(change: Partial<EnsembleInput>) {
   return stepsOf(planRemoval(args, side, { servers, leader: servers[0]!.server }));
 }
 
-test("followers stop first, the leader last; the data stays, the release and its unit go", () => {
+test("stops the followers before the leader, and removes the release and its unit but not the data", () => {
   const steps = removalOf({ service: "systemd" });
   expect(steps.map(({ id }) => id)).toEqual([
     "stop zk-new1",
@@ -27,7 +27,7 @@ test("followers stop first, the leader last; the data stays, the release and its
   expect(steps[3]?.description).toBe(`remove ${HOME}, /etc/systemd/system/zookeeper.service`);
 });
 
-test("without systemd there is no unit to remove; the data goes where that is asked for", () => {
+test("removes no unit without systemd, and removes the data only with removeData", () => {
   expect(removalOf({ removeData: true })[3]?.description).toBe(
     `remove ${HOME}, and ZooKeeper's files in /opt/zookeeper/data, /opt/zookeeper/log, /alidata1/log/zookeeper`,
   );

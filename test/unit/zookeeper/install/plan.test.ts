@@ -1,4 +1,4 @@
-/** Installs servers where nothing runs, and changes running ones without ever losing the quorum. */
+/** The plan installs servers on empty hosts, and changes running servers without ever losing the quorum. */
 import { describeSteps } from "../../../../core/engine/plan-text";
 import { configFiles } from "../../../../core/zookeeper/config/config-files";
 import type { EnsembleInput } from "../../inputs";
@@ -15,7 +15,7 @@ const empty = (name: string): ServerState => ({
   data: { name, hasLog: false, isRunning: false },
 });
 
-/** A server that was installed with `input`. */
+/** Builds the state of a server that was installed with `input`. */
 function installed(name: string, mode: ServerState["mode"], input: Partial<EnsembleInput> = {}): ServerState {
   const files = configFiles(ensemble(input), name, 17).map(({ path, content }) => [path, content] as const);
   const servingZxid = mode === "leader" || mode === "follower" ? 0x200000009n : undefined;
@@ -24,7 +24,10 @@ function installed(name: string, mode: ServerState["mode"], input: Partial<Ensem
   return { name, javaMajor: 17, unpacked: true, mode, files: new Map(files), data };
 }
 
-/** An installed server whose data folders were emptied, `myid` included. @param snapshot the zxid of one that is left */
+/**
+ * Builds the state of an installed server whose data directories were emptied, `myid` included.
+ * @param snapshot the zxid of a snapshot that remains
+ */
 function wiped(name: string, mode: ServerState["mode"] = "down", snapshot?: bigint): ServerState {
   const state = installed(name, mode);
   const files = new Map([...state.files].filter(([path]) => mode !== "down" || !path.endsWith("/myid")));
@@ -35,7 +38,7 @@ const three = (make: (name: string) => ServerState) => ({
   servers: ["zk-new1", "zk-new2", "zk-new3"].map(make),
 });
 
-test("nothing runs: all servers are prepared side by side and started together", () => {
+test("prepares all servers concurrently and starts them together if none is running", () => {
   const plan = planEnsemble(ensemble(), three(empty));
   const all = "zk-new1, zk-new2, zk-new3";
   expect(describeSteps(plan).map((line) => line.replace(/ {2,}/g, "  "))).toEqual([
@@ -50,13 +53,13 @@ test("nothing runs: all servers are prepared side by side and started together",
   ]);
 });
 
-test("as it should be: nothing to do, no drift", () => {
+test("plans nothing and reports no drift if the servers are up to date", () => {
   const observed = three((name) => installed(name, name === "zk-new2" ? "leader" : "follower"));
   expect(planEnsemble(ensemble(), observed).stages).toEqual([]);
   expect(driftOf(ensemble(), observed)).toEqual([]);
 });
 
-test("a change rolls: one server a stage, followers first, the leader last, all joined before each", () => {
+test("rolls out a change one server at a time, the leader last, and waits for all to join in between", () => {
   const observed = three((name) => installed(name, name === "zk-new1" ? "leader" : "follower"));
   const plan = planEnsemble(ensemble({ tickTime: 3000 }), observed);
   expect(plan.stages.every((stage) => stage.steps.length === 1)).toBe(true);
@@ -72,7 +75,7 @@ test("a change rolls: one server a stage, followers first, the leader last, all 
   ]);
 });
 
-test("a server that runs without an answer is stopped before it is changed, by itself: it may serve", () => {
+test("stops and changes a server that does not answer on its own, because it may be serving", () => {
   const observed = three((name) => installed(name, name === "zk-new1" ? "no answer" : "follower"));
   const { stages } = planEnsemble(ensemble({ tickTime: 3000 }), observed);
   expect(stages.slice(1, 4).map(({ steps }) => steps.map(({ id }) => id))).toEqual([
@@ -83,7 +86,7 @@ test("a server that runs without an answer is stopped before it is changed, by i
   expect(driftOf(ensemble(), observed)).toEqual(["zk-new1: runs, and does not answer srvr"]);
 });
 
-test("only the file, and only the server, that differs is touched", () => {
+test("changes only the server and the file that differ", () => {
   const changed = (name: string) => (name === "zk-new3" ? { jvm: { maxHeap: "9g" } } : {});
   const observed = three((name) =>
     installed(name, name === "zk-new2" ? "leader" : "follower", changed(name)),
@@ -101,7 +104,7 @@ test("only the file, and only the server, that differs is touched", () => {
   ]);
 });
 
-test("another logDir changes the files that name it", () => {
+test("rewrites the files that name logDir when it changes", () => {
   const observed = three((name) => installed(name, name === "zk-new1" ? "leader" : "follower"));
   const { stages } = planEnsemble(ensemble({ logDir: "/var/log/zk" }), observed);
   expect(stages[2]!.steps[0]).toMatchObject({
@@ -110,7 +113,7 @@ test("another logDir changes the files that name it", () => {
   });
 });
 
-test("what is down comes first: it cannot be stopped, and the quorum needs it", () => {
+test("repairs a stopped server first, because the quorum needs it", () => {
   const observed = {
     servers: [installed("zk-new1", "leader"), installed("zk-new2", "follower"), empty("zk-new3")],
   };
@@ -128,13 +131,13 @@ test("what is down comes first: it cannot be stopped, and the quorum needs it", 
   expect(driftOf(ensemble(), observed)).toContain("zk-new3: not running");
 });
 
-/** One line for each stage, with the ids of its steps. */
+/** Plans the ensemble, and returns one line of step ids for each stage. */
 function stagesOf(zooCfg: EnsembleInput["zooCfg"], servers: readonly ServerState[]): string[] {
   const { stages } = planEnsemble(ensemble({ zooCfg }), { servers });
   return stages.map(({ steps }) => steps.map(({ id }) => id).join(", "));
 }
 
-test("all that are down are started before anybody waits for them: one alone finds no quorum, or not everybody", () => {
+test("starts all stopped servers before waiting for a quorum", () => {
   const stages = stagesOf({}, [
     installed("zk-new1", "down"),
     installed("zk-new2", "down"),
@@ -185,7 +188,7 @@ describe("members that have lost their data", () => {
     expect(stages.slice(0, 3)).toEqual(["await zk-new3", "configure zk-new1", "start zk-new1"]);
   });
 
-  test("follow the member with the newest snapshot if no log is left", () => {
+  test("start after the member with the newest snapshot if no log is left", () => {
     const stages = stagesOf({}, [
       wiped("zk-new1"),
       wiped("zk-new2", "down", 0x100000005n),
@@ -198,7 +201,7 @@ describe("members that have lost their data", () => {
     ]);
   });
 
-  test("of five are not waited for before they can be a quorum", () => {
+  test("are not awaited in an ensemble of five until enough are started for a quorum", () => {
     const names = ["zk1", "zk2", "zk3", "zk4", "zk5"];
     const input = { hosts: hosts(names, "10.0.0.21") };
     const servers = names.map((name) => ({
@@ -216,10 +219,10 @@ describe("members that have lost their data", () => {
   });
 });
 
-/** With this setting a server runs, but finds no other server that speaks TLS too. */
+/** With this setting a server runs, but cannot join peers that do not use TLS. */
 const TLS = { sslQuorum: "true" };
 
-test("a server that the change keeps from joining is waited for before another is stopped: the rest still serves", () => {
+test("waits for a server that a change keeps from joining before it stops another", () => {
   const stages = stagesOf(TLS, [
     installed("zk-new1", "no quorum", { zooCfg: TLS }),
     installed("zk-new2", "leader"),
@@ -228,7 +231,7 @@ test("a server that the change keeps from joining is waited for before another i
   expect(stages.slice(0, 2)).toEqual(["joined zk-new1 zk-new2 zk-new3", "stop zk-new3"]);
 });
 
-test("a server that finds no quorum though nothing differs is waited for: the change has not ended", () => {
+test("waits for a server without a quorum even if its configuration is up to date", () => {
   const stages = stagesOf(TLS, [
     installed("zk-new1", "no quorum", { zooCfg: TLS }),
     installed("zk-new2", "leader", { zooCfg: TLS }),
@@ -237,7 +240,7 @@ test("a server that finds no quorum though nothing differs is waited for: the ch
   expect(stages).toEqual(["joined zk-new1 zk-new2 zk-new3"]);
 });
 
-test("with the argument put back, that server is fixed first, then the others go on", () => {
+test("repairs the server that cannot join first once the argument is reverted", () => {
   const stages = stagesOf({ maxClientCnxns: "60" }, [
     installed("zk-new1", "no quorum", { zooCfg: TLS }),
     installed("zk-new2", "leader"),
@@ -253,7 +256,7 @@ test("with the argument put back, that server is fixed first, then the others go
   ]);
 });
 
-test("what is to stay down is prepared and not started, and nobody waits for it", () => {
+test("prepares servers that are to stay down without starting or awaiting them", () => {
   const changed = ensemble({ tickTime: 3000 });
   const left = (...modes: ServerState["mode"][]) => {
     const servers = modes.map((mode, index) => installed(`zk-new${index + 1}`, mode));
@@ -278,7 +281,7 @@ test("what is to stay down is prepared and not started, and nobody waits for it"
   ).toEqual([]);
 });
 
-test("an ensemble that never found its quorum is fixed as a whole: no server waits for one that is not fixed yet", () => {
+test("repairs all servers together if the ensemble never had a quorum", () => {
   const stages = stagesOf(
     {},
     ["zk-new1", "zk-new2", "zk-new3"].map((name) => installed(name, "no quorum", { zooCfg: TLS })),
@@ -289,7 +292,7 @@ test("an ensemble that never found its quorum is fixed as a whole: no server wai
   ]);
 });
 
-test("steps have names of their own also where some are fixed and some roll", () => {
+test("gives steps unique ids when some servers are repaired and others are rolled", () => {
   const { stages } = planEnsemble(ensemble({ tickTime: 3000 }), {
     servers: [empty("zk-new1"), installed("zk-new2", "leader"), installed("zk-new3", "no quorum")],
   });
@@ -297,7 +300,7 @@ test("steps have names of their own also where some are fixed and some roll", ()
   expect(new Set(ids).size).toBe(ids.length);
 });
 
-test("the same facts make the same plan, and steps have names of their own", () => {
+test("builds the same plan from the same facts, with unique step ids", () => {
   const observed = three(empty);
   expect(planEnsemble(ensemble(), observed)).toEqual(planEnsemble(ensemble(), observed));
   const ids = planEnsemble(ensemble(), observed).stages.flatMap(({ steps }) => steps.map(({ id }) => id));

@@ -1,4 +1,4 @@
-/** What is said about a host that cannot take ZooKeeper. */
+/** Tests the problems that the preflight reports for a host on which ZooKeeper cannot be installed. */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
@@ -33,7 +33,7 @@ function problems(change: Partial<SeenHost>): string[] {
   return checkPreflight(ensemble(), [facts]).map(formatProblem);
 }
 
-test("nothing is said about a host that fits", () => {
+test("reports no problem for a suitable host", () => {
   expect(problems({})).toEqual([]);
 });
 
@@ -42,15 +42,15 @@ test.each<[readonly string[], Partial<EnsembleInput>]>([
   [["dataLogDir"], { installDir: "/zk/", dataLogDir: "/zk/./apache-zookeeper-3.7.1-bin" }],
   [["logDir"], { logDir: "/opt/zookeeper//apache-zookeeper-3.7.1-bin/" }],
   [[], { dataDir: "/opt/zookeeper/apache-zookeeper-3.7.1-bin-data" }],
-])("of the folders, %j lie in the release's", (expected, change) => {
+])("reports %j as being inside the release", (expected, change) => {
   const found = checkPreflight(ensemble(change), [{ name: "zk1", seen: GOOD }]);
   expect(found.map(({ where }) => where)).toEqual(expected);
 });
 
-test("a folder in the release's is named with the argument to change", () => {
+test("names the argument to change for a directory inside the release", () => {
   const logDir = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/logs";
   expect(checkPreflight(ensemble({ logDir }), []).map(formatProblem)).toEqual([
-    "logDir: found /opt/zookeeper/apache-zookeeper-3.7.1-bin/logs; expected a folder outside of " +
+    "logDir: found /opt/zookeeper/apache-zookeeper-3.7.1-bin/logs; expected a directory outside of " +
       "/opt/zookeeper/apache-zookeeper-3.7.1-bin, which is replaced and removed with its release. Choose another logDir. [folder-inside-release]",
   ]);
 });
@@ -81,7 +81,7 @@ test.each<[string, Partial<SeenHost>]>([
     { listeners: new Map([[3181, { pid: 9, args: ["/usr/bin/java", "-jar", "other.jar"] }]]) },
   ],
   [
-    "zk1:/alidata1: found 512 MiB free; expected at least 1024 MiB. Free some space, or choose another folder. [install-disk-full]",
+    "zk1:/alidata1: found 512 MiB free; expected at least 1024 MiB. Free some space, or choose another directory. [install-disk-full]",
     { freeKiB: new Map([["/alidata1", 512 << 10]]) },
   ],
   [
@@ -97,7 +97,7 @@ test.each<[string, Partial<SeenHost>]>([
   expect(problems(change)).toEqual([message]);
 });
 
-test("a host that cannot be reached, and every problem of every host at once", () => {
+test("reports an unreachable host together with every problem of the other hosts", () => {
   const bad = { ...GOOD, missingTools: ["tar"], java: undefined };
   const all = checkPreflight(ensemble(), [
     { name: "zk1", unreachable: "connection refused" },
@@ -111,14 +111,14 @@ test("a host that cannot be reached, and every problem of every host at once", (
   expect(all.map((message) => message.slice(0, 3))).toEqual(["zk1", "zk2", "zk2", "zk3", "zk3"]);
 });
 
-test("the ports of the server that we manage are not taken by another", () => {
+test("does not report the managed server's own ports as taken", () => {
   const running = (config: string) => ({ listeners: new Map([[2181, { pid: 77, args: ["java", config] }]]) });
   const home = "/opt/zookeeper/apache-zookeeper-3.7.1-bin";
   expect(problems(running(`${home}/bin/../conf/zoo.cfg`))).toEqual([]);
   expect(problems(running("/opt/zookeeper-3.4.14/bin/../conf/zoo.cfg"))).toHaveLength(1);
 });
 
-test("source and target are swapped: nobody is told to stop the server that has the data", () => {
+test("does not advise stopping the server with the data if source and target are swapped", () => {
   const listener = {
     pid: 9,
     args: ["java", "org.apache.zookeeper.server.quorum.QuorumPeerMain", "/etc/zoo.cfg"],
@@ -139,13 +139,13 @@ describe("a running ensemble that was installed by hand is not adopted", () => {
   test.each<[string, Partial<SeenHost>]>([
     ["host-serves-another-ensemble", { otherServer: { pid: 9 }, dataUsers: [9] }],
     ["data-directory-in-use", { dataUsers: [9] }],
-  ])("and %s is the only problem, so nobody is told to change its files", (code, change) => {
+  ])("and %s is the only problem, so the operator is not advised to change its files", (code, change) => {
     const seen = { ...GOOD, ...ITS_FILES, ...change };
     const found = checkPreflight(ensemble({ service: "systemd" }), [{ name: "zk1", seen }]);
     expect(found.map((problem) => problem.code)).toEqual([code]);
   });
 
-  test("nor is anybody told to remove data whose server was not recognised", () => {
+  test("and the operator is not advised to remove data whose server was not recognized", () => {
     expect(problems(ITS_FILES).join()).not.toMatch(/remove|delete/i);
   });
 });
@@ -155,7 +155,7 @@ test("a new ensemble may not have leaderServes=no", () => {
   expect(found).toMatchObject([{ code: "leader-serves-unsupported" }]);
 });
 
-test("a version-2 that belongs to somebody else, and flags that this machine's Java does not know", async () => {
+test("reports a version-2 with another owner, and flags that the host's Java rejects", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-preflight-"));
   mkdirSync(join(dataDir, "version-2"));
   writeFileSync(join(dataDir, "version-2/snapshot.0"), "");
@@ -191,10 +191,10 @@ test("a version-2 that belongs to somebody else, and flags that this machine's J
   ]);
 });
 
-test("the file with which we keep a server down is not refused, although it belongs to root", async () => {
+test("accepts the file that disables a server, although it belongs to root", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-preflight-"));
   mkdirSync(join(dataDir, "version-2"));
-  // Only root can give the folder away. Without root, this test shows less.
+  // Only root can change the directory's owner, so this test is weaker when run as another user.
   const runAs = userInfo().uid === 0 ? "daemon" : userInfo().username;
   execFileSync("chown", [runAs, join(dataDir, "version-2")]);
   const host = shellHost("zk1");
@@ -208,20 +208,20 @@ test("the file with which we keep a server down is not refused, although it belo
   expect([kept, facts[0]?.seen?.foreignFiles]).toEqual([true, new Map()]);
 });
 
-test("another version is refused, and nobody is told to stop the server that it replaces", () => {
+test("refuses another installed version without advising to stop its server", () => {
   const listeners = new Map([[2181, { pid: 9, args: ["java"] }]]);
   expect(problems({ otherVersion: "3.6.4", listeners })).toEqual([
-    "zk1: found ZooKeeper 3.6.4 installed, with this dataDir; expected 3.7.1, or none: the version of an ensemble stays. " +
+    "zk1: found ZooKeeper 3.6.4 installed, with this dataDir; expected 3.7.1, or none: an ensemble cannot change its version. " +
       "Keep version: 3.6.4; or make a second ZooKeeperEnsemble on other hosts, move to it with a ZkDataMigration, then remove this one. [other-version-installed]",
   ]);
 });
 
 test.each([
-  ["the wanted one is configured", ["3.6.4", "3.7.1"], "data", undefined],
-  ["another is, for the same data", ["3.6.4"], "data", "3.6.4"],
-  ["another is, for other data", ["3.6.4"], "data2", undefined],
-  ["none is", [], "data", undefined],
-])("of the releases in installDir %s", async (_, versions, configured, other) => {
+  ["the requested release is configured", ["3.6.4", "3.7.1"], "data", undefined],
+  ["another release is configured for the same data", ["3.6.4"], "data", "3.6.4"],
+  ["another release is configured for other data", ["3.6.4"], "data2", undefined],
+  ["no release is configured", [], "data", undefined],
+])("looks for a conflicting version in installDir when %s", async (_, versions, configured, other) => {
   const installDir = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-preflight-"));
   for (const version of versions) {
     const conf = join(installDir, `apache-zookeeper-${version}-bin/conf`);
@@ -237,7 +237,7 @@ test.each([
   expect(facts?.seen?.otherVersion).toBe(other);
 });
 
-test("a JVM that prints other lines first has a version all the same", async () => {
+test("finds the version of a JVM that prints other lines first", async () => {
   const java = `java() {
   echo "Picked up JAVA_TOOL_OPTIONS: -Dlog4j2.formatMsgNoLookups=true" >&2
   echo 'openjdk version "17.0.15" 2025-04-15' >&2

@@ -1,4 +1,6 @@
-/** What the steps do on a host, by a real shell. Our own `rm` and `systemctl` imitate a mounted disk and systemd. */
+/**
+ * Runs the installation steps in a real shell. Fake `rm` and `systemctl` programs imitate a mounted disk and systemd.
+ */
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
@@ -15,7 +17,10 @@ const scene = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-steps-"));
 const path = (name: string) => join(scene, name);
 afterAll(() => rmSync(scene, { recursive: true }));
 
-/** Touches nothing outside the scene. It can empty what is below `mounted`, but not remove it. */
+/**
+ * A fake `rm` that touches nothing outside the test's directory. Below `mounted`, it empties a path but fails to remove
+ * it.
+ */
 const RM = `#!/bin/sh
 for path; do
   case "$path" in -*) continue ;; /*) ;; *) path=$PWD/\${path#./} ;; esac
@@ -48,7 +53,7 @@ function contextFor(kind: string, change: Partial<EnsembleArgs>, args: JsonObjec
   const installed = { ...ensemble({ hosts }), runAs: userInfo().username, ...folders, ...change };
   const runtime = new FakeRuntime(["zk1"]).having({ installed: () => installed });
   const host = shellHost("zk1", `PATH=${path("bin")}:$PATH`);
-  // The only plain program is `systemctl daemon-reload`.
+  // The only program that is run without a script is `systemctl daemon-reload`.
   host.run = async () => ({ code: 0, stdout: "", stderr: "" });
   runtime.hosts.set("zk1", host);
   return contextOf({ id: kind, host: "zk1", kind, params: args, description: kind }, runtime);
@@ -58,7 +63,7 @@ const HOME = "apache-zookeeper-3.7.1-bin";
 
 const remove = ensembleHandlers["zk.remove"]!;
 
-test("what is removed is gone, and removing it again is no mistake", async () => {
+test("removes the installation, and succeeds when it is repeated", async () => {
   folder(HOME);
   const context = contextFor("zk.remove", { removeData: true, dataDir: folder("data") });
   expect(await remove.observe(context)).toEqual({
@@ -71,7 +76,7 @@ test("what is removed is gone, and removing it again is no mistake", async () =>
   await expect(remove.apply(context)).resolves.toBeUndefined();
 });
 
-test("a mount point is emptied, and counts as gone; what comes after it goes too", async () => {
+test("empties a mount point, counts it as removed, and continues with the other paths", async () => {
   const context = contextFor("zk.remove", {
     removeData: true,
     dataDir: folder("mounted"),
@@ -83,14 +88,14 @@ test("a mount point is emptied, and counts as gone; what comes after it goes too
   expect(existsSync(path("log"))).toBe(false);
 });
 
-test("an ensemble that was created half way is removed: its unit is not there to be disabled", async () => {
+test("removes a partly installed ensemble that has no unit to disable", async () => {
   folder(HOME);
   const context = contextFor("zk.remove", { service: "systemd" });
   await remove.apply(context);
   expect(existsSync(path(HOME))).toBe(false);
 });
 
-test("a release whose folder cannot be replaced is not taken for unpacked, and its archive stays", async () => {
+test("fails and keeps the archive if the release's directory cannot be replaced", async () => {
   mkdirSync(path("release/lib"), { recursive: true });
   writeFileSync(path("release/lib/zookeeper-3.7.1.jar"), "");
   folder(`mounted-install/${HOME}`);
@@ -103,7 +108,7 @@ test("a release whose folder cannot be replaced is not taken for unpacked, and i
   expect(existsSync(archive)).toBe(true);
 });
 
-test("a folder that the configuration names is made before, for the server's user: a log may move to another one", async () => {
+test("creates a directory that the configuration names, for the server's user", async () => {
   const logDir = path("logs/zookeeper");
   const context = contextFor("zk.configure", { logDir }, { files: ["zoo.cfg"], javaMajor: 11 });
   expect(await ensembleHandlers["zk.configure"]!.observe(context)).toMatchObject({ done: false });

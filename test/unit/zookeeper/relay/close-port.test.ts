@@ -27,7 +27,7 @@ test("the port is reopened once the server has stopped", async () => {
 
 test("the port stays closed if the server could not be stopped", async () => {
   await expect(letsIn(closePortStep(server), 7)).rejects.toThrow(
-    `${server.name}: ZooKeeper still runs there, so no client is let in. Stop it.`,
+    `${server.name}: ZooKeeper still runs there, so its port stays closed. Stop it.`,
   );
 });
 

@@ -1,4 +1,4 @@
-/** When the data of a server may be replaced although its logs cannot tell whether clients have written. */
+/** Tests when a server's data may be replaced although its own logs cannot show whether clients have written. */
 import { backUpData, backUpDataStep } from "../../../../core/zookeeper/steps/undo/back-up-data";
 import type { MoveArgs } from "../../../../core/zookeeper/steps/definition/move";
 import { CommandFailed } from "../../../../core/engine/errors";
@@ -21,7 +21,10 @@ const INTACT = { ...SEED, "log.3": logOf(3n, 4n) };
 const GAP = { ...SEED, "log.3": logOf(3n), "log.9": logOf(9n) };
 const CORRUPT = { ...SEED, "log.3": Buffer.from("this is not a transaction log") };
 
-/** Three stopped servers that follow live. @param hasBackup whether the run has already replaced their own data */
+/**
+ * Sets up three stopped servers of a live move.
+ * @param hasBackup whether the run has already replaced their own data
+ */
 function setUp(files: readonly Files[], { hasBackup = false } = {}) {
   const runtime = new FakeRuntime([]).having({
     ensemble: (side) => fakeEnsemble(side, NAMES, { dataDir: "/logs" }),
@@ -55,9 +58,9 @@ test.each<[string, Files, Writes["state"]]>([
     { "log.3": buildRelayedLog(3n), "log.9": buildRelayedLog(9n) },
     "unknown",
   ],
-  ["purged logs, after which the relay went on", { "log.9": buildRelayedLog(9n) }, "absent"],
+  ["purged logs, after which the relay continued", { "log.9": buildRelayedLog(9n) }, "absent"],
   ["purged logs, and no sign of the relay since", { "log.9": logOf(9n) }, "unknown"],
-])("the writes on a server that has followed, with %s", async (_, files, expected) => {
+])("reads the client writes on a replica with %s", async (_, files, expected) => {
   expect(await readReplicaWrites(setUp([files]).server, "2")).toMatchObject({ state: expected });
 });
 
@@ -69,18 +72,18 @@ describe.each([
   const replace = (files: readonly Files[]) =>
     backUpData.handler[method]!(setUp(files, { hasBackup }).context);
 
-  test("is allowed if the other two can tell", async () => {
+  test("is allowed if the logs of the other two are conclusive", async () => {
     await expect(replace([GAP, INTACT, INTACT])).resolves.toBeUndefined();
   });
 
-  test("is refused if a quorum cannot tell", async () => {
+  test("is refused if the logs of a quorum are inconclusive", async () => {
     await expect(replace([GAP, CORRUPT, INTACT])).rejects.toThrow(
       /logs with a gap or damage.*\[writes-in-replaced-files\]/,
     );
   });
 });
 
-test("another server is read again if its own step renames its folder meanwhile", async () => {
+test("reads another server again if that server's own step renames its directory meanwhile", async () => {
   const { runtime, context } = setUp([GAP, INTACT, INTACT]);
   const vanished = new CommandFailed("zk2", "read", { code: 1, output: "No such file or directory" });
   jest.spyOn(runtime.host("zk2"), "readStream").mockRejectedValueOnce(vanished);
@@ -88,7 +91,7 @@ test("another server is read again if its own step renames its folder meanwhile"
 });
 
 test.each([true, false])(
-  "after a kill, emptied folders count as done only if the server is disabled: %s",
+  "after a kill, emptied directories count as done only if the server is disabled: %s",
   async (isDisabled) => {
     const { runtime, context } = setUp([]);
     const host = runtime.host("zk1");

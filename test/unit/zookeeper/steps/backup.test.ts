@@ -1,4 +1,4 @@
-/** Backing up and restoring `version-2`, on real folders. */
+/** Backs up and restores `version-2` in real directories. */
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -27,7 +27,7 @@ describe.each(["data", "logs"])("with the logs in %s", (logs) => {
     }
   };
 
-  test("what was there comes back, and a copy that no server has written to is deleted", async () => {
+  test("restores the original files, and deletes a copy that no server has written to", async () => {
     put("snapshot.1", "log.1");
     await backUp(host, backup());
     await disableServer(host, { ...backup(), alone: true });
@@ -39,7 +39,7 @@ describe.each(["data", "logs"])("with the logs in %s", (logs) => {
     expect(await hasBackup(host, backup())).toBe(false);
   });
 
-  test("folders with logs are kept, when the run starts over and when it is undone", async () => {
+  test("keeps directories with logs when the run starts over and when it is undone", async () => {
     for (const dir of ["data", logs]) mkdirSync(join(root, dir), { recursive: true });
     await backUp(host, backup());
     put("snapshot.2", "log.2");
@@ -55,7 +55,7 @@ describe.each(["data", "logs"])("with the logs in %s", (logs) => {
   });
 });
 
-test("the files of a version-2 that is a link are listed", async () => {
+test("lists the files of a version-2 that is a symbolic link", async () => {
   mkdirSync(join(root, "disk"));
   writeFileSync(join(root, "disk/log.1"), "");
   symlinkSync(join(root, "disk"), join(root, "version-2"));

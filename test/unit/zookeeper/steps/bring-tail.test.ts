@@ -1,4 +1,4 @@
-/** What we bring over once the origin is fenced, and when we refuse to. */
+/** Tests which transactions are copied after the fence, and when the copy is refused. */
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -21,7 +21,7 @@ const limits = {
 const older = recorded("3.7.1", "log.1");
 const newer = recorded("3.7.1", "log.3a");
 
-/** The end of what was staged: the last transaction of the older log. */
+/** Returns the position of the last staged transaction, which is the last in the older log. */
 async function staged(): Promise<NonNullable<TailSource["last"]>> {
   return { log: "log.1", offset: (await judgeLog("log.1", inChunks(older))).lastOffset ?? 0 };
 }
@@ -45,7 +45,7 @@ async function bring(
   };
 }
 
-test("everything behind the last staged transaction goes to every server, as one log that counts on", async () => {
+test("copies every transaction after the last staged one to every server, as one consecutive log", async () => {
   const { tail, written, targets } = await bring({ "log.1": older, "log.3a": newer }, { atLeast: 0x51n });
   expect(written).toEqual([["log.3a"], ["log.3a"]]);
   expect(tail).toMatchObject({ log: "log.3a", records: 24, originZxid: 0x51n });
@@ -62,19 +62,19 @@ test("everything behind the last staged transaction goes to every server, as one
   }
 });
 
-test("nothing was written since, and nobody was connected: no log at all", async () => {
+test("writes no log if there are no new transactions and no open sessions", async () => {
   const { tail, written } = await bring({ "log.1": older });
   expect(written).toEqual([[], []]);
   expect(tail).toMatchObject({ log: undefined, records: 0, lastZxid: AFTER });
 });
 
-test("nothing was written since, but sessions are open: a log that ends them", async () => {
+test("writes a log that closes the open sessions even if there are no new transactions", async () => {
   const { tail, written } = await bring({ "log.1": older }, { sessions: [7n, 9n] });
   expect(written).toEqual([["log.3a"], ["log.3a"]]);
   expect(tail).toMatchObject({ originZxid: AFTER, lastZxid: AFTER + 2n, closedSessions: 2 });
 });
 
-test("no log belongs to what was staged: the logs are read from their start, and what is known is skipped", async () => {
+test("reads the logs from their start and skips known transactions if no log was staged", async () => {
   const { tail } = await bring({ "log.1": older, "log.3a": newer }, { last: undefined });
   expect(tail).toMatchObject({ log: "log.3a", records: 24 });
 });
@@ -83,7 +83,7 @@ const refuses = async (bringing: Promise<unknown>, message: RegExp) => {
   await expect(bringing).rejects.toThrow(message);
 };
 
-test("a log that was cut back since, or is gone, is refused: the staged files may hold writes that were never acknowledged", async () => {
+test("refuses a log that was truncated or purged, because the staged files may hold unacknowledged writes", async () => {
   const { offset } = await staged();
   const cut = older.subarray(0, offset);
   await refuses(bring({ "log.1": cut, "log.3a": newer }), /log\.1: found no transaction where staging ended/);
@@ -95,12 +95,12 @@ test("a log that was cut back since, or is gone, is refused: the staged files ma
   await refuses(bring({ "log.1": other }), /log\.1: found 0x100000001 where staging ended; expected 0x39/);
 });
 
-test("a log that is missing in between is refused, and so is one that does not reach what the server had", async () => {
+test("refuses a gap between logs, and logs that end before the server's last zxid", async () => {
   await refuses(bring({ "log.1": older, "log.3b": logOf(0x3bn) }), /0x3b as the next transaction after 0x39/);
   await refuses(bring({ "log.1": older }, { atLeast: 0x40n }), /transactions up to 0x39; expected 0x40/);
 });
 
-test("what the destination would delete as it starts is refused, and nothing of it stays there", async () => {
+test("refuses znodes that the destination would delete at start, and leaves no file behind", async () => {
   const target = new Disk("zk-old1");
   const from = new Disk("zk-new2", { "log.1": older });
   const bringing = bringTail(
@@ -112,7 +112,7 @@ test("what the destination would delete as it starts is refused, and nothing of 
   expect([...target.files.keys()]).toEqual([]);
 });
 
-test("a server stays disabled if its tail cannot be read, and loses the tail of an earlier attempt", async () => {
+test("keeps a server disabled and removes an earlier attempt's tail if the new tail cannot be read", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "bring-tail-"));
   try {
     mkdirSync(join(dataDir, "version-2"));

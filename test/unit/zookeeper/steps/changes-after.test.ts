@@ -1,4 +1,4 @@
-/** What the logs say about writes since a zxid. The logs of real servers are recorded ones. */
+/** Tests reading the clients' writes after a zxid, partly from logs that were recorded on real servers. */
 import { changesAfter } from "../../../../core/zookeeper/server/data/changes-after";
 import { fakeEnsemble } from "../../runtime";
 import { logOf, recorded } from "../protocol/recorded";
@@ -10,7 +10,7 @@ const FOLDERS = { dataDir: "/logs", dataLogDir: "/logs" };
 const after = (zxid: bigint, files: Record<string, Buffer>) =>
   changesAfter(new Disk("zk1", files), FOLDERS, { zxid: String(zxid) });
 
-test("writes are named with their top-level znodes, and only those after the zxid", async () => {
+test("lists only the writes after the zxid, with their top-level znodes", async () => {
   const files = { "log.1": recorded("3.7.1", "log.1"), "log.3a": recorded("3.7.1", "log.3a") };
   const [all, late] = [await after(0n, files), await after(0x39n, files)];
   expect(late).toContainEqual(expect.stringMatching(/^create \/[^/]+$/));
@@ -47,7 +47,7 @@ test.each<[Writes[], Writes]>([
   [[ABSENT, ABSENT, UNREADABLE], ABSENT],
   [[ABSENT, UNREADABLE, UNREADABLE], unknown("too few readable logs")],
   [[known(["create /a"]), UNREADABLE, UNREADABLE], known(["create /a"])],
-])("three servers that say %j have %j", async (answers, expected) => {
+])("combines the results %j of three servers into %j", async (answers, expected) => {
   const ensemble = fakeEnsemble("source", ["zk0", "zk1", "zk2"]);
   expect(await collectWrites(ensemble, async ({ name }) => answers[Number(name.at(-1))]!)).toEqual(expected);
 });

@@ -1,4 +1,4 @@
-/** Damaged files of a stopped target do not show that it is unused. */
+/** A stopped target with damaged files must not be assumed to be unused. */
 import { checkNoZnodes } from "../../../../core/migration/preflight/check-unused";
 import { fakeEnsemble, FakeRuntime } from "../../runtime";
 import { logOf } from "../protocol/recorded";

@@ -1,4 +1,4 @@
-/** Which of a server's files we stage for the fold, and which settings the fold needs to load them. */
+/** Tests which of a server's files are staged for compaction, and which settings the compaction needs to load them. */
 import { describeSnapshot } from "../../../../core/zookeeper/protocol/files/refit-snapshot";
 import {
   copySet,
@@ -21,16 +21,16 @@ async function staged(version: Version, names: readonly string[]) {
   const staging = { from: new Disk("zk-old1", files), folders, on, folder: "/staging" };
   const { settings } = await copySet(staging, { where: "zk-new1", limits });
   const ends = on.callsTo(truncateFilesScript)[0]?.args ?? [];
-  return { settings, files: on.files, endOf: (path: string) => Number(ends[ends.indexOf(path) + 1]) };
+  return { settings, files: on.files, getStagedSize: (path: string) => Number(ends[ends.indexOf(path) + 1]) };
 }
 
 test.each([
   ["sessions that look like TTL znodes", "3.4.5", ["snapshot.16", "log.17"], []],
-  ["neither", "3.4.14", ["snapshot.4a", "log.41", "log.4c"], []],
+  ["no TTL znodes", "3.4.14", ["snapshot.4a", "log.41", "log.4c"], []],
   ["TTL znodes in the snapshot", "3.7.1", ["snapshot.51", "log.3a"], ["extendedTypesEnabled=true"]],
   ["TTL znodes in the log alone", "3.9.3-gz", ["snapshot.0.gz", "log.1"], ["extendedTypesEnabled=true"]],
 ] as const)(
-  "a set with %s is folded with the settings that it needs",
+  "a set with %s is compacted with the settings that it needs",
   async (_, version, names, settings) => {
     expect((await staged(version, names)).settings).toEqual(settings);
   },
@@ -40,11 +40,14 @@ test.each([
   ["3.7.1-snappy", "snapshot.2e.snappy", "log.1b"],
   ["3.9.3-gz", "snapshot.2e.gz", "log.1b"],
   ["3.9.3-no-digest", "snapshot.2c", "log.1a"],
-] as const)("a snapshot of %s is staged plain, and ends with its tree", async (version, name, log) => {
-  const { files, endOf } = await staged(version, [name, log]);
-  const path = `/staging/data/version-2/${name.replace(/\.(gz|snappy)$/, "")}`;
-  expect(files.get(path)).toEqual(await collect(plain(version, name)));
-  const { seal } = await describeSnapshot(name, inChunks(files.get(path)!));
-  expect(endOf(path)).toBe(seal.treeBytes);
-  expect(seal.treeBytes).toBeLessThan(files.get(path)!.length);
-});
+] as const)(
+  "a snapshot of %s is staged uncompressed and truncated after its tree",
+  async (version, name, log) => {
+    const { files, getStagedSize } = await staged(version, [name, log]);
+    const path = `/staging/data/version-2/${name.replace(/\.(gz|snappy)$/, "")}`;
+    expect(files.get(path)).toEqual(await collect(plain(version, name)));
+    const { seal } = await describeSnapshot(name, inChunks(files.get(path)!));
+    expect(getStagedSize(path)).toBe(seal.treeBytes);
+    expect(seal.treeBytes).toBeLessThan(files.get(path)!.length);
+  },
+);

@@ -1,4 +1,7 @@
-/** Ensembles that list each other's servers would become one. We find addresses, names, and lists in another file. */
+/**
+ * Ensembles that list each other's servers would merge, so such references must be found, whether by address or by
+ * name.
+ */
 import { formatProblem } from "../../../../core/engine/errors";
 import { findCrossReferences } from "../../../../core/migration/preflight/cross-references";
 import { fakeEnsemble, FakeRuntime } from "../../runtime";
@@ -27,7 +30,7 @@ test.each([
   ["by address", "10.0.0.21:2888:3888"],
   ["by a name, as its own host resolves it", "zk-new1:2888:3888"],
   ["as one address of several", "10.0.0.9:2888:3888|zk-new1:2888:3888:observer;2181"],
-])("a server of the other ensemble, %s", async (_, value) => {
+])("finds a server of the other ensemble %s", async (_, value) => {
   expect(await find({ "server.4": value })).toEqual([
     expect.stringMatching(
       /^zk-old1:\/etc\/zookeeper\/zoo\.cfg: found server\.4=.*, a server of the other ensemble;/,
@@ -35,11 +38,11 @@ test.each([
   ]);
 });
 
-test("the other ensemble goes by names, and the configuration by addresses", async () => {
+test("finds an address in the configuration when the other ensemble is declared by name", async () => {
   expect(await find({ "server.4": "10.0.0.21:2888:3888" }, named)).toHaveLength(1);
 });
 
-test("ensembles that do not know each other, and a name that does not resolve", async () => {
+test("reports nothing for unrelated ensembles, or for a name that does not resolve", async () => {
   expect(await find({ "server.2": "10.0.0.12:2888:3888", "server.3": "[fe80::1]:2888:3888" })).toEqual([]);
   expect(await find({ "server.2": "nowhere:2888:3888" })).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** Whether an undo may restart the fenced source, judged from the files of three fake servers. */
+/** Tests whether an undo may restart the fenced source, based on the files of three fake servers. */
 import { needsDecision } from "../../../../core/engine/advice";
 import { CannotUndo } from "../../../../core/engine/undo";
 import { dataGuard, dataGuardStep } from "../../../../core/zookeeper/steps/undo/data-guard";
@@ -8,7 +8,7 @@ import { buildLog, FACTS, fenceSource, MOVE, type OldServer } from "./fenced-sou
 const AT_ZXID_8: OldServer = { reported: 8, logged: 8 };
 const WITHOUT_QUORUM: OldServer = { logged: 8 };
 
-/** @param logs the last zxid in each server's log at the time of the undo; 0 for an empty folder */
+/** @param logs the last zxid in each server's log at the time of the undo; 0 for an empty directory */
 async function fenceAndChangeDisks(server: OldServer, logs: readonly (number | "unreachable")[]) {
   const { runtime, results, toContext } = await fenceSource(server, server, server);
   for (const [index, lastZxid] of logs.entries()) {
@@ -36,17 +36,20 @@ test.each<[string, (number | "unreachable")[]]>([
 test.each([
   ["are empty", [0, 0, 0], "old1 has no transactions in /logs"],
   ["end before the fence on a quorum", [8, 6, 6], "the files of old2 end at 0x6"],
-])("refuses to restart servers whose folders %s, and names the remaining copy", async (_, logs, found) => {
-  const { undo } = await fenceAndChangeDisks(AT_ZXID_8, logs);
+])(
+  "refuses to restart servers whose directories %s, and names the remaining copy",
+  async (_, logs, found) => {
+    const { undo } = await fenceAndChangeDisks(AT_ZXID_8, logs);
 
-  const error = await undo().catch((failure: Error) => failure);
+    const error = await undo().catch((failure: Error) => failure);
 
-  expect(needsDecision(error)).toBe(true);
-  expect(error?.message).toContain(found);
-  expect(error?.message).toMatch(
-    /up to 0x8.*most recent copy is in version-2 below \/data and \/logs on new1/,
-  );
-});
+    expect(needsDecision(error)).toBe(true);
+    expect(error?.message).toContain(found);
+    expect(error?.message).toMatch(
+      /up to 0x8.*most recent copy is in version-2 below \/data and \/logs on new1/,
+    );
+  },
+);
 
 test("refuses empty folders even if no server reported a zxid", async () => {
   const { undo } = await fenceAndChangeDisks(WITHOUT_QUORUM, [0, 0, 0]);

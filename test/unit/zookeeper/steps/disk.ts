@@ -7,7 +7,7 @@ import { removeEarlierTail } from "../../../../core/zookeeper/steps/tail/bring-t
 import { toDataFiles, fakeDataDirectory } from "../../data-files";
 import { fakeIdleHost } from "../../sockets";
 
-/** The log folder of a server whose dataLogDir is `/logs`. */
+/** The log directory of a server whose dataLogDir is `/logs`. */
 export const LOGS = "/logs/version-2";
 
 /** A host whose logs can be listed, and whose files can be read and written as streams. */

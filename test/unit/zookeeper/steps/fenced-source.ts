@@ -35,13 +35,13 @@ export const FACTS: MoveFacts = {
 };
 
 export interface OldServer {
-  /** The zxid in its last answer to `srvr`. Absent if it has lost its quorum, and reports none. */
+  /** The zxid in the server's last answer to `srvr`. Absent if the server has lost its quorum and reports no zxid. */
   readonly reported?: number;
-  /** The last transaction in its log after the stop. */
+  /** The last transaction in the server's log after the stop. */
   readonly logged: number;
 }
 
-/** A log that ends at `lastZxid`. Odd zxids open a session with that id, and even zxids delete a znode. */
+/** Builds a log that ends at `lastZxid`. Odd zxids open a session with that id, and even zxids delete a znode. */
 export function buildLog(lastZxid: number): Buffer {
   const writer = new TailWriter("log.1", { after: 0n, sessions: [], unknown: new Set(), now: 0 });
   for (let zxid = 1; zxid <= lastZxid; zxid++) {

@@ -1,4 +1,4 @@
-/** Finding the last zxid of a stopped server from the end of its files. */
+/** Tests finding the last zxid of a stopped server from the end of its files. */
 import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
 import { TailWriter } from "../../../../core/zookeeper/protocol/files/tail-writer";
 import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";

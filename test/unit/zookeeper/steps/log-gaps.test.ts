@@ -1,4 +1,6 @@
-/** How the relay, the search for changes and the snapshot tail judge the same logs, and where they differ. */
+/**
+ * Compares how the relay, the search for client writes and the snapshot tail treat the same damaged or incomplete logs.
+ */
 import { MigrationError } from "../../../../core/engine/errors";
 import { zxidIn } from "../../../../core/zookeeper/protocol/files/txn";
 import { LogReader } from "../../../../core/zookeeper/relay/log-reader";
@@ -24,7 +26,10 @@ const NEW_EPOCH = { "log.100000001": logOf(EPOCH + 1n) };
 const [GAP, CHAIN, BROKEN] = ["live-log-gap", "log-chain-broken", "data-file-broken"];
 const REPLACED = "log-replaced-by-snapshot";
 
-/** The relay and the tail give the last zxid or an error code. The search for changes is complete or not. */
+/**
+ * The relay and the tail yield the last zxid or an error code. `isComplete` is whether the search for writes is
+ * conclusive.
+ */
 type Row = [name: string, files: Files, relay: bigint | string, isComplete: boolean, tail: bigint | string];
 
 test.each<Row>([

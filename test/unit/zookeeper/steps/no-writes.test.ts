@@ -1,4 +1,6 @@
-/** The wait until nobody writes to an ensemble that keeps serving. Only a server that serves can show that. */
+/**
+ * Tests the wait for writes to stop on an ensemble that keeps serving. Only a serving server can show that they have.
+ */
 import { noWrites } from "../../../../core/zookeeper/steps/fence/no-writes";
 import { noWritesSince } from "../../../../core/zookeeper/steps/tail/no-writes-since";
 import { parseSrvr } from "../../../../core/zookeeper/protocol/four-letter-words";
@@ -6,7 +8,7 @@ import { SRVR_3_4_14 } from "../../host/fourlw-recorded";
 import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
 import { answering, type State } from "../answering";
 
-/** Runs the step with a server that is in these states, one for each look, and then stays in the last. */
+/** Runs the step against a server that goes through `states`, one for each query, and then stays in the last state. */
 function waitWith(timeoutMs: number, ...states: State[]): Promise<unknown> {
   const runtime = new FakeRuntime(["zk1"]).having({ ensemble: (side) => fakeEnsemble(side, ["zk1"]) });
   runtime.host("zk1").dial = async () => answering((states.length > 1 ? states.shift() : states[0])!);
@@ -17,7 +19,7 @@ function waitWith(timeoutMs: number, ...states: State[]): Promise<unknown> {
   return noWrites.handler.apply(contextOf(step, runtime));
 }
 
-test("a server that is in an election is asked again until it serves", async () => {
+test("queries a server that is in an election again until it serves", async () => {
   const zxid = String(parseSrvr(SRVR_3_4_14).zxid);
   await expect(waitWith(5_000, "no quorum", "leader")).resolves.toEqual({ zxid });
 });
@@ -25,7 +27,7 @@ test("a server that is in an election is asked again until it serves", async () 
 test.each<[State, string]>([
   ["no quorum", "runs without a quorum"],
   ["stopped", "nobody listens"],
-])("%s: that does not count as a zxid that stands still", async (state, found) => {
+])("does not treat the zxid as unchanged if the server's state is %s", async (state, found) => {
   await expect(waitWith(0, state)).rejects.toThrow(`zk1: the server does not serve (${found})`);
 });
 

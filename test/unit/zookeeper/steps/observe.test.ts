@@ -1,4 +1,4 @@
-/** Which server's files we take, and when we refuse to take them. */
+/** Tests which server is chosen as the donor, and when no server qualifies. */
 import { Readable } from "node:stream";
 import { formatProblem } from "../../../../core/engine/errors";
 import type { EnsembleFacts } from "../../../../core/zookeeper/observation/observe";
@@ -28,7 +28,7 @@ function facts(change: Partial<EnsembleFacts> = {}): EnsembleFacts {
 
 const said = (problems: readonly Parameters<typeof formatProblem>[0][]) => problems.map(formatProblem);
 
-test("a serving ensemble: its leader", () => {
+test("chooses the leader of a serving ensemble", () => {
   expect(chooseServing(facts())).toEqual({
     chosen: { donor: "zk-old2", donorIs: "leader", donorLeads: true },
     problems: [],
@@ -37,7 +37,7 @@ test("a serving ensemble: its leader", () => {
 
 const unreachable = { server: source.servers[0]!, unreachable: "connection refused" };
 
-test("no single leader, or a host that cannot be reached, is refused with what each server said", () => {
+test("refuses an ensemble without a single leader or with an unreachable host, and lists each server's state", () => {
   const down = serving(source, "zk-old3", "follower", { answer: { kind: "unanswered" } as never });
   const headless = facts({ leader: undefined, servers: [...facts().servers.slice(0, 2), down] });
   expect(said(chooseServing(headless).problems)).toEqual([
@@ -63,7 +63,7 @@ test("no single leader, or a host that cannot be reached, is refused with what e
   ]);
 });
 
-test("where an ensemble serves on, one host out of reach does not matter, and a quorum of them is told one by one", () => {
+test("tolerates one unreachable host of an ensemble that keeps serving, and reports each host if a quorum is unreachable", () => {
   expect(checkQuorumServes(facts())).toEqual([]);
   expect(checkQuorumServes(facts({ servers: [unreachable, ...facts().servers.slice(1)] }))).toEqual([]);
   const another = { server: source.servers[2]!, unreachable: "no route" };
@@ -78,14 +78,14 @@ test("where an ensemble serves on, one host out of reach does not matter, and a 
 describe("the rollback", () => {
   const gone = source.servers.map((server) => ({ server, unreachable: "no route" }));
 
-  test("a leader that serves from memory, with nothing left on its disk, is no donor", async () => {
+  test("does not choose a leader that serves from memory and has no files", async () => {
     const runtime = new FakeRuntime(source.servers.map(({ name }) => name));
     const choice = await chooseAnyhow(source.on(runtime), { ...facts(), acceptDataLoss: false });
     expect(choice.chosen).toBeUndefined();
     expect(said(choice.problems)).toContainEqual(expect.stringContaining("found no snapshot and no log"));
   });
 
-  test("a gap in the logs of the leader and a follower: both say so, and how to lose nothing", async () => {
+  test("reports a gap in the logs of the leader and of a follower, and advises how to avoid data loss", async () => {
     const runtime = new FakeRuntime(source.servers.map(({ name }) => name));
     const logs = [{ name: "log.1", bytes: 100 }];
     const servers = facts().servers.map(({ server, seen }) => {
@@ -105,7 +105,7 @@ describe("the rollback", () => {
     ]);
   });
 
-  test("without any usable disk: every server says why", async () => {
+  test("reports the reason for every server if no disk is usable", async () => {
     const silent = { answer: { kind: "unanswered" } as never };
     const servers = [serving(source, "zk-old1", "follower", silent), ...gone.slice(1)];
     const runtime = new FakeRuntime(["zk-old1"]);
@@ -119,7 +119,7 @@ describe("the rollback", () => {
   });
 });
 
-test("folders that are not the running server's; a slash at the end is no difference", () => {
+test("reports directories that differ from the running server's, ignoring a trailing slash", () => {
   const at = (config: Record<string, string>) => ({
     servers: [serving(source, "zk-old1", "leader", { config: configOf(config) })],
   });

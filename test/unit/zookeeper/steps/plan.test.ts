@@ -1,4 +1,4 @@
-/** The order of a move, in both directions. The recorded text is what the reviewer reads. */
+/** Tests the order of a move's steps in both directions. The snapshots are the text that the operator reviews. */
 import { describeSteps } from "../../../../core/engine/plan-text";
 import type { Stage } from "../../../../core/engine/step";
 import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/definition/move";
@@ -55,17 +55,17 @@ const back = () =>
 
 const lines = (steps: readonly string[]) => steps.map((line) => line.replace(/ {2,}/g, "  "));
 
-test("forward: stage while it serves, fence, followers before the leader, copy, fold, seed all, start, prove", () => {
+test("a snapshot migration stages the files, fences the source with the leader last, copies the tail, starts the target and verifies it", () => {
   expect(lines(describeSteps(plan()))).toMatchSnapshot();
 });
 
-test("live: the target runs and follows before the fence, closed to clients, and only the last transactions are left for the pause", () => {
+test("a live migration replicates to a closed target before the fence, and leaves only the last transactions for the pause", () => {
   expect(
     lines(describeSteps(plan({ route: { ...FORWARD, strategy: "live" }, consumersAt: ["10.0.0.9"] }))),
   ).toMatchSnapshot();
 });
 
-test("back: the same with the sides changed; hosts that are gone are tried only after the pause", () => {
+test("a rollback has the same steps with the sides swapped, and tries unreachable hosts only after the pause", () => {
   expect(lines(describeSteps(back()))).toMatchSnapshot();
 });
 
@@ -73,7 +73,7 @@ test.each([
   ["3.4.5", source.servers, ["zk.awaitQuorum", "zk.sessionIds", "zk.verifyTree"]],
   ["3.4.5", source.servers.slice(0, 1), ["zk.awaitQuorum", "zk.verifyTree"]],
   ["3.4.6", source.servers, ["zk.awaitQuorum", "zk.verifyTree"]],
-])("back to %s: session ids are checked only where they can be the same (%#)", (version, servers, kinds) => {
+])("a rollback to %s checks session ids only if they can collide (%#)", (version, servers, kinds) => {
   const { stages } = plan(
     { route: { ...FORWARD, to: "source" }, from: target, to: source.with({ version }) },
     { donor: "zk-new1", reachableFrom: namesIn(target), reachableTo: namesIn({ servers }) },
@@ -86,16 +86,18 @@ test.each([
   ["forward", plan()],
   ["back", back()],
 ])(
-  "%s: nothing of the origin is stopped before it is staged, nothing started before all is distributed",
-  (_, one) => {
-    const ids = one.stages.flatMap(({ steps, quorum }) =>
+  "%s: stops no server before staging, and starts no server before the data is distributed",
+  (_, movePlan) => {
+    const ids = movePlan.stages.flatMap(({ steps, quorum }) =>
       quorum?.needs === 0 ? [] : steps.map(({ id }) => id),
     );
     const origin = new Set(
-      one.operation.kind === "move" && one.operation.to === "target" ? source.servers : target.servers,
+      movePlan.operation.kind === "move" && movePlan.operation.to === "target"
+        ? source.servers
+        : target.servers,
     );
-    const stops = [...origin].map(({ name }) => ids.indexOf(`stop ${name}`)).filter((at) => at >= 0);
-    const starts = ids.flatMap((id, at) => (id.startsWith("start ") ? [at] : []));
+    const stops = [...origin].map(({ name }) => ids.indexOf(`stop ${name}`)).filter((index) => index >= 0);
+    const starts = ids.flatMap((id, index) => (id.startsWith("start ") ? [index] : []));
     expect(Math.min(...stops)).toBeGreaterThan(ids.indexOf("stage"));
     expect(Math.min(...stops)).toBeGreaterThan(ids.indexOf("pause"));
     expect(Math.max(...stops)).toBeLessThan(ids.indexOf("tail"));
@@ -104,7 +106,7 @@ test.each([
   },
 );
 
-test("what is fenced must last, and is undone by starting it; what is set aside is put back", () => {
+test("keeps fenced servers stopped, and undoes a fence by a start and a backup by a restore", () => {
   const steps = plan().stages.flatMap((stage) => stage.steps);
   for (const { name } of source.servers) {
     expect(steps.find(({ id }) => id === `stop ${name}`)).toMatchObject({ undo: "start", lasting: true });
@@ -112,19 +114,20 @@ test("what is fenced must last, and is undone by starting it; what is set aside 
   expect(steps.filter(({ id }) => id.startsWith("back up")).map(({ undo }) => undo)).toEqual(
     Array(3).fill("restore version-2"),
   );
-  expect(steps.some((one) => one.pointOfNoReturn)).toBe(false);
+  expect(steps.some((candidate) => candidate.pointOfNoReturn)).toBe(false);
 });
 
-test("the server that was chosen for its lead is looked at until it is stopped, right before any is; others need not lead", () => {
-  const stages = (one: ReturnType<typeof plan>) => one.stages.map(({ steps }) => steps.map(({ id }) => id));
+test("checks that a donor chosen as leader still leads from just before the fence until it is stopped", () => {
+  const stages = (movePlan: ReturnType<typeof plan>) =>
+    movePlan.stages.map(({ steps }) => steps.map(({ id }) => id));
   const forward = stages(plan());
-  const at = forward.findIndex((ids) => ids.includes("zk-old2 still leads"));
-  expect(forward.slice(at, at + 3)).toEqual([
+  const index = forward.findIndex((ids) => ids.includes("zk-old2 still leads"));
+  expect(forward.slice(index, index + 3)).toEqual([
     ["zk-old2 still leads", "data guard"],
     ["stop zk-old1", "stop zk-old3"],
     ["stop zk-old2"],
   ]);
-  const step = plan().stages[at]!.steps[0]!;
+  const step = plan().stages[index]!.steps[0]!;
   expect(step).toMatchObject({ host: "zk-old2", kind: "zk.checkLeader", holdsUntil: "stop zk-old2" });
   expect(step.params["servers"]).toHaveLength(3);
   for (const other of [back(), plan({ route: { ...FORWARD, fromKeepsServing: true } })]) {
@@ -136,9 +139,9 @@ test("the server that was chosen for its lead is looked at until it is stopped, 
   }
 });
 
-test("the tail knows how far the fenced servers had come; without stopping them, when they stand still", () => {
-  const find = (one: ReturnType<typeof plan>, id: string) =>
-    one.stages.flatMap((stage) => stage.steps).find((each) => each.id === id)!;
+test("tells the tail step which steps recorded the last zxid, with or without stopping the servers", () => {
+  const find = (movePlan: ReturnType<typeof plan>, id: string) =>
+    movePlan.stages.flatMap((stage) => stage.steps).find((candidate) => candidate.id === id)!;
   expect(find(plan(), "tail").params["fencedBy"]).toEqual(["stop zk-old1", "stop zk-old2", "stop zk-old3"]);
   const quiet = plan({ route: { ...FORWARD, fromKeepsServing: true } });
   const waiting = quiet.stages
@@ -149,13 +152,13 @@ test("the tail knows how far the fenced servers had come; without stopping them,
   expect(quiet.stages.flatMap(({ steps }) => steps).some(({ id }) => id === "stop zk-old1")).toBe(false);
 });
 
-test("folded with room for the largest znode of either side", () => {
+test("compacts with a buffer that fits the largest znode of either side", () => {
   const huge = plan({ from: source.with({ juteMaxBuffer: 128 << 20 }) });
   const compact = huge.stages.flatMap(({ steps }) => steps).find(({ id }) => id === "compact");
   expect(compact?.params["juteMaxBuffer"]).toBe(128 << 20);
 });
 
-test("plans are plain JSON: they travel in the journal", () => {
+test("builds plans that are plain JSON, so that the journal can store them", () => {
   expect(JSON.parse(JSON.stringify(plan()))).toEqual(JSON.parse(JSON.stringify(plan())));
   const undefinedGone = JSON.parse(JSON.stringify(plan())) as unknown;
   expect(plan()).toEqual(undefinedGone);

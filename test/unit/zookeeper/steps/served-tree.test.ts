@@ -1,4 +1,4 @@
-/** Reads the tree that a leader serves, as its observers get it. The leader is fake: a recorded tree over a socket. */
+/** Tests reading a leader's tree as an observer receives it. The fake leader sends a recorded tree over a socket. */
 import { connect, createServer, type AddressInfo } from "node:net";
 import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
 import { BrokenFile } from "../../../../core/zookeeper/protocol/files/broken-file";
@@ -16,7 +16,7 @@ const SEAL_BYTES = 13;
 const packet = (type: number, data: Buffer | null = null) =>
   new JuteWriter().int(type).long(0x100000007n).buffer(data).int(-1).frame().subarray(4);
 
-/** @param end what follows the tree */
+/** @param end the bytes that the leader sends after the tree */
 async function readFrom(tree: Buffer, end: string, snap = 15) {
   const leader = createServer((socket) => {
     socket.write(packet(17, Buffer.from([0, 1, 0, 0])));
@@ -43,17 +43,17 @@ async function readFrom(tree: Buffer, end: string, snap = 15) {
 describe("a tree from a leader", () => {
   const bytes = recorded("3.4.14", "snapshot.4a");
 
-  it("is the one that it would write as a snapshot", async () => {
+  it("equals the tree in the leader's snapshot", async () => {
     const { summary, seal } = await describeSnapshot("s", inChunks(bytes));
     const tree = bytes.subarray(HEADER_BYTES, seal.treeBytes - SEAL_BYTES);
     expect(await readFrom(tree, "\0\0\0\nBenWasHere")).toEqual({ zxid: 0x100000007n, summary });
   });
 
-  it("that ends too early is none", async () => {
+  it("is rejected if it ends early", async () => {
     await expect(readFrom(bytes.subarray(HEADER_BYTES, 5000), "")).rejects.toThrow(BrokenFile);
   });
 
-  it("that does not come at all is said", async () => {
+  it("is reported as missing if another packet arrives instead", async () => {
     await expect(readFrom(Buffer.alloc(0), "", 13)).rejects.toThrow(
       "found a packet of type 13 for an observer, expected 15",
     );
@@ -68,7 +68,7 @@ test.each([
   ["zk-old1:2888:3888", { address: "zk-old1", port: 2888 }],
   ["10.0.0.11:2888:3888:participant", { address: "10.0.0.11", port: 2888 }],
   ["[fd00::1]:2888:3888;2181", { address: "fd00::1", port: 2888 }],
-])("a leader is joined where its followers join it: %s", (line, address) => {
+])("joins a leader at the address that its followers use: %s", (line, address) => {
   expect(quorumAddressOf(leading({ "server.1": line }), "1")).toEqual(address);
 });
 

@@ -1,4 +1,4 @@
-/** Whether the ensemble that a move leaves stayed stopped. If not, what to do depends on the direction of the move. */
+/** Tests the check that the abandoned ensemble stayed stopped, and its advice in each direction of a move. */
 import type { Step } from "../../../../core/engine/step";
 import { DialFailed } from "../../../../core/host/contract";
 import { stayedFenced, stayedFencedStep } from "../../../../core/zookeeper/steps/fence/stayed-fenced";
@@ -18,7 +18,7 @@ const message = (step: Step) =>
     (error: Error) => error.message,
   );
 
-test("a stopped server does not serve, and neither does one whose host is gone", async () => {
+test("passes if every server is stopped or unreachable", async () => {
   const hosts = runtime();
   for (const host of hosts.hosts.values()) {
     host.dial = () =>
@@ -37,14 +37,14 @@ test("a stopped server does not serve, and neither does one whose host is gone",
   expect(await handler.observe(contextOf(step, hosts))).toEqual({ done: true, found: "does not serve" });
 });
 
-test("on the way to the target, it is stopped again; rolling back keeps all only while the target is unused", async () => {
+test("in a migration, advises stopping the source again, or rolling back while the target is unused", async () => {
   const forward = await message(stayedFencedStep(sideOf("source"), undefined));
   expect(forward).toContain("zk-new1, zk-new2, zk-new3: found the ensemble serving");
   expect(forward).toContain("Stop it again");
   expect(forward).toContain("nobody has used the target, set active: source");
 });
 
-test("a server that a supervisor runs is told with the command that stops it for good", async () => {
+test("names the supervisor of a running server, and the command that stops it for good", async () => {
   const hosts = runtime();
   const host = hosts.host("zk-new2");
   fakeSockets(host, createServerSockets());
@@ -55,7 +55,7 @@ test("a server that a supervisor runs is told with the command that stops it for
   );
 });
 
-test("on the way to the source it is stopped again, and what was written stays in its files", async () => {
+test("in a rollback, advises stopping the target again, and says that its writes stay in its files", async () => {
   const back = await message(stayedFencedStep(sideOf("target"), undefined));
   expect(back).toContain("is not on the source. It stays in the files on those hosts");
   expect(back).toContain(

@@ -1,10 +1,10 @@
-/** Whether the server from which a move was planned still leads. If not, we refuse and say what each server answers. */
+/** Tests the check that the donor is still the leader, and that a refusal lists each server's answer. */
 import { Refusal } from "../../../../core/engine/errors";
 import { stillLeads } from "../../../../core/zookeeper/steps/fence/still-leads";
 import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
 import { answering, type State } from "../answering";
 
-// These tests do not wait. The first look decides.
+// Waiting is disabled, so the first observation decides.
 jest.mock("../../../../core/engine/wait", () => ({ waitFor: (observe: () => unknown) => observe() }));
 
 const NAMES = ["zk1", "zk2", "zk3"];
@@ -23,12 +23,12 @@ function ensemble(...states: readonly State[]) {
 const leads = stillLeads.handler;
 
 test.each<[string, State[]]>([
-  ["it leads", ["follower", "leader", "follower"]],
-  ["it leads, and one of its followers is down", ["stopped", "leader", "follower"]],
-  ["all were stopped before the run started over", ["stopped", "stopped", "stopped"]],
-  ["its followers were stopped, and nobody leads", ["stopped", "no quorum", "stopped"]],
-  ["its followers were stopped, and it has not noticed", ["stopped", "leader", "stopped"]],
-  ["one whose host has booted looks for the others", ["stopped", "stopped", "no quorum"]],
+  ["the donor leads", ["follower", "leader", "follower"]],
+  ["the donor leads, and a follower is down", ["stopped", "leader", "follower"]],
+  ["all servers were stopped before the run started over", ["stopped", "stopped", "stopped"]],
+  ["the followers were stopped, and there is no leader", ["stopped", "no quorum", "stopped"]],
+  ["the followers were stopped, and the donor has not noticed", ["stopped", "leader", "stopped"]],
+  ["only a rebooted server is running, without a quorum", ["stopped", "stopped", "no quorum"]],
 ])("%s: passed", async (_, states) => {
   const context = ensemble(...states);
   expect(await leads.observe(context)).toMatchObject({ done: true });
@@ -36,19 +36,22 @@ test.each<[string, State[]]>([
 });
 
 test.each<[string, State[]]>([
-  ["another leads", ["leader", "follower", "follower"]],
-  ["another leads, and it is down", ["leader", "stopped", "follower"]],
-  ["two say that they lead", ["leader", "leader", "follower"]],
-  ["it follows one whose host is out of reach", ["unreachable", "follower", "follower"]],
+  ["another server leads", ["leader", "follower", "follower"]],
+  ["another server leads, and the donor is down", ["leader", "stopped", "follower"]],
+  ["two servers claim to lead", ["leader", "leader", "follower"]],
+  ["the donor follows a leader whose host is unreachable", ["unreachable", "follower", "follower"]],
   ["an election does not end", ["no quorum", "no quorum", "no quorum"]],
-  ["it has lost its followers, who elect another", ["no quorum", "leader", "no quorum"]],
+  [
+    "the donor has lost its followers, which are electing another leader",
+    ["no quorum", "leader", "no quorum"],
+  ],
 ])("%s: refused", async (_, states) => {
   const context = ensemble(...states);
   expect(await leads.observe(context)).toMatchObject({ done: false });
   await expect(leads.apply(context)).rejects.toThrow(Refusal);
 });
 
-test("the refusal says what each server answers, and that the same command plans anew", async () => {
+test("the refusal lists each server's answer, and says that running the command again plans a new move", async () => {
   await expect(leads.apply(ensemble("leader", "follower", "unreachable"))).rejects.toThrow(
     "zk2: found zk1 leader 3.4.14, zk2 follower 3.4.14, zk3 is out of reach; expected zk2 in the lead, as when the move was " +
       "planned: its files are taken, and it is stopped last. Run the same command again: it plans the move from the server that leads then.",

@@ -80,7 +80,7 @@ describe("without a leader, in a rollback", () => {
     });
   });
 
-  test("acceptDataLoss gives up what the donor lacks, which it does not while there is a leader", async () => {
+  test("acceptDataLoss accepts losing the writes that the donor lacks, but only without a leader", async () => {
     const accepted = { acceptDataLoss: true };
     expect(await runTail(await fenceWithLogs(5, 8, 8), facts, accepted)).toMatchObject({ lastZxid: "5" });
     await expect(runTail(await fenceWithLogs(5, 8, 8), {}, accepted)).rejects.toMatchObject({

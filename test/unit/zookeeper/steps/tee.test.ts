@@ -1,4 +1,4 @@
-/** One stream read by several: all of it by each, early leavers, failures, and nothing left on the pipes. */
+/** Tests sending one stream to several readers, including readers that stop early or fail. */
 import { once } from "node:events";
 import { tee } from "../../../../core/zookeeper/server/data/tee";
 
@@ -18,7 +18,7 @@ function counter(): { bytes: number; read(bytes: AsyncIterable<Buffer>): Promise
   return counted;
 }
 
-test("every reader gets all of it, and Node sees no listeners pile up", async () => {
+test("gives every reader the whole stream without leaking listeners", async () => {
   const warned = once(process, "warning");
   const [one, two] = [counter(), counter()];
   await tee(chunks(40), [one.read, two.read]);
@@ -28,7 +28,7 @@ test("every reader gets all of it, and Node sees no listeners pile up", async ()
   expect(await Promise.race([warned, nothing])).toBe("no warning");
 });
 
-test("a reader that has seen enough leaves the others to read on", async () => {
+test("keeps feeding the other readers after one stops early", async () => {
   const all = counter();
   const first = async (bytes: AsyncIterable<Buffer>) => {
     for await (const _ of bytes) return;
@@ -37,7 +37,7 @@ test("a reader that has seen enough leaves the others to read on", async () => {
   expect(all.bytes).toBe(8 * CHUNK);
 });
 
-test("a reader that fails ends all of them with its error", async () => {
+test("ends all readers with the error of a reader that fails", async () => {
   const failing = async (bytes: AsyncIterable<Buffer>) => {
     for await (const _ of bytes) throw new Error("not a snapshot");
   };

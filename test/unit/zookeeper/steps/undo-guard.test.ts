@@ -1,4 +1,4 @@
-/** When an undo may discard an ensemble that was open to clients. */
+/** Tests when an undo may discard an ensemble that was open to clients. */
 import { MigrationError } from "../../../../core/engine/errors";
 import { stopScript } from "../../../../core/zookeeper/server/stop-server";
 import { undoGuard } from "../../../../core/zookeeper/steps/undo/undo-guard";
@@ -29,7 +29,7 @@ function undoWith({ unstoppable = [] as string[], corrupt = [] as string[] }) {
   return undoGuard.handler.undo!({ ...contextOf(step, runtime), ...afterTail });
 }
 
-test("goes on if the servers that still run are no quorum", async () => {
+test("proceeds if the servers that are still running are fewer than a quorum", async () => {
   await expect(undoWith({ unstoppable: ["zk1"] })).resolves.toBeUndefined();
 });
 

@@ -1,4 +1,4 @@
-/** What a destination of some version could not load, or would delete as it starts. */
+/** Tests which data a destination of a given version could not load, or would delete at start. */
 import { describeSnapshot } from "../../../../core/zookeeper/protocol/files/refit-snapshot";
 import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
 import { checkUnfit, limitsOf } from "../../../../core/zookeeper/steps/seed/unfit";
@@ -15,7 +15,7 @@ test.each([
   ["3.5.9", []],
   ["3.10.0", []],
 ])(
-  "containers roll back to an ensemble of version %s that somebody else installed",
+  "checks whether containers can be rolled back to an existing ensemble of version %s",
   async (version, found) => {
     const { summary } = await describeSnapshot("s", plain("3.9.3-gz", "snapshot.2e.gz"));
     const problems = checkUnfit("zk-old1", limitsIn(version), summary);

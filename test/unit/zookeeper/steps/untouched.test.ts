@@ -1,4 +1,4 @@
-/** Whether a move may be undone by letting the source continue with its own files. */
+/** Tests whether the target is still unused, so that a move can be undone by restarting the source on its own files. */
 import type { Run } from "../../../../core/engine/journal";
 import { parseSrvr } from "../../../../core/zookeeper/protocol/four-letter-words";
 import { cutover } from "../../../../core/zookeeper/steps/cutover/cutover";
@@ -12,7 +12,7 @@ runtime.host("zk-new1").dial = async () => answering("leader");
 const target = fakeEnsemble("target", ["zk-new1"]).on(runtime);
 const now = parseSrvr(SRVR_3_4_14).zxid ?? 0n;
 
-/** A move that followed live. `zxid` is the last one on the target after the cutover. */
+/** Builds the run of a live move. `zxid` is the target's last zxid after the cutover. */
 function followedTo(zxid: bigint): Run {
   const params = { donor: "zk-old1", knowsContainers: true, fencedBy: [] };
   const step = cutover.step({ from: fakeEnsemble("source", ["zk-old1"]), to: target }, { params });
@@ -38,7 +38,7 @@ function followedTo(zxid: bigint): Run {
   };
 }
 
-test("a target that followed live counts as used once anybody has written there since the cutover", async () => {
+test("the target of a live move counts as used once a client has written to it after the cutover", async () => {
   expect(await touchedSince(followedTo(now), target)).toBe("untouched");
   expect(await touchedSince(followedTo(now - 1n), target)).toBe("touched");
 });

@@ -1,4 +1,4 @@
-/** Whether the paused writers have left the ensemble, even if some of its hosts are gone. */
+/** Tests the check that the paused writers have disconnected, even if some hosts of the ensemble are unreachable. */
 import { writersGone, writersGoneStep } from "../../../../core/zookeeper/steps/fence/writers-gone";
 import { fakeSockets } from "../../sockets";
 import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
@@ -7,7 +7,7 @@ const source = fakeEnsemble("source", ["zk1", "zk2"]);
 const consumer = { kind: "clickhouse", name: "ck", writers: { addresses: ["10.0.0.60", "10.0.0.61"] } };
 const step = writersGoneStep(consumer, source);
 
-test("a writer that is still connected is named; a host that is gone serves nobody", async () => {
+test("names a writer that is still connected, and ignores an unreachable host", async () => {
   const runtime = new FakeRuntime(["zk1", "zk2"]).having({
     ensemble: () => source,
     consumer: () => consumer,

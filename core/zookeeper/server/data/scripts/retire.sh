@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# `retire` removes version-2 from the working directory. If the server has transaction logs, it is kept as `BACKUP.N`.
+# `retire` removes version-2 from the working directory, or renames it to `BACKUP.N` if the server has transaction logs.
 # Callers handle dataLogDir last, so a run that is killed in between finds the same logs and picks the same number.
 . ../data-directory.sh
 : "${data_log_dir?}" "${backup?}"

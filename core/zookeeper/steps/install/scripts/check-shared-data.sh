@@ -1,5 +1,5 @@
 #!/bin/sh
-# Prints `shared=yes` if one of our data directories is the same as one of another server's, which are the arguments.
+# Prints `shared=yes` if the ensemble shares a data directory with another server, whose directories are the arguments.
 : "${data_dir?}" "${data_log_dir?}"
 
 for ours in "$data_dir" "$data_log_dir"; do

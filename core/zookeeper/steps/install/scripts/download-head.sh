@@ -1,6 +1,6 @@
 #!/bin/sh
-# Prints the first bytes of a URL as `head=BASE64` lines, and the downloader's messages as `error=` lines. Those include
-# its complaint about the closed pipe, so they only matter if nothing was received.
+# Prints the first bytes of a URL as `head=BASE64` lines, and the downloader's messages as `error=` lines. The messages
+# always include a complaint about the closed pipe, so they matter only if nothing was received.
 . ./download.sh
 : "${url?}" "${bytes?}"
 

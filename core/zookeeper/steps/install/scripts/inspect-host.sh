@@ -53,7 +53,8 @@ for dir in "$data_dir" "$data_log_dir"; do
   [ -d "$dir/version-2" ] || continue
   echo data=yes
   foreign=$dir/version-2
-  # The files that disable a server are not older data. We wrote them as root, and remove them before the server starts.
+  # The files that disable a server are skipped: this tool wrote them as root, and removes them before the server
+  # starts.
   ! id -u "$user" >/dev/null 2>&1 || foreign=$(find -H "$dir/version-2" -name "$fence_pattern" -prune -o ! -user "$user" -print | head -n 1)
   [ -z "$foreign" ] || echo "foreign=$(stat -L -c %U "$foreign") $foreign"
 done

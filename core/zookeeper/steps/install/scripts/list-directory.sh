@@ -4,5 +4,5 @@
 : "${directory?}"
 
 [ -e "$directory" ] || exit 0
-[ -d "$directory" ] || { echo "$directory, which is no folder"; exit 0; }
+[ -d "$directory" ] || { echo "$directory, which is not a directory"; exit 0; }
 find "$directory" -mindepth 1 \( -false "$@" \) -prune -o -print 2>&1 | head -n 50

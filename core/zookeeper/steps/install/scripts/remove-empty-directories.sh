@@ -1,5 +1,5 @@
 #!/bin/sh
-# Removes those directories in the arguments that are empty.
+# Removes each directory in the arguments if it is empty.
 . ../../../../host/safe-paths.sh
 
 for path in "$@"; do

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Prints the real paths of the release and of the three directories, one on each line. Then prints those lines in the
-# arguments that the installed configuration contains.
+# Prints the real paths of the release and of the three directories, one per line. Then prints each argument that occurs
+# as a line in the installed configuration.
 : "${home?}" "${data_dir?}" "${data_log_dir?}" "${log_dir?}"
 
 realpath -m -- "$home" "$data_dir" "$data_log_dir" "$log_dir" || exit 1

@@ -4,6 +4,6 @@
 
 select_java() {
   [ "$1" != systemd ] || { unset JAVA_HOME; PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin; }
-  # shellcheck disable=SC2034 # the result
+  # shellcheck disable=SC2034 # the caller reads `java`
   java=${JAVA_HOME:+$JAVA_HOME/bin/}java
 }

@@ -11,7 +11,7 @@
 end_server() { [ ! -s pid ] || runuser -u "$user" -- sh -c 'kill "$(cat pid)"' 2>/dev/null; wait; }
 run_jvm() {
   exec runuser -u "$user" -- sh -c '[ -s pid ] || echo $$ >pid; exec timeout -k 5 120 "$@"' sh "$java" \
-    -Xmx128m -XX:TieredStopAtLevel=1 -cp "$folder$(printf :%s "$home"/lib/*.jar)" "$@"
+    -Xmx128m -XX:TieredStopAtLevel=1 -cp "$scratch$(printf :%s "$home"/lib/*.jar)" "$@"
 }
 print_errors() {
   grep -E '^(Caused by: |[a-z.]+\.[A-Za-z]+(Exception|Error))| ERROR ' "$@" -h | cut -c 1-300 | awk '!seen[$0]++' |
@@ -19,12 +19,12 @@ print_errors() {
 }
 
 select_java "$service"
-folder=$(mktemp -d) && cd "$folder" || exit 1
-trap 'end_server; rm -rf "$folder"' EXIT
+scratch=$(mktemp -d) && cd "$scratch" || exit 1
+trap 'end_server; rm -rf "$scratch"' EXIT
 trap 'exit 1' HUP PIPE TERM
 for file in server.cfg client.cfg client.jaas; do read -r line; echo "$line" | base64 -d >$file; done
-echo "dataDir=$folder/data" >>server.cfg
-log_to_console "$folder"
+echo "dataDir=$scratch/data" >>server.cfg
+log_to_console "$scratch"
 exec 3>server.log 4>client.log
 chown -R "$user:" . || exit 1
 

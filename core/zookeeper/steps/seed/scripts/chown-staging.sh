@@ -1,5 +1,6 @@
 #!/bin/sh
-# Gives the staging folder to the server's user. On a second attempt that user owns it already, and root must not walk it.
+# Gives the staging directory to the server's user. On a second attempt the user already owns it, and root must not
+# traverse it.
 . ../../../../host/safe-paths.sh
 : "${folder?}" "${user?}"
 enter_dir "$folder"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Creates the dataDir and dataLogDir of the offline server in the staging folder, for their owner only.
+# Creates the dataDir and dataLogDir of the offline server in the staging directory, accessible only to their owner.
 . ../../../../host/safe-paths.sh
 : "${folder?}"
 umask 077

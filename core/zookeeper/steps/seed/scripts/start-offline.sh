@@ -5,7 +5,7 @@
 : "${folder?}" "${home?}" "${max_heap?}" "${jute_max_buffer?}" "${trust_empty?}" "${port?}" "${settings?}"
 set -e
 cd "$folder"
-# Digests are off: if a JVM with another charset wrote the logs, their digests would not match, and nobody reads them here.
+# Digests are disabled: they are not used here, and would not match if a JVM with another charset wrote the logs.
 cat > "$folder/fold.cfg" <<EOF
 tickTime=3000
 clientPort=$port

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Kills the offline server of a staging folder if it still runs, and waits until it is gone.
+# Kills the offline server of a staging directory if it is still running, and waits until it has exited.
 . ../../../../host/safe-paths.sh
 : "${folder?}"
 if [ -s "$folder/fold.pid" ]; then
