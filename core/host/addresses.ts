@@ -14,8 +14,8 @@ export const resolveNamesScript = defineScript<{ args: readonly string[] }>(
 );
 
 /**
- * For each server (`host:port`): the server as given, and with each address that its name resolves to on that host. If
- * the name does not resolve, only the server as given.
+ * Maps each server (`host:port`) to its aliases: the server as given, plus one `address:port` for each address that its
+ * name resolves to on `host`.
  */
 export async function resolveServers(
   host: Host,
@@ -33,7 +33,7 @@ export async function resolveServers(
   );
 }
 
-/** For each name or address: itself, and every address that it resolves to on that host. */
+/** Maps each name or address to itself plus every address that it resolves to on `host`. */
 export async function resolveNames(
   host: Host,
   names: readonly string[],
@@ -47,9 +47,9 @@ export async function resolveNames(
 }
 
 /**
- * The host's own IPv4 addresses, from the kernel's routing table. It has an address on one line, and its kind on the
- * next.
- * @param pid for those of a container, a process in it
+ * Reads the host's own IPv4 addresses from the kernel's routing table, which has an address on one line and its type on
+ * the next.
+ * @param pid a process in a container, to read that container's addresses instead
  */
 export async function readOwnAddresses(host: Host, pid?: number): Promise<ReadonlySet<string>> {
   const routes =
@@ -59,12 +59,11 @@ export async function readOwnAddresses(host: Host, pid?: number): Promise<Readon
   );
 }
 
-/** Whether it means the host that uses it, whichever that is: a loopback address or the wildcard. */
+/** Whether the address always refers to the local host: a loopback address or the wildcard. */
 export function isLoopback(address: string): boolean {
   return /^(127\.|(localhost|::1?|0\.0\.0\.0|(0:){7}[01])$)/.test(address);
 }
 
-/** The two parts of `host:port`. */
 export function splitServer(server: string): [host: string, port: string] {
   const colon = server.lastIndexOf(":");
   return [server.slice(0, colon), server.slice(colon + 1)];

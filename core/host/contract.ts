@@ -1,9 +1,8 @@
 /**
- * What can be done on a host: run programs, read and write files, open connections.
+ * The operations on a remote host: running programs, reading and writing files, and opening connections.
  *
- * The code for the products (`core/zookeeper`, `core/consumers/clickhouse`, `core/consumers/pegasus`) uses hosts only through these types.
- * So tests can replace a host by a map of files. Quoting, time limits, sudo and host keys are handled in one place
- * (`ssh/`).
+ * The ZooKeeper, ClickHouse and Pegasus code reaches hosts only through these types, so tests can substitute an
+ * in-memory host. Quoting, timeouts, sudo and host keys are all handled in `ssh/`.
  */
 import type { Duplex, Readable } from "node:stream";
 import { HostUnreachable, type ErrorCode } from "../engine/errors";
@@ -54,7 +53,7 @@ export interface RunOptions {
   readonly stdin?: string | Buffer;
   /** Milliseconds that the command may take. After that its channel is closed. @default 30000 */
   readonly timeoutMs?: number;
-  /** Exit codes that are fine. Any other one throws {@link CommandFailed}. @default [0] */
+  /** Accepted exit codes. Any other code throws {@link CommandFailed}. @default [0] */
   readonly accept?: readonly number[] | "any";
 }
 
@@ -74,14 +73,17 @@ export interface ShellText {
 export interface Script<Params, Result> {
   /** The file name, for error messages and for fakes. */
   readonly name: string;
-  /** Whether it runs as {@link Host.userCommand} does. */
+  /** Whether the script runs as {@link Host.userCommand} does. */
   readonly runsUserCommand: boolean;
   render(params: Params): ShellText;
   parse(result: RunResult): Result;
 }
 
 export interface CommandOptions extends Omit<RunOptions, "stdin"> {
-  /** Whether it usually ends within seconds. It may then run in the shell of {@link Host.warmUp}. @default false */
+  /**
+   * Whether the command usually ends within seconds, which allows it to run in the shell of {@link Host.warmUp}.
+   * @default false
+   */
   readonly isBrief?: boolean;
 }
 
@@ -111,15 +113,15 @@ export interface Range {
   readonly length: number;
 }
 
-/** A run's turn to change something on a host. See `ssh/turn.ts`. */
+/** Identifies the host lock, which lets only one run at a time change a host. See `ssh/host-lock.ts`. */
 export interface TurnOptions {
-  /** A file on the host that names the owner. Its folder is created if it is missing. */
+  /** A file on the host that names the owner. Its directory is created if it is missing. */
   readonly file: string;
-  /** Names the run, in one line. No other run has the same name. */
+  /** A one-line name that is unique to the run. */
   readonly owner: string;
   /** How long to wait for commands of earlier runs. @default 120 */
-  readonly patienceSeconds?: number;
-  /** Tells the user what we are waiting for. */
+  readonly lockTimeoutSeconds?: number;
+  /** Reports what the run is waiting for. */
   say?(line: string): void;
 }
 
@@ -132,29 +134,29 @@ export interface Endpoint<From extends Dialler = Dialler> {
   readonly port: number;
   /** The service's address, as seen from that host. @default the host's own address */
   readonly address?: string;
-  /** Begins TLS on a new connection. @default it is plain */
+  /** Begins TLS on a new connection. @default no TLS */
   secure?(socket: Duplex): Promise<Duplex>;
 }
 
-/** Rejects as {@link Host.dial} does. */
+/** Connects to the endpoint, with TLS if it is configured. Rejects as {@link Host.dial} does. */
 export async function dial(endpoint: Endpoint): Promise<Duplex> {
   const socket = await endpoint.host.dial(endpoint.port, endpoint.address);
   return endpoint.secure?.(socket) ?? socket;
 }
 
-/** `10.0.0.1:2181` */
+/** Formats the endpoint as `address:port`. */
 export function formatEndpoint({ host, port, address = host.address }: Endpoint): string {
   return `${address}:${port}`;
 }
 
-/** A file that was written. */
+/** The size and checksum of a written file. */
 export interface Written {
   readonly bytes: number;
   /** SHA-256 of the bytes in hex, computed by the host from its disk. */
   readonly sha256: string;
 }
 
-/** One host. The errors of every method name it. */
+/** A remote host. The errors of every method include the host's name. */
 export interface Host {
   /** The short name, for example `zk1`. */
   readonly name: string;
@@ -171,8 +173,8 @@ export interface Host {
     options?: RunOptions & CommandOptions,
   ): Promise<Result>;
   /**
-   * Runs a script that only reads. Empty output means "there is none" only if the script ran to its end, so that is
-   * checked as well.
+   * Runs a script that only reads. Also verifies that the script ran to its end, so that truncated output is never
+   * mistaken for an empty result.
    * @throws CommandFailed for an exit code that `options` does not accept, or for incomplete output
    */
   query<Params, Result>(
@@ -191,7 +193,7 @@ export interface Host {
    * @param input what the script reads first. Unlike arguments, this is hidden from `ps` and `pkill -f`.
    */
   spawn<Params>(script: Script<Params, unknown>, params: NoInfer<Params>, input?: string): Promise<Held>;
-  /** Starts a shell that waits there, so that the next scripts take less time. Call this before clients have to wait. */
+  /** Starts a persistent shell on the host, which makes later scripts faster. Call this before the write pause. */
   warmUp(): Promise<void>;
   /**
    * The content of a file; undefined when there is no such file. Refuses files above 64 MiB.
@@ -202,8 +204,8 @@ export interface Host {
   /** The bytes from `start` to the end of the file, as it is when the read begins. */
   readStream(path: string, options?: ReadOptions): Promise<Readable>;
   /**
-   * A part of a file, in one round trip. It is shorter at the end of the file, and undefined when there is no such file.
-   * This does not wait for the run's turn.
+   * A part of a file, in one round trip. It is shorter at the end of the file, and undefined when there is no such
+   * file. This does not wait for the host lock.
    */
   readRange(path: string, range: Range): Promise<Buffer | undefined>;
   /**
@@ -214,8 +216,8 @@ export interface Host {
   /** Like {@link writeFile}, but for content of any size. */
   writeStream(path: string, content: AsyncIterable<Buffer>, options?: FileOptions): Promise<Written>;
   /**
-   * Appends to a file, and resolves when it is synced. A missing folder is created, with access for its owner only.
-   * This does not wait for the run's turn.
+   * Appends to a file, and resolves when it is synced. A missing directory is created, with access for its owner only.
+   * This does not wait for the host lock.
    */
   append(path: string, content: string): Promise<void>;
   /**
@@ -224,12 +226,12 @@ export interface Host {
    */
   dial(port: number, address?: string): Promise<Duplex>;
   /**
-   * The same host, for the commands of one run. They wait until the commands of earlier runs have ended. They fail if a
-   * later run has begun on the host. Both share one connection, so closing one closes the other.
+   * Returns a view of this host whose commands run under the host lock: they wait for the commands of earlier runs to
+   * end, and fail once a later run has taken the lock. Both views share one connection, so closing either closes both.
    */
   inTurn(options: TurnOptions): Host;
-  /** @param options.leaves keeps the connection open for some seconds, for the next operation of this process */
-  close(options?: { readonly leaves?: boolean }): Promise<void>;
+  /** @param options.keepInPool keeps the connection in the connection pool for a few seconds, for the next operation */
+  close(options?: { readonly keepInPool?: boolean }): Promise<void>;
 }
 
 /**
@@ -262,14 +264,14 @@ export class DialFailed extends HostUnreachable {
 export interface Held {
   readonly firstLine: string;
   /**
-   * Aborted if the program ends or the connection is lost before {@link Held.release}. The error is its reason. The
-   * lock is then lost too.
+   * Aborted, with the error as its reason, if the program ends or the connection is lost before
+   * {@link HeldProcess.release}. Any lock that the program held is then lost too.
    */
   readonly lost?: AbortSignal;
   release(): Promise<void>;
 }
 
-/** A command of the user, as typed into a shell. */
+/** A shell command that the user wrote. */
 export interface UserCommand {
   readonly run: string;
   /** Short name of the host to run it on. @default the machine that runs Pulumi */
@@ -286,11 +288,11 @@ export interface Connections {
   host(name: string): Host;
   /** The names of all hosts: the source's, then the target's, then the consumers'. */
   readonly hostNames: readonly string[];
-  /** Runs a command of the user on its host, and checks exit code and output. @throws CommandFailed */
+  /** Runs a user's command on its host, and checks exit code and output. @throws CommandFailed */
   command(command: UserCommand): Promise<RunResult>;
   /** A secret by its name: `clickhouse/password`. Steps use this, because plans must not contain secrets. */
   secret(name: string): string | undefined;
-  /** Name of the migration, and of its folder on every host. */
+  /** Name of the migration, and of its directory on every host. */
   readonly migration: string;
   /** Aborted just before the hosts are closed. Work that a step left running in the background stops then. */
   readonly ending: AbortSignal;

@@ -15,7 +15,7 @@ export class Deadline {
   }
 
   /**
-   * The result of `work`. Rejects with `late()` when the time is up. It does not stop `work`: the caller must do that.
+   * Waits for `work`, or rejects with `createTimeoutError()` at the deadline. Cancelling `work` is up to the caller.
    */
   async race<T>(work: Promise<T>, late: () => Error): Promise<T> {
     let timer: NodeJS.Timeout | undefined;

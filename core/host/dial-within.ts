@@ -3,7 +3,10 @@ import type { Duplex } from "node:stream";
 import { dial, type Endpoint } from "./contract";
 import type { Deadline } from "./deadline";
 
-/** Rejects as `host.dial` does, or with `late()` when the time is up. A connection that comes too late is closed. */
+/**
+ * Rejects as `host.dial` does, or with `createTimeoutError()` at the deadline. A connection that opens after the
+ * deadline is closed.
+ */
 export async function dialWithin(endpoint: Endpoint, deadline: Deadline, late: () => Error): Promise<Duplex> {
   const dialling = dial(endpoint);
   try {

@@ -1,4 +1,4 @@
-/** Whether a file or a folder exists at that path. */
+/** Whether a file or a directory exists at that path. */
 import type { Host } from "./contract";
 
 export async function exists(host: Host, path: string): Promise<boolean> {

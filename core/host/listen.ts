@@ -1,6 +1,6 @@
 /**
- * Listens on ports of a host for a moment. Where nobody listens, a firewall that rejects connections looks like a port
- * that is open.
+ * Opens temporary listeners on a host, to test reachability. Without a listener, a port that a firewall rejects cannot
+ * be told from an open port.
  */
 import { join } from "node:path";
 import { ifReachable } from "../engine/errors";
@@ -13,12 +13,15 @@ export const listenOnPorts = defineScript<{ perl: string; python: string; args: 
 );
 
 export interface Listening {
-  /** Those that were free. Undefined if the host has neither Perl nor Python, or cannot be reached. */
+  /**
+   * The ports that were free and are now bound. Undefined if the host has neither Perl nor Python, or cannot be
+   * reached.
+   */
   readonly ports?: readonly number[];
   release(): Promise<void>;
 }
 
-/** Connections are closed at once, and nothing is read or sent. */
+/** The listeners close each connection at once, without reading or sending anything. */
 export async function listen(host: Host, ports: readonly number[]): Promise<Listening> {
   const perl = readShellText(join(__dirname, "scripts/listen.pl"));
   const python = readShellText(join(__dirname, "scripts/listen.py"));

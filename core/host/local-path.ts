@@ -3,14 +3,15 @@ import { existsSync } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, isAbsolute, join, relative, resolve } from "node:path";
 
-/** `~` is the home of the user who runs Pulumi. A relative path starts in the folder that has Pulumi.yaml. */
+/** `~` is the home of the user who runs Pulumi. A relative path starts in the directory that has Pulumi.yaml. */
 export function localPath(written: string, from = process.cwd()): string {
   return resolve(findProjectFolder(from) ?? ".", written.replace(/^~(?=\/|$)/, homedir()));
 }
 
 /**
- * Returns the path in a form that also holds for a colleague: relative if it is inside the project, and with `~` if it
- * is inside the user's home. A shell has usually expanded `~` before we see it. Other paths stay as they are written.
+ * Returns the path in a form that also works on a colleague's machine: relative if it is inside the project, and with
+ * `~` if it is inside the user's home. A shell has usually expanded `~` before we see it. Other paths stay as they are
+ * written.
  */
 export function toPortablePath(written: string): string {
   if (!isAbsolute(written)) return written;
@@ -22,7 +23,10 @@ export function toPortablePath(written: string): string {
   return below(findProjectFolder(process.cwd())) ?? (inHome === undefined ? written : `~/${inHome}`);
 }
 
-/** Pulumi runs the program and the provider in the folder of the compiled program, which every build empties. */
+/**
+ * The working directory cannot serve as the base: Pulumi runs the program and the provider in the build output, which
+ * every build empties.
+ */
 function findProjectFolder(from: string): string | undefined {
   if (existsSync(join(from, "Pulumi.yaml"))) return from;
   return from === dirname(from) ? undefined : findProjectFolder(dirname(from));

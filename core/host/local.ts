@@ -1,4 +1,4 @@
-/** Runs a command of the user on the machine that runs Pulumi, in the same way as on a host. */
+/** Runs a user's command on the machine that runs Pulumi, in the same way as on a host. */
 import { spawn } from "node:child_process";
 import type { Readable } from "node:stream";
 import type { RunResult } from "./contract";
@@ -9,7 +9,7 @@ import { READS_COMMAND, userCommand } from "./user-command";
 export function runLocally(text: string, seconds: number, args: readonly string[] = []): Promise<RunResult> {
   const mark = newMark();
   const [program, ...shellArgs] = READS_COMMAND;
-  // In its own session, so that everything that it starts can be stopped.
+  // The command gets its own session, so that a timeout can stop all of its children.
   const child = spawn(program, shellArgs, { stdio: "pipe", detached: true });
   child.stdin.on("error", () => {});
   child.stdin.end(userCommand(text, { mark, seconds, args }));
@@ -20,7 +20,7 @@ export function runLocally(text: string, seconds: number, args: readonly string[
     child.on("error", reject);
     child.on("exit", (exit) => {
       code = exit ?? 1;
-      // A shell that was killed prints no last mark.
+      // A shell that was killed prints no end mark.
       if (exit === null) finish();
       else observe();
     });

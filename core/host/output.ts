@@ -13,16 +13,16 @@ export function newMark(): string {
   return randomBytes(8).toString("hex");
 }
 
-/** How much of the text before the first mark is kept. It may explain why the command did not run. */
+/** How much of the text before the begin mark is kept, because it may explain why the command did not run. */
 const NOISE_LIMIT = 64 * 1024;
 
-/** One of the two streams. Passes on what is between the marks. */
+/** Filters stdout or stderr, and passes on only the bytes between the marks. */
 export class MarkedStream {
-  /** The first mark has come: the command was started. */
+  /** Whether the begin mark has arrived, which shows that the command was started. */
   begun = false;
-  /** The last mark has come: the command has ended. */
+  /** Whether the end mark has arrived, which shows that the command has ended. */
   ended = false;
-  /** Called when the last mark has come. */
+  /** Called when the end mark arrives. */
   atEnd?: () => void;
   private readonly begin: Buffer;
   private readonly end: Buffer;
@@ -56,19 +56,19 @@ export class MarkedStream {
     if (this.ended) this.atEnd?.();
   }
 
-  /** The stream has ended, with or without the last mark. */
+  /** Flushes the buffered bytes when the stream ends, which may happen without an end mark. */
   finish(): void {
     if (!this.begun || this.ended) return;
     this.ended = true;
     if (this.held.length > 0) this.handOn(this.held);
   }
 
-  /** What was printed before the first mark, if the command has not begun. */
+  /** What was printed before the begin mark, if the command has not begun. */
   noise(): string {
     return this.begun ? "" : this.held.toString("utf8");
   }
 
-  /** How many bytes at the end of `chunk` may be the first part of the last mark. */
+  /** How many bytes at the end of `chunk` may be the first part of the end mark. */
   private begunMark(chunk: Buffer): number {
     const [first = 0] = this.end;
     let at = chunk.indexOf(first, Math.max(0, chunk.length - this.end.length + 1));

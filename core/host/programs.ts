@@ -38,7 +38,7 @@ export async function programsConnectedTo(host: Host, ports: readonly number[]):
 const TAKES_VALUE = /^(-cp|-classpath|-p|--[a-z-]+)$/;
 
 function nameOf([program = "", ...args]: readonly string[]): string {
-  // sshd and others write a title over their arguments.
+  // sshd and others overwrite their arguments with a process title.
   const name = posix.basename(program.split(/:? /)[0] ?? "");
   const isMain = (arg: string, at: number) => !/^[-@]/.test(arg) && !TAKES_VALUE.test(args[at - 1] ?? "");
   const main = name === "java" ? args.find(isMain) : undefined;

@@ -4,8 +4,8 @@
 # - `enter_dir PATH [create]` changes to a directory, optionally creating what is missing.
 # - `enter_parent PATH` changes to the directory that holds a file, and sets `file_name`. If the file is a link, both
 #   describe its target. The file need not exist.
-# - `enter_scratch NAME` creates and enters a subdirectory that nobody else can access. Build a file there, and then move
-#   it to `../`.
+# - `enter_scratch NAME` creates and enters a subdirectory that no other user can access. Build a file there, and then
+#   move it to `../`.
 # - `remove_path PATH` is `rm -rf`. It keeps the working directory.
 #
 # A link is followed only if it belongs to root, to the login, or to the owner of its target, like systemd's `CHASE_SAFE`.

@@ -39,7 +39,7 @@ listeners() {
       for pid in $pids; do is_ending "$pid" || echo "$pid"; done
       return 0
     fi
-    # A process that is ending can hold a port that is no longer seen to be its own.
+    # An exiting process can still hold a port after its file descriptors have disappeared from /proc.
     sleep 0.02
   done
   echo "a process listens on port $1, but only root can see which one" >&2

@@ -1,6 +1,6 @@
 /**
- * Reads the TCP sockets of a host, and the processes behind them. If the host cannot tell, these functions throw: an
- * empty result always means that there are none.
+ * Reads the TCP sockets of a host, and the processes behind them. These functions throw if the host's tables cannot be
+ * read, so an empty result always means that nothing matches.
  */
 import { HostUnreachable } from "../engine/errors";
 import type { Endpoint, Host } from "./contract";
@@ -22,7 +22,7 @@ export interface End {
 }
 
 export interface TcpConnection {
-  /** The end on the host that was asked. */
+  /** The end on the host that was queried. */
   readonly own: End;
   readonly peer: End;
   /** The user that the socket belongs to. */
@@ -94,7 +94,7 @@ export async function isListening(endpoint: Endpoint<Host>): Promise<boolean> {
   return (await listeningUids(endpoint)).length > 0;
 }
 
-/** The first port from `first` on that no process listens on. */
+/** Finds the lowest port, starting at `first`, that no process listens on. */
 export async function freePort(host: Host, first: number): Promise<number> {
   let port = first;
   while (await isListening({ host, port })) port++;
@@ -102,7 +102,7 @@ export async function freePort(host: Host, first: number): Promise<number> {
 }
 
 /**
- * Established connections. Without a port: all of them.
+ * Lists the established connections, optionally filtered by local or peer port.
  * @param pid selects the network namespace of this process, which may be a container's. @default the host's
  */
 export async function connectionsOf(

@@ -1,25 +1,29 @@
 /**
- * Decides which lines are copied to hosts that lack them. A line that root on one host has forged must stay there. So
- * it is gone when that host is, and comparing the hosts' journals shows it.
+ * Decides which journal lines are copied to hosts that lack them. A line that root has forged on one host must not
+ * spread, so that it disappears with that host and shows up when the hosts' journals are compared.
  */
 import type { Begin, Entry } from "../engine/journal";
 
 export interface Line {
   readonly text: string;
   readonly entry: Entry;
-  /** Whether the hosts that have it are a quorum. */
+  /** Whether a quorum of the hosts has this line. */
   readonly counts: boolean;
 }
 
-/** Whether the entry fits the current arguments. @param begins the first entries of its run: one, unless forged */
+/**
+ * Whether the entry fits the current arguments. @param begins the `begin` entries of the entry's run; more than one
+ * indicates forgery
+ */
 export type IsTrusted = (entry: Entry, begins: readonly Begin[]) => boolean;
 
 /** Without arguments to compare with, no plan is trusted. */
 export const TRUSTS_NO_PLAN: IsTrusted = ({ event }) => event !== "begin";
 
 /**
- * A plan that is not trusted may still be the user's, from before a consumer was removed. Then a quorum has it, since
- * no step begins before that. The other lines of its run are copied. The plan follows when the run has ended.
+ * An untrusted plan may still be genuine, for example from before a consumer was removed from the stack. A quorum then
+ * has the plan, because no step starts until that is so. The other lines of such a run are copied at once, and the plan
+ * is copied once the run has ended.
  * @param all the lines of all hosts
  */
 export function mayBeCopied({ entry, counts }: Line, all: readonly Line[], isTrusted: IsTrusted): boolean {

@@ -1,8 +1,9 @@
 /**
- * Keeps what was discovered, beside the journal. A stopped server shows neither its folders nor its supervisor, and a
- * rollback needs them.
+ * Stores the results of discovery next to the journal. A rollback needs a server's directories and supervisor, which
+ * cannot be discovered while the server is stopped.
  *
- * Like the journal, these files are not trusted: they have a schema, and one host alone does not count.
+ * Like the journal, these files are not trusted: they are validated against a schema, and a majority of the hosts must
+ * agree.
  */
 import type { z } from "zod";
 import { ifLoggedIn, ifReachable } from "../engine/errors";
@@ -11,7 +12,7 @@ import { folderOf, makeFolder } from "./folder";
 
 const pathOf = (id: string) => `${folderOf(id)}/discovered.json`;
 
-/** Hosts that cannot be reached are left out. */
+/** Skips unreachable hosts. */
 export async function writeDiscovered(hosts: readonly Host[], id: string, value: object): Promise<void> {
   const write = async (host: Host) => {
     await makeFolder(host, id);
@@ -26,7 +27,7 @@ export async function removeDiscovered(hosts: readonly Host[], id: string): Prom
 
 /**
  * Resolves as soon as most hosts of one group have the same file, so hosts that are down cost no time. If too many are
- * down for that, most of those that answer decide.
+ * down for that, the majority of the reachable hosts decides.
  * @throws CommandFailed if too few hosts can read it
  * @returns undefined if there is no such file, or if it does not fit the schema
  */

@@ -1,17 +1,14 @@
-/** Folders and files that a migration keeps on every host that it changes. */
+/** Directories and files that a migration keeps on every host that it changes. */
 import type { Host } from "../host/contract";
 import { defineScript } from "../host/script";
 
 /** Holds everything that this package leaves on a host, except for what it installs. */
 export const STATE_FOLDER = "/var/lib/pulumi-zookeeper";
 
-/**
- * Names the run that may change something on the host. Its commands hold a lock on this file. See
- * `ssh/turn.ts`.
- */
+/** The file of the host lock, which names the run that may change the host. See `ssh/host-lock.ts`. */
 export const TURN_FILE = `${STATE_FOLDER}/turn`;
 
-/** The folder of one migration. It holds the journal and the originals of the edited files. */
+/** The directory of one migration. It holds the journal and the originals of the edited files. */
 export function folderOf(migration: string): string {
   return `${STATE_FOLDER}/${migration}`;
 }
@@ -21,7 +18,7 @@ export const makePrivateDirectory = defineScript<{ path: string }>(
   "scripts/make-private-directory.sh",
 );
 
-/** For hosts without a journal, where the folder may not exist yet. */
+/** Creates the migration's directory, which a host without a journal may not have yet. */
 export async function makeFolder(host: Host, migration: string): Promise<string> {
   const folder = folderOf(migration);
   await host.exec(makePrivateDirectory, { path: folder });

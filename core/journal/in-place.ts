@@ -22,7 +22,7 @@ export const copyInPlace = defineScript<{ path: string; savedContent: string }>(
 /** A file on a host that a migration edits. */
 export interface EditedFile {
   readonly host: Host;
-  /** Name of the migration: see {@link folderOf}. */
+  /** Name of the migration: see {@link getMigrationDirectory}. */
   readonly migration: string;
   readonly path: string;
 }

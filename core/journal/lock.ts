@@ -2,8 +2,8 @@
  * Lets only one run work on a migration at a time, even if two operators use different checkouts or Pulumi backends.
  *
  * The lock is an flock. On each host, a process that we start over SSH holds it. When the operator's process dies, the
- * connection closes, the process on the host ends and the kernel releases the lock. So nobody has to find out whether
- * the owner is dead. If the network is cut, the connection does not close. The process on the host notices this after
+ * connection closes, the process on the host ends and the kernel releases the lock. There is therefore no need to
+ * detect a dead owner. If the network is cut, the connection does not close. The process on the host notices this after
  * half a minute.
  *
  * The lock counts when it is held on a majority of all hosts. So two operators cannot both have it, and a rollback can
@@ -34,13 +34,13 @@ export class LockHeld extends MigrationError {
 }
 
 export interface Lock {
-  /** Aborted when it is no longer held on a majority of the hosts: another run may have begun. */
+  /** Aborted when the lock is no longer held on a majority of the hosts: another run may have begun. */
   readonly lost: AbortSignal;
   release(): Promise<void>;
 }
 
 export interface LockOptions {
-  /** Gives the lock to any run that asks for it and is not such a run itself. @default false */
+  /** Gives up the lock as soon as a run that does not yield asks for it. @default false */
   readonly yields?: boolean;
 }
 
@@ -53,11 +53,13 @@ interface Locking extends LockOptions {
 export async function lockHosts(hosts: readonly Host[], owner: string, options: Locking = {}): Promise<Lock> {
   const { sourceHosts = hosts.length } = options;
   const settled = await Promise.allSettled(hosts.map((host) => lockHost(host, owner, options)));
-  const holders = settled.map((one) => (one.status === "fulfilled" ? one.value : undefined));
+  const holders = settled.map((result) => (result.status === "fulfilled" ? result.value : undefined));
   const release = async () => {
     await Promise.allSettled(holders.flatMap((one) => one?.release() ?? []));
   };
-  const failures = settled.flatMap((one) => (one.status === "rejected" ? [one.reason as Error] : []));
+  const failures = settled.flatMap((result) =>
+    result.status === "rejected" ? [result.reason as Error] : [],
+  );
   const refused = failures.find((failure) => failure instanceof LockHeld);
   // Another run may still hold the lock on a few hosts, if it got no majority either or has lost its network.
   if (

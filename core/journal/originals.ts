@@ -24,16 +24,16 @@ export const readModeAndOwner = defineScript<{ path: string }>(
   return { mode: mode.padStart(4, "0"), owner };
 });
 
-/** Whether a file names at least one server of the ensemble that is joined, and of the one that is left. */
+/** Whether a file names at least one server of the destination (`to`), and of the abandoned ensemble (`from`). */
 export interface NamedSides {
   readonly isTo: boolean;
   readonly isFrom: boolean;
 }
 
 /**
- * Whether a file that is about to be edited to name the target is the one that the rollback must restore. It is not if
- * somebody changed the servers in it after the move, and the edit only puts that right. If the file names both
- * ensembles or neither, it counts only before the first edit.
+ * Decides whether to save a file as the original before it is edited to name the target. A file that names only the
+ * target is not saved, because the edit merely corrects a manual change made after the move. A file that names both
+ * ensembles or neither is saved only if no original exists yet.
  */
 export async function isToBeKept(file: EditedFile, { isTo, isFrom }: NamedSides): Promise<boolean> {
   return isTo === isFrom ? (await readOriginal(file)) === undefined : isFrom;
@@ -55,7 +55,7 @@ export async function readOriginal(file: EditedFile): Promise<Buffer | undefined
 
 /**
  * The current content of a file that a migration edits.
- * @param what the file is, for the refusal
+ * @param what describes the file in the refusal
  * @throws Refusal when there is no such file
  */
 export async function readEdited(file: EditedFile, what: string): Promise<Buffer> {
@@ -76,7 +76,7 @@ export async function replaceContent(file: EditedFile, content: Buffer): Promise
 }
 
 /**
- * Like {@link replaceContent}, but also writes when nothing changes. That proves early that the file can be replaced.
+ * Like {@link replaceContent}, but also writes when nothing changes. That verifies early that the file can be replaced.
  */
 export async function rewrite(file: EditedFile, content: Buffer): Promise<void> {
   if (await isMountPoint(file)) return writeInPlace(file, content);

@@ -1,12 +1,12 @@
 /**
  * Decides whether enough hosts have answered, for the journal and for its lock.
  *
- * Enough is more than half of the votes, or exactly half if the first host is among them. Any two such sets have a host
- * in common. So two operators cannot both have the lock, and a reader sees every entry.
+ * A quorum is more than half of the votes, or exactly half if the first host is among them. Any two such sets have a
+ * host in common. So two operators cannot both have the lock, and a reader sees every entry.
  *
- * The hosts of the source come first. If they are fewer than the others, their votes weigh more, so that they have half
- * of all votes. So they alone are enough for a rollback if every host of the target is gone. The price is that the
- * target's hosts alone are not enough. With 3 old and 5 new hosts, two old ones may be down, but not all three.
+ * The source's hosts come first. If they are outnumbered, their votes are weighted to make up half of the total, so
+ * that they suffice for a rollback after the whole target is lost. In exchange, the target's hosts alone are never a
+ * quorum: with 3 source and 5 target hosts, two source hosts may be down, but not all three.
  *
  * A source of one host gets no more weight. If it were enough alone, every quorum would need it: when it fails during a
  * move, the move could be neither finished nor undone.
@@ -14,7 +14,7 @@
 
 /**
  * @param present whether each host has answered, in the order of the hosts
- * @param sourceHosts how many of them belong to the source. All of them, for an ensemble's own journal
+ * @param sourceHosts how many of the hosts belong to the source; all hosts for an ensemble's own journal
  */
 export function isQuorum(present: readonly boolean[], sourceHosts = USUAL_SIZE): boolean {
   const others = present.length - sourceHosts;

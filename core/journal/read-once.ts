@@ -1,14 +1,11 @@
-/**
- * Reads the journal from the hosts only once. While a run holds the lock, nobody else writes. So after its first read,
- * it knows all entries.
- */
+/** Caches the journal after the first read. This is safe because only the run that holds the lock can write. */
 import { inOrder } from "../engine/in-order";
 import type { Entry, JournalStore } from "../engine/journal";
 
-/** As they come back from the hosts: without the fields that are undefined. */
+/** Drops undefined fields, so that cached entries equal entries that were read from the hosts. */
 const asRead = (entries: readonly Entry[]) => JSON.parse(JSON.stringify(entries)) as Entry[];
 
-/** @param store must be used by nobody else from now on */
+/** @param store must from now on be accessed only through the returned cache */
 export function readOnce(store: JournalStore): JournalStore {
   let known: readonly Entry[] | undefined;
   const queue = inOrder();

@@ -8,7 +8,8 @@
  * A writer that was killed may have reached only a few hosts. Its last entries are then seen only while one of these
  * hosts answers. So before a reader acts on entries, it writes them to a majority: then all later readers see them too.
  * It also writes to each host what that host has missed while it was down. This matters when an ensemble is removed:
- * only its own hosts are read then, and they might show an old state. Lines that may be forged are not copied (`copied.ts`).
+ * only its own hosts are read then, and they might show an old state. Lines that may be forged are not copied
+ * (`copy-policy.ts`).
  */
 import { MigrationError } from "../engine/errors";
 import type { Entry, JournalStore } from "../engine/journal";
@@ -48,14 +49,14 @@ export class RemoteJournal implements JournalStore {
   }
 
   /**
-   * Also returns the lines that are missing on each host. Every host that answers is listed, even if it has all lines.
+   * Reads the entries, and the lines that each host lacks. Every host that answers is listed, even if it has all lines.
    */
   async readCounted(
     isTrusted: IsTrusted = TRUSTS_NO_PLAN,
   ): Promise<{ readonly entries: readonly Entry[]; readonly missed: MissedLines }> {
-    const texts = await this.texts();
-    const held = texts.map((text) => (text === undefined ? undefined : new Set(text.split("\n"))));
-    const lines = linesOf(texts).flatMap((text): Line[] => {
+    const copies = await this.texts();
+    const held = copies.map((text) => (text === undefined ? undefined : new Set(text.split("\n"))));
+    const lines = linesOf(copies).flatMap((text): Line[] => {
       const entry = readEntry(text, this.folder);
       const holders = held.map((own) => own?.has(text) === true);
       return entry ? [{ text, entry, counts: isQuorum(holders, this.sourceHosts) }] : [];
@@ -116,7 +117,7 @@ export class RemoteJournal implements JournalStore {
   }
 }
 
-/** Lines by the name of the host. */
+/** The lines that each host lacks, by host name. */
 type MissedLines = ReadonlyMap<string, readonly string[]>;
 
 /** Reads the entries from the copies of several hosts, each entry once. */

@@ -1,6 +1,6 @@
 /**
  * Checks whether a file can be replaced, without changing it. Otherwise we would notice a problem only after the file's
- * consumer is fenced. Mount points are fine: they are written in place.
+ * consumer is fenced. A mount point passes, because it is written in place.
  */
 import type { Problem } from "../engine/errors";
 import type { Host } from "../host/contract";
@@ -29,7 +29,7 @@ const OBSTACLES: Readonly<Record<string, (detail: string) => Pick<Problem, "code
   attributes: (flags) => ({
     code: "file-immutable",
     found: `a file with the attributes ${flags}, so it cannot be replaced`,
-    fix: "Remove them with `chattr -i -a`, from this file and from its folder.",
+    fix: "Remove them with `chattr -i -a`, from this file and from its directory.",
   }),
   folder: (folder) => ({
     code: "folder-not-writable",

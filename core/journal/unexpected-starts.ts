@@ -1,5 +1,6 @@
 /**
- * Records on which ensembles a server ran while it should have been stopped. For example, its host booted.
+ * Records which ensembles a consumer's server connected to while it should have been stopped, for example after its
+ * host rebooted.
  *
  * We stop such a server again, but we must not lose what it wrote in the meantime. A stopped server does not show where
  * it wrote, and the run that stops it may be killed before it writes to the journal. So we write this record to the
@@ -14,7 +15,7 @@ const schema = z.object({
   since: z.string(),
   /** The ensembles that it ran on, in words or as addresses, oldest first. */
   on: z.array(z.string()),
-  /** Whether the data that it wrote there was copied or given up. */
+  /** Whether the data that it wrote there was copied or discarded. */
   settled: z.boolean(),
 });
 
@@ -29,7 +30,7 @@ export interface StoppedConsumerServer {
   readonly since?: string;
 }
 
-/** Undefined if the server was not started since that move. */
+/** Returns undefined if the server has not started since the move that stopped it. */
 export async function readUnexpectedStarts(
   connections: Connections,
   server: StoppedConsumerServer,
@@ -54,7 +55,7 @@ export async function recordUnexpectedStart(
   });
 }
 
-/** Call this after what the server wrote to those ensembles was copied or given up. Other ensembles stay recorded. */
+/** Call this after what the server wrote to those ensembles was copied or discarded. Other ensembles stay recorded. */
 export async function settleUnexpectedStarts(
   connections: Connections,
   server: StoppedConsumerServer,

@@ -20,10 +20,10 @@ interface Report {
   readonly longestGapMs: number;
 }
 
-/** It ends its process with an error if an acknowledged write or its session is lost. */
+/** Each client exits with an error if it loses an acknowledged write or its session. */
 const CLIENTS = { steady, flood };
 
-/** Resolves once the client writes. @returns the function that ends it */
+/** Resolves once the client writes. @returns a function that stops the client and returns its report */
 export async function startClient(
   kind: keyof typeof CLIENTS,
   servers: readonly HostSpec[],
@@ -50,7 +50,7 @@ const connect = (address: string, options?: ConnectOptions) =>
     { sessionTimeoutMs: 30_000, ...options },
   );
 
-/** Creates one znode after the other, in one session. */
+/** Creates znodes one at a time, in a single session. */
 async function steady(addresses: readonly string[]): Promise<Report> {
   let client = await connect(addresses[0] ?? "");
   const folder = await client.create("/steady-", null, { mode: "persistentSequential" });
@@ -94,7 +94,7 @@ async function reconnect(
 const IN_FLIGHT_PER_SERVER = 100;
 const PART = Buffer.alloc(200, "p");
 
-/** Writes as fast as the servers take it: multis like those of ClickHouse's inserts, and of its clean-up. */
+/** Writes as fast as the servers accept: multis like those of ClickHouse's inserts, and of its clean-up. */
 async function flood(addresses: readonly string[]): Promise<Report> {
   const clients = await Promise.all(addresses.map((address) => connect(address)));
   let acknowledged = 0;

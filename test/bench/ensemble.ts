@@ -1,6 +1,6 @@
 /**
- * Starts real ZooKeeper 3.7.1 ensembles of three servers on loopback for the measurements, from the tarball that set-up
- * keeps.
+ * Starts real ZooKeeper 3.7.1 ensembles of three servers on loopback for the measurements, from the tarball in the
+ * set-up's cache.
  *
  * The servers write with fsync and use the JVM's normal compilers, as in production. Rates of specially tuned servers
  * would mean nothing. All servers share this machine's cores with the client. So compare the rates with each other:
@@ -20,7 +20,7 @@ import { findAssets } from "../lab/assets";
 
 export interface Ensemble {
   readonly name: string;
-  /** One for each server. `dial` ignores its port argument, because on loopback each server has its own port. */
+  /** One dialler per server. `dial` ignores its port argument, because on loopback each server has its own port. */
   readonly hosts: readonly Dialler[];
   /** `127.0.0.1:PORT` of each server. */
   readonly servers: readonly string[];
@@ -40,15 +40,15 @@ export async function startEnsemble(name: string): Promise<Ensemble> {
   const directory = mkdtempSync(join(tmpdir(), `bench-${name}-`));
   const release = unpackRelease(directory);
   const ports = await freePorts(9);
-  const port = (at: number): number => ports[at] as number;
-  const members = [1, 2, 3].map((id) => `server.${id}=127.0.0.1:${port(id + 2)}:${port(id + 5)}`);
+  const getPort = (at: number): number => ports[at] as number;
+  const members = [1, 2, 3].map((id) => `server.${id}=127.0.0.1:${getPort(id + 2)}:${getPort(id + 5)}`);
   const children = [1, 2, 3].map((id) =>
-    startServer(join(directory, String(id)), release, id, port(id - 1), members),
+    startServer(join(directory, String(id)), release, id, getPort(id - 1), members),
   );
   const ensemble: Ensemble = {
     name,
-    hosts: [1, 2, 3].map((id) => localHost(`${name}${id}`, port(id - 1))),
-    servers: [1, 2, 3].map((id) => `127.0.0.1:${port(id - 1)}`),
+    hosts: [1, 2, 3].map((id) => localHost(`${name}${id}`, getPort(id - 1))),
+    servers: [1, 2, 3].map((id) => `127.0.0.1:${getPort(id - 1)}`),
     cpuSeconds: () => children.reduce((sum, { pid }) => sum + cpuSecondsOf(pid), 0),
     stop: async () => {
       await Promise.all(children.map(end));
@@ -57,7 +57,7 @@ export async function startEnsemble(name: string): Promise<Ensemble> {
   };
   const observation = await waitFor(
     async () => {
-      const modes = await Promise.all([0, 1, 2].map((at) => modeOf(port(at))));
+      const modes = await Promise.all([0, 1, 2].map((at) => modeOf(getPort(at))));
       const done = modes.filter((mode) => mode === "follower").length === 2 && modes.includes("leader");
       return { done, found: modes.join(", ") };
     },
@@ -121,7 +121,9 @@ function unpackRelease(directory: string): string {
   return directory;
 }
 
-/** This machine as a host with one server. It replaces a host behind SSH, because we do not measure SSH. */
+/**
+ * Represents this machine as a host with one server. It connects directly, so that SSH is not part of the measurement.
+ */
 export function localHost(name: string, port: number): Dialler {
   const here = directlyTo("127.0.0.1", name);
   return { ...here, dial: () => here.dial(port) };
@@ -139,7 +141,7 @@ async function freePorts(count: number): Promise<number[]> {
 async function modeOf(port: number): Promise<string> {
   const socket = connect(port, "127.0.0.1");
   try {
-    // If you ask a 3.7.1 server before it has opened its database, it never closes the connection.
+    // If a 3.7.1 server is queried before it has opened its database, it never closes the connection.
     socket.setTimeout(1_000, () => socket.destroy(new Error("no answer")));
     await once(socket, "connect");
     socket.write("srvr");

@@ -1,9 +1,9 @@
-/** Puts the operator far from the hosts: a proxy on loopback delays all of SSH's bytes. */
+/** Simulates a distant operator, with a loopback proxy that delays all SSH traffic. */
 import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Server, type Socket } from "node:net";
 import type { Arguments } from "../lab/arguments";
 
-/** Changes the connections of both ensembles. @returns the function that ends the proxies */
+/** Routes the SSH connections of both ensembles through the proxies. @returns a function that closes the proxies */
 export async function delayConnections(
   { source, target }: Arguments,
   roundTripMs: number,

@@ -1,6 +1,6 @@
-/** What all benchmarks do with their measurements. */
+/** Helpers for reporting measurements. */
 
-/** Prints a line. @returns `holds` */
+/** Prints a measurement and whether it meets its target. @returns `isMet` */
 export function verdict(what: string, found: string, holds: boolean, expected: string): boolean {
   console.log(`${what.padEnd(20)} ${found.padEnd(10)} ${holds ? "ok" : "MISSED"} (${expected})`);
   return holds;

@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- follow --minutes 60`: a new ensemble follows the old one live for a long time, under load, while
- * links fail. The memory of the relay and of both leaders must not grow. At the end, every acknowledged write must be
- * there.
+ * `npm run bench -- follow --minutes 60`: a new ensemble replicates the old ensemble for a long time, under load, while
+ * network links fail. The memory of the relay and of both leaders must not grow. At the end, every acknowledged write
+ * must exist.
  *
  * The writers' pause command delays the cutover until the time is over. The clients that write here know both ensembles
  * and belong to no consumer, so they keep writing all the time.
@@ -46,19 +46,17 @@ interface Sample {
 
 export function followCommand(): Command {
   return new Command("follow")
-    .description("following live for a long time: memory, and links that are slow or cut")
-    .option("--minutes <count>", "how long the new ensemble follows", minutes, 60)
+    .description("long-running live replication: memory use, and slow or broken links")
+    .option("--minutes <count>", "how long the new ensemble replicates", parseMinutes, 60)
     .addOption(
-      new Option("--rate <rate>", "max: compares the greatest rates of source and relay instead").choices([
-        "max",
-      ]),
+      new Option("--rate <rate>", "max: compare the peak rates of source and relay instead").choices(["max"]),
     )
     .action((options: { minutes: number; rate?: "max" }) =>
       options.rate ? benchRate() : benchFollow(options),
     );
 }
 
-function minutes(text: string): number {
+function parseMinutes(text: string): number {
   const count = Number(text);
   if (Number.isInteger(count) && count >= 8) return count;
   throw new InvalidArgumentError("Give a whole number, 8 or more.");
@@ -109,9 +107,7 @@ function argsOf(
   });
 }
 
-/**
- * Takes one sample a minute. Nothing fails in the first half. In the second, each failure happens once, for a minute.
- */
+/** Takes one sample a minute. In the second half, each network failure is injected once, for a minute. */
 async function watch(lab: Lab, minutes: number): Promise<Sample[]> {
   const [oldLeader, newLeader] = await Promise.all(
     [lab.oldEnsemble, withRole(lab.specs, "new-zookeeper")].map((servers) => leaderOf(lab, servers)),
@@ -158,7 +154,7 @@ const SLOW = {
   end: "tc qdisc del dev eth0 root".split(" "),
 };
 
-/** Asks on each host itself, because the new ensemble refuses clients from outside. */
+/** Queries from each host itself, because the new ensemble refuses clients from outside. */
 async function leaderOf(lab: Lab, servers: readonly HostSpec[]): Promise<HostSpec | undefined> {
   const ask = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT}; echo srvr >&3; cat <&3`;
   const answers = await Promise.all(
@@ -205,10 +201,10 @@ function report(samples: readonly Sample[], written: readonly Written[]): void {
     return !(second <= first * ALLOWED_GROWTH + ALLOWED_MB);
   });
   console.log(table.toString());
-  const missing = written.flatMap((one) => one.missing).length;
-  const lost = written.flatMap((one) => (one.lost === "" ? [] : [one.lost]));
-  const gap = Math.max(...written.map((one) => one.longestGapMs));
-  const acknowledged = written.reduce((sum, one) => sum + one.acknowledged, 0);
+  const missing = written.flatMap((writer) => writer.missing).length;
+  const lost = written.flatMap((writer) => (writer.lost === "" ? [] : [writer.lost]));
+  const gap = Math.max(...written.map((writer) => writer.longestGapMs));
+  const acknowledged = written.reduce((sum, writer) => sum + writer.acknowledged, 0);
   console.log(`${acknowledged} acknowledged writes, ${missing} missing; longest without one: ${gap} ms`);
   if (lost.length > 0) console.log(lost.join("\n"));
   if (grown.length > 0) console.log(`more memory than before: ${grown.join(", ")}`);

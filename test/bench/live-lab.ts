@@ -1,11 +1,11 @@
-/** A lab for a live move without consumers, whose clients belong to nobody. */
+/** A lab for a live move without consumers, where all clients are undeclared. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { labArguments, type Arguments } from "../lab/arguments";
 import { bootLab, type Lab } from "../lab/lab";
 import type { Role } from "../lab/layout";
 import { heapFor } from "../lab/old-zookeeper";
 
-/** If it is 1, Linux only compares priorities within a session, and every server has its own. */
+/** If this is 1, Linux compares nice values only within a session, and each server runs in its own session. */
 const AUTOGROUPS = "/proc/sys/kernel/sched_autogroup_enabled";
 
 export async function withLiveLab<T>(
@@ -32,8 +32,9 @@ export async function withLiveLab<T>(
 }
 
 /**
- * Servers on hosts of their own do not share a processor. Here all do, and three that load a million znodes would slow
- * down the one that clients use. So the other ensemble, and all that is started there later, only gets what is left.
+ * Gives the hosts of `role` priority on the CPU. All lab hosts share this machine's cores, so three servers that load a
+ * million znodes would otherwise slow down the ensemble that clients use. Processes that start later inherit the
+ * priority.
  */
 export async function letServe(lab: Lab, role: Role): Promise<void> {
   for (const { name, role: its } of lab.specs) {

@@ -2,7 +2,7 @@
  * `npm run bench -- live`: how long a client cannot write while strategy `live` replaces its ensemble.
  *
  * The client knows the servers of both ensembles, and writes one znode after the other in one session. We measure the
- * longest time between two acknowledged writes. The yardstick is that time when the old leader is restarted.
+ * longest time between two acknowledged writes. The baseline is the same gap during a restart of the old leader.
  *
  * The whole move is compared with one `scp` of the same files to each new host, and a start on them.
  */
@@ -35,7 +35,7 @@ interface Measured {
   readonly znodes: number;
   /** Milliseconds. */
   readonly forward: number;
-  /** These two are absent for a tree that is so large that only the move is measured. */
+  /** `restart` and `back` are absent for a huge tree, where only the forward move is measured. */
   readonly restart?: number;
   readonly back?: number;
   /** Seconds. */
@@ -44,7 +44,7 @@ interface Measured {
 }
 
 const RESTARTS = 5;
-/** From this size on, the time of the whole move and our memory are judged, and not the pause. */
+/** From this size on, the targets apply to the total time and to this process's memory, instead of the pause. */
 const HUGE = 2_000_000;
 const AIM = { pause: 1, pauseFromFar: 2, whole: 2, megabytes: 400 };
 
@@ -164,7 +164,10 @@ async function restartLeader(lab: Lab): Promise<void> {
   await untilQuorum(lab.oldEnsemble, 600_000);
 }
 
-/** The seed has too few transactions for a snapshot, and these servers are not restarted. */
+/**
+ * Writes until every server has a snapshot. Seeding alone has too few transactions to trigger one, and these servers
+ * are not restarted.
+ */
 async function untilSnapshots(lab: Lab): Promise<void> {
   const onAll = (what: string, script: string) => {
     const observe = async () => {
@@ -183,7 +186,7 @@ async function untilSnapshots(lab: Lab): Promise<void> {
   await onAll("it is written", "! ls -l /proc/$(pgrep -x java)/fd | grep -q snapshot");
 }
 
-/** $1 key $2 a new host. The newest snapshot, and the logs from there on. */
+/** Copies the newest snapshot and the two newest logs. $1 is the SSH key, and $2 is the target host. */
 const SCP = `set -e
 copy() { to=$1; shift; scp -q -i "$key" -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null "$@" "root@$host:$to/"; }
 key=$1 host=$2 snapshot=$(ls -t ${ZK_DATA_DIR}/version-2/snapshot.* | head -n 1)
@@ -200,7 +203,7 @@ async function copyAndStart(lab: Lab, { target }: MigrationArgs): Promise<void> 
   await Promise.all(
     fresh.map(async ({ name, address }) => {
       const on = (script: string) => must(lab.host(name).enter(["sh", "-c", script]));
-      // scp cannot bear the noise of the lab's logins.
+      // The text that the lab's .bashrc prints at login would break scp.
       await on(`mkdir -p ${FOLDERS}; mv /root/.bashrc /root/.noise`);
       await must(leader.enter(["sh", "-c", SCP, "sh", "/tmp/key", address]));
       await on(

@@ -1,11 +1,11 @@
 /**
- * `npm run bench -- pegasus --runs 20`: moves a Pegasus cluster there and back again and again, with both methods,
+ * `npm run bench -- pegasus --runs 20`: repeatedly migrates a Pegasus cluster and rolls it back, with both methods,
  * while clients read and write every partition. It counts the moves that stop half way, and measures what the clients
  * notice.
  *
- * The cluster is the lab's stand-in. For `copy`, replica servers serve as long without a meta as real ones did with
- * the shipped leases, because a copy must finish within that time. For `recover`, which waits for the leases to expire, the
- * leases are as short as in the rest of the lab.
+ * The cluster is the lab's stand-in. For `copy`, replica servers keep serving without a meta server for as long as real
+ * servers do with the default leases, because a copy must finish within that time. For `recover`, which waits for the
+ * leases to expire, the leases are as short as in the rest of the lab.
  */
 import Table from "cli-table3";
 import { Command, InvalidArgumentError, Option } from "commander";
@@ -20,17 +20,17 @@ interface Options {
 }
 
 interface Move extends Felt {
-  /** Why it stopped half way; empty if it did not. */
+  /** Why the move was interrupted; empty if it completed on the first attempt. */
   readonly stopped: string;
   readonly seconds: number;
-  /** How long the recovery says that it stopped reads and writes; 0 for a copy. */
-  readonly saidStoppedMs: number;
+  /** The outage of reads and writes that the recovery reported; 0 for a copy. */
+  readonly reportedOutageMs: number;
 }
 
 const METHODS: readonly Method[] = ["copy", "recover"];
 /**
  * With the lab's short intervals for beacons and checks, replica servers then serve without a meta for 12 s, as real
- * ones did with the shipped settings.
+ * servers do with the default settings.
  */
 const LEASE_SECONDS = 16;
 /** A copy promises that new tables cannot be created for at most this long. */
@@ -43,7 +43,7 @@ const TRIES = 3;
 export function pegasusCommand(): Command {
   return new Command("pegasus")
     .description(
-      "moves of a Pegasus cluster (a stand-in) under load: how many stop half way, what clients feel",
+      "moves of a Pegasus cluster (a stand-in) under load: how many stop half way, what clients notice",
     )
     .option("--runs <n>", "moves of each method in each direction", oneOrMore, 20)
     .addOption(new Option("--method <name>", "only this method").choices([...METHODS]))
@@ -92,22 +92,23 @@ async function moveOnce(
   const began = performance.now();
   const { value, ...felt } = await PegasusClients.during(scene.metas, async () => {
     let stopped = "";
-    let saidStoppedMs = 0;
+    let reportedOutageMs = 0;
     for (let tried = 1; tried <= TRIES; tried++) {
       const { said, failed } = await scene.scene.up(args);
-      saidStoppedMs = readStoppedMs(said) ?? 0;
+      reportedOutageMs = readStoppedMs(said) ?? 0;
       if (failed === "") break;
       stopped ||= failed;
     }
     const seconds = (performance.now() - began) / 1000;
     await scene.observe();
-    return { stopped, seconds, saidStoppedMs };
+    return { stopped, seconds, reportedOutageMs };
   });
   return { ...felt, ...value };
 }
 
 /**
- * A copy must not fail any request. A recovery must not stop them for longer than it says. Neither may lose a write.
+ * A copy must not fail any request. A recovery must not interrupt requests for longer than it reports. Neither may lose
+ * a write.
  */
 function isKept(method: Method, move: Move): boolean {
   if (move.stopped !== "" || move.lost.length > 0) return false;
@@ -115,9 +116,9 @@ function isKept(method: Method, move: Move): boolean {
   return move.failed.length === 0 && move.noTablesMs <= NO_TABLES_MS;
 }
 
-/** Whether reads and writes stopped for longer than the recovery said. */
-function isLonger({ stoppedMs, saidStoppedMs }: Move): boolean {
-  return stoppedMs > saidStoppedMs + LATE_MS;
+/** Whether reads and writes stopped for longer than the recovery reported. */
+function isLonger({ stoppedMs, reportedOutageMs }: Move): boolean {
+  return stoppedMs > reportedOutageMs + LATE_MS;
 }
 
 const HEAD = [

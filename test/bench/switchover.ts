@@ -2,11 +2,12 @@
  * `npm run bench -- switchover --znodes 300000`: compares the published procedure with this package, on one lab.
  *
  * Both start from the same saved disks and run under the same load. For both, the same installer has installed and
- * started the new ensemble, with the same JVM flags. Each moves forward and back. The clients repeat no insert.
+ * started the new ensemble, with the same JVM flags. Each moves forward and back. The clients do not retry inserts.
  *
- * The procedure pauses them. Its pause is the longest time in which no replica acknowledged an insert. With a modern
- * ClickHouse, this package pauses nobody: an insert waits in the server. So we compare its slowest insert with that
- * pause. With 18.16, this package pauses the clients too, and we compare the two pauses.
+ * The published procedure pauses the clients, and its pause is the longest time in which no replica acknowledged an
+ * insert. With a modern ClickHouse, this package does not pause the clients, because an insert waits in the server, so
+ * its slowest insert is compared with that pause. With 18.16, this package pauses the clients too, and the two pauses
+ * are compared.
  */
 import { Command, Option } from "commander";
 import { mkdtempSync } from "node:fs";
@@ -41,15 +42,17 @@ export function switchoverCommand(): Command {
       "failed and slow inserts of a switchover and of its rollback, against the published procedure",
     )
     .option("--znodes <count>", "znodes in the old ensemble", "300000")
-    .addOption(new Option("--only <which>", "leave the other one out").choices(["published", "ours"]))
+    .addOption(new Option("--only <which>", "run only this procedure").choices(["published", "ours"]))
     .addOption(new Option("--clickhouse-version <version>").choices(CLICKHOUSE_VERSIONS).default("25.8"))
     .addOption(
-      new Option("--fence <kind>", "of ClickHouse, in ours: stopped cuts off SELECTs for the whole pause")
+      new Option("--fence <kind>", "how this package fences ClickHouse; stopped also blocks SELECTs")
         .choices(["readOnly", "stopped"])
         .default("readOnly"),
     )
     .addOption(
-      new Option("--strategy <name>", "of ours").choices(["auto", "live", "snapshot"]).default("auto"),
+      new Option("--strategy <name>", "this package's strategy")
+        .choices(["auto", "live", "snapshot"])
+        .default("auto"),
     )
     .option("--keep", "leave the lab up afterwards")
     .action(benchSwitchover);
@@ -108,7 +111,7 @@ async function measure(
   await startTarget();
   const replicas = lab.clickhouse.map((host) => host.name);
   const load = await Load.start(mkdtempSync(join(tmpdir(), "bench-")), rates);
-  const one = async (way: Way, to: "target" | "source"): Promise<Measured> => {
+  const measureDirection = async (way: Way, to: "target" | "source"): Promise<Measured> => {
     const from = Date.now();
     await untilAcknowledged(load, replicas, from);
     const phases = await switchover(to);
@@ -120,13 +123,19 @@ async function measure(
     return { phases, pause, inserts, slowestInsert: slowestInsertMs / 1000 };
   };
   try {
-    return { forward: await one("forward", "target"), back: await one("back", "source") };
+    return {
+      forward: await measureDirection("forward", "target"),
+      back: await measureDirection("back", "source"),
+    };
   } finally {
     await load.end();
   }
 }
 
-/** Waits until every replica has acknowledged some inserts after `since`, so that a pause has two ends. */
+/**
+ * Waits until every replica has acknowledged some inserts after `since`, so that a pause has a measurable start and
+ * end.
+ */
 function untilAcknowledged(load: Load, replicas: readonly string[], since: number): Promise<void> {
   return until(
     "inserts on every replica",
@@ -142,7 +151,7 @@ function untilAcknowledged(load: Load, replicas: readonly string[], since: numbe
   );
 }
 
-/** In seconds. */
+/** Returns the longest gap between acknowledged inserts, in seconds. */
 function pauseBetween(load: Load, from: number, to: number): number {
   const inserts = load.entries().filter((one) => one.kind === "insert" && one.at >= from && one.at <= to);
   const times = inserts.map(({ at }) => at);
@@ -162,7 +171,7 @@ function print(choices: Choices, published: Measurements | undefined, ours: Meas
   if (published && ours && !keepsPromise(choices, published, ours)) process.exitCode = 1;
 }
 
-/** Prints what was measured in each direction, and what we promise. */
+/** Prints each direction's result and the limits, and returns whether the results are within the limits. */
 function keepsPromise(choices: Choices, published: Measurements, ours: Measurements): boolean {
   const what = pausesWriters(choices) ? "pause" : "slowest insert";
   const allowed = ALLOWED[what][choices.strategy === "snapshot" ? "snapshot" : "live"];
@@ -178,7 +187,7 @@ function keepsPromise(choices: Choices, published: Measurements, ours: Measureme
   return kept;
 }
 
-/** To the published procedure's pause; inserts. */
+/** `ratio` is relative to the published procedure's pause, and `failed` counts failed inserts. */
 const LIMITS = ["ratio", "failed"] as const;
 type Limits = Partial<Record<(typeof LIMITS)[number], number>>;
 

@@ -14,7 +14,7 @@ const BATCH = 500;
 const IN_FLIGHT = 8;
 const CHILDREN = 1_000;
 
-/** @param servers how many of them to use; all by default */
+/** @param servers how many of the ensemble's servers to use; all by default */
 export function endpointOf({ name, hosts }: Ensemble, servers = hosts.length): Namespace {
   return namespaceOn({ name, servers: hosts.slice(-servers).map((host) => serverAt({ host, port: 0 })) });
 }
@@ -25,7 +25,7 @@ export function endpointAt(name: string, servers: readonly string[]): Namespace 
   return namespaceOn({ name, servers: hosts.map((host) => serverAt({ host, port: 0 })) });
 }
 
-/** @returns seconds */
+/** Creates a tree of the given shape under `root`. @returns the elapsed seconds */
 export async function fill(endpoint: Namespace, root: string, shape: Shape): Promise<number> {
   const client = await endpoint.open();
   try {

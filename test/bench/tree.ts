@@ -3,7 +3,7 @@
  * rates:
  *
  * - How fast the same client writes the same znodes into the same ensemble with bare multis. The difference is the cost
- *   of reading, ACLs and order. The two take turns, because servers get faster as their code is compiled.
+ *   of reading, ACLs and order. The two measurements alternate, because servers get faster as their code is compiled.
  * - How fast an existing tool, zk-shell's `cp`, copies a thousand of the same znodes.
  *
  * If the servers' own work uses all cores, no client can reach the first rate. So the copy is judged by what a client
@@ -25,7 +25,7 @@ import { median, verdict } from "./figures";
 const DATA_BYTES = 100;
 const ROUNDS = 5;
 const SHELL_ZNODES = 1_000;
-/** Of what a client without any cost of its own would reach. */
+/** The minimum rate, as a share of the rate of an ideal client that uses no CPU. */
 const BOUND_OF_REACHABLE = 0.7;
 const BOUND_OF_SHELL = 20;
 const BOUND_MB = 300;
@@ -70,7 +70,7 @@ async function benchTree({ znodes, memoryZnodes }: TreeBenchOptions): Promise<vo
 
 async function measure(old: Ensemble, fresh: Ensemble, znodes: number, shell: string): Promise<boolean[]> {
   const target = endpointOf(fresh);
-  // Reading from one server is cheaper than from three, which would only take turns on so few cores.
+  // Reading from one server is cheaper than from three, which would only compete for so few cores.
   const source = { ...endpointOf(old, 1), name: "old" };
   await fill(endpointOf(old), "/bench", { znodes, dataBytes: DATA_BYTES });
   await fill(endpointOf(old), "/shell", { znodes: SHELL_ZNODES, dataBytes: DATA_BYTES });
@@ -102,12 +102,12 @@ async function measure(old: Ensemble, fresh: Ensemble, znodes: number, shell: st
     `tree copy            ${rate(median(copies))} (median of ${ROUNDS}; read back and found equal), ${(of * 100).toFixed(0)} % of bare multis`,
   );
   console.log(
-    `a client for nothing  ${(median(atMost) * 100).toFixed(0)} % of bare multis, were the cores full: a znode's reading costs its server ${reading.toFixed(0)} µs`,
+    `an ideal client       ${(median(atMost) * 100).toFixed(0)} % of bare multis if CPU-bound: reading a znode costs its server ${reading.toFixed(0)} µs`,
   );
   console.log(`zk-shell cp          ${rate(shellRate)} (${SHELL_ZNODES} znodes)`);
   return [
     verdict(
-      "of the reachable",
+      "of an ideal client",
       `${(ofReachable * 100).toFixed(0)} %`,
       ofReachable >= BOUND_OF_REACHABLE,
       `at least ${BOUND_OF_REACHABLE * 100} %`,
@@ -153,7 +153,7 @@ async function measureMemory(old: Ensemble, fresh: Ensemble, znodes: number): Pr
   });
   const [message] = (await Promise.race([once(child, "message"), once(child, "exit")])) as [unknown];
   if (typeof message !== "object" || message === null)
-    throw new MigrationError("bench-copy-failed", "The copy for the memory failed.");
+    throw new MigrationError("bench-copy-failed", "The copy that measures memory failed.");
   const report = message as MemoryReport;
   console.log(
     `a copy of ${report.znodes} znodes in ${report.seconds.toFixed(0)} s, ${rate(report.znodes / report.seconds)}`,

@@ -2,7 +2,7 @@
  * Chooses which crash points to try, in which order, and which command follows each.
  *
  * The two recoveries alternate from point to point in each direction. A point that begins in the state where the
- * previous one ended needs no extra switchover, so the order is a walk: directions take turns as the states allow. To
+ * previous one ended needs no extra switchover, so the order is a walk: directions alternate as the states allow. To
  * leave `source`, the walk must go `active forward`, so that direction is explored each time the walk passes there.
  */
 import fc from "fast-check";
@@ -41,17 +41,18 @@ export function choosePoints(
     seed,
     numRuns: 1,
   });
-  // Share the points by number, not by position in the list, because lanes may count a point more or less.
+  // Points are divided among the lanes by number rather than by position, because the lanes' counts may differ
+  // slightly.
   const mine = walk(chosen.filter(({ at }) => ((at - 1) >> 2) % parts === part));
   if (fault === "kill") return mine;
-  // The outages take turns, so that even a small sample has each of them.
+  // The outages rotate, so that even a small sample includes every kind.
   return mine.map((point, index) => ({ ...point, outage: OUTAGES[(index + seed) % OUTAGES.length] }));
 }
 
 /**
- * After how many crash points a relay is killed again, counted from its last kill. A stage that is resumed writes all
- * its intents again, and the removal of an ensemble starts again at its first stage. A run makes progress only if it
- * gets past all that. With short gaps alone, it would never end.
+ * Generates the number of crash points between two kills of a kill series. Some gaps are long, because a resumed stage
+ * rewrites all its intents and the removal of an ensemble restarts at its first stage. With only short gaps, a run
+ * would never get past that point.
  */
 export function gapsOf(seed: number): Generator<number, never> {
   const short = fc.integer({ min: 1, max: 12 });
@@ -61,8 +62,8 @@ export function gapsOf(seed: number): Generator<number, never> {
 }
 
 /**
- * Where runs are killed that alternate between a command and its opposite. The command is killed anywhere. Its opposite
- * is killed soon after it began, because it may be short.
+ * Generates the kill points for runs that alternate between a command and its opposite. The command is killed at any
+ * point, and the opposite early, because it may be short.
  * @param count crash points of the command
  */
 export function gapsToAndFro(seed: number, count: number): Generator<number, never> {

@@ -9,8 +9,8 @@ import { endSession, readText } from "../lab/processes";
 export type Command = "target" | "source" | "destroy";
 
 export interface Ended {
-  readonly how: "well" | "killed" | "failed" | "given up";
-  /** How many crash points it passed. Only known if the command ended well. */
+  readonly how: "succeeded" | "killed" | "failed" | "timed out";
+  /** How many crash points it passed. Only known if the command succeeded. */
   readonly crashPoints: number;
   readonly output: string;
 }
@@ -31,7 +31,7 @@ export function bundleMover(): Promise<void> {
 
 /**
  * @param crashAt number of the crash point at which it kills itself; 0 for none
- * @param insteadOfKill if set, the command only pauses at that point, and goes on once this has resolved
+ * @param insteadOfKill if set, the command only pauses at that point, and continues once this callback has resolved
  */
 export function carryOut(
   command: Command,
@@ -70,7 +70,13 @@ export function carryOut(
     child.on("close", (code, signal) => {
       clearTimeout(timer);
       clearInterval(watchForPause);
-      const how = givenUp ? "given up" : signal === "SIGKILL" ? "killed" : code === 0 ? "well" : "failed";
+      const how = givenUp
+        ? "timed out"
+        : signal === "SIGKILL"
+          ? "killed"
+          : code === 0
+            ? "succeeded"
+            : "failed";
       resolve({ how, crashPoints: Number(/crash points: (\d+)/.exec(output)?.[1] ?? 0), output });
     });
   });

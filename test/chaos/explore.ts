@@ -1,11 +1,11 @@
 /**
- * The crash explorer. It runs a switchover and undoes it, again and again. Each time it kills the run with SIGKILL
- * at another crash point, gives the next command (the same again, or the opposite), and checks that nothing is lost.
+ * The crash explorer migrates and rolls back repeatedly. Each time, it kills the run with SIGKILL at a different crash
+ * point, runs the next command (the same command or its opposite), and checks that nothing is lost.
  *
  * With an outage, the run is not killed. It loses some hosts at the crash point, and gets them back once it has ended.
  *
  * It learns the crash points from runs that are not killed. Each point begins in the state where the previous one
- * ended, so a point costs one switchover. After each point we check the whole state that the next one builds on.
+ * ended, so a point costs one move. After each point we check the whole state that the next point builds on.
  */
 import { appendFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -32,7 +32,7 @@ export interface Direction {
   readonly from: State;
   readonly to: State;
   readonly command: Command;
-  /** The command that undoes it. */
+  /** The command that undoes this direction. */
   readonly back: Command;
 }
 
@@ -68,13 +68,13 @@ export interface Outcome {
 type FaultReport = Pick<Outcome, "where"> & { readonly findings: Observation[] };
 
 /** The same command until it completes, or alternating with the command that undoes it. */
-export const MANNERS = ["again and again", "to and fro"] as const;
+export const MANNERS = ["repeated", "alternating"] as const;
 export type Manner = (typeof MANNERS)[number];
 
 export interface Relay {
   /** Name of the direction. */
   readonly direction: string;
-  readonly manner: Manner;
+  readonly mode: Manner;
   readonly kills: number;
   readonly findings: readonly Observation[];
   readonly seconds: number;
@@ -116,7 +116,7 @@ export class Explorer {
     for (const direction of directions) {
       const { name } = direction;
       const ended = await this.carryOut(direction.command, 0);
-      if (ended.how !== "well")
+      if (ended.how !== "succeeded")
         throw new FoundUnkilled(direction, [stuck(`${direction.command} ${ended.how}`, ended)]);
       counts.set(name, ended.crashPoints);
       this.state = direction.to;
@@ -134,24 +134,26 @@ export class Explorer {
     return this.watch.unmeantTexts();
   }
 
-  /** Kills one direction again and again, each time a few crash points later, until a command completes. */
-  async relay(direction: Direction, manner: Manner, gaps: Iterator<number>): Promise<Relay> {
+  /**
+   * Runs a kill series: kills one direction repeatedly, each time a few crash points later, until a command completes.
+   */
+  async relay(direction: Direction, mode: Manner, gaps: Iterator<number>): Promise<Relay> {
     const began = Date.now();
     await this.beginFrom(direction.from);
     let command = direction.command;
     let kills = 0;
     for (;;) {
-      const lastWord = manner === "to and fro" && kills >= KILLS_TO_AND_FRO;
+      const lastWord = mode === "alternating" && kills >= KILLS_TO_AND_FRO;
       const ended = await this.carryOutAsTold(command, lastWord ? 0 : (gaps.next().value as number));
       if (ended.how !== "killed") {
         this.state = command === direction.command ? direction.to : direction.from;
         const findings = await this.judge(
-          ended.how === "well" ? [] : [stuck(`${command} ${ended.how}`, ended)],
+          ended.how === "succeeded" ? [] : [stuck(`${command} ${ended.how}`, ended)],
         );
-        return { direction: direction.name, manner, kills, findings, seconds: (Date.now() - began) / 1000 };
+        return { direction: direction.name, mode, kills, findings, seconds: (Date.now() - began) / 1000 };
       }
       kills++;
-      if (manner === "to and fro")
+      if (mode === "alternating")
         command = command === direction.command ? direction.back : direction.command;
     }
   }
@@ -169,7 +171,7 @@ export class Explorer {
     const { where, findings } = fault;
     const next = recovery === "again" ? direction.command : direction.back;
     const ended = await this.carryOutAsTold(next);
-    if (ended.how !== "well") findings.push(stuck(`then ${next} ${ended.how}`, ended));
+    if (ended.how !== "succeeded") findings.push(stuck(`then ${next} ${ended.how}`, ended));
     this.state = recovery === "again" ? direction.to : direction.from;
     if (next === "source") this.state = "source";
     await this.judge(findings);
@@ -180,14 +182,14 @@ export class Explorer {
   /** @returns undefined if the run ended before it reached the point */
   private async killAt({ direction: { command }, at }: Point): Promise<FaultReport | undefined> {
     const ended = await this.carryOut(command, at);
-    if (ended.how === "well") return undefined;
+    if (ended.how === "succeeded") return undefined;
     const findings = ended.how === "killed" ? [] : [stuck(`${command} ${ended.how}`, ended)];
     return { where: this.describePoint(at), findings };
   }
 
   /**
    * The command may fail or succeed without the hosts, but it must end. If it succeeds, clients must be able to write.
-   * @returns undefined if the run ended well before it reached the point
+   * @returns undefined if the run succeeded before it reached the point
    */
   private async cutOffAt(
     { direction: { command }, at }: Point,
@@ -200,19 +202,19 @@ export class Explorer {
       await Promise.all(hosts.map(cutOff));
     });
     if (place === undefined) {
-      if (ended.how === "well") return undefined;
+      if (ended.how === "succeeded") return undefined;
       return { where: "before the outage", findings: [stuck(`${command} ${ended.how}`, ended)] };
     }
-    const findings = ended.how === "well" ? await found("stuck", () => this.load.untilWriting()) : [];
-    if (ended.how !== "well" && ended.how !== "failed")
+    const findings = ended.how === "succeeded" ? await found("stuck", () => this.load.untilWriting()) : [];
+    if (ended.how !== "succeeded" && ended.how !== "failed")
       findings.push(stuck(`${command} ${ended.how}`, ended));
     await Promise.all(hosts.map(reconnect));
-    // After a destroy, no command is left that would complete its deferred steps. Its warning names this one.
-    if (command === "destroy" && ended.how === "well" && ended.output.includes(commandFor("source")))
+    // After a destroy, no later command would complete the deferred steps, so run the command that its warning names.
+    if (command === "destroy" && ended.how === "succeeded" && ended.output.includes(commandFor("source")))
       await this.carryOut("source", 0);
     const names = hosts.map(({ name }) => name).join(", ");
     return {
-      where: `${place}; ${names} cut off; the command ${ended.how === "well" ? "succeeded" : ended.how}`,
+      where: `${place}; ${names} cut off; the command ${ended.how}`,
       findings,
     };
   }
@@ -222,8 +224,8 @@ export class Explorer {
   }
 
   /**
-   * Checks the invariants, unless there are findings already, and adds what the watch has seen and what ClickHouse has
-   * logged as fatal. After any finding, it keeps the hosts' logs and restores the lab.
+   * Checks the invariants, unless there are findings already, and adds what the monitor has seen and what ClickHouse
+   * has logged as fatal. After any finding, it keeps the hosts' logs and restores the lab.
    */
   private async judge(findings: Observation[]): Promise<Observation[]> {
     if (findings.length === 0) findings.push(...(await this.checkNow()));
@@ -236,7 +238,7 @@ export class Explorer {
     return findings;
   }
 
-  /** Checks that everything that was ever acknowledged is there. */
+  /** Checks that everything that was ever acknowledged still exists. */
   async end(): Promise<Observation[]> {
     return [...this.earlier, ...(await this.checkAll())];
   }
@@ -246,7 +248,7 @@ export class Explorer {
     await this.load.end();
   }
 
-  /** Before the first `up`, no host may have traces of an earlier one: no journal, no kept originals, no data. */
+  /** Before the first `up`, no host may have traces of an earlier migration: no journal, no kept originals, no data. */
   private async beginFrom(state: State): Promise<void> {
     if (Date.now() - this.freshAt > LAB_LIFE_MS) {
       this.earlier.push(...(await this.checkAll()));
@@ -268,7 +270,7 @@ export class Explorer {
       const step = ways.find((one) => one.to === state) ?? ways[0];
       if (!step) throw new Error(`no way leads away from ${this.state}`);
       const ended = await this.carryOut(step.command, 0);
-      if (ended.how !== "well")
+      if (ended.how !== "succeeded")
         throw new Error(`${step.name} ${ended.how}, though it was not killed:\n${ended.output}`);
       this.state = step.to;
       await this.load.untilWriting();
@@ -276,9 +278,9 @@ export class Explorer {
   }
 
   /**
-   * If the creation of an ensemble or a migration was killed, `destroy` does not know about it. It then says what to do
-   * first: either in Pulumi's warning (see docs/troubleshooting.md), or when it refuses a migration that is half done.
-   * We do that.
+   * Runs a command and follows its advice, as an operator would. If the creation of an ensemble or a migration was
+   * killed, `destroy` does not know about that resource, and says what to run first: in Pulumi's warning (see
+   * docs/troubleshooting.md), or in its refusal of a half-finished migration.
    */
   private async carryOutAsTold(command: Command, crashAt = 0): Promise<Ended> {
     const ended = await this.carryOut(command, crashAt);
@@ -286,7 +288,7 @@ export class Explorer {
     const told = [`ensemble, ${INTERRUPTED_CREATE}`, refused].some((words) => ended.output.includes(words));
     if (ended.how === "killed" || command !== "destroy" || !told) return ended;
     const back = await this.carryOut("source", 0);
-    return back.how === "well" ? this.carryOut("destroy", 0) : back;
+    return back.how === "succeeded" ? this.carryOut("destroy", 0) : back;
   }
 
   private async carryOut(
@@ -308,13 +310,13 @@ export class Explorer {
     return this.invariants.checkAll(activeSideIn(this.state));
   }
 
-  /** Stops the watch first, because during the check the explorer is itself a client of both sides. */
+  /** Stops the monitor first, because during the check the explorer is itself a client of both sides. */
   private async checkNow(): Promise<Observation[]> {
     this.watch.stop();
     return this.invariants.check(activeSideIn(this.state));
   }
 
-  /** Restores the initial lab, so that the next point does not find again what this one broke. */
+  /** Restores the initial lab, so that the next point does not report damage that this point caused. */
   private async startOver(): Promise<void> {
     this.watch.stop();
     await this.load.end();
@@ -328,11 +330,11 @@ export class Explorer {
   }
 }
 
-/** Something is wrong, although no run was killed. */
+/** An invariant failed in a run that was not killed. */
 export class FoundUnkilled extends Error {
   constructor({ name }: Direction, findings: readonly Observation[]) {
     const all = findings.map(({ kind, what }) => `${kind}: ${what}`).join("\n");
-    super(`after ${name}, which nobody killed:\n${all}`);
+    super(`after ${name}, which was not killed:\n${all}`);
   }
 }
 

@@ -1,10 +1,10 @@
 /**
- * What must hold once a command has ended well, no matter what was killed before:
+ * What must hold once a command has succeeded, no matter what was killed before:
  *
  * - The writers write on the side that the command was to make active, and nowhere else.
- * - Everything that was ever acknowledged is there.
+ * - Everything that was ever acknowledged still exists.
  * - No znode's history went backwards.
- * - Nothing of ours is left running, locked or lying around.
+ * - This package has left no process, lock or temporary file behind.
  */
 import type { Stat } from "../../core/zookeeper/protocol/client";
 import { modeOf } from "../lab/old-zookeeper";
@@ -32,7 +32,7 @@ export class Invariants {
     private readonly load: Load,
   ) {}
 
-  /** Checks everything, but looks only for writes since the last check. {@link checkAll} looks for all writes. */
+  /** Checks everything, but verifies only the writes since the last check. {@link checkAll} verifies all writes. */
   async check(active: Side): Promise<Observation[]> {
     const { lab } = this.subject;
     const fenced = await found("stuck", async () => {
@@ -61,7 +61,7 @@ export class Invariants {
     return findings;
   }
 
-  /** Looks for everything that was acknowledged since the beginning. */
+  /** Verifies every write that was acknowledged since the beginning. */
   async checkAll(active: Side): Promise<Observation[]> {
     await this.load.give("pause");
     const findings = await this.lost(this.load.entries(), active);
@@ -119,7 +119,7 @@ export class Invariants {
     const findings: Observation[] = [];
     for (const [path, stat] of now) {
       const before = this.stats.get(path);
-      // A later transaction created it again under the same name, as ClickHouse does.
+      // A later transaction recreated the znode under the same name, as ClickHouse does.
       if (before === undefined || stat.czxid > before.czxid) continue;
       for (const field of ["czxid", "mzxid", "version", "cversion", "aversion"] as const) {
         if (stat[field] >= before[field]) continue;

@@ -22,9 +22,9 @@ export interface Share {
   readonly only?: string;
   readonly fault: Fault;
   readonly seed: number;
-  /** Count what was tried before, and do not try it again. */
+  /** Whether to reuse the results of an earlier run instead of repeating its crash points. */
   readonly resume: boolean;
-  /** Whether to try relays: runs that are killed again and again. */
+  /** Whether to run kill series, in which a command is killed repeatedly. */
   readonly relays: boolean;
   /** Stop at the first finding. */
   readonly bail: boolean;
@@ -58,7 +58,7 @@ async function explore(share: Share, verdict: Verdict): Promise<void> {
     verdict.relays = tried.relays;
     verdict.outcomes = tried.outcomes;
     if (share.resume)
-      say(`${tried.outcomes.length} crash points and ${tried.relays.length} relays were tried before`);
+      say(`${tried.outcomes.length} crash points and ${tried.relays.length} kill series were tried before`);
     const directions = DIRECTIONS.filter(({ name }) => only === undefined || name === only);
     const counts = await explorer.learn(
       directions.every((one) => ROUND_TRIP.includes(one)) ? ROUND_TRIP : DIRECTIONS,
@@ -66,20 +66,20 @@ async function explore(share: Share, verdict: Verdict): Promise<void> {
     say(`crash points: ${[...counts].map(([name, count]) => `${name} ${count}`).join(", ")}; seed ${seed}`);
     const mine = <T>(all: readonly T[]) => all.filter((_, index) => index % parts === part);
     const gaps = gapsOf(seed);
-    const relays = directions.flatMap((direction) => MANNERS.map((manner) => ({ direction, manner })));
+    const relays = directions.flatMap((direction) => MANNERS.map((mode) => ({ direction, mode })));
     const hasFound = () => [...tried.relays, ...tried.outcomes].some(({ findings }) => findings.length > 0);
     const stops = () => interrupted || (share.bail && hasFound());
-    for (const { direction, manner } of share.relays && fault === "kill" ? mine(relays) : []) {
+    for (const { direction, mode } of share.relays && fault === "kill" ? mine(relays) : []) {
       if (stops()) break;
-      if (tried.hasRelay(direction.name, manner)) continue;
+      if (tried.hasRelay(direction.name, mode)) continue;
       const count = counts.get(direction.name) ?? 1;
       const relay = await explorer.relay(
         direction,
-        manner,
-        manner === "to and fro" ? gapsToAndFro(seed, count) : gaps,
+        mode,
+        mode === "alternating" ? gapsToAndFro(seed, count) : gaps,
       );
       tried.addRelay(relay);
-      say(`relay ${direction.name}, ${manner}, killed ${relay.kills} times: ${formatFindings(relay)}`);
+      say(`kill series ${direction.name}, ${mode}, killed ${relay.kills} times: ${formatFindings(relay)}`);
     }
     const all = new Map(directions.map(({ name }) => [name, counts.get(name) ?? 0]));
     const chosen = choosePoints(all, { seed, atMost: points, part, parts, fault });
@@ -104,7 +104,7 @@ async function explore(share: Share, verdict: Verdict): Promise<void> {
 
 function formatFindings({ findings, seconds }: Pick<Outcome, "findings" | "seconds">): string {
   const verdict =
-    findings.length === 0 ? "well" : findings.map(({ kind, what }) => `\n  ${kind}: ${what}`).join("");
+    findings.length === 0 ? "ok" : findings.map(({ kind, what }) => `\n  ${kind}: ${what}`).join("");
   return `${verdict}  ${seconds.toFixed(1)} s`;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Looks for what a run must not leave on any host once it has ended: processes, a held lock, its own files. It looks
- * from outside, because starting programs on a dozen hosts would take longer than some of these things last.
+ * Finds what a finished run must not leave on any host: processes, a held lock and temporary files. The hosts are
+ * inspected from outside, because starting programs on a dozen hosts takes longer than some leftovers last.
  */
 import { existsSync, readdirSync, type Dirent } from "node:fs";
 import { join } from "node:path";
@@ -54,11 +54,11 @@ function formatRunning({ pid, line }: Running): string {
   return `${line}(started by: ${parent || "a process that is gone"}; has started: ${children.join(", ") || "nothing"})`;
 }
 
-/** Names of our temporary files. The journal, the originals, the lock file and what was set aside stay on purpose. */
+/** Names of our temporary files. The journal, the originals, the lock file and backups stay on purpose. */
 const OURS = /^\..*(pulumi|\.part)|\.part$/;
 const ON_DISK = ["opt", "etc", "var/lib"];
 const IN_MEMORY = ["/tmp", "/run"];
-/** Folders of programs that use such names themselves. */
+/** Directories of programs that use such names themselves. */
 const THEIRS = /\/var\/lib\/(clickhouse|dpkg|apt)$/;
 
 function files(host: LabHost): string[] {
@@ -83,7 +83,7 @@ function entriesOf(folder: string): Dirent[] {
   try {
     return readdirSync(folder, { withFileTypes: true }).filter((entry) => !entry.isCharacterDevice());
   } catch {
-    return []; // It was never there, or went away meanwhile.
+    return []; // The directory does not exist, or was removed during the scan.
   }
 }
 

@@ -4,7 +4,7 @@
  *
  * Several lanes run in parallel, because a lane spends half of its time waiting. Each is a process with its own lab.
  * After ^C, each lane finishes what it is doing. The table then shows what was tried, and the command exits with 130.
- * --resume goes on.
+ * --resume continues an interrupted run.
  */
 import { fork } from "node:child_process";
 import { once } from "node:events";
@@ -123,7 +123,7 @@ void new Command("chaos")
     wholeNumber,
     Date.now() % 100_000,
   )
-  .option("--no-relays", "only single crash points, and no runs that are killed again and again")
+  .option("--no-relays", "only single crash points, and no runs that are killed repeatedly")
   .option("--bail", "end each lane at its first finding", false)
   .option("--resume", "continue an earlier run, without repeating what it tried", false)
   .showHelpAfterError()

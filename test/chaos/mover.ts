@@ -1,8 +1,9 @@
 /**
- * `tsx test/chaos/mover.ts target|source|destroy FOLDER`: runs one command of the operator, in a process that can be killed.
+ * `tsx test/chaos/mover.ts target|source|destroy DIRECTORY`: runs one command of the operator, in a process that can be
+ * killed.
  *
- * FOLDER holds arguments.json and the stack's state. If all goes well, it prints how many crash points it passed, and
- * exits with 0. Otherwise it prints the message that the user would read, and exits with 1.
+ * DIRECTORY holds arguments.json and the stack's state. If all goes well, it prints how many crash points it passed,
+ * and exits with 0. Otherwise it prints the message that the user would read, and exits with 1.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

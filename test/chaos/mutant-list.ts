@@ -129,7 +129,7 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: "test/unit/zookeeper/expiry.test.ts",
   },
   {
-    name: "resuming trusts the journal: what was begun counts as done, and nobody looks",
+    name: "resuming trusts the journal: what was begun counts as done, without being observed",
     file: "core/engine/journal.ts",
     text: "      if (step) begun.set(entry.step, step);\n      results.delete(entry.step);",
     instead: "      if (step) begun.set(entry.step, step);\n      results.set(entry.step, {});",
@@ -137,7 +137,7 @@ export const MUTANTS: readonly Mutant[] = [
     foundByExplorer: true,
   },
   {
-    name: "a step is written done before it is carried out",
+    name: "a step is journaled as done before it runs",
     file: "core/engine/execute.ts",
     text: "    const applied = before.done ?",
     instead:
@@ -146,7 +146,7 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: MODEL_TESTS,
   },
   {
-    name: "a move that was killed is forgotten, and planned anew",
+    name: "a move that was killed is forgotten, and planned again",
     file: "core/migration/state/history.ts",
     text: "const unfinished = lastMove?.outcome === undefined ? lastMove : undefined;",
     instead: "const unfinished = undefined as typeof lastMove;",
@@ -154,7 +154,7 @@ export const MUTANTS: readonly Mutant[] = [
     foundByExplorer: true,
   },
   {
-    name: "a fence is skipped: the source's servers count as stopped, and serve on",
+    name: "a fence is skipped: the source's servers count as stopped, but keep serving",
     file: "core/zookeeper/steps/service/stop.ts",
     text: "  if (kill && isAhead(context)) return NOT_YET;",
     instead: '  if (disable) return { done: true, found: "stopped" };',

@@ -72,7 +72,7 @@ function passesWithoutMutants(copy: string, mutants: readonly Mutant[]): boolean
   return success;
 }
 
-/** @returns whether the mutant was caught. One that no longer fits the source has tested nothing, and is not. */
+/** @returns whether the mutant was caught. A mutant that no longer matches the source counts as not caught. */
 function tryMutant(copy: string, mutant: Mutant, usesLab: boolean): boolean {
   console.log(`\n== ${mutant.name}`);
   const path = join(copy, mutant.file);
@@ -119,7 +119,7 @@ function formatFailure({ failureMessages: [message = ""] }: TestResult): string 
 function runTests(copy: string, files: readonly string[]): JestOutput {
   const output = join(copy, "jest-output.json");
   rmSync(output, { force: true });
-  // The cache is keyed by path, so a shared one would only fill up with entries for deleted copies.
+  // The cache is keyed by path, so a shared cache would only fill up with entries for deleted copies.
   const options = ["--runInBand", "--forceExit", "--cacheDirectory", join(copy, ".jest-cache")];
   const args = [...options, "--json", "--outputFile", output, "--runTestsByPath", ...files];
   spawnSync(process.execPath, ["node_modules/jest/bin/jest.js", ...args], { cwd: copy, stdio: "ignore" });

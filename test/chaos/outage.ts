@@ -1,5 +1,5 @@
 /**
- * Cuts the operator off from some ZooKeeper hosts. Their servers go on, and clients still reach them.
+ * Cuts the operator off from some ZooKeeper hosts. Their servers keep running, and clients still reach them.
  *
  * The hosts reject SSH rather than drop it, so that the operator notices at once and a crash point costs no timeouts.
  * `test/e2e/faults/lost-host.ts` tries hosts that fall silent.
@@ -27,7 +27,7 @@ export const OUTAGES: readonly Outage[] = [
 const TABLE = "inet lab_outage";
 const UNLOCK_TIMEOUT_MS = 60_000;
 
-/** `a minority of the target` */
+/** Describes an outage, for example as `a minority of the target`. */
 export function formatOutage({ side, share }: Outage): string {
   return `a ${share} of the ${side}`;
 }

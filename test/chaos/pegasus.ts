@@ -9,7 +9,10 @@ import { until } from "../lab/wait";
 import { PegasusCluster, type ClusterLook, type Method } from "../e2e/direct/pegasus";
 import { addressesOf, type Side, type Subject } from "./subject";
 
-/** How many texts config.ini may have: one for each list of servers. `recover` also turns its own key on and off. */
+/**
+ * How many versions of config.ini are expected: one for each list of servers. `recover` also turns its own key on and
+ * off.
+ */
 const TEXTS = { copy: 2, recover: 5 } as const satisfies Record<Method, number>;
 
 export function pegasusSubject(lab: Lab, method: Method): Subject {

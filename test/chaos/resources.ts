@@ -19,7 +19,7 @@ interface Recorded {
   readonly outs: Properties;
 }
 
-/** The words of the engine's warning. */
+/** The text of Pulumi's warning. */
 export const INTERRUPTED_CREATE = "interrupted while creating";
 
 interface Resource {
@@ -47,7 +47,7 @@ export class State {
     for (const resource of resourcesOf(args)) await this.bring(resource);
   }
 
-  /** Like the engine, it does not delete resources that are not in the state, and says so. */
+  /** Like Pulumi, this only warns about resources that are not in the state, and does not delete them. */
   async destroy(): Promise<void> {
     for (const name of this.kept.creating) console.log(`${name}, ${INTERRUPTED_CREATE}`);
     for (const { name, id, outs } of [...this.kept.resources].reverse()) {
@@ -63,7 +63,7 @@ export class State {
     const keep = (id: string, outs: Properties) =>
       this.write({
         resources: [...this.kept.resources.filter((one) => one.name !== name), { name, id, inputs, outs }],
-        creating: this.kept.creating.filter((one) => one !== name),
+        creating: this.kept.creating.filter((pending) => pending !== name),
       });
     try {
       if (!before) {

@@ -1,4 +1,4 @@
-/** What the explorer must know about what it moves: arguments, consumers, and when they work on one side. */
+/** Describes the system that the explorer moves: its arguments, its consumers, and how to check that they work. */
 import type { Arguments } from "../lab/arguments";
 import type { End } from "../lab/connections";
 import type { Lab } from "../lab/lab";
@@ -10,7 +10,7 @@ export type Side = "source" | "target";
 export interface Subject {
   readonly lab: Lab;
   readonly args: Arguments;
-  /** Addresses of everyone who may write for the consumers. */
+  /** Addresses of all machines that may write on behalf of the consumers. */
   readonly clients: readonly string[];
   /** The files that a move edits. */
   readonly configs: readonly { readonly host: string; readonly path: string }[];
@@ -28,13 +28,12 @@ export interface Subject {
    * @throws Error if they do not work in time
    */
   untilWell(active: Side): Promise<void>;
-  /** Looks for what only the consumers can write. @throws Error with what is missing */
+  /** Verifies the data that only the consumers can write. @throws Error with what is missing */
   checkOwn?(): Promise<void>;
-  /** Called when the lab is back in its initial state. Nothing that was written before is there. */
+  /** Called after the lab is restored to its initial state, which discards all earlier writes. */
   forget?(): void;
 }
 
-/** Servers of that side. */
 export function serversOf(lab: Lab, side: Side): HostSpec[] {
   return withRole(lab.specs, side === "source" ? "old-zookeeper" : "new-zookeeper");
 }

@@ -17,10 +17,10 @@ export function tableOf(verdicts: readonly Verdict[]): string {
       const row = (then: string, kills: number, rows: readonly Found[]) => {
         if (rows.length > 0) table.push([subject, name, then, kills, ...countsOf(rows)]);
       };
-      for (const manner of MANNERS) {
-        const relayed = relays.filter((relay) => relay.direction === name && relay.manner === manner);
+      for (const mode of MANNERS) {
+        const relayed = relays.filter((relay) => relay.direction === name && relay.mode === mode);
         row(
-          manner === "to and fro" ? `to and fro (${back})` : `the same command, ${manner}`,
+          mode === "alternating" ? `alternating (${back})` : `the same command, ${mode}`,
           killsOf(relayed),
           relayed,
         );
@@ -49,7 +49,9 @@ function killsOf(relays: readonly Relay[]): number {
   return relays.reduce((sum, { kills }) => sum + kills, 0);
 }
 
-/** How many points or relays have a finding of each kind. */
+/** How many points or kill series have a finding of each kind. */
 function countsOf(all: readonly Found[]): number[] {
-  return KINDS.map((kind) => all.filter(({ findings }) => findings.some((one) => one.kind === kind)).length);
+  return KINDS.map(
+    (kind) => all.filter(({ findings }) => findings.some((finding) => finding.kind === kind)).length,
+  );
 }

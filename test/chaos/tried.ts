@@ -1,4 +1,4 @@
-/** Keeps on disk what a lane has tried of its share. A whole run takes hours, so you can stop it and go on later. */
+/** Stores a lane's progress on disk, so that a run that takes hours can be stopped and resumed. */
 import { createHash } from "node:crypto";
 import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
@@ -20,7 +20,7 @@ export class Tried {
   }
 
   /**
-   * Begins anew if the earlier run was stopped before it came to this share.
+   * Starts from scratch if the earlier run was stopped before it reached this shard.
    * @throws Error if the file is not ours, or if another version of the program was tried
    */
   static goOn(file: string, mover: string): Tried {
@@ -32,7 +32,7 @@ export class Tried {
       throw new Error(`${file}: its first line does not say what was tried. Leave out --resume.`);
     if (first.mover !== sumOf(mover))
       throw new Error(
-        `${file}: another version of what is killed was tried, SHA-256 ${first.mover}. Leave out --resume.`,
+        `${file}: the earlier run tested a different build, SHA-256 ${first.mover}. Leave out --resume.`,
       );
     for (const line of rest) {
       if ("relay" in line) tried.relays.push(line.relay);
@@ -41,8 +41,8 @@ export class Tried {
     return tried;
   }
 
-  hasRelay(direction: string, manner: Manner): boolean {
-    return this.relays.some((relay) => relay.direction === direction && relay.manner === manner);
+  hasRelay(direction: string, mode: Manner): boolean {
+    return this.relays.some((relay) => relay.direction === direction && relay.mode === mode);
   }
 
   has({ direction, at, recovery }: Point): boolean {

@@ -17,7 +17,7 @@ export class Watch {
   private readonly findings = new Map<string, Observation>();
   private readonly texts = new Map<string, Set<string>>();
   private timer: NodeJS.Timeout | undefined;
-  /** The connections at the last look, if there were some to both ensembles. */
+  /** The connections at the previous poll, if both ensembles had connections. */
   private suspects: readonly End[] = [];
   private learning = true;
 
@@ -34,14 +34,12 @@ export class Watch {
     this.timer = undefined;
   }
 
-  /**
-   * Ends the learning: runs that were not killed wrote the intended texts. From now on, any other text is a finding.
-   */
+  /** Ends the baseline, whose uninterrupted runs wrote the intended texts. From now on, any other text is a finding. */
   learned(): void {
     this.learning = false;
   }
 
-  /** Files that had more texts than intended during the learning. */
+  /** Files that had more texts than intended during the baseline. */
   unmeantTexts(): string[] {
     const { intendedTexts } = this.subject;
     return [...this.texts]
@@ -59,7 +57,7 @@ export class Watch {
     return findings;
   }
 
-  /** Looks once. After {@link start}, that happens by itself. */
+  /** Polls once. After {@link start}, a timer calls this. */
   observe(): void {
     this.lookAtConnections();
     for (const { host, path } of this.subject.configs) {
@@ -89,7 +87,7 @@ export class Watch {
     return serversOf(this.subject.lab, side).flatMap((server) => clientsOf(this.subject, server));
   }
 
-  /** The addresses of those that were suspects at the last look. */
+  /** Lists the addresses of the connections that were already suspects at the previous poll. */
   private seenBefore(ends: readonly End[]): string {
     const seen = ends.filter((end) => isAmong(this.suspects, end));
     return [...new Set(seen.map(({ address }) => address))].sort().join(", ");

@@ -40,7 +40,7 @@ async function findings(
   return problems.map(({ found }) => found);
 }
 
-test("one for the host, from the trusted authority, is accepted", async () =>
+test("accepts a certificate for the host that the trusted authority has signed", async () =>
   expect(await findings({})).toEqual([]));
 
 test.each([
@@ -49,6 +49,6 @@ test.each([
   ["and not for 192.0.2.21", {}, { address: "192.0.2.22" }],
   ["signed by nobody in the trust store", { authority: "other" }, {}],
   ["without the extended key usage clientAuth", { usage: "serverAuth" }, {}],
-])("refused: %s", async (words, how, others) => {
+])("refuses a certificate that is %s", async (words, how, others) => {
   expect(await findings(how, others)).toEqual([expect.stringContaining(words)]);
 });

@@ -12,13 +12,13 @@ const FIREWALL = `${findAssets().labPackages}/firewall/usr`;
 const LIBRARIES = `${FIREWALL}/lib/x86_64-linux-gnu`;
 const CLICKHOUSE_UID = 4711;
 const SERVERS = `
-const serve = (port) => new Promise((ready) => require("node:net").createServer((one) => one.end()).listen(port, ready));
+const serve = (port) => new Promise((ready) => require("node:net").createServer((socket) => socket.end()).listen(port, ready));
 Promise.all([2181, 2182].map(serve)).then(() => console.log("ready"));`;
 
 describe.each([
   ["nft", "nft"],
   ["iptables", "xtables-nft-multi iptables"],
-])("by %s", (tool, program) => {
+])("with %s", (tool, program) => {
   let servers: ChildProcess;
   beforeAll(async () => {
     const script = 'ip link set lo up && exec "$0" -e "$1"';
@@ -35,7 +35,7 @@ describe.each([
     return spawnSync("nsenter", [...inside, "bash", "-c", `: </dev/tcp/127.0.0.1/${port}`]).status === 0;
   }
 
-  test("only that user, only that port, and only until the rules of that side are removed", async () => {
+  test("blocks only that user and port, until the rules of that side are removed", async () => {
     const found = `LD_LIBRARY_PATH=${LIBRARIES} XTABLES_LIBDIR=${LIBRARIES}/xtables`;
     const before = [
       // Behaves as if the other tools were not installed.

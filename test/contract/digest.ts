@@ -1,4 +1,4 @@
-/** Hex SHA-256 of everything that a stream gives. */
+/** Hex SHA-256 of everything in a stream. */
 import { createHash } from "node:crypto";
 
 export async function digest(stream: AsyncIterable<unknown>): Promise<string> {

@@ -1,4 +1,6 @@
-/** A real standalone server does not start while it is kept down. The journeys test the servers of ensembles. */
+/**
+ * A real standalone server does not start while it is disabled. The end-to-end tests cover the members of an ensemble.
+ */
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { NO_LOG_DIR } from "../../core/zookeeper/protocol/files/file-name";
@@ -18,18 +20,21 @@ async function startAfter(version: Version, before: (dataDir: string) => Promise
   }
 }
 
-test.each<Version>(["3.4.14", "3.7.1"])("%s, alone: kept down, and free again", async (version) => {
-  const kept = async (dataDir: string) => {
-    mkdirSync(`${dataDir}/version-2`);
-    await disableServer(host, { dataDir, dataLogDir: dataDir, alone: true });
-  };
-  expect(await startAfter(version, kept)).toMatch(new RegExp(`did not start:.*${NO_LOG_DIR}`, "s"));
-  const freed = async (dataDir: string) => {
-    await kept(dataDir);
-    await enableServer(host, { dataDir, dataLogDir: dataDir });
-  };
-  expect(await startAfter(version, freed)).toBe("started");
-});
+test.each<Version>(["3.4.14", "3.7.1"])(
+  "a standalone %s does not start while disabled, and starts once enabled",
+  async (version) => {
+    const kept = async (dataDir: string) => {
+      mkdirSync(`${dataDir}/version-2`);
+      await disableServer(host, { dataDir, dataLogDir: dataDir, alone: true });
+    };
+    expect(await startAfter(version, kept)).toMatch(new RegExp(`did not start:.*${NO_LOG_DIR}`, "s"));
+    const freed = async (dataDir: string) => {
+      await kept(dataDir);
+      await enableServer(host, { dataDir, dataLogDir: dataDir });
+    };
+    expect(await startAfter(version, freed)).toBe("started");
+  },
+);
 
 test.each<Version>(["3.4.14", "3.7.1"])(
   "%s stays down after a job has deleted all old logs and snapshots",

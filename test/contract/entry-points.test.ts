@@ -1,6 +1,7 @@
 /**
  * The two ways to use our resources behave the same: the dynamic provider of a TypeScript program, and the plugin for
- * all other languages. The tests start each one as Pulumi does, and send it the requests that Pulumi's engine sends.
+ * all other languages. The tests start each entry point as Pulumi does, and send it the requests that Pulumi's engine
+ * sends.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -19,7 +20,7 @@ import { ensembleInput } from "../unit/zookeeper/samples";
 
 type Properties = Readonly<Record<string, unknown>>;
 
-/** Port 1 of this machine, where nobody listens. */
+/** Port 1 of this machine, which refuses connections. */
 const connection = { host: "127.0.0.1", port: 1, dialErrorLimit: 1, insecureIgnoreHostKey: true };
 const URN = "urn:pulumi:stack::project::zookeeper:index:ZooKeeperEnsemble::zk";
 
@@ -103,26 +104,26 @@ describe.each(Object.entries(doors))("%s", (_, { program, secret }) => {
     return answer.getChanges() === messages.DiffResponse.DiffChanges.DIFF_SOME;
   }
 
-  test("a value that is not known yet: the plan says so, and a secret comes back as it came", async () => {
+  test("reports an unknown input in the plan, and returns a secret unchanged", async () => {
     const { inputs, failures } = await check({}, { ...written, version: runtime.unknownValue });
     expect(failures).toEqual([]);
     expect(inputs["plan"]).toMatch(/^not known yet/);
     expect(inputs["hosts"]).toEqual(hosts);
   });
 
-  test("what cannot change on an installed ensemble is refused, not replaced", async () => {
+  test("refuses to change an immutable setting instead of replacing the ensemble", async () => {
     const { failures } = await check(written, { ...written, dataDir: "/elsewhere" });
     expect(failures).toEqual([
       expect.stringMatching(/^dataDir: found \/elsewhere; expected .*, as installed/),
     ]);
   });
 
-  test("drift is a change, and nothing else is", async () => {
+  test("reports a change only if there is drift", async () => {
     expect(await diff({ ...written, drift: [] }, written)).toBe(false);
     expect(await diff({ ...written, drift: ["zk1: another zoo.cfg"] }, written)).toBe(true);
   });
 
-  test("a creation that fails halfway is kept, with its secrets, and continued", async () => {
+  test("keeps the state and secrets of a failed creation, so that it can be resumed", async () => {
     const request = new messages.CreateRequest();
     request.setUrn(URN);
     request.setProperties(asked(written));

@@ -17,12 +17,12 @@ const options: ts.CompilerOptions = {
 const whole = join(checkout(), "examples/typescript/index.ts");
 const program = ts.createProgram([whole], options);
 
-test("examples/typescript", () => {
+test("examples/typescript compiles", () => {
   expect(errorsIn(program, whole)).toEqual([]);
 });
 
-test("the examples of the resources, as one program", () => {
-  // An example may use the constants of those before it.
+test("the resources' examples compile as one program", () => {
+  // An example may use the constants of the examples before it.
   const resources = [
     "ZooKeeperMigration",
     "ZooKeeperEnsemble",

@@ -1,4 +1,4 @@
-/** Sends four-letter words to real servers of both versions, and tells apart the reasons why there is no answer. */
+/** Sends four-letter words to real servers of both versions, and distinguishes the reasons for a missing response. */
 import { createServer, type AddressInfo, type Socket } from "node:net";
 import { once } from "node:events";
 import { HostUnreachable } from "../../core/engine/errors";
@@ -36,7 +36,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     });
   });
 
-  test("says what it is", async () => {
+  test("reports its version, mode, configuration and connections", async () => {
     const srvr = parseSrvr(await answer(server, "srvr"));
     expect(srvr).toMatchObject({ version, mode: "standalone", zxid: 0n, outstanding: 0 });
     const mntr = parseMntr(await answer(server, "mntr"));
@@ -45,7 +45,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     expect(parseCons(await answer(server, "cons"))).toMatchObject([{ address: "127.0.0.1" }]);
   });
 
-  test("the same through a real SSH connection", async () => {
+  test("answers through a real SSH connection", async () => {
     const sshd = await startSshd();
     const zk1 = await openHost("zk1", { connection: sshd.connection });
     const given = await ask({ host: zk1, port: server.port }, "srvr");
@@ -55,7 +55,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     await sshd.stop();
   });
 
-  test("hangs: found within the time, with host and word", async () => {
+  test("a hanging server times out with an error that names the host and the word", async () => {
     const began = performance.now();
     const error = await server.whileItHangs(() =>
       rejection(ask({ host: here, port: server.port }, "srvr", { timeoutMs: 200 })),
@@ -77,14 +77,17 @@ test.each(["3.4.14", "3.7.1"] as const)("%s without a quorum runs but does not s
   await expect(ask({ host: here, port: server.port }, "srvr")).resolves.toEqual({ kind: "notServing" });
 });
 
-test("nobody listens", async () => {
+test("a closed port is reported as refused", async () => {
   await expect(ask({ host: here, port: await freePort() }, "srvr")).resolves.toEqual({ kind: "refused" });
 });
 
 test.each<[string, (socket: Socket) => void]>([
-  ["hangs up without a word", (socket) => socket.end()],
-  ["ends when it hears the word", (socket) => socket.once("data", () => socket.resetAndDestroy())],
-])("something that %s", async (_, hangUp) => {
+  ["closes the connection without a response", (socket) => socket.end()],
+  [
+    "resets the connection when it receives the word",
+    (socket) => socket.once("data", () => socket.resetAndDestroy()),
+  ],
+])("a peer that %s is reported as silent", async (_, hangUp) => {
   const mute = createServer(hangUp).listen(0, "127.0.0.1");
   await once(mute, "listening");
   try {

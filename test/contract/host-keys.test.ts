@@ -6,7 +6,7 @@ import { sshScene } from "./ssh-scene";
 
 const scene = sshScene();
 
-/** What is printed for one host, without the lines that say what to do. */
+/** Runs the command for one host, and returns its output without the leading instructions. */
 async function printed(connection: object, known = ""): Promise<{ lines: string[]; isWell: boolean }> {
   const { directory } = scene.sshd;
   writeFileSync(`${directory}/known_hosts`, known);
@@ -19,7 +19,7 @@ async function printed(connection: object, known = ""): Promise<{ lines: string[
   return { isWell, lines: lines.slice(1) };
 }
 
-test("keys come as lines for known_hosts, through a jump host once that one is known", async () => {
+test("prints known_hosts lines, also through a jump host once its key is known", async () => {
   const { port, connection } = scene.sshd;
   const key = connection.hostKey ?? "";
   const print = fingerprint(parseHostKey(key)!.blob);
@@ -46,7 +46,7 @@ test("keys come as lines for known_hosts, through a jump host once that one is k
   });
 });
 
-test("a host that shows another key than the known one gets no line", async () => {
+test("prints no line for a host whose key differs from the known key", async () => {
   const other = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIxk3uZ3H3J0eYk5oIhsfq0V2m7q5nE7Y1m4CFCvXcYa";
   const { lines, isWell } = await printed({ host: "127.0.0.1", port: scene.sshd.port, hostKey: other });
   expect(isWell).toBe(false);

@@ -1,4 +1,7 @@
-/** An editor shows the text of every argument, at every depth. The types that wrap the arguments keep all of it. */
+/**
+ * An editor shows the documentation of every argument at every depth, because the types that wrap the arguments
+ * preserve it.
+ */
 import { join } from "node:path";
 import ts from "typescript";
 import type { Field, Shape } from "../../scripts/reference/model";
@@ -19,11 +22,11 @@ const checker = program.getTypeChecker();
 
 function argumentsOf(name: string): ts.Type {
   const module = checker.getSymbolAtLocation(program.getSourceFile(entry)!)!;
-  const found = checker.getExportsOfModule(module).find((one) => one.name === name)!;
+  const found = checker.getExportsOfModule(module).find((symbol) => symbol.name === name)!;
   return checker.getDeclaredTypeOfSymbol(checker.getAliasedSymbol(found));
 }
 
-/** Paths of the fields below a type for which an editor shows no text, or another one. */
+/** Paths of the fields below a type for which an editor shows no documentation, or the wrong text. */
 function silent(types: readonly ts.Type[], fields: readonly Field[], path: string): string[] {
   return fields.flatMap((field) => {
     const place = `${path}.${field.key}`;
@@ -40,7 +43,7 @@ function silentIn(types: readonly ts.Type[], shape: Shape, path: string): string
   const all = types.flatMap((type) => (type.isUnion() ? type.types : [type]));
   if (all.length === 0) return [];
   if (shape.kind === "object") return silent(all, model.type(shape.name).fields, path);
-  if (shape.kind === "choice") return shape.of.flatMap((one) => silentIn(all, one, path));
+  if (shape.kind === "choice") return shape.of.flatMap((option) => silentIn(all, option, path));
   if (shape.kind !== "map" && shape.kind !== "named" && shape.kind !== "list") return [];
   const kind = shape.kind === "list" ? ts.IndexKind.Number : ts.IndexKind.String;
   const inner = all.flatMap((type) => checker.getIndexTypeOfType(type, kind) ?? []);
@@ -50,9 +53,9 @@ function silentIn(types: readonly ts.Type[], shape: Shape, path: string): string
 test.each([
   ["ZooKeeperEnsembleArgs", "Ensemble"],
   ["ZooKeeperMigrationArgs", "ZooKeeperMigration"],
-])("%s", (name, type) => {
+])("%s shows the documentation of every field", (name, type) => {
   const { fields } = model.type(type);
-  // These have their own text, because a TypeScript program passes resources there.
+  // These fields have their own documentation, because a TypeScript program passes resources there.
   const own = ["source", "target", "consumers", "verify", "monitoring"];
   const plain = name === "ZooKeeperMigrationArgs" ? fields.filter(({ key }) => !own.includes(key)) : fields;
   expect(silent([argumentsOf(name)], plain, name)).toEqual([]);

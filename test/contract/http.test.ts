@@ -47,7 +47,7 @@ async function answer(incoming: IncomingMessage, outgoing: ServerResponse): Prom
     );
 }
 
-test("the dialler's connection alone is used: the host's name means nothing on this machine", async () => {
+test("uses only the dialler's connection, and never resolves the host's name locally", async () => {
   const elsewhere: Dialler = { name: "meta1", address: "meta1.invalid", dial: () => loopback().dial(port) };
   expect(await getText({ host: elsewhere, port }, "/text")).toMatchObject({ status: 200, body: "not json" });
 });
@@ -56,7 +56,7 @@ describe.each(["tcp", "ssh"])("over %s", (way) => {
   const access = (): Dialler => (way === "ssh" ? remote : loopback());
   const service = (): Endpoint => ({ host: access(), port });
 
-  test("asks", async () => {
+  test("sends a GET request with its query and headers", async () => {
     const given = await getText(service(), "/meta/apps?detail", { headers: { "x-token": "t" } });
     expect(given.status).toBe(200);
     expect(JSON.parse(given.body)).toMatchObject({
@@ -73,7 +73,7 @@ describe.each(["tcp", "ssh"])("over %s", (way) => {
     expect(await sent({ body: "{}", method: "PUT" })).toMatchObject({ method: "PUT" });
   });
 
-  test("shows a redirect instead of following it", async () => {
+  test("returns a redirect instead of following it", async () => {
     const given = await getText(service(), "/moved");
     expect(given).toMatchObject({
       status: 307,
@@ -82,17 +82,17 @@ describe.each(["tcp", "ssh"])("over %s", (way) => {
     });
   });
 
-  test("an error page is an answer", async () => {
+  test("returns an error status as a response", async () => {
     expect(await getText(service(), "/broken")).toMatchObject({ status: 500, body: "oops" });
   });
 
-  test("large answers arrive whole, up to the limit", async () => {
+  test("receives a large response completely, up to the limit", async () => {
     expect((await getText(service(), "/large")).body).toHaveLength(3_000_000);
     const error = await rejection(getText(service(), "/large", { maxBytes: 1000 }));
     expect(error.message).toContain("more than 1000 bytes");
   });
 
-  test("an answer that never ends or is cut names host and address, without the query", async () => {
+  test("a stalled or truncated response fails with the URL, and without credentials", async () => {
     const late = await rejection(getText(service(), "/never", { timeoutMs: 100 }));
     expect(late).toBeInstanceOf(HostUnreachable);
     expect(late.message).toContain(`http://127.0.0.1:${port}/never: no complete answer within 100 ms`);
@@ -101,7 +101,7 @@ describe.each(["tcp", "ssh"])("over %s", (way) => {
     expect(cut.message).not.toContain("hunter2");
   });
 
-  test("nobody there, or nobody who speaks HTTP", async () => {
+  test("fails if the port is closed or the peer does not speak HTTP", async () => {
     await expect(rejection(getText({ host: access(), port: await freePort() }, "/"))).resolves.toMatchObject({
       kind: "refused",
     });

@@ -1,7 +1,7 @@
 /** Scripts whose text is written in a test, for tests of the transport itself. */
 import type { Host, RunOptions, RunResult, Script } from "../../core/host/contract";
 
-/** Its parameters are "$1", "$2", …, and its result is the raw output. */
+/** The script's parameters are "$1", "$2", …, and its result is the raw output. */
 export function inlineScript(
   text: string,
   { runsUserCommand = false } = {},

@@ -1,6 +1,7 @@
 /**
- * What a lab leaves in its state folder, and how the next one starts. The folder is real and temporary. The network, the
- * cgroups and the files in the checkout are fakes that do nothing, so that a lab that runs on this machine is not touched.
+ * What a lab leaves in its state directory, and how the next lab starts. The directory is real and temporary. The
+ * network, the cgroups and the files in the checkout are fakes that do nothing, so that a lab that runs on this machine
+ * is not touched.
  */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -31,7 +32,7 @@ async function prepareSecuredLab(): Promise<void> {
   await makeSecurity("digest", hostsOf(RECORD.scenario));
 }
 
-test("taking a secured lab down leaves no key and no folder", async () => {
+test("taking a secured lab down leaves no key and no directory", async () => {
   await prepareSecuredLab();
   await clearGround();
   expect(readdirSync(parent)).toEqual([]);
@@ -39,8 +40,8 @@ test("taking a secured lab down leaves no key and no folder", async () => {
 
 test.each([
   ["is gone", (file: string) => rmSync(file)],
-  ["was cut off", (file: string) => writeFileSync(file, '{"scenario":')],
-])("a new lab starts from an empty folder if the record of the last one %s", async (_, damage) => {
+  ["is truncated", (file: string) => writeFileSync(file, '{"scenario":')],
+])("a new lab starts from an empty directory if the previous lab's record %s", async (_, damage) => {
   await prepareSecuredLab();
   damage(join(stateDir(), "lab.json"));
 

@@ -11,7 +11,7 @@ export interface RelayInput {
   readonly connection: Connection;
   readonly from: Servers;
   readonly to: Servers;
-  /** Decimal. */
+  /** The zxid of the seed snapshot, in decimal. */
   readonly seed: string;
   readonly knowsContainers: boolean;
 }

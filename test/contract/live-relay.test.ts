@@ -1,4 +1,4 @@
-/** A new ensemble that follows an old one live, with real servers and clients that never stop writing. */
+/** A new ensemble that replicates an old ensemble, with real servers and clients that never stop writing. */
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, rmSync } from "node:fs";
@@ -95,7 +95,7 @@ async function caughtUp(relay: Relay, from: Ensemble): Promise<void> {
   });
 }
 
-test("whatever dies while it follows, the trees are equal", async () => {
+test("the trees are equal after the relay and both leaders are killed during replication", async () => {
   const old = await (await lay("3.4.14")).start();
   const load = await writeOn(old);
   const next = await lay("3.7.1");
@@ -119,7 +119,7 @@ test("whatever dies while it follows, the trees are equal", async () => {
   expect(differences(await treeOf(old), await treeOf(next))).toEqual([]);
 });
 
-test("clients go over in their own sessions, there and back", async () => {
+test("clients keep their sessions through a migration and a rollback", async () => {
   const old = await (await lay("3.4.14")).start();
   const load = await writeOn(old);
   const sessions = load.sessions;
@@ -133,7 +133,7 @@ test("clients go over in their own sessions, there and back", async () => {
   await load.moveTo(portsOf(next));
   expect(load.sessions).toEqual(sessions);
 
-  // The rollback works the same.
+  // A rollback uses the same procedure.
   const back = await lay("3.4.14");
   const relayBack = await startRelay(await begin(next, back));
   await pause(1_000);
@@ -149,7 +149,7 @@ test("clients go over in their own sessions, there and back", async () => {
   expect(load.acknowledged).toBeGreaterThan(1_000);
 });
 
-test("the relay begins far behind; trees that differ are equal again after a new snapshot", async () => {
+test("the relay catches up from far behind, detects a foreign write, and the trees are equal again after a new seed", async () => {
   const old = await (await lay("3.4.14")).start();
   const load = await writeOn(old);
   const next = await lay("3.7.1");
@@ -172,7 +172,7 @@ test("the relay begins far behind; trees that differ are equal again after a new
   await relay.stop();
   await expect(Relay.start(options)).rejects.toThrow(found);
 
-  // What the same command does then. The old ensemble has gone on meanwhile.
+  // Seed again, as a repeated command would. The old ensemble has accepted more writes in the meantime.
   const client = await connectZooKeeper({ host: scene.zk1, port: old.servers[0]?.clientPort ?? 0 });
   await client.create("/meanwhile", null);
   for (const server of next.servers) {
@@ -187,7 +187,7 @@ test("the relay begins far behind; trees that differ are equal again after a new
   expect(differences(await treeOf(old), await treeOf(next))).toEqual([]);
 });
 
-test("the old leader deletes a container; a broker that registers meanwhile loses its session, also under the next relay", async () => {
+test("replicates a container's deletion, and a restarted relay ends the session of a broker that registered meanwhile", async () => {
   const old = await (await lay("3.7.1", ["-Dznode.container.checkIntervalMs=200"])).start();
   const connect = () =>
     connectZooKeeper({ host: scene.zk1, port: portsOf(old)[0] ?? 0 }, { sessionTimeoutMs: 20_000 });

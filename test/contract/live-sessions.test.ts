@@ -1,4 +1,7 @@
-/** What becomes of sessions after a cutover, on real servers: their timeouts, and closing those that 3.4 keeps. */
+/**
+ * What becomes of sessions after a cutover, on real servers: their timeouts, and closing the sessions that 3.4 never
+ * expires.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { setTimeout as pause } from "node:timers/promises";
@@ -66,7 +69,10 @@ async function startRelay(options: RelayOptions): Promise<Relay> {
   return relay;
 }
 
-/** Lets a new ensemble follow. `seeded` holds its lock in the snapshot, and `relayed` opens its session afterwards. */
+/**
+ * Starts replicating to a new ensemble. `seeded` holds its lock in the snapshot, and `relayed` opens its session
+ * afterwards.
+ */
 async function follow(fromVersion: string, toVersion: string) {
   const from = await Ensemble.lay({ version: fromVersion, host: scene.zk1 });
   const to = await Ensemble.lay({ version: toVersion, host: scene.zk1 });
@@ -98,7 +104,7 @@ async function killLeader(ensemble: Ensemble): Promise<void> {
   await ensemble.start(ensemble.servers.filter((server) => server !== leader));
 }
 
-test("on 3.7, sessions wait for their clients until they are handed over, and then have their own timeouts", async () => {
+test("on 3.7, sessions stay open until the relay releases them, and then have their own timeouts", async () => {
   const { from, to, relay, seeded, relayed } = await follow("3.4.14", "3.7.1");
   await holdLock(from, "/never-reconnects");
   await cutOver(relay, await from.stopInOrder());
@@ -122,7 +128,7 @@ test("a cutover that is killed keeps the sessions whose timeouts were restored b
   await relay.stop();
   await pause(PAST_TIMEOUT_MS);
 
-  // The other session may have expired by now. That must not count as a write of somebody else.
+  // The other session may have expired by now. That must not count as a foreign write.
   const next = await startRelay(options);
   await cutOver(next, stoppedLeader);
   expect(next.openSessions).toContain(seeded.session.sessionId);

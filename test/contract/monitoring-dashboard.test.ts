@@ -1,8 +1,9 @@
 /**
- * Runs the queries of every chart on a real Prometheus with our files. Each one returns data and no error.
+ * Runs the queries of every chart on a real Prometheus with our files. Each query must return data and no error.
  *
  * Prometheus scrapes a stand-in: a web server that repeats the recorded answers of real servers and a real node
- * exporter (test/unit/monitoring/recorded). So all rates are zero. The tests only show that they exist.
+ * exporter (test/unit/monitoring/recorded). All rates are therefore zero, and the tests only show that the series
+ * exist.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
@@ -46,7 +47,7 @@ beforeAll(async () => {
     ],
     { stdio: "ignore" },
   );
-  // Rates need two scrapes of every target. The recording rules need an evaluation after those.
+  // Rates need two scrapes of every target. The recording rules need an evaluation after these scrapes.
   await until(
     async () =>
       (await query("count_over_time(up[1m]) >= 2")) === 8 &&
@@ -74,7 +75,7 @@ test.each(RECORDINGS.map(({ record }) => record))("%s is recorded", async (recor
   expect(await query(record)).toBeGreaterThan(0);
 });
 
-test("a metric that nobody has gives no data, so that data means something", async () => {
+test("an unknown metric returns no data, which shows that the other checks can fail", async () => {
   expect(await query("zk_no_such_metric")).toBe(0);
 });
 
@@ -106,7 +107,7 @@ async function side(
   };
 }
 
-/** Repeats a recording; resolves to the port. */
+/** Serves a recorded metrics page, and returns the port. */
 async function answer(address: string, recording: string, port = 0): Promise<number> {
   const text = readFileSync(join(__dirname, "../unit/monitoring/recorded", recording));
   const server = createServer((_request, response) =>
@@ -118,7 +119,9 @@ async function answer(address: string, recording: string, port = 0): Promise<num
   return (server.address() as AddressInfo).port;
 }
 
-/** Repeats the check until it holds, because Prometheus needs time to start. Only the test's own time limit ends it. */
+/**
+ * Repeats the check until it holds, because Prometheus needs time to start. Only the test's own timeout ends the wait.
+ */
 async function until(holds: () => Promise<boolean>): Promise<void> {
   while (!(await holds().catch(() => false))) {
     if (prometheus.exitCode !== null) throw new Error(`prometheus ended with code ${prometheus.exitCode}`);

@@ -67,7 +67,7 @@ test("the fragment of scrape jobs is a valid configuration by itself", async () 
   expect(await promtool("check", "config", join(folder, "scrape/zookeeper.yml"))).toMatchObject({ code: 0 });
 });
 
-test("promtool finds a fault that is put in, so that its silence means something", async () => {
+test("promtool rejects a broken rule, which shows that the other checks can fail", async () => {
   const broken = join(folder, "broken.yml");
   writeFileSync(broken, "groups: [{ name: a, rules: [{ alert: A, expr: 'up ==' }] }]\n");
   expect(await promtool("check", "rules", broken)).toMatchObject({ code: 1 });
@@ -92,7 +92,7 @@ describe.each(Object.entries(PARTS))(
   },
 );
 
-test("no alert fires in a healthy switchover of a stopped 3.4 to a 3.7.1", async () => {
+test("no alert fires in a healthy migration of a stopped 3.4 to a 3.7.1", async () => {
   const moments = ANY_ALERT_FREE_MOMENTS.flatMap((eval_time) =>
     alerts.map(({ name }) => ({ eval_time, alertname: name, exp_alerts: [] })),
   );

@@ -20,7 +20,7 @@ const recorded = readFileSync(join(__dirname, "../unit/monitoring/recorded/srvr-
 beforeAll(() => writeFileSync(script, textfileScript()));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-test("a server that serves: its clients without the one that asks, and both halves of the zxid", async () => {
+test("reports a serving server's clients, excluding the query itself, and both halves of the zxid", async () => {
   expect(await numbersFor(recorded)).toEqual({
     zookeeper_srvr_up: 1,
     zookeeper_srvr_clients: 8,
@@ -37,14 +37,14 @@ test("a zxid of a later epoch keeps every bit", async () => {
   });
 });
 
-test("a server without quorum leaves no numbers from before", async () => {
+test("drops the earlier metrics when the server loses its quorum", async () => {
   expect(await numbersFor(recorded)).toHaveProperty("zookeeper_srvr_clients");
   expect(await numbersFor("This ZooKeeper instance is not currently serving requests\n")).toEqual({
     zookeeper_srvr_up: 0,
   });
 });
 
-test("nobody listens", async () => {
+test("reports the server as down if its port is closed", async () => {
   const server = createServer().listen(0, "127.0.0.1");
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
@@ -53,7 +53,7 @@ test("nobody listens", async () => {
   expect(await numbersAt(port)).toEqual({ zookeeper_srvr_up: 0 });
 });
 
-test("nothing half-written stays in the folder", () => {
+test("leaves no partial file in the directory", () => {
   expect(readdirSync(folder).sort()).toEqual([TEXTFILE, "zookeeper-srvr.sh"]);
 });
 

@@ -1,4 +1,4 @@
-/** A real server folds a staged set into one snapshot. */
+/** A real server compacts a staged set of files into one snapshot. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createReadStream, mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -33,10 +33,10 @@ print("held", flush=True)
 sys.stdin.read()`;
 import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/config/setting-values";
 
-test("a connection of somebody else has the port that the server would take", async () => {
+test("compaction succeeds although another connection holds the port that the server would use", async () => {
   const folder = scene.path("staging");
   mkdirSync(folder);
-  // compactOffline starts at this port to look for one on which nobody listens.
+  // compactOffline starts at this port when it searches for a port without a listener.
   const port = 20_000 + (process.pid % 20_000);
   const holder = spawn("python3", ["-c", HOLD_PORT, String(port)], { stdio: ["pipe", "pipe", "inherit"] });
   await once(holder.stdout, "data");

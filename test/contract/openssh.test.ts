@@ -1,4 +1,4 @@
-/** What the real `ssh` and `ssh-keygen` say about a configuration and known_hosts. The tests connect to no host. */
+/** How the real `ssh` and `ssh-keygen` resolve a configuration and known_hosts. The tests connect to no host. */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -15,7 +15,7 @@ const keyOf = (name: string) => {
   return publicKey(join(folder, `${name}.pub`));
 };
 
-test("an entry with its jump hosts, keys and agent", () => {
+test("resolves an entry's jump hosts, keys and agent", () => {
   writeFileSync(
     config,
     `Host zk*
@@ -49,7 +49,7 @@ Host *
   expect(openSsh("none")({ host: "zk1" })).toMatchObject({ host: "zk1", port: 22, jumps: [] });
 });
 
-test("the key of a host: hashed or plain, by its port or without, never a revoked one", () => {
+test("finds a host's key, hashed or plain and with or without a port, but never a revoked key", () => {
   const [right, other, revoked, authority] = ["right", "other", "revoked", "authority"].map(keyOf);
   writeFileSync(
     known,
@@ -71,7 +71,7 @@ test("the key of a host: hashed or plain, by its port or without, never a revoke
   expect(ask({ host: "10.0.0.3" })?.hostKey).toBeUndefined();
 });
 
-test("a configuration that ssh cannot read, or that is not there, is told", () => {
+test("reports an invalid or missing configuration", () => {
   writeFileSync(config, "Hots zk1\n");
   expect(() => openSsh(config)({ host: "zk1" })).toThrow(/cannot read its own configuration: .*hots/is);
   expect(() => openSsh(join(folder, "none-such"))).toThrow(/ssh.configFile: found no file .*none-such/);

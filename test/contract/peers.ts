@@ -1,4 +1,7 @@
-/** Servers that share one host. Each has its own ports and folder, so for the product each is an ensemble of its own. */
+/**
+ * Servers that share one host. Each has its own ports and directory, so the product sees each as an ensemble of its
+ * own.
+ */
 import type { Host } from "../../core/host/contract";
 import type { QuorumAddress } from "../../core/zookeeper/server/ensemble";
 import type { Peer } from "../../core/zookeeper/relay/peers";

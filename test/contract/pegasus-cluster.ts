@@ -20,7 +20,7 @@ export interface StandIn {
   readonly folder: string;
   /** Log files of earlier starts. */
   readonly older: readonly string[];
-  /** The exit code, once it has ended. */
+  /** The exit code, once the process has ended. */
   readonly ended: Promise<number | null>;
   readonly child: ChildProcess;
 }
@@ -82,7 +82,7 @@ export class PegasusCluster {
     ]);
   }
 
-  /** @param leaseSeconds how long it serves without an acknowledged beacon */
+  /** @param leaseSeconds how long the server serves without an acknowledged beacon */
   replica(index: number, leaseSeconds = 1): StandIn {
     return this.start("replica", this.replicas[index] ?? "", `replica${index}`, [
       "[meta_server]",
@@ -97,7 +97,7 @@ export class PegasusCluster {
     ]);
   }
 
-  /** A replica server with the shipped times, each multiplied by `scale`. */
+  /** A replica server with Pegasus's default timings, each multiplied by `scale`. */
   shippedReplica(scale: number): StandIn {
     return this.start("replica", this.replicas[0] ?? "", "replica0", [
       "[meta_server]",
@@ -111,7 +111,7 @@ export class PegasusCluster {
     ]);
   }
 
-  /** Runs one shell command in the cluster's folder. */
+  /** Runs one shell command in the cluster's directory. */
   shell(command: string, release: "HEAD" | "2.5" = "HEAD"): Promise<ShellRun> {
     return this.run(command, this.shellArgs(release));
   }
@@ -137,8 +137,8 @@ export class PegasusCluster {
 
   /** What a process has logged since this start. Empty until it has opened its log. */
   logOf(standIn: StandIn): string {
-    const ofThisStart = logsIn(standIn.folder).filter((file) => !standIn.older.includes(file));
-    return ofThisStart.map((file) => readFileSync(file, "utf8")).join("");
+    const ofThisStart = logsIn(standIn.folder).filter((path) => !standIn.older.includes(path));
+    return ofThisStart.map((path) => readFileSync(path, "utf8")).join("");
   }
 
   async stop(standIn: StandIn, signal: NodeJS.Signals = "SIGTERM"): Promise<number | null> {
@@ -153,10 +153,10 @@ export class PegasusCluster {
     rmSync(this.folder, { recursive: true, force: true });
   }
 
-  /** The shell gets only the meta servers that run, because it may hang when it picks a stopped one. */
+  /** The shell gets only the meta servers that run, because it may hang when it picks a stopped server. */
   private shellArgs(release: "HEAD" | "2.5"): string[] {
     const running = [...this.running].map(({ address }) => address);
-    const metas = this.metas.filter((meta) => running.includes(meta));
+    const metas = this.metas.filter((address) => running.includes(address));
     return [join(BUNDLE, "shell.cjs"), "--cluster", metas.join(","), "--release", release];
   }
 
@@ -182,7 +182,7 @@ export class PegasusCluster {
   }
 }
 
-/** Sends a GET request and follows no redirect. Returns undefined if nobody answers. */
+/** Sends a GET request and follows no redirect. Returns undefined if the request fails. */
 export function get(address: string, path: string): Promise<HttpReply | undefined> {
   return new Promise((resolve) => {
     const outgoing = request(`http://${address}${path}`, { agent: false }, (reply) => {
@@ -197,7 +197,7 @@ export function get(address: string, path: string): Promise<HttpReply | undefine
   });
 }
 
-/** Waits until the condition gives a value; fails with `what` after 20 s. */
+/** Waits until the condition returns a value; fails with `what` after 20 s. */
 export async function until<T>(
   what: string,
   condition: () => Promise<T | undefined | false> | T | undefined | false,

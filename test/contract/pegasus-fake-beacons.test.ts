@@ -16,14 +16,16 @@ afterEach(async () => {
   await cluster.remove();
 });
 
-/** Each failed beacon as `first ERR_TIMEOUT`, and the end of the lease. @param first the meta that led */
+/**
+ * Lists each failed beacon, as in `first ERR_TIMEOUT`, and the end of the lease. @param first the meta that was leading
+ */
 function eventsIn(log: string, first: string): string[] {
   return [...log.matchAll(/ping master\((\S+)\) failed.* err = (\w+)|master \S+ (disconnected)/g)].map(
     ([, meta, err, lost]) => lost ?? `${meta === first ? "first" : "second"} ${err}`,
   );
 }
 
-test("a meta is back after 14.1 s, which the lease alone would allow: as recorded, the replica server finds it too late", async () => {
+test("as recorded, a replica server loses its lease although the meta returns within it, after 14.1 s", async () => {
   const recorded = eventsIn(recordedText("replica_beacons_meta_back_after_14s.txt"), "pg-meta2:34601");
   const [first = ""] = cluster.metas;
   // A fake of the first meta. It leads, is stopped for two of its beacons, starts during the third, and leads again.

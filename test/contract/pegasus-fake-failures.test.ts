@@ -1,7 +1,7 @@
 /**
  * Failures of real Pegasus servers, repeated with the lab's stand-in. The tests share one cluster and run in this
- * order, because each starts from the state that the previous one left. The recordings `exp_*` and `method_A*` show the
- * real failures.
+ * order, because each starts from the state that the previous test left. The recordings `exp_*` and `method_A*` show
+ * the real failures.
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -32,7 +32,7 @@ beforeAll(async () => {
 afterAll(() => scene?.close());
 
 describe("how the real servers failed", () => {
-  test("blind refuses create, lets drop through, and is gone after a restart", async () => {
+  test("the level blind refuses create, allows rename, and is reset by a restart", async () => {
     expect(await answerOf(cluster, "set_meta_level blind", readSetMetaLevel)).toBe("steady");
     const create = readShell(await cluster.shell("create t2 -p 1"), (body) => body);
     expect(create).toMatchObject({ ok: false, failure: { kind: "server-error", code: "ERR_STATE_FREEZED" } });
@@ -48,7 +48,7 @@ describe("how the real servers failed", () => {
     await until("a follower", () => /my_sequence_id/.test(cluster.logOf(backup)));
   });
 
-  test("one of two metas stopped: the shell picks it too, refused at once or after a while, and some commands are not heard", async () => {
+  test("with one of two metas stopped, some shell commands pick that meta and fail", async () => {
     await cluster.stop(backup);
     cluster.file("config.ini", "[stand_in]\nseed = 1\ntime_scale = 0.01\n");
     const answers = [];
@@ -65,7 +65,7 @@ describe("how the real servers failed", () => {
     await until("a follower", () => /my_sequence_id/.test(cluster.logOf(backup)));
   });
 
-  test("SIGTERM of the primary: exit code 0 at once, its lock node lives on, the backup leads after the time-out", async () => {
+  test("after SIGTERM, the primary exits with 0, its lock node remains, and the backup leads after the timeout", async () => {
     const ballots = (await answerOf(cluster, "app t1 -d", readApp)).replicas?.map(({ ballot }) => ballot);
     expect(await cluster.stop(primary)).toBe(0);
     const lock = "/pegasus/onebox/lock/dsn.meta.server.leader";
@@ -79,7 +79,7 @@ describe("how the real servers failed", () => {
     );
   });
 
-  test("ZooKeeper unreachable: /version and /config answer, then FATAL with 134; /meta/cluster ends it with 139", async () => {
+  test("without ZooKeeper, a meta answers /config and then aborts with 134, and /meta/cluster crashes it with 139", async () => {
     const [aborted, crashed] = await Promise.all([PegasusCluster.create(), PegasusCluster.create()]);
     try {
       const unreachable = { hosts: "127.0.0.1:1", sessionMs: 1000 };
@@ -98,7 +98,7 @@ describe("how the real servers failed", () => {
     }
   });
 
-  test("recover = true on a root that holds tables: FATAL", async () => {
+  test("a meta aborts with recover = true on a root that holds tables", async () => {
     await cluster.stop(primary);
     const meta = cluster.meta(0, { hosts, recover: true });
     expect(await meta.ended).toBe(134);
@@ -107,7 +107,7 @@ describe("how the real servers failed", () => {
     );
   });
 
-  test("recovery after the leases: waits, takes a dead port for an error, comes back complete", async () => {
+  test("a recovery after the leases have expired waits, reports a dead port, and then restores everything", async () => {
     await until("INACTIVE replicas", () => replicas.every((server) => inactive(server)));
     primary = cluster.meta(0, { hosts, root: "/pegasus/recovered", recover: true });
     await until("waiting for recovery", () => /administrator should recover/.test(cluster.logOf(primary)));
@@ -145,7 +145,7 @@ describe("how the real servers failed", () => {
     expect(await session.children("/pegasus/recovered/apps/1")).toHaveLength(4);
   });
 
-  test("a lost replica and a lost partition: hints, -l", async () => {
+  test("a recovery reports a lost replica and a lost partition, and completes with -l", async () => {
     await cluster.stop(primary);
     await until("INACTIVE replicas", () => replicas.every((server) => inactive(server)));
     for (const server of replicas) await cluster.stop(server);
@@ -170,14 +170,14 @@ describe("how the real servers failed", () => {
     await healthy(primary);
   });
 
-  test("recover = false on an empty root with replica servers up: leads with no tables of theirs, then FATAL", async () => {
+  test("a meta with recover = false aborts on an empty root once replica servers report their tables", async () => {
     await cluster.stop(primary);
     primary = cluster.meta(0, { hosts, root: "/pegasus/empty" });
     expect(await primary.ended).toBe(134);
     expect(cluster.logOf(primary)).toMatch(/gpid\(3\.\d\) on node\(\S+\) is not exist on meta server/);
   });
 
-  test("recovery before the leases have run out: a replica server dies, proposals are ignored", async () => {
+  test("a recovery before the leases have expired kills a replica server, and proposals are ignored", async () => {
     for (const server of replicas) await cluster.stop(server);
     replicas = [0, 1, 2].map((index) => cluster.replica(index, 10));
     primary = cluster.meta(0, { hosts, root: "/pegasus/lossy" });
@@ -200,7 +200,7 @@ describe("how the real servers failed", () => {
   });
 });
 
-/** Whether every replica of the server is INACTIVE, by the last log line about each one. */
+/** Whether every replica of the server is INACTIVE, by the last log line about each replica. */
 function inactive(server: StandIn): boolean {
   const changes = [...cluster.logOf(server).matchAll(/\[([\d.]+)@\S+\] status change \S+ @ (\S+)/g)];
   const last = new Map(changes.map(([, gpid, status]) => [gpid, status]));

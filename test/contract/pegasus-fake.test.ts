@@ -94,7 +94,7 @@ describe("the shape of every answer", () => {
     );
   });
 
-  test("shell_unknown_command.txt: the shell aborts in its help, which is longer there", async () => {
+  test("shell_unknown_command.txt: the shell aborts while it prints its help, which is longer in the real shell", async () => {
     const withoutHelp = (run: ShellRun) => ({ ...shapeRun(run), stdout: shape(run.stdout).slice(0, 12) });
     const ours = await scene.cluster.shell("clusterinfo");
     expect(withoutHelp(ours)).toEqual(withoutHelp(separatedRun("shell_unknown_command.txt")));
@@ -168,12 +168,12 @@ describe("the shape of every answer", () => {
   });
 });
 
-/** The streams are compared one by one, because the product reads answers from standard output only. */
+/** The streams are compared separately, because the product reads answers from standard output only. */
 function shapeRun({ code, stdout, stderr }: ShellRun) {
   return { code, stdout: shape(stdout), stderr: shape(stderr) };
 }
 
-/** The lines, without what differs between clusters. */
+/** Splits the text into lines, with everything masked that differs between clusters. */
 function shape(text: string): readonly string[] {
   return mask(text).split("\n");
 }

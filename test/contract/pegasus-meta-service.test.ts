@@ -1,6 +1,7 @@
 /**
- * The detached command that stops and starts a meta server, and what a host tells about the server's process. Real
- * scripts and processes on this machine. The server is a fake: it notes its file, listens, and connects to `hosts_list`.
+ * The detached command that stops and starts a meta server, and the inspection of the server's process, with real
+ * scripts and processes on this machine. The server is a fake: it records its configuration, listens, and connects to
+ * `hosts_list`.
  */
 import { execFile } from "node:child_process";
 import { once } from "node:events";
@@ -42,7 +43,7 @@ const listen = () => net.createServer().listen(port);
 const client = net.connect(list.split(":")[1], "127.0.0.1");
 new Promise((go) => client.on("connect", go).on("error", go)).then(listen);`;
 const SECRET = `secret-${process.pid}`;
-/** Nobody listens there. */
+/** Two closed ports that stand for the ensembles. */
 const [OLD, NEW] = ["127.0.0.1:1", "127.0.0.1:2"];
 
 /** Runs scripts with this machine's shell, and the user's commands as a host does. */
@@ -67,7 +68,7 @@ async function runHidden(text: string, args: readonly string[]): Promise<RunResu
   return { ...result, stdout: result.stdout.replace(/.MARK./g, "") };
 }
 
-/** Puts the state of the migration into the folder of the test. */
+/** Redirects the migration's state directory into the test's directory. */
 const here = (text: string) => text.replaceAll(STATE_FOLDER, folder);
 
 function run([program = "", ...args]: readonly string[], stdin = ""): Promise<RunResult> {
@@ -101,7 +102,7 @@ afterEach(async () => {
   rmSync(folder, { recursive: true });
 });
 
-/** One process of the operator. */
+/** Simulates one process of the operator. */
 function operator(change: Partial<MetaService> = {}) {
   const ending = new AbortController();
   const runtime = { migration: "migration-1", ending: ending.signal };
@@ -122,7 +123,7 @@ async function stopped(change: Partial<MetaService> = {}) {
 }
 
 describe("the last meta of a copy", () => {
-  test("stays stopped for as long as the operator is there, then starts once, with the edited file", async () => {
+  test("stays stopped while the operator is connected, then starts once with the edited file", async () => {
     const meta = await stopped();
     await pause((PATIENCE_SECONDS + 1) * 1000);
     expect(starts()).toEqual([OLD]);
@@ -130,7 +131,7 @@ describe("the last meta of a copy", () => {
       try {
         return /^\d+$/.test(pid) ? [readFileSync(`/proc/${pid}/cmdline`, "utf8")] : [];
       } catch {
-        return []; // It has ended.
+        return []; // The process has exited.
       }
     });
     expect(commandLines.filter((line) => line.includes(SECRET))).toEqual([]);
@@ -144,33 +145,36 @@ describe("the last meta of a copy", () => {
     expect(await isComingBack(meta)).toBe(false);
   });
 
-  test.each([OLD, NEW])("comes back by itself once the operator is lost, with its file: %s", async (list) => {
-    const meta = await stopped();
-    edit(list);
-    meta.isLost();
-    const runtime = { ...meta.runtime, host: () => host } as unknown as RuntimeContext;
-    const other = list === OLD ? NEW : OLD;
-    const on = (servers: string, left: string) =>
-      findMetasOn(runtime, [{ name: "m", ...service }], {
-        ...service,
-        servers,
-        left,
-        restore: false,
-        consumer: "p",
-      });
-    expect([await on(list, other), await on(other, list)]).toEqual([["m"], []]);
+  test.each([OLD, NEW])(
+    "restarts by itself with its current file once the operator is lost: %s",
+    async (list) => {
+      const meta = await stopped();
+      edit(list);
+      meta.isLost();
+      const runtime = { ...meta.runtime, host: () => host } as unknown as RuntimeContext;
+      const other = list === OLD ? NEW : OLD;
+      const on = (servers: string, left: string) =>
+        findMetasOn(runtime, [{ name: "m", ...service }], {
+          ...service,
+          servers,
+          left,
+          restore: false,
+          consumer: "p",
+        });
+      expect([await on(list, other), await on(other, list)]).toEqual([["m"], []]);
 
-    await untilItEnds();
+      await untilItEnds();
 
-    expect(starts()).toEqual([OLD, list]);
-    expect(await keepStopped(operator())).toMatchObject({ done: false });
-    // What it may have written still counts when it has ended.
-    await run(["sh", "-c", service.stop]);
-    await until("its end", async () => (await loaded()) === undefined);
-    expect([await on(list, other), await on(other, list)]).toEqual([["m"], []]);
-  });
+      expect(starts()).toEqual([OLD, list]);
+      expect(await keepStopped(operator())).toMatchObject({ done: false });
+      // The meta may have written to the ensemble, so it is still reported after it has exited.
+      await run(["sh", "-c", service.stop]);
+      await until("its end", async () => (await loaded()) === undefined);
+      expect([await on(list, other), await on(other, list)]).toEqual([["m"], []]);
+    },
+  );
 
-  test("the next run meets the command while it waits, and takes it over", async () => {
+  test("the next run takes over a command that is still waiting", async () => {
     (await stopped()).isLost();
     const next = operator();
     expect(await keepStopped(next)).toMatchObject({ done: true });
@@ -180,21 +184,21 @@ describe("the last meta of a copy", () => {
     expect(starts()).toEqual([OLD, OLD]);
   });
 
-  test("the next run meets the command while it starts the meta: that does not count as stopped", async () => {
+  test("the meta does not count as stopped while the command is starting it", async () => {
     (await stopped({ start: `touch ${folder}/begun; sleep 1; ${service.start}` })).isLost();
     await until("the start", () => existsSync(join(folder, "begun")));
     expect(await keepStopped(operator())).toMatchObject({ done: false });
     expect(await readCameBackWith(operator())).toBe(OLD);
   });
 
-  test("a run that needs it stopped for good cancels the start", async () => {
+  test("a run that needs the meta stopped permanently cancels the restart", async () => {
     (await stopped()).isLost();
     expect(await keepStopped(operator({ comesBack: false }))).toMatchObject({ done: true });
     expect(await isComingBack(operator())).toBe(false);
     expect(starts()).toEqual([OLD]);
   });
 
-  test("one that was stopped already is not started", async () => {
+  test("a meta that was already stopped is not started", async () => {
     await stopped({ comesBack: false });
     expect(await isComingBack(await stopped())).toBe(false);
     expect(starts()).toEqual([OLD]);
@@ -216,7 +220,7 @@ test("a host that lacks a program is refused by the preview", async () => {
 });
 
 describe("what a meta has loaded", () => {
-  test("without a connection its file tells, unless that has changed since", async () => {
+  test("without a connection, the file shows what was loaded, unless it has changed since the start", async () => {
     expect(await loaded()).toEqual({ hostsList: OLD, isCertain: true, recover: false });
     edit(NEW, "[meta_server]\nrecover_from_replica_server = true\n");
     expect(await loaded()).toEqual({ hostsList: NEW, isCertain: false, recover: undefined });
@@ -224,7 +228,7 @@ describe("what a meta has loaded", () => {
     expect(await loaded()).toEqual({ hostsList: NEW, isCertain: true, recover: true });
   });
 
-  test("its own connection counts, whatever its file says, and those of other processes do not", async () => {
+  test("the meta's own connection overrides its file, and other processes' connections are ignored", async () => {
     const ensemble = createServer((socket) => socket.on("error", () => {}).unref()).listen(0, "127.0.0.1");
     await once(ensemble, "listening");
     const { port } = ensemble.unref().address() as AddressInfo;

@@ -1,5 +1,5 @@
 /**
- * What a recovery keeps of the metadata, on a real ZooKeeper. First the fake Pegasus loses what the real one lost
+ * What a recovery keeps of the metadata, on a real ZooKeeper. First the fake Pegasus loses what the real Pegasus lost
  * (recorded/recover_loses_envs.txt), and the steps bring it back. The other tests write znodes as Pegasus's sources do.
  */
 import type { JsonObject } from "../../core/engine/step";
@@ -24,7 +24,7 @@ const PLACE = { consumer: "pegasus", metas: [{ name: "meta" }] };
 
 let runtime: FakeRuntime;
 let said: string[];
-/** The roots that stand for the ensemble that is left, and for the one that is joined. */
+/** The roots that stand for the abandoned ensemble and the destination. */
 let left: string;
 let joined: string;
 let tests = 0;
@@ -48,7 +48,7 @@ interface Given {
   readonly acceptLost?: boolean;
 }
 
-/** Applies a step, and expects it to look done afterwards. No meta runs for it. */
+/** Applies a step, and expects it to be observed as done afterwards. No meta is running. */
 async function run(kind: string, { root, path = "/config.ini", servers, acceptLost }: Given) {
   const stepping = {
     params: { metas: [{ name: "meta", port: 34601, names: [] }] },
@@ -68,11 +68,11 @@ const save = (more: Given = {}) => run("pg.saveSettings", { root: left, ...more 
 const clear = () => run("pg.clearRoot", { root: joined });
 const restore = (more: Given = {}) => run("pg.restoreSettings", { root: joined, ...more });
 
-test("recover_loses_envs.txt: the fake loses the same, and has it all again after the restore", async () => {
+test("recover_loses_envs.txt: the fake loses the same settings, and the restore brings them all back", async () => {
   const cluster = await PegasusCluster.create();
   const hosts = `127.0.0.1:${zookeeper.server.port}`;
-  const tables = () => answerOf(cluster, "ls -a -d", readApps);
-  const healthy = () => until("healthy tables", async () => findUnhealthy(await tables()).length === 0);
+  const listTables = () => answerOf(cluster, "ls -a -d", readApps);
+  const healthy = () => until("healthy tables", async () => findUnhealthy(await listTables()).length === 0);
   const envs = () => {
     const { command, read } = getAppEnvs(["t2", "t3"]);
     return answerOf(cluster, command, read);
@@ -118,7 +118,7 @@ test("recover_loses_envs.txt: the fake loses the same, and has it all again afte
     expect(await answerOf(cluster, `recover -s ${cluster.replicas.join(",")}`, String)).toContain("ERR_OK");
     await healthy();
     expect(await envs()).toEqual([{}, { "replica.write_throttling": "1000*delay*100" }]);
-    expect((await tables()).at(-1)).toMatchObject({ name: "gone", status: "AVAILABLE" });
+    expect((await listTables()).at(-1)).toMatchObject({ name: "gone", status: "AVAILABLE" });
     await until("a write that should be denied", isWritten);
 
     await cluster.stop(recovering);
@@ -152,13 +152,13 @@ async function putTables(root: string, ...tables: JsonObject[]): Promise<void> {
   }
 }
 
-/** What the restore makes of these recovered tables. */
+/** Writes these tables as a recovery would, runs the restore, and returns the resulting tables. */
 async function restored(tables: JsonObject[], more: Given = {}): Promise<JsonObject[]> {
   await clear();
   await putTables(joined, ...tables);
   await restore(more);
   const data = await zookeeper.client.getDatas(tables.map((_, at) => `${joined}/apps/${at + 1}`));
-  return data.map((one) => JSON.parse(String(one)) as JsonObject);
+  return data.map((bytes) => JSON.parse(String(bytes)) as JsonObject);
 }
 
 const savedBefore = (isCurrent: boolean) =>
@@ -167,7 +167,7 @@ const savedBefore = (isCurrent: boolean) =>
     tables: [{ id: 1, name: "then", isDropped: false, envs: { of: "then" } }],
   });
 
-test("everything that a recovery does not bring back is named, and nothing of an ordinary cluster", async () => {
+test("lists everything that a recovery would lose, and nothing for an ordinary cluster", async () => {
   const lost = async () => (await observeMetadata(ensemble(), { root: left, lock: `${left}/lock` }))?.lost;
   await putTables(left, {});
   for (const path of ["backup", "bulk_load", "lock/dsn.meta.server.leader", "apps/1/duplication"])
@@ -196,7 +196,7 @@ test("everything that a recovery does not bring back is named, and nothing of an
   await expect(save()).rejects.toThrow(/1 duplications.*acceptLost: true/);
 });
 
-test("the ensemble that is left counts more than what was recorded, and other fields stay as recovered", async () => {
+test("the abandoned ensemble overrides the earlier record, and other fields stay as recovered", async () => {
   await savedBefore(true);
   await putTables(left, { envs: { users: 'ä "b"' }, atomic_idempotent: 1, init_partition_count: 7 });
   await save();
@@ -221,7 +221,7 @@ test("dropped canaries and Pegasus's own placeholders need no acceptLost", async
   await expect(save()).resolves.toBeUndefined();
 });
 
-test("a root that was recovered but not restored is not believed", async () => {
+test("a root that was recovered but not restored is not trusted", async () => {
   await savedBefore(true);
   await putTables(left, { envs: { of: "its creation" } });
   await put(`${left}/${RECOVERING}`);
@@ -229,13 +229,13 @@ test("a root that was recovered but not restored is not believed", async () => {
   expect(await restored([{}])).toMatchObject([{ envs: { of: "then" } }]);
 });
 
-test("the ensemble that is left dies after the metas have stopped: what the leading meta said counts", async () => {
+test("uses the leading meta's record if the abandoned ensemble dies after the metas have stopped", async () => {
   await savedBefore(true);
   await save({ servers: ["dead"] });
   expect(await restored([{}])).toMatchObject([{ app_name: "then", envs: { of: "then" } }]);
 });
 
-test("it was lost before: with acceptLost, tables get the envs of the last move, and newer tables are named", async () => {
+test("if the ensemble was lost earlier, with acceptLost, tables get the envs of the last move and newer tables are reported", async () => {
   await savedBefore(false);
   await expect(save({ servers: ["dead"] })).rejects.toThrow(/envs that are unknown.*acceptLost: true/);
   await save({ servers: ["dead"], acceptLost: true });

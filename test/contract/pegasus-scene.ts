@@ -1,6 +1,6 @@
 /**
- * The scene of the stand-in's tests: a real ZooKeeper, two metas, three replica servers, and three healthy
- * tables, named as in the recordings (`stat`, `temp`, `t1`).
+ * The fixture of the stand-in's tests: a real ZooKeeper, two metas, three replica servers, and three healthy tables,
+ * named as in the recordings (`stat`, `temp`, `t1`).
  */
 import { type App, readApps } from "../../core/consumers/pegasus/read/apps";
 import { readHttp } from "../../core/consumers/pegasus/read/http";

@@ -1,6 +1,7 @@
 /**
- * The rule that keeps clients out of a following server: with nftables, and with iptables alone. The host is a network
- * namespace on this machine, with the tools that the set-up unpacked for the lab. The server is a fake that only accepts.
+ * The rule that keeps clients out of a replicating server: with nftables, and with iptables alone. The host is a
+ * network namespace on this machine, with the tools that the set-up unpacked for the lab. The server is a fake that
+ * only accepts.
  */
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
@@ -17,12 +18,12 @@ const LIBRARIES = join(FIREWALL, "lib/x86_64-linux-gnu");
 const port = 2181;
 const OWN = "192.0.2.1";
 const ADDRESSES = [OWN, "127.0.0.1", "127.0.1.1", "::1", RESERVED_ADDRESS];
-const SERVER = `require("node:net").createServer((one) => one.destroy()).listen(${port}, () => console.log("ready"))`;
+const SERVER = `require("node:net").createServer((socket) => socket.destroy()).listen(${port}, () => console.log("ready"))`;
 
 describe.each<[string, Record<string, string>]>([
   ["nft", { nft: "nft" }],
   ["iptables", { iptables: "iptables-nft", ip6tables: "ip6tables-nft" }],
-])("by %s", (tool, tools) => {
+])("with %s", (tool, tools) => {
   const host = new FakeHost("zk1");
   let server: ChildProcess;
   let folder: string;
@@ -58,13 +59,13 @@ describe.each<[string, Record<string, string>]>([
     rmSync(folder, { recursive: true });
   });
 
-  test("the preview tries it, and closes nothing", async () => {
+  test("the preview tests the rule without closing the port", async () => {
     const { servers } = fakeEnsemble("target", [host.name]).on({ host: () => host, hostNames: [host.name] });
     expect(await checkFirewalls(servers)).toEqual([]);
     expect(await isPortClosed({ host, port: 0 })).toBe(false);
   });
 
-  test("root on the server's own host gets in at the reserved address only, until the port is opened", async () => {
+  test("a closed port is reachable only at the reserved address, until it is opened", async () => {
     await close(host, { port });
     expect([await isPortClosed({ host, port }), reached()]).toEqual([true, [RESERVED_ADDRESS]]);
     await letIn(host, { port });

@@ -13,7 +13,7 @@ import { loopback, startZooKeeper } from "./zookeeper";
 import { Ensemble } from "./zookeeper-ensemble";
 
 const VERSION = "3.4.5";
-/** Enough to fetch the release first. */
+/** Long enough to download the release first. */
 const SET_UP_MS = 300_000;
 
 function serverOn(name: string, clientPort: number): Server {
@@ -32,7 +32,8 @@ beforeAll(async () => {
     FAKETIME_FORCE_MONOTONIC_FIX: "0",
   };
   ensemble = await Ensemble.lay({ version: VERSION, host: loopback() as Host, env });
-  // Of three that start together, one may take itself for the leader. With this clock, it would never give up.
+  // If all three servers start together, one may wrongly consider itself the leader, and the frozen clock would keep it
+  // from ever timing out.
   await ensemble.start(ensemble.servers.slice(0, 2));
   await ensemble.start();
   servers = ensemble.servers.map(({ host, clientPort }) => serverOn(host.name, clientPort));
@@ -43,13 +44,13 @@ test("servers that give out the same session ids pass", async () => {
   await probeWrite(servers);
 
   // Without the lowest 16 bits, which count sessions. A server that applies the end of a session late also closes its
-  // own new session with that id. The probe then opens another, and this server's count is ahead.
+  // own new session with that id. The probe then opens another session, and this server's count is ahead.
   const firstIds = new Set<bigint>();
   for (const server of servers) firstIds.add((await probeSessionId(server)) >> 16n);
   expect(firstIds.size).toBe(1);
 });
 
-test("a server of another ensemble is found out", async () => {
+test("detects a server that belongs to another ensemble", async () => {
   const other = await startZooKeeper("3.4.14");
   const stranger = serverOn("stranger", other.port);
   await expect(probeWrite([...servers, stranger]).finally(() => other.stop())).rejects.toThrow(

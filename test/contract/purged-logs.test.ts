@@ -1,4 +1,4 @@
-/** A real server loses the log in which staging ended. The test stages again, as the same command does. */
+/** A real server loses the log in which staging ended. The test stages again, as a repeated command would. */
 import { cpSync, rmSync } from "node:fs";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { bringTail } from "../../core/zookeeper/steps/tail/bring-tail";
@@ -20,7 +20,7 @@ const scene = sshScene();
 const servers: ZooKeeper[] = [];
 afterAll(() => Promise.all(servers.map((server) => server.stop())));
 
-test("the staged log is purged: refused, and after staging again every write arrives", async () => {
+test("refuses the tail if the staged log is purged, and copies every write after staging again", async () => {
   const host = scene.zk1;
   const jvm = [`-Dzookeeper.snapCount=${SNAP_COUNT}`, "-Dzookeeper.preAllocSize=64"];
   const origin = await startZooKeeper("3.7.1", { jvm });
@@ -46,7 +46,7 @@ test("the staged log is purged: refused, and after staging again every write arr
   await write(3);
   const first = await stage();
   await write(5 * SNAP_COUNT);
-  // As `PurgeTxnLog` does once newer snapshots cover it.
+  // Delete the log, as `PurgeTxnLog` does once newer snapshots cover it.
   rmSync(`${dataDir}/version-2/${first.last?.log}`);
   await expect(bring(first)).rejects.toThrow(
     /no transaction where staging ended.*Run the same command again/,

@@ -1,4 +1,4 @@
-/** The error that a promise rejects with; a promise that fulfils fails the test. */
+/** Returns the error that a promise rejects with, and fails the test if the promise resolves. */
 export async function rejection(work: Promise<unknown>): Promise<Error> {
   return work.then(
     () => Promise.reject(new Error("it did not reject")),

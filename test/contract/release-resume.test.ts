@@ -1,4 +1,7 @@
-/** Resuming `.ci/run --release`, in a real temporary Git repository. The parts are fakes: shell commands that note their names. */
+/**
+ * Resuming `.ci/run --release`, in a real temporary Git repository. The parts are fakes: shell commands that record
+ * their names.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import {
@@ -144,7 +147,7 @@ test("a part during which the checkout was edited has no result", async () => {
   );
 });
 
-test("SIGKILL ends the running part, and the next run still owes the parts that were named", async () => {
+test("SIGKILL ends the running part, and the next run still runs the requested parts", async () => {
   await runRelease();
   const pidFile = join(folder, "pid");
   setBehaviour("faults", `echo $$ >${pidFile}; exec sleep 600`);

@@ -10,7 +10,7 @@ import { PLAIN_USER } from "./sshd";
 
 const ssh = sshScene();
 
-/** Creates a file that belongs to root, in its own folder. */
+/** Creates a file that belongs to root, in its own directory. */
 function fileIn(folder: string, folderMode: number, mode: number): string {
   const path = ssh.path(`${folder}/metrika.xml`);
   mkdirSync(dirname(path));
@@ -30,7 +30,7 @@ async function problemsOf(host: Host, path: string) {
   return problems.map(({ where, found, fix }) => `${where.replace(path, "FILE")}: ${found}. ${fix}`);
 }
 
-test("a file of root's, by root", async () => {
+test("root can replace its own file", async () => {
   expect(await problemsAbout(fileIn("free", 0o755, 0o644), "root")).toEqual([]);
 });
 
@@ -38,12 +38,12 @@ test.each([
   ["read-only", 0o755, 0o644, /cannot be opened for writing: Permission denied.*set sudo: true/],
   ["folder", 0o755, 0o666, /no permission to create a file in \S+folder\. .*set sudo: true/],
   ["owner", 0o777, 0o666, /belongs to root, and a login that may not change owners.*Set sudo: true/],
-])("%s, by a plain user", async (folder, folderMode, mode, expected) => {
+])("reports the obstacle for an unprivileged user: %s", async (folder, folderMode, mode, expected) => {
   const problems = await problemsAbout(fileIn(folder, folderMode, mode), PLAIN_USER);
   expect(problems).toEqual([expect.stringMatching(expected)]);
 });
 
-test.each(["the file", "its folder"])("attributes of %s", async (which) => {
+test.each(["the file", "its directory"])("reports the immutable attribute of %s", async (which) => {
   const path = fileIn(which.replace(" ", "-"), 0o755, 0o644);
   const locked = which === "the file" ? path : dirname(path);
   execFileSync("chattr", ["+i", locked]);
@@ -56,7 +56,7 @@ test.each(["the file", "its folder"])("attributes of %s", async (which) => {
   }
 });
 
-test("a full disk", async () => {
+test("reports a full disk", async () => {
   const path = fileIn("full", 0o755, 0o644);
   const disk = dirname(path);
   execFileSync("mount", ["-t", "tmpfs", "-o", "size=16k", "tmpfs", disk]);

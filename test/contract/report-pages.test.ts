@@ -57,7 +57,11 @@ async function open(name: string, theme: "light" | "dark", size: { width: number
   page.on("request", (request) => asked.push(request.url()));
   const url = pathToFileURL(path).href;
   await page.goto(url);
-  return { page, troubles, asked: asked.filter((one) => one !== url && !one.startsWith("data:")) };
+  return {
+    page,
+    troubles,
+    asked: asked.filter((requested) => requested !== url && !requested.startsWith("data:")),
+  };
 }
 
 /** Elements that reach beyond the screen, except those that scroll by themselves. */
@@ -89,8 +93,8 @@ const lowestContrast = (page: Page) =>
     const ratios = Array.from(document.querySelectorAll("body *"))
       .filter((one) => !one.closest("svg") && Array.from(one.childNodes).some((node) => node.nodeType === 3))
       .map((one) => {
-        const [text, ground] = [light(getComputedStyle(one).color), light(behind(one))];
-        return (Math.max(text, ground) + 0.05) / (Math.min(text, ground) + 0.05);
+        const [text, background] = [light(getComputedStyle(one).color), light(behind(one))];
+        return (Math.max(text, background) + 0.05) / (Math.min(text, background) + 0.05);
       });
     return Math.min(...ratios);
   });
@@ -100,7 +104,7 @@ describe.each(Object.keys(PAGES))("%s", (name) => {
     THEMES.flatMap((theme) =>
       Object.keys(WIDTHS).map((width) => [theme, width as keyof typeof WIDTHS] as const),
     ),
-  )("%s, %s", async (theme, width) => {
+  )("renders without errors, overflow or low contrast: %s, %s", async (theme, width) => {
     const { page, troubles, asked } = await open(name, theme, WIDTHS[width]);
     const shot = join(SHOTS, `${name}-${theme}-${width}.png`);
     await page.screenshot({ path: shot, fullPage: true });
@@ -114,7 +118,7 @@ describe.each(Object.keys(PAGES))("%s", (name) => {
   });
 });
 
-test("both themes differ, and paper is white in either", async () => {
+test("the themes differ on screen, and both print on white", async () => {
   const ground = (page: Page) => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
   const { page: light } = await open("report-done", "light", WIDTHS.desktop);
   const { page: dark } = await open("report-done", "dark", WIDTHS.desktop);
@@ -125,9 +129,11 @@ test("both themes differ, and paper is white in either", async () => {
   expect(paper.subarray(0, 4).toString()).toBe("%PDF");
 });
 
-test("the policy of the page holds: what is smuggled in is not loaded, and said on the console", async () => {
+test("the content security policy blocks an injected image and reports it on the console", async () => {
   const { page, troubles } = await open("report-done", "light", WIDTHS.desktop);
-  const problem = page.waitForEvent("console", (one) => one.text().includes("Content Security Policy"));
+  const problem = page.waitForEvent("console", (message) =>
+    message.text().includes("Content Security Policy"),
+  );
   await page.evaluate(() =>
     document.body.append(Object.assign(new Image(), { src: "http://127.0.0.1:9/x.png" })),
   );

@@ -47,7 +47,7 @@ const scene = sshScene();
 const SECRET = "root's own";
 
 let host: Host;
-/** Root's directory, which holds the next two. */
+/** A directory that belongs to root, and contains `home` and `etc`. */
 let top: string;
 /** A directory of the service's user. */
 let home: string;
@@ -155,7 +155,7 @@ describe("a consumer's configuration file", () => {
   test("that is a mount point is overwritten in place, and cut to its new length", async () => {
     const path = join(home, "metrika.xml");
     writeFileSync(path, "a longer old content");
-    // The scene's sshd does not see mounts that are made after it has started.
+    // The fixture's sshd does not see mounts that are made after it has started.
     const local = Object.assign(shellHost("ck1"), { writeFile: host.writeFile.bind(host) });
     execFileSync("mount", ["--bind", path, path]);
     try {

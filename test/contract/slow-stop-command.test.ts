@@ -48,7 +48,7 @@ test("a stop waits for its command", async () => {
 
 test.each([
   ["a new shell", false],
-  ["the waiting shell", true],
+  ["the warm shell", true],
 ])("a detached stop in %s does not wait for its command, but the next start does", async (_, isWarm) => {
   const server = await startFakeServer(`until [ -e ${folder}/go ]; do sleep 0.05; done; sleep 2`);
   if (isWarm) await scene.zk1.warmUp();

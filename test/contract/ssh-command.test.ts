@@ -23,7 +23,7 @@ async function there(text: string, seconds: number, sudo: boolean): Promise<RunR
 }
 
 describe.each(ways)("%s", (_, run) => {
-  test("its output and its exit code are its own, to the last byte", async () => {
+  test("returns the command's exact output and exit code", async () => {
     const half = 'i=0; while [ $i -lt 3000 ]; do printf "电"; i=$((i + 1)); done';
     await expect(run(`${half}; echo 话 >&2; exit 3 # done`, 20)).resolves.toEqual({
       code: 3,
@@ -32,10 +32,10 @@ describe.each(ways)("%s", (_, run) => {
     });
   });
 
-  test("when its time is over, all that it has started ends", async () => {
+  test("a timeout ends every process that the command started", async () => {
     const seconds = 1000 + randomBytes(3).readUIntBE(0, 3);
     const began = performance.now();
-    // It ignores TERM, and replaces its child all the time. So any list of its processes is out of date.
+    // This command ignores SIGTERM and constantly replaces its child, so any list of its processes is out of date.
     const stubborn = `trap "" TERM; while :; do sleep ${seconds} & sleep 0.005; kill -9 $!; done`;
     const { code, stderr } = await run(
       `(${stubborn}) > /dev/null 2>&1 & timeout 900 sleep ${seconds}; true`,
@@ -51,12 +51,12 @@ describe.each(ways)("%s", (_, run) => {
     ).toEqual([]);
   });
 
-  test("a server that it has started may keep its output open", async () => {
+  test("returns although a background process keeps the output open", async () => {
     const { stdout } = await run("sleep 60 & echo $!", 20);
     process.kill(Number(stdout));
   });
 
-  test("pkill -f ends what the user means, and nothing of ours", async () => {
+  test("pkill -f kills the intended process and none of this package's helpers", async () => {
     const word = `word${randomBytes(6).toString("hex")}`;
     const host = await scene.open();
     const held = await host.spawn(inlineScript("read -r _; echo on; cat"), [], `${word}\n`);
@@ -73,7 +73,7 @@ describe.each(ways)("%s", (_, run) => {
   });
 });
 
-test("a process that cannot be killed is not called stopped", async () => {
+test("reports a process that could not be killed", async () => {
   // A stand-in for a process that hangs on a dead disk: this shell's `kill` does not send KILL.
   const enter = 'kill() { [ "$2" = KILL ] || command kill "$@"; }';
   const text = '(trap "" TERM; exec sleep 60) > /dev/null 2>&1 & echo "pid $!"; sleep 60';
@@ -84,7 +84,7 @@ test("a process that cannot be killed is not called stopped", async () => {
   expect(stderr).toContain("It took longer than 1 s, and some of its processes could not be killed.");
 });
 
-test("its arguments are what they are, and its text is no argument", async () => {
+test("passes arguments literally, and keeps the command's text out of the process list", async () => {
   const pwned = scene.path("pwned");
   const script = inlineScript('printf "%s|" "$@"; cat /proc/$$/cmdline', { runsUserCommand: true });
   const { stdout } = await scene.zk1.exec(script, [`$(touch ${pwned})`, "it's"]);

@@ -1,4 +1,4 @@
-/** What is left when a host dies during an operation, with a real sshd that is killed. */
+/** The behaviour when a host dies during an operation, with a real sshd that is killed. */
 import { readdirSync } from "node:fs";
 import { once } from "node:events";
 import { join } from "node:path";
@@ -9,7 +9,7 @@ import { rejection } from "./rejection";
 import { startSshd } from "./sshd";
 
 describe("a host that dies", () => {
-  test("in the middle of a write: the error names it, nothing lies under the final name, the next call reconnects", async () => {
+  test("during a write: the error names the host, no partial file is left, and the next call reconnects", async () => {
     const mortal = await startSshd();
     const access = await openHost("zk2", { connection: mortal.connection });
     const held = await access.spawn(inlineScript("echo on; cat"), []);
@@ -34,7 +34,7 @@ describe("a host that dies", () => {
     await mortal.stop();
   });
 
-  test("in the middle of a read: the stream fails, it does not end", async () => {
+  test("during a read: the stream fails instead of ending early", async () => {
     const mortal = await startSshd();
     const access = await openHost("zk2", { connection: mortal.connection });
     await access.run(["truncate", "-s", "200M", join(mortal.directory, "large")]);
@@ -50,7 +50,7 @@ describe("a host that dies", () => {
     await mortal.stop();
   });
 
-  test("without a word (power cut, partition): found within the keep-alive", async () => {
+  test("silently (power cut, partition): the keep-alive detects the loss", async () => {
     const mute = await startSshd();
     const access = await openHost("zk2", { connection: mute.connection }, { deadAfterMs: 400 });
     await access.run(["true"]);
@@ -67,7 +67,7 @@ describe("a host that dies", () => {
     await mute.stop();
   });
 
-  test("without a word, and nobody asks anything of it: it is closed at once all the same", async () => {
+  test("silently while idle: closing the connection does not wait for the host", async () => {
     const mute = await startSshd();
     const access = await openHost("zk2", { connection: mute.connection });
     await access.run(["true"]);

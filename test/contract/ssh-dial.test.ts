@@ -1,4 +1,4 @@
-/** Connections from the host's own network, and programs that end when ours does, with a real sshd. */
+/** Connections from the host's own network, and remote programs that end with this process, with a real sshd. */
 import { createHash, randomBytes } from "node:crypto";
 import { createServer, type AddressInfo } from "node:net";
 import { once } from "node:events";
@@ -15,7 +15,7 @@ const scene = sshScene();
 const { open, path } = scene;
 
 describe("dial", () => {
-  test("speaks to a service on the host's own network", async () => {
+  test("connects to a service on the host's own network", async () => {
     const server = createServer((socket) => socket.pipe(socket)).listen(0, "127.0.0.1");
     await once(server, "listening");
     const socket = await scene.zk1.dial((server.address() as AddressInfo).port, "127.0.0.1");
@@ -25,13 +25,13 @@ describe("dial", () => {
     server.close();
   });
 
-  test("nobody there is `refused`", async () => {
+  test("a closed port fails as `refused`", async () => {
     const error = await rejection(scene.zk1.dial(await freePort(), "127.0.0.1"));
     expect(error).toBeInstanceOf(DialFailed);
     expect(error).toMatchObject({ kind: "refused", host: "zk1" });
   });
 
-  test("an sshd that does not forward is told apart", async () => {
+  test("an sshd that does not allow forwarding fails as `forbidden`", async () => {
     const strict = await startSshd(["AllowTcpForwarding no"]);
     const access = await openHost("zk9", { connection: strict.connection });
     const error = await rejection(access.dial(22));
@@ -45,7 +45,7 @@ describe("dial", () => {
 describe("spawn", () => {
   const locker = inlineScript('exec flock -n "$1" sh -c "echo locked; cat"');
 
-  test("holds until released", async () => {
+  test("keeps the program running until it is released", async () => {
     const held = await scene.zk1.spawn(locker, [path("lock")]);
     expect(held.firstLine).toBe("locked");
     const taken = await rejection(scene.zk1.spawn(locker, [path("lock")]));
@@ -56,7 +56,7 @@ describe("spawn", () => {
     await again.release();
   });
 
-  test("is let go when the operator's side is gone", async () => {
+  test("ends the program when the operator's connection closes", async () => {
     const other = await open();
     await other.spawn(locker, [path("lock")]);
     await other.close();

@@ -23,7 +23,7 @@ const scene = sshScene();
 const { open, path } = scene;
 
 describe("files", () => {
-  test("what was written is what is read, with mode and owner", async () => {
+  test("writes a file with its mode and owner, and reads it back", async () => {
     const content = randomBytes(100_000);
     const written = await scene.zk1.writeFile(path("a file"), content, {
       mode: "0640",
@@ -44,7 +44,7 @@ describe("files", () => {
     expect((await access.readFile(path("via sudo")))?.toString()).toBe("ü\n");
   });
 
-  test("no file is undefined; a directory is an error", async () => {
+  test("reading a missing file returns undefined, and reading a directory fails", async () => {
     await expect(scene.zk1.readFile(path("missing"))).resolves.toBeUndefined();
     await expect(scene.zk1.readFile("/missing/dir/file")).resolves.toBeUndefined();
     await expect(rejection(scene.zk1.readFile("/etc"))).resolves.toBeInstanceOf(CommandFailed);
@@ -70,8 +70,8 @@ describe("files", () => {
     ["a little data, from its end", 100, 100],
     ["data into the fifth MiB", 0, 4_500_000],
     ["data up to the last byte", 0, 16 << 20],
-    ["less than is looked at", (16 << 20) - 5, 100],
-  ])("padding is left out, and nothing else: %s", async (_, start, used) => {
+    ["fewer bytes than the search's resolution", (16 << 20) - 5, 100],
+  ])("withoutPadding drops only the trailing zeros: %s", async (_, start, used) => {
     const content = Buffer.concat([randomBytes(used - 1), Buffer.from([1]), Buffer.alloc((16 << 20) - used)]);
     writeFileSync(path("padded"), content);
     const chunks: Buffer[] = [];
@@ -102,7 +102,7 @@ describe("files", () => {
     },
   );
 
-  test("a preallocated log that grows while it is read comes as it was", async () => {
+  test("a preallocated log that grows during the read arrives as it was at the start", async () => {
     const before = Buffer.concat([randomBytes(8_650_000), Buffer.from([1])]);
     const log = openSync(path("growing"), "w");
     writeSync(log, before);
@@ -146,7 +146,7 @@ describe("files", () => {
     await expect(scene.zk1.run(["true"])).resolves.toMatchObject({ code: 0 });
   });
 
-  test("content that fails on the way leaves nothing behind", async () => {
+  test("a failing source stream leaves no file behind", async () => {
     async function* broken() {
       yield Buffer.alloc(3_000_000);
       throw new Error("the source broke");
@@ -158,7 +158,7 @@ describe("files", () => {
     expect(existsSync(path("never"))).toBe(false);
   });
 
-  test("a full disk is an error of the host's, and the old file stays", async () => {
+  test("a failed write names the host", async () => {
     const error = await rejection(scene.zk1.writeFile("/proc/nothing/here", "x"));
     expect(error).toBeInstanceOf(CommandFailed);
     expect(error.message).toContain("zk1: ");

@@ -12,8 +12,8 @@ import { makeKey, publicKey } from "./sshd";
 const scene = sshScene();
 const { open, path } = scene;
 
-describe("who answers, and who asks", () => {
-  test("no host key is refused before anything is dialled, with the line that fetches it", async () => {
+describe("host keys and login keys", () => {
+  test("a missing host key is refused before connecting, with the command that fetches it", async () => {
     const error = await rejection(open({ hostKey: undefined }));
     expect(error).toBeInstanceOf(Refusal);
     expect(error.message).toContain("hosts.zk1.connection.hostKey: found nothing");
@@ -43,12 +43,12 @@ describe("who answers, and who asks", () => {
     }
   });
 
-  test("any host key goes with insecureIgnoreHostKey", async () => {
+  test("insecureIgnoreHostKey accepts any host key", async () => {
     const access = await open({ hostKey: undefined, insecureIgnoreHostKey: true });
     await expect(access.run(["true"])).resolves.toMatchObject({ code: 0 });
   });
 
-  test("a key that the host does not know is an answer, not tried again, and shows in no message", async () => {
+  test("a rejected key is not retried, and appears in no message", async () => {
     makeKey(path("stranger"));
     const privateKey = readFileSync(path("stranger"), "utf8");
     const access = await open({ privateKey, dialErrorLimit: 10 });
@@ -83,7 +83,7 @@ describe("who answers, and who asks", () => {
     expect(error.message).toContain("hosts.zk1.connection.privateKey: found text that cannot be read");
   });
 
-  test("nobody at the port: as many tries as allowed, then host and address", async () => {
+  test("a closed port is retried up to dialErrorLimit, and the error names the host and address", async () => {
     const port = await freePort();
     const access = await open({ port, dialErrorLimit: 2 });
     const error = await rejection(access.run(["true"]));
@@ -93,7 +93,7 @@ describe("who answers, and who asks", () => {
     );
   });
 
-  test("through a jump host", async () => {
+  test("connects through a jump host", async () => {
     const access = await open({ proxy: scene.sshd.connection });
     await expect(access.run(["echo", "through"])).resolves.toMatchObject({ stdout: "through\n" });
   });

@@ -1,6 +1,6 @@
 /**
- * Ways to log in that a real sshd offers only for system accounts. These tests use ssh2's own server instead. They
- * prove what we send and in which order, but not how an OpenSSH server reacts.
+ * Login methods that a real sshd offers only for system accounts. These tests use ssh2's own server instead. They
+ * verify what we send and in which order, but not how an OpenSSH server reacts.
  */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -70,13 +70,13 @@ async function attempt(change: Partial<Connection>): Promise<Error | undefined> 
   }
 }
 
-test("by password, and nothing else is tried before", async () => {
+test("logs in with a password, without trying another method first", async () => {
   accepts = (context) => context.method === "password" && context.password === "s3cret";
   await expect(attempt({ password: "s3cret" })).resolves.toBeUndefined();
   expect(tried).toEqual(["password"]);
 });
 
-test("by the prompt that some servers have in place of the password", async () => {
+test("falls back to keyboard-interactive if the server does not accept the password method", async () => {
   accepts = (context) => {
     if (context.method !== "keyboard-interactive") return false;
     context.prompt([{ prompt: "Password: ", echo: false }], (answers) => {
@@ -89,7 +89,7 @@ test("by the prompt that some servers have in place of the password", async () =
   expect(tried).toEqual(["password", "keyboard-interactive"]);
 });
 
-test("a key first, then the password", async () => {
+test("tries the key before the password", async () => {
   makeKey(join(directory, "user"));
   accepts = (context) => context.method === "password";
   const privateKey = readFileSync(join(directory, "user"), "utf8");
@@ -97,13 +97,13 @@ test("a key first, then the password", async () => {
   expect(tried).toEqual(["publickey", "password"]);
 });
 
-test("an agent that is not there does not stand in the password's way", async () => {
+test("a missing agent does not prevent a password login", async () => {
   accepts = (context) => context.method === "password";
   const agentSocketPath = join(directory, "no-agent");
   await expect(attempt({ agentSocketPath, password: "s3cret" })).resolves.toBeUndefined();
 });
 
-test("an agent that is not there is what is reported, when it was the only way", async () => {
+test("reports a missing agent if it was the only login method", async () => {
   accepts = () => false;
   const agentSocketPath = join(directory, "no-agent");
   const error = await attempt({ agentSocketPath });
@@ -140,7 +140,7 @@ test("where the arguments name no key and no password, the operator's own keys a
   }
 });
 
-test("a wrong password is in no message", async () => {
+test("a wrong password appears in no message", async () => {
   accepts = () => false;
   const error = await attempt({ password: "s3cret" });
   expect(error?.message).toMatch(/refuses the login of root \(tried password, keyboard-interactive\)/);

@@ -1,4 +1,4 @@
-/** Programs that keep running on a host: the reader of ranges, and the shell that waits for scripts. */
+/** The coprocesses on a host: the range reader and the warm shell. */
 import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,7 +11,7 @@ const scene = sshScene();
 const folder = mkdtempSync(join(tmpdir(), "resident-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-test("a range is whole, is cut at the end of its file, and tells that there is no file", async () => {
+test("readRange returns the range, stops at the end of the file, and returns undefined for a missing file", async () => {
   const [path, bytes] = [join(folder, "a log"), randomBytes(3_000_000)];
   writeFileSync(path, bytes);
   for (const [start, length] of [
@@ -53,7 +53,7 @@ test("after a warm-up, scripts are run by one shell, and behave as before", asyn
   ).toBe(await sessionOf());
 });
 
-test("a brief command is stopped when its own time is up, and the shell goes on", async () => {
+test("a brief command is stopped at its own timeout, and the shell keeps running", async () => {
   const host = await scene.open();
   await host.warmUp();
   const { stdout: session } = await execText(host, "ps -o sid= -p $$");
@@ -67,7 +67,7 @@ test("a brief command may take longer than a script if its time limit says so", 
   const host = await scene.open();
   await host.warmUp();
   const race = jest.spyOn(Deadline.prototype, "race");
-  // The outermost `timeout` among the command's ancestors ends the waiting shell.
+  // The outermost `timeout` among the command's ancestors ends the warm shell.
   const ancestors =
     'pid=$$; while [ "$pid" -gt 1 ]; do ps -o args= -p $pid; pid=$(($(ps -o ppid= -p $pid))); done';
   const { stdout } = await host.userCommand(ancestors, { isBrief: true, timeoutMs: 90_000 });
@@ -77,7 +77,7 @@ test("a brief command may take longer than a script if its time limit says so", 
   expect(Number(/^timeout (\d+) sh -c exec sh$/m.exec(stdout)?.[1])).toBeGreaterThan(90 + 25);
 });
 
-test("its scripts do not run once a later run has taken its turn", async () => {
+test("the warm shell runs no scripts once a later run has taken the host lock", async () => {
   const turnOf = (owner: string) => scene.zk1.inTurn({ file: join(folder, "turn"), owner });
   const first = turnOf("first");
   await first.warmUp();

@@ -36,7 +36,7 @@ describe("run", () => {
     "\u0001\u007f",
   ];
 
-  test.each([false, true])("hands every argument over as it is (sudo: %s)", async (sudo) => {
+  test.each([false, true])("passes every argument unchanged (sudo: %s)", async (sudo) => {
     const access = await open({}, {}, sudo);
     const { stdout } = await access.run(["printf", "%s\\0", ...awkward()]);
     expect(stdout.split("\0").slice(0, -1)).toEqual(awkward());
@@ -45,7 +45,7 @@ describe("run", () => {
     expect(existsSync(marker())).toBe(false);
   });
 
-  test("a bash that is run there prints no lines of its own", async () => {
+  test("a nested bash does not print the login banner", async () => {
     const { stdout, stderr } = await scene.zk1.run(["bash", "-c", "echo mine"]);
     expect({ stdout, stderr }).toEqual({ stdout: "mine\n", stderr: "" });
   });
@@ -55,7 +55,7 @@ describe("run", () => {
     expect((await execText(access, 'printf %s "$SUDO_COMMAND"')).stdout).toContain("sh -c");
   });
 
-  test("an exit code that was not accepted names host, command, code and what was said", async () => {
+  test("an unaccepted exit code fails with the host, the command, the code and the output", async () => {
     const error = await rejection(execText(scene.zk1, "echo out; echo oops >&2; exit 3"));
     expect(error).toBeInstanceOf(CommandFailed);
     expect(error).toMatchObject({ host: "zk1", exitCode: 3 });
@@ -81,12 +81,12 @@ describe("run", () => {
     await expect(scene.zk1.run(["cat"])).resolves.toMatchObject({ stdout: "" });
   });
 
-  test("what is piped in shows in no error", async () => {
+  test("standard input appears in no error", async () => {
     const error = await rejection(execText(scene.zk1, "cat > /dev/null; exit 1", [], { stdin: "hunter2" }));
     expect(error.message).not.toContain("hunter2");
   });
 
-  test("a command beyond its time is given up, and said to be perhaps still running", async () => {
+  test("a command that times out is abandoned, and reported as possibly still running", async () => {
     const pidFile = path("sleeper");
     const began = performance.now();
     const error = await rejection(
@@ -98,14 +98,14 @@ describe("run", () => {
     await execText(scene.zk1, 'kill "$1"', [readFileSync(pidFile, "utf8").trim()], { accept: [0, 1] });
   });
 
-  test("thirty at once share one connection, eight at a time", async () => {
+  test("thirty concurrent commands share one connection, eight at a time", async () => {
     const results = await Promise.all(
       Array.from({ length: 30 }, (_, i) => scene.zk1.run(["echo", String(i)])),
     );
     expect(results.map((each) => each.stdout.trim())).toEqual(results.map((_, i) => String(i)));
   });
 
-  test("a place that nobody gives back does not block for ever", async () => {
+  test("waiting for a free channel times out", async () => {
     const access = await open();
     const held = await Promise.all(
       Array.from({ length: 8 }, () => access.spawn(inlineScript("echo on; cat"), [])),
@@ -114,6 +114,6 @@ describe("run", () => {
     expect(error.message).toMatch(/no free channel for `true` within 100 ms/);
     await held[0]?.release();
     await expect(access.run(["true"])).resolves.toMatchObject({ code: 0 });
-    await Promise.all(held.map((each) => each.release()));
+    await Promise.all(held.map((holder) => holder.release()));
   });
 });

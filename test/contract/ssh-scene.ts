@@ -11,11 +11,11 @@ export interface SshScene {
   readonly zk1: Host;
   /** Opens the same host again, with these changes. */
   open(change?: Partial<Connection>, options?: OpenHostOptions, sudo?: boolean): Promise<Host>;
-  /** A path in sshd's own folder. */
+  /** A path in sshd's own directory. */
   path(name: string): string;
 }
 
-/** Starts before the file's first test and stops after its last. */
+/** Registers hooks that start sshd before the file's first test and stop it after the last. */
 export function sshScene(): SshScene {
   let sshd: Sshd;
   let zk1: Host;

@@ -1,48 +1,50 @@
-/** One operation leaves its connection open, and the next one takes it over, with a real sshd. */
+/**
+ * The connection pool, through which one operation reuses the connection of the previous operation, with a real sshd.
+ */
 import type { Host } from "../../core/host/contract";
 import { execText, inlineScript } from "./inline-script";
 import { sshScene } from "./ssh-scene";
 
 const scene = sshScene();
 
-/** Identifies the connection: each one has its own port on our side. */
+/** Identifies the SSH connection by its client port. */
 async function connectionOf(host: Host): Promise<string> {
   const { stdout } = await execText(host, 'echo "$SSH_CONNECTION"');
   return stdout;
 }
 
-test("what was left is taken by anyone who opens the same host next, and by one alone", async () => {
+test("exactly one later opener of the same host gets the pooled connection", async () => {
   const first = await scene.open();
   const left = await connectionOf(first);
-  await first.close({ leaves: true });
+  await first.close({ keepInPool: true });
   await expect(first.run(["true"])).rejects.toThrow("the access was closed");
   const [second, third] = await Promise.all([scene.open(), scene.open()]);
   const taken = await Promise.all([second, third].map(connectionOf));
   expect(taken.filter((one) => one === left)).toHaveLength(1);
 });
 
-test("another login is another connection", async () => {
+test("a pooled connection is not reused for different connection arguments", async () => {
   const first = await scene.open();
   const left = await connectionOf(first);
-  await first.close({ leaves: true });
+  await first.close({ keepInPool: true });
   const [other, same] = await Promise.all([scene.open({ perDialTimeout: 7 }), scene.open()]);
   await expect(connectionOf(other)).resolves.not.toBe(left);
   await expect(connectionOf(same)).resolves.toBe(left);
 });
 
-test("one with a program at work on it is closed", async () => {
+test("a connection with a running program is closed instead of pooled", async () => {
   const busy = await scene.open();
   const left = await connectionOf(busy);
   const held = await busy.spawn(inlineScript("echo on; cat"), []);
-  await busy.close({ leaves: true });
+  await busy.close({ keepInPool: true });
   expect(held.lost?.aborted).toBe(true);
   await expect(connectionOf(await scene.open())).resolves.not.toBe(left);
 });
 
-test("one that was lost meanwhile is taken by nobody", async () => {
+test("a pooled connection that was lost is not reused", async () => {
   const first = await scene.open();
   const lost = await connectionOf(first);
-  await first.close({ leaves: true });
+  await first.close({ keepInPool: true });
   const witness = await (await scene.open({ perDialTimeout: 8 })).spawn(inlineScript("echo on; cat"), []);
   const cut = new Promise((resolve) => witness.lost?.addEventListener("abort", resolve));
   scene.sshd.signalSessions("SIGKILL");

@@ -1,4 +1,4 @@
-/** The reasons why a real sudo runs nothing. Each error contains the line that fixes it. */
+/** The reasons why a real sudo refuses a command. Each error contains the sudoers line that fixes the problem. */
 import { readFileSync } from "node:fs";
 import { openHost } from "../../core/host/ssh";
 import { execText } from "./inline-script";
@@ -35,7 +35,7 @@ test.each([
   expect(message).toContain(next);
 });
 
-test("the line of SECURITY.md is enough", async () => {
+test("the sudoers line in SECURITY.md is sufficient", async () => {
   const [, line = ""] = /^```\n\w+ (ALL=.*)\n```$/m.exec(readFileSync("SECURITY.md", "utf8")) ?? [];
   await expect(withSudo(`${PLAIN_USER} ${line}\n`, (whoAmI) => whoAmI)).resolves.toBe("root\n");
 });

@@ -20,8 +20,8 @@ async function runOf(owner: string, file: string, more: Partial<TurnOptions> = {
 }
 
 /**
- * Begins a command and closes its connection, as if its operator was killed. The command waits until somebody writes
- * into `gate`. Then it appends a line to the log.
+ * Starts a command and closes its connection, as if the operator's process was killed. The command waits for a write to
+ * the FIFO `gate`, and then appends a line to the log.
  */
 async function beginAndBeKilled({ opened, host }: { opened: Host; host: Host }, gate: string) {
   await scene.zk1.run(["mkfifo", gate]);
@@ -33,7 +33,7 @@ async function beginAndBeKilled({ opened, host }: { opened: Host; host: Host }, 
   await begun;
 }
 
-test("what a killed run has begun comes to its end before the next run does anything", async () => {
+test("a killed run's command finishes before the next run does anything", async () => {
   const gate = path("gate-1");
   await beginAndBeKilled(await runOf("first", "turn-1"), gate);
   const said: string[] = [];
@@ -50,10 +50,10 @@ test("what a killed run has begun comes to its end before the next run does anyt
   expect(readFileSync(`${gate}.log`, "utf8")).toBe("first\nsecond\n");
 });
 
-test("a command that does not end is named, and nothing is done", async () => {
+test("a command that does not end is reported, and nothing is changed", async () => {
   const gate = path("gate-2");
   await beginAndBeKilled(await runOf("first", "turn-2"), gate);
-  const { host } = await runOf("second", "turn-2", { patienceSeconds: 0.2 });
+  const { host } = await runOf("second", "turn-2", { lockTimeoutSeconds: 0.2 });
   const error = await rejection(host.writeFile(path("untouched"), "second"));
   expect(error).toMatchObject({ code: "earlier-command-running" });
   expect(error.message).toMatch(
@@ -64,7 +64,7 @@ test("a command that does not end is named, and nothing is done", async () => {
   await host.writeFile(path("untouched"), "second");
 });
 
-test("what is read decides what is done: no file is read while a command of an earlier run is at work", async () => {
+test("no file is read while a command of an earlier run is still running", async () => {
   const gate = path("gate-0");
   await beginAndBeKilled(await runOf("first", "turn-0"), gate);
   const said: string[] = [];
@@ -76,7 +76,7 @@ test("what is read decides what is done: no file is read while a command of an e
   for await (const chunk of await streamed) expect(String(chunk)).toBe("\n");
 });
 
-test("once another run has begun, no command and no file of the one before comes through", async () => {
+test("once a later run has the lock, the earlier run's commands and writes are refused", async () => {
   const [first, second] = [await runOf("first", "turn-3"), await runOf("second", "turn-3")];
   const file = path("one file");
   await first.host.writeFile(file, "first");
@@ -99,14 +99,14 @@ test("once another run has begun, no command and no file of the one before comes
   await expect(first.host.readFile(file)).resolves.toEqual(Buffer.from("first"));
 });
 
-test("what a command has started goes on without keeping the turn", async () => {
+test("a daemon that a command started does not keep the host lock", async () => {
   const first = await runOf("first", "turn-4");
   const { stdout } = await execText(first.host, "setsid sleep 60 > /dev/null 2>&1 < /dev/null & echo $!");
-  const second = await runOf("second", "turn-4", { patienceSeconds: 0.2 });
+  const second = await runOf("second", "turn-4", { lockTimeoutSeconds: 0.2 });
   await second.host.run(["kill", stdout.trim()]);
 });
 
-test.each([false, true])("in a turn all is as it is without one; sudo: %s", async (sudo) => {
+test.each([false, true])("commands behave the same under the host lock (sudo: %s)", async (sudo) => {
   const { host } = await runOf("first", `turn-5-${sudo}`, {}, sudo);
   await expect(host.run(["cat"], { stdin: "ü\0" })).resolves.toMatchObject({ code: 0, stdout: "ü\0" });
   await expect(execText(host, "exit 3", [], { accept: [3] })).resolves.toMatchObject({ code: 3 });

@@ -90,12 +90,12 @@ export async function startSshd(settings: readonly string[] = [], sudoers = ""):
 /** Bash reads this before every command. It prints on both streams, and its last line has no line end. */
 const NOISY_BASHRC = `echo "Welcome to this host"; echo "something is deprecated" >&2; printf "\\001 1 "`;
 
-/** An Ed25519 pair at `path` and `path.pub`. */
+/** Generates an Ed25519 key pair at `path` and `path.pub`. */
 export function makeKey(path: string, passphrase = ""): void {
   execFileSync("ssh-keygen", ["-q", "-t", "ed25519", "-N", passphrase, "-C", "", "-f", path]);
 }
 
-/** The key in the form of an argument: type and base64. */
+/** Reads a public key in the form of the `hostKey` argument: type and base64. */
 export function publicKey(path: string): string {
   return readFileSync(path, "utf8").trim();
 }
@@ -113,7 +113,7 @@ function config(directory: string, port: number, settings: readonly string[]): s
     "PasswordAuthentication no",
     "UsePAM no",
     "UseDNS no",
-    // This host speaks Chinese. Where we interpret the messages of programs, the host's language must not matter.
+    // The locale is Chinese, to test that parsing the messages of programs does not depend on the host's language.
     "SetEnv LANG=C.UTF-8 LANGUAGE=zh_CN",
     "",
   ].join("\n");
@@ -135,8 +135,8 @@ async function listen(directory: string): Promise<ChildProcess> {
 }
 
 /**
- * $1: the unpacked packages, $2: a folder, $3: sshd's configuration. sshd drops its privileges to the account `sshd`.
- * The script replaces itself with sshd, so this process is the listener.
+ * $1: the unpacked packages, $2: a directory, $3: sshd's configuration. sshd drops its privileges to the account
+ * `sshd`. The script replaces itself with sshd, so this process is the listener.
  */
 const OVER_THIS_MACHINE = `
 set -e
@@ -163,7 +163,7 @@ function processes(): { pid: number; parent: number; name: string }[] {
         const found = /^(\d+) \((.*)\) \S (\d+)/s.exec(readFileSync(`/proc/${name}/stat`, "utf8"));
         return found ? [{ pid: Number(found[1]), name: found[2] ?? "", parent: Number(found[3]) }] : [];
       } catch {
-        return []; // ended while the list was read
+        return []; // The process exited while /proc was being read.
       }
     });
 }
@@ -172,6 +172,6 @@ function signalQuietly(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
   } catch {
-    // ended meanwhile
+    // The process has already exited.
   }
 }

@@ -1,6 +1,6 @@
 /**
- * A killed server can do nothing any more long before the kernel has freed its memory. We go on at once, but its port
- * is taken until then.
+ * A killed server stops running long before the kernel has freed its memory. The move continues at once, but the port
+ * stays bound until the memory is freed.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -16,7 +16,7 @@ const held = Array.from({ length: 1024 }, () => Buffer.alloc(2 ** 20, 1));
 const server = require("node:net").createServer(() => held.length);
 server.listen(0, () => console.log(server.address().port));`;
 
-test("a large server counts as stopped as soon as nothing of it runs, and then its port is waited for", async () => {
+test("a large server counts as stopped once no thread runs, and the next start waits for its port", async () => {
   const large = spawn(process.execPath, ["-e", LARGE], { stdio: ["ignore", "pipe", "inherit"] });
   const port = Number(String(await once(large.stdout, "data")));
   await stopServer({ host, port }, "true", { kill: true });

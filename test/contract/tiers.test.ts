@@ -38,7 +38,7 @@ test("a failed quick check ends the set-up, and no lab part begins", async () =>
   expect([code, lines.at(-1)]).toEqual([1, "0 passed, 1 failed"]);
 });
 
-test("a failed lab part keeps its log and stops nothing; each tier says when it was through", async () => {
+test("a failed lab part keeps its log and does not stop other parts, and each tier reports when it finished", async () => {
   const { code, lines, logs } = await run([
     { name: "types", tier: "check", runs: "quick", command: "true" },
     { name: "move", tier: "test", runs: "lab", command: "echo lost; false" },
@@ -64,7 +64,7 @@ test("there is at most one lab for each core", async () => {
   expect(labs.size).toBeLessThanOrEqual(availableParallelism());
 });
 
-test("a part that hangs is given up", async () => {
+test("a part that hangs times out", async () => {
   const { lines } = await run([{ name: "contract", runs: "alone", command: "sleep 600", minutes: 0.001 }]);
   expect(lines).toContainEqual(expect.stringContaining("given up after 0.001 min"));
   expect(lines.at(-1)).toBe("0 passed, 1 failed");

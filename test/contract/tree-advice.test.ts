@@ -1,6 +1,7 @@
 /**
  * Follows the advice of errors that end a copy of a tree after the fence: the real plan and engine, from a real 3.4.14
- * to a real 3.7.1. The journal is in memory, the fence is a fake that makes the trouble, and dumps are read but not kept.
+ * to a real 3.7.1. The journal is in memory, the fence is a fake that causes the failure, and dumps are read but not
+ * kept.
  */
 import { cpSync } from "node:fs";
 import { join } from "node:path";
@@ -36,7 +37,7 @@ let next: ZooKeeper;
 /** Sessions of the owner. */
 let source: ZooKeeperClient;
 let target: ZooKeeperClient;
-/** Each test has its own. */
+/** The root znode of the current test. */
 let root: string;
 let tests = 0;
 
@@ -66,7 +67,9 @@ interface Command {
   readonly digests?: string;
 }
 
-/** Plans and runs a move. A move that fails is undone, so each command begins anew. @returns the error, or "" */
+/**
+ * Plans and runs a move. A move that fails is undone, so each command starts from scratch. @returns the error, or ""
+ */
 async function up({ meanwhile, digests }: Command = {}): Promise<string> {
   const runtime = Object.assign(new FakeRuntime(["old", "new"]), { secret: () => digests });
   const ensembles = { source: ensembleAt("source", "old", old), target: ensembleAt("target", "new", next) };
@@ -101,7 +104,10 @@ function ensembleAt(side: ActiveSide, name: string, { port }: ZooKeeper) {
   return fakeEnsemble(side, [name], { clientPort: port });
 }
 
-/** The move succeeds. Both sides have these children with the same data and ACLs, and no number is given out twice. */
+/**
+ * Expects the move to succeed: both sides have these children with the same data and ACLs, and no sequence number is
+ * reused.
+ */
 async function follow(children: readonly string[], command?: Command): Promise<void> {
   expect(await up(command)).toBe("");
   expect((await target.getChildren(root)).children.toSorted()).toEqual(children);
@@ -145,7 +151,7 @@ test.each([
   await follow(["before", "late"]);
 });
 
-test("a znode has the name that counters are raised with: once it is deleted, they are raised", async () => {
+test("a znode has the name that is used to raise counters: once it is deleted, the move succeeds", async () => {
   const taken = `${root}/pulumi-zookeeper-sequence`;
   const failed = await up({ meanwhile: () => Promise.all([writeLate(), source.create(taken, null)]) });
 

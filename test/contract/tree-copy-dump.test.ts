@@ -58,7 +58,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-test("a dump loads elsewhere as the tree that it was, counters and ACLs included", async () => {
+test("a dump loads under another root as the same tree, including counters and ACLs", async () => {
   const contents = await loadTree("the dump", again(dump), endpoint("/restored"));
   expect(contents).toMatchObject({ from: "zk", roots: ROOTS, znodes: 1508 });
   const compared = await compareTrees({ source: endpoint(), target: endpoint("/restored"), roots: ROOTS });
@@ -71,7 +71,7 @@ test("a dump loads elsewhere as the tree that it was, counters and ACLs included
   expect(made).toBe(`/restored${expected}`);
 });
 
-test("where something is there already, nothing is loaded", async () => {
+test("refuses to load over existing znodes", async () => {
   const error = await loadTree("the dump", again(dump), endpoint()).catch((refused: Error) => refused);
   expect(error).toBeInstanceOf(Refusal);
   expect((error as Error).message).toMatch(
@@ -93,7 +93,7 @@ test("a dump that was cut off or changed is refused, and nothing of it is writte
   expect(await client.exists("/damaged")).toBeUndefined();
 });
 
-test("anyone who stops taking the bytes ends the dump", async () => {
+test("a dump ends when its reader stops", async () => {
   for await (const chunk of dumpTree(endpoint(), ROOTS)) {
     expect(chunk.length).toBeGreaterThan(0);
     break;
@@ -101,7 +101,7 @@ test("anyone who stops taking the bytes ends the dump", async () => {
   expect(await removeTree(endpoint(), ["/restored"])).toBeGreaterThan(1508);
 });
 
-test("`pulumi-zookeeper load` puts a dump back, once its place is free", async () => {
+test("`pulumi-zookeeper load` restores a dump once its roots are free", async () => {
   const folder = mkdtempSync(join(tmpdir(), "dump-"));
   const file = join(folder, "set-aside.dump.gz");
   writeFileSync(file, dump);

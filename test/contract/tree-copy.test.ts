@@ -83,7 +83,7 @@ async function rejection(work: Promise<unknown>): Promise<Error> {
   );
 }
 
-/** 3 levels, 1 + 8 + 8 × 100 znodes, with data of several kinds. */
+/** Creates a tree of three levels, with 1 + 8 + 8 × 100 znodes and several kinds of data. */
 async function seed(client: ZooKeeperClient, root: string): Promise<void> {
   const operations: MultiOp[] = [{ kind: "create", path: root, data: Buffer.from("root") }];
   for (let group = 0; group < 8; group++) {
@@ -98,7 +98,7 @@ async function seed(client: ZooKeeperClient, root: string): Promise<void> {
   await client.multi(operations);
 }
 
-test("a tree arrives whole, is found equal, and a second run writes nothing", async () => {
+test("copies a whole tree, which compares equal, and a second run writes nothing", async () => {
   await seed(source, "/whole");
   await source.create("/whole/g0/ephemeral", null, { mode: "ephemeral" });
   const told: number[] = [];
@@ -116,7 +116,7 @@ test("a tree arrives whole, is found equal, and a second run writes nothing", as
   await source.delete("/whole/g0/ephemeral");
 });
 
-test("a second run brings over just what differs, and removes extras only when asked", async () => {
+test("a second run copies only the differences, and removes extra znodes only when asked", async () => {
   await seed(source, "/differs");
   await copy(["/differs"]);
   await target.multi([
@@ -139,8 +139,8 @@ test("a second run brings over just what differs, and removes extras only when a
   expect(await target.exists("/differs/g3/ü7/more/still")).toBeDefined();
   const removed = await copy(["/differs"], { removeExtras: true });
   expect(removed).toMatchObject({ created: 0, changed: 0, extras: 0, removed: 2 });
-  // A child was deleted and created again, so the parent has had one child more than in the source. No number is given
-  // twice.
+  // A child was deleted and created again, so the parent has had one child more than in the source. No sequence number
+  // is reused.
   expect(await compare(["/differs"])).toMatchObject({ equal: true });
 });
 
@@ -159,7 +159,7 @@ describe("sequence counters", () => {
     await Promise.all(children.map((name) => source.delete(`/queue/done/${name}`)));
   });
 
-  test("carried, the next child gets the number that the source gives", async () => {
+  test("are copied, so the next child gets the same number as on the source", async () => {
     const result = await copy(["/queue"]);
     expect(result.sequencePairs).toBe(1201);
     expect(await compare(["/queue"])).toMatchObject({ equal: true });
@@ -169,7 +169,7 @@ describe("sequence counters", () => {
     }
   });
 
-  test("carried also for a parent that was there, by what is missing", async () => {
+  test("are also raised on a parent that already exists", async () => {
     await source.create("/queue/n-", null, { mode: "ephemeralSequential" });
     const { differences } = await compare(["/queue"]);
     expect(differences).toEqual([
@@ -213,13 +213,13 @@ describe("ACLs", () => {
     await owner.close();
   });
 
-  test("that would have kept us out are set at the end", async () => {
+  test("that would block the copy are set at the end", async () => {
     expect(await copy(["/open"])).toMatchObject({ created: 2, sequencePairs: 1 });
     expect(await compare(["/open"])).toMatchObject({ equal: true });
     expect((await target.getACL("/open")).acl).toEqual(READ_ONLY);
   });
 
-  test("without rights it stops, says where, and names no secret", async () => {
+  test("that deny access stop the copy with the path, and without the secret", async () => {
     const error = await rejection(copy(["/closed"]));
     expect(error.message).toMatch(/3\.4\.14.*\/closed: found NoAuth.*strategy\.digests/);
     expect(error.message).not.toContain("secret");
@@ -240,7 +240,7 @@ describe("ACLs", () => {
   });
 });
 
-test("chroots on both sides, whose paths are created", async () => {
+test("copies between chroots, and creates the target's chroot", async () => {
   await seed(source, "/chroot");
   const request = {
     source: endpoint(old, { chroot: "/chroot" }),
@@ -252,7 +252,7 @@ test("chroots on both sides, whose paths are created", async () => {
   expect((await target.getData("/some/where/g7/ü99")).data?.toString()).toBe("7.99");
 });
 
-test("what is excluded stays where it is, on both sides", async () => {
+test("excluded znodes are neither copied nor removed", async () => {
   await source.multi([
     { kind: "create", path: "/locked", data: null },
     { kind: "create", path: "/locked/lock", data: null },
@@ -267,7 +267,7 @@ test("what is excluded stays where it is, on both sides", async () => {
   expect(compared).toMatchObject({ equal: true, znodes: 2 });
 });
 
-test("znodes near the limit of a request go alone, many of them too", async () => {
+test("znodes near the request size limit are sent separately", async () => {
   await source.create("/large", null);
   for (let count = 0; count < 6; count++)
     await source.create(`/large/${count}`, Buffer.alloc(900_000, count));
@@ -275,7 +275,7 @@ test("znodes near the limit of a request go alone, many of them too", async () =
   expect(await compare(["/large"])).toMatchObject({ equal: true, bytes: 5_400_000 });
 });
 
-test("a root that is not there is refused, as is one within another", async () => {
+test("refuses a missing, nested or malformed root", async () => {
   const missing = await rejection(copy(["/nowhere", "/whole"]));
   expect(missing).toBeInstanceOf(Refusal);
   expect(missing.message).toMatch(/3\.4\.14: \/nowhere: found no such znode/);
@@ -283,7 +283,7 @@ test("a root that is not there is refused, as is one within another", async () =
   expect((await rejection(copy(["/a/"]))).message).toMatch(/found no path/);
 });
 
-test("a tree is removed, but not under a client that lives in it", async () => {
+test("removes a tree, unless it contains an ephemeral znode", async () => {
   await seed(target, "/gone");
   const client = await connectZooKeeper({ host: here, port: next.port });
   await client.create("/gone/g1/ü1/alive", null, { mode: "ephemeral" });

@@ -1,4 +1,4 @@
-/** The problems that a preview finds by trying things out on a host, with a real sshd. */
+/** The problems that a preview finds by probing a host, with a real sshd. */
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { tryHosts } from "../../core/migration/preflight/try-hosts";
 import type { Host } from "../../core/host/contract";
@@ -12,23 +12,23 @@ function rehearseOn(host: Host): Promise<void> {
   return tryHosts({ host: () => host, hostNames: [host.name] });
 }
 
-test("a host that has all that is needed", async () => {
+test("accepts a host that meets all requirements", async () => {
   await expect(rehearseOn(scene.zk1)).resolves.toBeUndefined();
 });
 
-test("a login without root", async () => {
+test("refuses a login that is not root", async () => {
   const { message } = await rejection(rehearseOn(await scene.open({ user: PLAIN_USER })));
   expect(message).toContain(
     "zk1: found a login as ops, who is not root; expected root, or a user with sudo. Set hosts.zk1.sudo: true",
   );
 });
 
-test("a user whom sudo asks for a password", async () => {
+test("refuses a user whose sudo asks for a password", async () => {
   const { message } = await rejection(rehearseOn(await scene.open({ user: PLAIN_USER }, {}, true)));
   expect(message).toContain("zk1: found that sudo asks ops for a password");
 });
 
-test("a tool that does not know an option", async () => {
+test("refuses a tool that lacks a required option", async () => {
   mkdirSync(scene.path("bin"));
   writeFileSync(
     scene.path("bin/dd"),

@@ -8,7 +8,7 @@ import { startZooKeeper } from "./zookeeper";
 
 const scene = sshScene();
 
-test("its empty tree is staged, also when the step is repeated", async () => {
+test("stages the empty tree, also when the step is repeated", async () => {
   const zookeeper = await startZooKeeper("3.4.14");
   try {
     const name = "127.0.0.1";

@@ -30,14 +30,14 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     expect(scene.client.session.lastZxid).toBeGreaterThan(stat.czxid);
   });
 
-  test("no data and empty data are two things", async () => {
+  test("distinguishes null data from empty data", async () => {
     await scene.client.create("/null", null);
     await scene.client.create("/empty", Buffer.alloc(0));
     expect((await scene.client.getData("/null")).data).toBeNull();
     expect((await scene.client.getData("/empty")).data).toEqual(Buffer.alloc(0));
   });
 
-  test("errors name host, operation, path, and the server's word", async () => {
+  test("errors name the host, the operation, the path and the server's error code", async () => {
     const error = await rejection(scene.client.getData("/missing"));
     expect(error).toBeInstanceOf(KeeperError);
     expect(error).toMatchObject({
@@ -62,7 +62,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     await expect(rejection(scene.client.create("relative", null))).resolves.toBeInstanceOf(TypeError);
   });
 
-  test("sequence numbers and ephemerals", async () => {
+  test("creates sequential and ephemeral znodes", async () => {
     await scene.client.create("/seq", null);
     const first = await scene.client.create("/seq/n-", null, { mode: "persistentSequential" });
     const second = await scene.client.create("/seq/n-", null, { mode: "ephemeralSequential" });
@@ -70,7 +70,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     expect((await scene.client.exists(second))?.ephemeralOwner).toBe(scene.client.session.sessionId);
   });
 
-  test("ACLs and digest identities", async () => {
+  test("honours ACLs and digest identities", async () => {
     // user:password, as DigestAuthenticationProvider.generateDigest prints it
     const acl = [{ perms: 31, scheme: "digest", id: "user:tpUq/4Pn5A64fVZyQ0gOJ8ZWqkY=" }];
     await scene.client.create("/closed", Buffer.from("x"), { acl });
@@ -95,7 +95,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     });
   });
 
-  test("multi: all or none", async () => {
+  test("a multi applies all operations or none", async () => {
     const operations: MultiOp[] = [
       { kind: "create", path: "/multi", data: Buffer.from("1") },
       { kind: "create", path: "/multi/s-", data: null, mode: "persistentSequential" },
@@ -124,7 +124,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     await expect(scene.client.multi([])).resolves.toEqual([]);
   });
 
-  test("a chroot is put in front and taken off again", async () => {
+  test("adds the chroot to requests and strips it from results", async () => {
     await scene.client.create("/below", null);
     const inner = await scene.open({ chroot: "/below/" });
     await expect(inner.create("/a", null)).resolves.toBe("/a");
@@ -136,7 +136,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
   });
 });
 
-describe("between the versions", () => {
+describe("features of newer versions", () => {
   test("create2 is for 3.5 and later", async () => {
     const server = await startZooKeeper("3.7.1");
     const client = await connectZooKeeper({ host: here, port: server.port });
@@ -150,7 +150,7 @@ describe("between the versions", () => {
     await server.stop();
   });
 
-  test("TTL nodes where they are switched on", async () => {
+  test("creates TTL znodes if they are enabled", async () => {
     const server = await startZooKeeper("3.7.1", { jvm: ["-Dzookeeper.extendedTypesEnabled=true"] });
     const client = await connectZooKeeper({ host: here, port: server.port });
     const mode = { ttlMs: 60_000, sequential: true };

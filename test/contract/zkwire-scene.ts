@@ -9,7 +9,7 @@ export interface ZkwireScene {
   open(options?: ConnectOptions): Promise<ZooKeeperClient>;
 }
 
-/** Starts before the group's first test and stops after its last. */
+/** Registers hooks that start the server before the group's first test and stop it after the last. */
 export function zkwireScene(version: Version): ZkwireScene {
   let server: ZooKeeper;
   let client: ZooKeeperClient;

@@ -22,7 +22,7 @@ const here = loopback();
 describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
   const scene = zkwireScene(version);
 
-  test("ephemerals go with their session, at once", async () => {
+  test("closing a session deletes its ephemeral znodes at once", async () => {
     const other = await scene.open();
     await other.create("/ephemeral", null, { mode: "ephemeral" });
     await expect(rejection(other.create("/ephemeral/x", null))).resolves.toMatchObject({
@@ -33,7 +33,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     await expect(rejection(other.exists("/"))).resolves.toBeInstanceOf(ConnectionLost);
   });
 
-  test("a session goes on elsewhere with its id and password, and is expired once ended", async () => {
+  test("resumes a session on another connection with its id and password, until it is closed", async () => {
     const first = await scene.open();
     const { sessionId, password } = first.session;
     await first.create("/mine", null, { mode: "ephemeral" });
@@ -47,7 +47,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     );
   });
 
-  test("many at once are answered in order, more than may be in flight too", async () => {
+  test("answers concurrent requests in order, also beyond maxInFlight", async () => {
     const small = await scene.open({ maxInFlight: 50 });
     await small.create("/many", null);
     const paths = Array.from({ length: 2000 }, (_, i) => `/many/${i}`);
@@ -59,7 +59,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     expect((await small.getChildren("/many")).children).toHaveLength(2000);
   });
 
-  test("large nodes, and a request above jute.maxbuffer that never leaves", async () => {
+  test("handles large znodes, and refuses to send a request above jute.maxbuffer", async () => {
     const large = randomBytes(1_000_000);
     await scene.client.create("/large", large);
     const copies = await Promise.all([1, 2, 3, 4].map(() => scene.client.getData("/large")));
@@ -69,7 +69,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     await expect(scene.client.exists("/large")).resolves.toMatchObject({ dataLength: 1_000_000 });
   });
 
-  test("beyond the server's limit the connection is lost, and the rest says so", async () => {
+  test("a request above the server's limit closes the connection and fails the pending requests", async () => {
     const careless = await scene.open({ maxRequestBytes: 10_000_000 });
     const [write, read] = await Promise.all([
       rejection(careless.create("/huge", Buffer.alloc(2_000_000))),
@@ -79,7 +79,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     expect(read).toBeInstanceOf(ConnectionLost);
   });
 
-  test("an idle session lives on by its pings", async () => {
+  test("pings keep an idle session alive", async () => {
     // tickTime 500: the shortest session is two ticks.
     const idle = await scene.open({ sessionTimeoutMs: 1000 });
     expect(idle.session.sessionTimeoutMs).toBe(1000);
@@ -88,7 +88,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     await expect(idle.exists("/idle")).resolves.toBeDefined();
   });
 
-  test("a server that hangs: requests fail in time, then the connection", async () => {
+  test("with a hanging server, requests time out and then the connection is dropped", async () => {
     const slow = await scene.open({ requestTimeoutMs: 200, sessionTimeoutMs: 1500 });
     const began = performance.now();
     const [late, lost] = await scene.server.whileItHangs(async () => [
@@ -101,7 +101,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     expect(performance.now() - began).toBeLessThan(2500);
   });
 
-  test("through a real SSH connection, which dies", async () => {
+  test("works through a real SSH connection, and reports its loss", async () => {
     const sshd = await startSshd();
     const zk1 = await openHost("zk1", { connection: sshd.connection });
     const remote = await connectZooKeeper({ host: zk1, port: scene.server.port });
@@ -117,7 +117,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
   });
 });
 
-test("what does not serve hangs up, and the error says where to look", async () => {
+test("a server without a quorum closes the connection, and the error mentions the quorum", async () => {
   const alone = await startZooKeeper("3.7.1", { alone: true });
   const error = await rejection(connectZooKeeper({ host: here, port: alone.port }));
   expect(error).toBeInstanceOf(ConnectionLost);
@@ -125,7 +125,7 @@ test("what does not serve hangs up, and the error says where to look", async () 
   await alone.stop();
 });
 
-test("what is no ZooKeeper is found out at its first bytes", async () => {
+test("detects from the first bytes that a peer is not ZooKeeper", async () => {
   const web = createServer((socket) => socket.end("HTTP/1.1 400 Bad Request\r\n\r\n")).listen(0, "127.0.0.1");
   await once(web, "listening");
   const error = await rejection(connectZooKeeper({ host: here, port: (web.address() as AddressInfo).port }));

@@ -1,6 +1,6 @@
 /**
- * Ensembles of three real servers on loopback, for tests that need two ensembles. Each server has its own folder, its
- * own ports and a small heap, and is ended by its pid.
+ * Ensembles of three real servers on loopback, for tests that need two ensembles. Each server has its own directory,
+ * its own ports and a small heap, and is ended by its pid.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
@@ -23,7 +23,7 @@ import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/config/setting-val
 
 export interface EnsembleOptions {
   readonly version: string;
-  /** How to reach its servers. It must be this machine, over any transport. */
+  /** The host through which the servers are reached. It must be this machine, over any transport. */
   readonly host: Host;
   readonly jvm?: readonly string[];
   /** Added to the environment of each server. */
@@ -48,7 +48,7 @@ export class Ensemble {
   /** Configures an ensemble, but does not start it. */
   static async lay(options: EnsembleOptions): Promise<Ensemble> {
     const folder = mkdtempSync(join(tmpdir(), `zookeeper-${options.version}-`));
-    // The set-up keeps the releases in the home folder. SSH sessions see another home folder, so we copy the release.
+    // The release is copied, because the set-up keeps it in the home directory, and SSH sessions see a different home.
     const home = join(folder, "release");
     cpSync(releaseOf(options.version, folder), home, { recursive: true });
     const servers: Member[] = [];
@@ -91,7 +91,7 @@ export class Ensemble {
   async end(server: Member, signal: NodeJS.Signals = "SIGKILL"): Promise<void> {
     const { process } = server;
     server.process = undefined;
-    // It may have ended by itself. Then no further event comes.
+    // A process that has already exited emits no further event.
     if (!process || process.exitCode !== null || process.signalCode !== null) return;
     const exit = once(process, "exit");
     process.kill(signal);
@@ -127,7 +127,7 @@ export class Ensemble {
 }
 
 /**
- * Copies the current data of `from` to `to`, as the product does before servers follow live.
+ * Copies the current data of `from` to `to`, as the product does before live replication.
  * @param newer the ensemble that runs the newer version
  * @returns the zxid of the last transaction in the copy
  */
@@ -161,7 +161,7 @@ export async function seed(
     compact: { name },
   };
   for (const { dataLogDir } of to.servers) {
-    // As in a rollback, so that the staging folder is not in the folder that is written.
+    // As in a rollback, so that the staging directory is outside the directory that is written.
     const ensemble = (side: "source" | "target") =>
       fakeEnsemble(side, ["here"], { dataDir: side === "target" ? to.folder : dataLogDir, dataLogDir }).on({
         hostNames: ["here"],

@@ -36,7 +36,7 @@ export class Load {
     this.goOn();
   }
 
-  /** One session on each port. */
+  /** Starts writing with one session on each port. */
   static async start(host: Dialler, ports: readonly number[], options: LoadOptions = {}): Promise<Load> {
     const clients = await Promise.all(ports.map((port) => connectZooKeeper({ host, port }, SESSION)));
     return new Load(host, ports, clients, options);

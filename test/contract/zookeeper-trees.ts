@@ -6,7 +6,7 @@ import { leaderOf, type Peer } from "../../core/zookeeper/relay/peers";
 import { readServedTree } from "../../core/zookeeper/relay/served-tree";
 
 export interface Tree {
-  /** By path. */
+  /** A description of each znode, by path. */
   readonly znodes: ReadonlyMap<string, string>;
   /** Paths in the order of their last change. */
   readonly order: readonly string[];
@@ -20,7 +20,7 @@ export async function treeOf({ servers }: { readonly servers: readonly Peer[] })
   return reader.tree();
 }
 
-/** Up to ten lines that differ. */
+/** Describes up to ten differences between the trees. */
 export function differences(before: Tree, after: Tree): string[] {
   const paths = new Set([...before.znodes.keys(), ...after.znodes.keys()]);
   const differing = [...paths].filter((path) => before.znodes.get(path) !== after.znodes.get(path));
@@ -61,5 +61,5 @@ class TreeReader implements SnapshotVisitor {
   }
 }
 
-/** world:anyone, everything. */
+/** The serialized ACL that grants all permissions to world:anyone. */
 const OPEN = Buffer.from("000000010000001f00000005776f726c6400000006616e796f6e65", "hex");

@@ -30,7 +30,7 @@ export interface ZooKeeper {
   readonly port: number;
   readonly metricsPort: number;
   readonly directory: string;
-  /** Freezes the server while `act` runs. */
+  /** Freezes the server while `action` runs. */
   whileItHangs<T>(act: () => Promise<T>): Promise<T>;
   stop(): Promise<void>;
 }
@@ -43,7 +43,7 @@ export interface ZooKeeperOptions {
   readonly prometheus?: boolean;
   /** The server belongs to an ensemble of three, but the other two never start. So it runs, but does not serve. */
   readonly alone?: boolean;
-  /** Called with the data folder before the server starts. */
+  /** Called with the data directory before the server starts. */
   readonly before?: (dataDir: string) => Promise<void>;
 }
 
@@ -155,7 +155,7 @@ async function absentPeers(): Promise<string[]> {
   return lines;
 }
 
-/** The folder with the release of a version. The set-up has made it, or we unpack it into `directory`. */
+/** Returns the directory of a release, from the set-up's cache or unpacked into `directory`. */
 export function releaseOf(version: string, directory: string): string {
   const { source, target } = findAssets();
   if (version === target.version) {

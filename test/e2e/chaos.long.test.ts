@@ -36,7 +36,7 @@ test("repeated kills in a migration and a rollback cause no data loss, no split 
   const gaps = gapsOf(SEED);
   for (const name of ["up", "destroy"]) {
     const direction = DIRECTIONS.find((one) => one.name === name)!;
-    const { kills, findings: violations } = await explorer.relay(direction, "again and again", gaps);
+    const { kills, findings: violations } = await explorer.relay(direction, "repeated", gaps);
     expect([name, violations, kills > 3]).toEqual([name, [], true]);
   }
   expect(explorer.unmeantTexts()).toEqual([]);

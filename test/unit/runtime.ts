@@ -1,4 +1,7 @@
-/** Fake hosts with their files in a map. A test fakes scripts with `on`. Ports refuse. Any other request is an error. */
+/**
+ * Fake hosts with their files in a map. A test fakes scripts with `on`. Ports refuse connections. Any other request is
+ * an error.
+ */
 import { createHash } from "node:crypto";
 import { HostUnreachable, UnknownHost, MigrationError } from "../../core/engine/errors";
 import type { Step, HandlerContext } from "../../core/engine/step";
@@ -20,7 +23,7 @@ import { fakeIdleHost } from "./sockets";
 
 export class FakeHost implements Host {
   readonly files = new Map<string, Buffer>();
-  /** The reason why the host cannot be reached. Absent if it can be. */
+  /** The reason why the host cannot be reached. Absent for a reachable host. */
   down?: string;
   /** Whether its disk is full. */
   full = false;
@@ -56,9 +59,9 @@ export class FakeHost implements Host {
 
   /** Every call of a script, in order. */
   readonly calls: { readonly script: string; readonly params: unknown }[] = [];
-  /** Every command of the user, in order. */
+  /** Every user command that was run, in order. */
   readonly userCommands: string[] = [];
-  /** Returns what a command of the user prints. Without this, running one is an error. */
+  /** Returns the stdout of a user command. If this is unset, running a user command throws. */
   onUserCommand?: (command: string) => string;
   private readonly fakeScripts = new Map<unknown, (params: never, stdin: string) => unknown>();
 
@@ -151,12 +154,12 @@ export class FakeHost implements Host {
   inTurn = () => this;
   close = () => Promise.resolve();
 
-  /** The other hosts that it reaches, by their address. */
+  /** The other hosts that this host can connect to, by address. */
   network?: ReadonlyMap<string, FakeHost>;
   private accept: Host["dial"] = () =>
     Promise.reject(new DialFailed(this.name, "refused", { reason: "nobody listens", fix: "" }));
 
-  /** A test sets what this host's ports do. A connection to another host of the network gets what is set there. */
+  /** Tests assign `dial` to fake this host's ports. A connection to another host in `network` uses that host's fake. */
   get dial(): Host["dial"] {
     const { accept } = this;
     return (port, address) => {
@@ -175,7 +178,7 @@ export class FakeHost implements Host {
   }
 }
 
-/** No fake process runs in a container. */
+/** Strips the `/proc/PID/root` prefix, because no fake process runs in a container. */
 export const onHost = (path: string) => path.replace(/^\/proc\/\d+\/root/, "");
 
 export class FakeRuntime implements RuntimeContext {
@@ -198,7 +201,7 @@ export class FakeRuntime implements RuntimeContext {
     return host;
   }
 
-  /** What steps see of the arguments. Set it with {@link having}. */
+  /** The arguments that steps see. Set them with {@link withArguments}. */
   private args: Arguments = NO_ARGUMENTS;
 
   /** @param args such as `argumentsOf(migration)`, or `{ ensemble: (side) => fakeEnsemble(side, names) }` */
@@ -217,7 +220,7 @@ export class FakeRuntime implements RuntimeContext {
   secret = () => undefined;
 }
 
-/** Real servers on hosts whose addresses are their names, with port 2181, /data and /logs. */
+/** Builds a real `Ensemble` whose host names are also their addresses, with port 2181, /data and /logs. */
 export function fakeEnsemble(
   side: ActiveSide,
   names: readonly string[],
@@ -234,7 +237,7 @@ export function fakeEnsemble(
   });
 }
 
-/** What a handler gets for a step that has not been applied yet. */
+/** Builds the handler context for a step that has not been applied yet. */
 export function contextOf(step: Step, runtime: FakeRuntime): HandlerContext<FakeRuntime> {
   const none = () => {
     throw new Error("not in this test");

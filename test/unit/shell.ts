@@ -1,4 +1,4 @@
-/** A host whose scripts are run as they are, by this machine's shell. */
+/** A fake host that runs the real scripts in this machine's shell. */
 import { spawnSync } from "node:child_process";
 import { CommandFailed } from "../../core/engine/errors";
 import { FakeHost } from "./runtime";

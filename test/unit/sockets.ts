@@ -27,7 +27,7 @@ export interface FakeProcess {
 }
 
 export interface Sockets {
-  /** The pid of the process that listens. Absent if none does. */
+  /** The pid of the process that listens. Absent if no process listens. */
   readonly listener?: number;
   /** The listener's ports. @default every port that is asked for */
   readonly ports?: readonly number[];

@@ -65,7 +65,7 @@ export function applyRules(host: Host, ruleset: Ruleset): Promise<string | undef
  * container may lack the permission.
  *
  * @param options.requiresDryRun also fails with nftables before 0.8, which has no `--check`
- * @returns why they could not, or undefined
+ * @returns why the rules cannot be applied, or undefined if they can
  */
 export function probeRules(
   host: Host,

@@ -26,7 +26,7 @@ export function renderIptables(ruleset: Ruleset): string {
   return formatCommands(listCommands(ruleset));
 }
 
-/** Commands of which one succeeds if its ruleset is in place. */
+/** Renders one check per ruleset, which succeeds if that ruleset is in place. */
 export function renderIptablesMarkers(rulesets: readonly Ruleset[]): string {
   const markers = rulesets.flatMap((ruleset) =>
     listCommands(ruleset)

@@ -22,12 +22,12 @@ export interface HttpOptions {
   readonly timeoutMs?: number;
   /** The largest body that is accepted, in bytes. @default 16 MiB */
   readonly maxBytes?: number;
-  /** Makes it HTTPS. @default plain HTTP */
+  /** Enables HTTPS. @default plain HTTP */
   readonly tls?: TlsOptions;
 }
 
 export interface TlsOptions {
-  /** The certificates to trust, as PEM. @default those that Node trusts */
+  /** The certificates to trust, as PEM. @default Node's root certificates */
   readonly ca?: string;
   /** The name that the server's certificate must have. @default the address that is dialled */
   readonly serverName?: string;
@@ -53,8 +53,9 @@ export interface HttpAnswer<Body> {
 }
 
 /**
- * Rejects as `host.dial` does, with {@link TlsFailed}, and with {@link HostUnreachable} when there is no complete answer in time. Errors do not
- * contain headers, the body or the query, since these may hold a password.
+ * Sends an HTTP request and returns the response as text. Rejects as `host.dial` does, with {@link TlsFailed}, and with
+ * {@link HostUnreachable} when there is no complete answer in time. Errors do not contain headers, the body or the
+ * query, since these may hold a password.
  */
 export async function getText(
   endpoint: Endpoint,
@@ -84,7 +85,7 @@ function secure(socket: Duplex, endpoint: Endpoint, tls: TlsOptions): Promise<Du
     const secured = connect({
       socket,
       ca: tls.ca,
-      // SNI has no addresses (RFC 6066).
+      // SNI does not allow IP addresses (RFC 6066).
       servername: isIP(name) === 0 ? name : undefined,
       checkServerIdentity: (_dialled, certificate) => checkServerIdentity(name, certificate),
       rejectUnauthorized: tls.insecureSkipVerify !== true,
@@ -135,7 +136,7 @@ async function read(incoming: IncomingMessage, maxBytes: number): Promise<string
   return Buffer.concat(chunks).toString("utf8");
 }
 
-/** Without the query, which may hold credentials. */
+/** The message omits the query string, which may hold credentials. */
 function broken(endpoint: Endpoint, path: string, reason: string): HostUnreachable {
   const url = `http://${formatEndpoint(endpoint)}${path.split("?")[0]}`;
   return new HostUnreachable(endpoint.host.name, {

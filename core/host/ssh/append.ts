@@ -1,4 +1,7 @@
-/** {@link Host.append}. A move appends to its journal dozens of times, often while writes are paused. */
+/**
+ * Implements {@link Host.append} with a coprocess. A move appends to its journal dozens of times, often while writes
+ * are paused.
+ */
 import { join } from "node:path";
 import { readShellText } from "../script";
 import type { Starter } from "./program";

@@ -16,7 +16,7 @@ import { leave, take } from "./spare";
 
 const GIVEN_UP_MS = 30_000;
 
-/** Addresses that this process could not connect to the last time. */
+/** Addresses whose latest connection attempt from this process failed. */
 const unreachable = new Set<string>();
 
 export class HostConnection {
@@ -63,11 +63,11 @@ export class HostConnection {
     return this.link;
   }
 
-  /** @param leaves keeps the connection open for the next operation, see spare.ts */
-  async close(leaves = false): Promise<void> {
+  /** @param keepInPool keeps the connection open for the next operation, see connection-pool.ts */
+  async close(keepInPool = false): Promise<void> {
     this.closing.abort();
     const link = await this.link?.catch(() => undefined);
-    if (link && !link.lost.aborted) await (leaves ? leave(this.key, link) : link.close());
+    if (link && !link.lost.aborted) await (keepInPool ? leave(this.key, link) : link.close());
   }
 
   private get key(): string {

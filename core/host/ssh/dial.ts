@@ -15,7 +15,10 @@ import { agentOf, waysIn } from "./ways-in";
 
 export interface Dialled {
   readonly client: Client;
-  /** The connections to the jump hosts. The last one is next to the host. They are closed together with this one. */
+  /**
+   * The connections to the jump hosts. The last jump host connects to the host itself. All are closed together with
+   * `client`.
+   */
   readonly through: readonly Client[];
 }
 
@@ -64,7 +67,7 @@ async function dialOnce(connection: Connection, context: DialContext): Promise<D
   }
 }
 
-/** A connection from a jump host to the host behind it. */
+/** Opens a connection from a jump host to the host behind it. */
 export function tunnel(jump: Client, connection: Connection): Promise<Duplex> {
   return new Promise((resolve, reject) => {
     const seconds = connection.perDialTimeout ?? 15;

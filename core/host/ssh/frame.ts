@@ -1,8 +1,8 @@
 /**
- * The shell text around every command: it prints marks before and after the command's output, and checks that it is
- * still this run's turn on the host.
+ * The shell text around every command: it prints marks before and after the command's output, and checks that this run
+ * still owns the host lock.
  *
- * That shell runs until the command ends, and holds the lock of the turn in the meantime.
+ * That shell runs until the command ends, and holds the host lock in the meantime.
  */
 import { join } from "node:path";
 import { newMark } from "../output";
@@ -18,14 +18,16 @@ export interface Framed {
   readonly said: string;
 }
 
-/** @param turn the file and the owner of a turn: the command then runs only in that turn */
-export function frame(argv: readonly string[], turn?: readonly [string, string]): Framed {
+/**
+ * @param hostLock the file and the owner of the host lock. The command then runs only while that owner has the lock.
+ */
+export function frame(argv: readonly string[], hostLock?: readonly [string, string]): Framed {
   const [program] = argv;
   if (!program || program.startsWith("-")) throw new TypeError(`not a program: ${JSON.stringify(program)}`);
   const mark = newMark();
   const text = readShellText(join(__dirname, "scripts/frame.sh"));
   return {
-    argv: toArgv({ text, args: [mark, ...(turn ?? ["", ""]), ...argv] }),
+    argv: toArgv({ text, args: [mark, ...(hostLock ?? ["", ""]), ...argv] }),
     mark,
     said: abbreviateCommand(argv),
   };
@@ -34,22 +36,22 @@ export function frame(argv: readonly string[], turn?: readonly [string, string])
 export interface UserCommandFrame {
   readonly args: readonly string[];
   readonly seconds: number;
-  readonly turn?: readonly [string, string];
+  readonly hostLock?: readonly [string, string];
 }
 
-/** For a command of the user. The shell reads its text from standard input. */
+/** Frames a user's command, whose text the shell reads from standard input. */
 export function frameUserCommand(
   text: string,
-  { args, seconds, turn }: UserCommandFrame,
+  { args, seconds, hostLock }: UserCommandFrame,
 ): Framed & { readonly stdin: string } {
   const mark = newMark();
-  const enter = turn && renderEnterTurn(turn);
+  const enter = hostLock && renderEnterTurn(hostLock);
   const stdin = userCommand(text, { mark, seconds, args, enter });
   return { argv: READS_COMMAND, mark, said: abbreviateCommand(["sh", "-c", text]), stdin };
 }
 
-/** Shell text that takes the lock of a turn on descriptor 9, or exits if a later run has begun. */
-export function renderEnterTurn(turn: readonly [string, string]): string {
+/** Shell text that takes the host lock on descriptor 9, or exits if a later run has begun. */
+export function renderEnterTurn(hostLock: readonly [string, string]): string {
   const definition = readShellText(join(__dirname, "scripts/enter-turn.sh"));
-  return `${definition}\nenter_turn ${turn.map(quote).join(" ")}`;
+  return `${definition}\nenter_turn ${hostLock.map(quote).join(" ")}`;
 }

@@ -28,7 +28,7 @@ export function formatHostKey(blob: Buffer): string {
 }
 
 /**
- * What is wrong with `connection.hostKey`, without connecting.
+ * Validates `connection.hostKey`, without connecting.
  * @param where the path of the connection in the arguments
  */
 export function checkHostKey(connection: Connection, where: string): Problem[] {
@@ -45,7 +45,6 @@ export function checkHostKey(connection: Connection, where: string): Problem[] {
   ];
 }
 
-/** The problem about a host that has another key than expected. */
 export const checkMismatch = defineProblem(
   "host-key-mismatch",
   (connection: Connection, where: string, shown: Buffer) => {
@@ -62,7 +61,7 @@ export const checkMismatch = defineProblem(
   },
 );
 
-/** As `ssh-keygen -l` prints it: `SHA256:…`. */
+/** Formats a key's fingerprint as `ssh-keygen -l` does: `SHA256:…`. */
 export function fingerprint(blob: Buffer): string {
   return `SHA256:${createHash("sha256").update(blob).digest("base64").replace(/=+$/, "")}`;
 }

@@ -53,7 +53,9 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
   const runText = (writer: Starter, shellText: ShellText, runOptions: RunOptions) => {
     const argv = toArgv(shellText);
     const isPlain = Object.keys(runOptions).length === 0;
-    return isPlain && shell.isFree ? shell.run({ argv, turn: writer.turn }) : run(writer, argv, runOptions);
+    return isPlain && shell.isFree
+      ? shell.run({ argv, hostLock: writer.hostLock })
+      : run(writer, argv, runOptions);
   };
   const runHidden = (
     writer: Starter,
@@ -64,7 +66,7 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     const fitsShell = isBrief && accept === undefined && timeoutMs <= MAX_TIMEOUT_MS;
     if (!fitsShell || !shell.isFree) return runUserCommand(writer, text, { ...runOptions, args });
     const stdin = `set -- ${args.map(quote).join(" ")}\n${text}`;
-    return shell.run({ argv: READS_COMMAND, turn: writer.turn, stdin, timeoutMs });
+    return shell.run({ argv: READS_COMMAND, hostLock: writer.hostLock, stdin, timeoutMs });
   };
   const accessOf = (writer: Starter): Host => ({
     name,
@@ -96,16 +98,16 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     },
     warmUp: async () => {
       await shell.end();
-      await shell.run({ argv: ["true"], turn: writer.turn });
+      await shell.run({ argv: ["true"], hostLock: writer.hostLock });
     },
     readFile: async (path, readOptions = {}) => {
       const from = absolute(name, path);
-      await writer.turn?.taken();
+      await writer.hostLock?.acquire();
       return readFile(reader, from, { ...readOptions, stallMs });
     },
     readStream: async (path, readOptions = {}) => {
       const from = absolute(name, path);
-      await writer.turn?.taken();
+      await writer.hostLock?.acquire();
       return readStream(reader, from, { ...readOptions, stallMs });
     },
     readRange: async (path, range) => ranges.read(absolute(name, path), range),
@@ -122,10 +124,11 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
       const link = await connection.open();
       return new ChannelSocket(await link.forward(target, port, new Deadline(dialTimeoutMs)), link.lost);
     },
-    inTurn: (turn) => accessOf({ ...reader, turn: new HostTurn(reader, turn) }),
-    close: async ({ leaves = false } = {}) => {
-      if (leaves) await Promise.all([...appenders.values(), ranges, shell].map((resident) => resident.end()));
-      await connection.close(leaves);
+    inTurn: (hostLock) => accessOf({ ...reader, hostLock: new HostTurn(reader, hostLock) }),
+    close: async ({ keepInPool = false } = {}) => {
+      if (keepInPool)
+        await Promise.all([...appenders.values(), ranges, shell].map((resident) => resident.end()));
+      await connection.close(keepInPool);
     },
   });
   return accessOf(reader);
@@ -145,7 +148,7 @@ async function nameFailure<Result>(scriptName: string, running: Promise<Result>)
   }
 }
 
-/** A relative path would depend on the folder in which the login shell starts. */
+/** A relative path would depend on the directory in which the login shell starts. */
 function absolute(name: string, path: string): string {
   if (path.startsWith("/") && !path.endsWith("/")) return path;
   const fix = "Give the full path of a file.";

@@ -1,8 +1,8 @@
 /**
  * One open SSH connection and the channels on it.
  *
- * When the connection is lost, everything that runs on it fails, because nobody knows how far it got. The next call
- * gets a new connection (see connection.ts).
+ * When the connection is lost, everything that runs on it fails, because its progress is unknown. The next call gets a
+ * new connection (see connection.ts).
  *
  * By default sshd allows ten programs at a time on a connection (MaxSessions). We run up to eight; more have to wait.
  * sshd also counts programs that we no longer wait for, and for a moment those that have just ended. So when it refuses
@@ -50,7 +50,6 @@ export class Link {
     for (const each of dialled.through) each.on("error", () => {});
   }
 
-  /** Whether no program runs on it. */
   isIdle(): boolean {
     return this.running === 0;
   }
@@ -60,11 +59,11 @@ export class Link {
    * @param said the command as messages show it
    */
   async start(command: string, said: string, deadline: Deadline): Promise<ProgramChannel> {
-    const turn = this.place();
+    const hostLock = this.place();
     try {
-      await deadline.race(turn, () => this.late(`no free channel for \`${said}\``, deadline));
+      await deadline.race(hostLock, () => this.late(`no free channel for \`${said}\``, deadline));
     } catch (error) {
-      void turn.then(() => this.next());
+      void hostLock.then(() => this.next());
       throw error;
     }
     let taken = true;

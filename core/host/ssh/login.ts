@@ -40,7 +40,7 @@ export function loginConfig(connection: Connection, deadAfterMs: number): Connec
     keepaliveCountMax: 3,
     algorithms: {
       serverHostKey: hostKeyAlgorithms(connection.hostKey),
-      // The first one that both sides have is used. AES-GCM is the fastest: it needs no separate MAC.
+      // The first cipher that both sides have is used. AES-GCM is the fastest: it needs no separate MAC.
       cipher: [
         "aes128-gcm@openssh.com",
         "aes256-gcm@openssh.com",

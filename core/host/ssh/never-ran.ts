@@ -40,7 +40,7 @@ interface SudoAnswer {
 const ALLOW = (user: string) =>
   `Allow it in sudoers (\`visudo\`): \`${user} ALL=(root) NOPASSWD: /usr/bin/sh, /bin/sh\`, or log in as root.`;
 
-/** These messages are in English, because `commandLine` sets LANGUAGE. */
+/** These messages are in English, because `buildCommandLine` sets LANGUAGE. */
 const SUDO: readonly SudoAnswer[] = [
   {
     code: "sudo-needs-terminal",

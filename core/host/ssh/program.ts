@@ -18,7 +18,7 @@ import { commandLine } from "../quote";
 const FINISH_MS = 10_000;
 
 export interface Program {
-  /** Its standard input. Read its output with {@link Program.read}. */
+  /** The program's standard input. Read the output with {@link Program.read}. */
   readonly channel: ClientChannel;
   /** The command as messages show it. */
   readonly said: string;
@@ -29,22 +29,22 @@ export interface Program {
   readonly ended: Promise<number>;
   /** From now on, passes its standard output to `listener` instead of the previous listener. */
   read(listener: (chunk: Buffer) => void): void;
-  /** Its standard error so far, at most the last 64 KiB. */
+  /** The program's standard error so far, at most the last 64 KiB. */
   stderr(): string;
   /** The error for this exit code, with what the program has printed. */
   failure(code: number, stdout?: Buffer): CommandFailed;
-  /** Closes its input and waits for its end. Throws after 10 s. */
+  /** Closes the program's input and waits for it to end. Throws after 10 s. */
   finish(): Promise<void>;
-  /** Asks it to end, closes its channel and does not wait. It may still run. */
+  /** Sends SIGTERM and closes the channel without waiting, so the program may still be running. */
   abandon(): void;
   /** The error for a program that took too long. */
   late(deadline: Deadline): HostUnreachable;
 }
 
-/** The turn of a run on a host, see turn.ts. */
+/** A run's exclusive right to change a host. See host-lock.ts. */
 export interface Turn {
   /** Waits until no command of an earlier run is running on the host. Later calls return at once. */
-  taken(): Promise<void>;
+  acquire(): Promise<void>;
   /** The arguments of `enter_turn` in `scripts/enter-turn.sh`. */
   readonly args: readonly [file: string, owner: string];
 }
@@ -52,29 +52,29 @@ export interface Turn {
 export interface Starter {
   readonly connection: HostConnection;
   readonly sudo: boolean;
-  /** The turn of the run that starts the commands. */
-  readonly turn?: Turn;
+  /** The host lock of the run that starts the commands. */
+  readonly hostLock?: Turn;
 }
 
 /**
- * Starts `argv`, in the turn of its run if it has one. The deadline starts when the connection is open. It limits the
- * start, and is returned for the rest of the call.
+ * Starts `argv`, under the host lock if the run has one. The deadline begins once the connection is open, and is
+ * returned so that it also limits the rest of the call.
  */
 export function start(
   host: Starter,
   argv: readonly string[],
   newDeadline: () => Deadline,
 ): Promise<{ program: Program; deadline: Deadline }> {
-  return launch(host, frame(argv, host.turn?.args), newDeadline);
+  return launch(host, frame(argv, host.hostLock?.args), newDeadline);
 }
 
-/** Like {@link start}, but for a command that already has its frame. */
+/** Like {@link startProgram}, but for a command that already has its frame. */
 export async function launch(
-  { connection, sudo, turn }: Starter,
+  { connection, sudo, hostLock }: Starter,
   { argv, mark, said }: Framed,
   newDeadline: () => Deadline,
 ): Promise<{ program: Program; deadline: Deadline }> {
-  await turn?.taken();
+  await hostLock?.acquire();
   const link = await connection.open();
   const deadline = newDeadline();
   const started = await link.start(commandLine(argv, sudo), said, deadline);

@@ -1,4 +1,7 @@
-/** {@link Host.readRange}. The relay reads a growing log several times a second, perhaps for weeks. */
+/**
+ * Implements {@link Host.readRange} with a coprocess. The relay reads a growing log several times a second, perhaps for
+ * weeks.
+ */
 import { join } from "node:path";
 import type { Range } from "../contract";
 import { newMark } from "../output";

@@ -27,7 +27,7 @@ const sendFile = defineScript<{ path: string; offset: number; withoutPadding: bo
   "scripts/send-file.sh",
 );
 
-/** {@link Host.readFile}. */
+/** Implements {@link Host.readFile}. */
 export async function readFile(
   host: Starter,
   path: string,
@@ -39,7 +39,7 @@ export async function readFile(
     ? toArgv(readCheckingLinks.render({ path, maxBytes: LIMIT + 1 }))
     : ["head", "-c", String(LIMIT + 1), "--", path];
   const argv = ["env", "LC_ALL=C", ...reader];
-  const { code, stdout, stderr, failure } = await collect(host, frame(argv, host.turn?.args), {
+  const { code, stdout, stderr, failure } = await collect(host, frame(argv, host.hostLock?.args), {
     timeoutMs: stallMs,
     accept: "any",
     limit: LIMIT + 1,
@@ -56,7 +56,7 @@ export async function readFile(
 }
 
 /**
- * {@link Host.readStream}. Resolves when the host has opened the file, so it rejects for a missing file.
+ * Implements {@link Host.readStream}. Resolves when the host has opened the file, so it rejects for a missing file.
  * @param options.stallMs how long the reader may wait for the next byte
  */
 export async function readStream(

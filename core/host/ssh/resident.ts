@@ -1,16 +1,16 @@
 /**
- * A program that keeps running on a host, and answers one request after the other.
+ * A coprocess: a program that keeps running on a host and answers requests in sequence.
  *
  * A new program for each request would cost one more round trip, and three times the work on the host.
  */
 import { Deadline } from "../deadline";
 import { start, type Program, type Starter } from "./program";
 
-/** A program gets no new request after this time, so that its last one ends within its life. */
+/** A coprocess of this age is replaced, so that its last request ends before `lifeSeconds` is over. */
 const USED_FOR_MS = 25_000;
 const START_MS = 15_000;
 
-/** Gets each piece of an answer. @returns the answer once it is complete */
+/** Receives each chunk of a response. @returns the response once it is complete */
 export type ReadAnswer<Answer> = (chunk: Buffer) => Answer | undefined;
 
 export class Resident {
@@ -22,7 +22,7 @@ export class Resident {
 
   /**
    * @param script ends when its input ends
-   * @param firstLine what it reads before the requests. It is no argument, because a stop command such as
+   * @param firstLine sent before the first request. It is not passed as an argument, because a stop command such as
    *   `pkill -f zookeeper` could then kill the program.
    */
   constructor(
@@ -32,7 +32,8 @@ export class Resident {
   ) {}
 
   /**
-   * After a failure, it is not known how far the program got. The next request starts another one.
+   * Sends a request and waits for the response. After a failure, the request may have been partly executed, and the
+   * next request starts a new coprocess.
    * @param timeoutMs at most {@link lifeSeconds} minus 30 s
    */
   ask<Answer>(request: Buffer, read: ReadAnswer<Answer>, timeoutMs = 15_000): Promise<Answer> {
@@ -61,7 +62,7 @@ export class Resident {
     const argv = ["sh", "-c", `exec timeout ${this.lifeSeconds} sh -c "$1"`, "sh", this.script];
     const { program } = await start(this.host, argv, () => new Deadline(START_MS));
     program.channel.write(`${this.firstLine}\n`);
-    // If its connection is lost between two requests, the next one connects again.
+    // If the connection is lost between two requests, the next request reconnects.
     const started = this.program;
     void program.ended
       .catch(() => undefined)

@@ -11,16 +11,16 @@ import { launch, start, type Program, type Starter } from "./program";
 /** More output than this must be a mistake in the command, and would fill our memory. */
 const OUTPUT_LIMIT = 64 * 1024 * 1024;
 
-/** {@link Host.run}. The time limit starts when the connection is open. */
+/** Implements {@link Host.run}. The time limit starts when the connection is open. */
 export async function run(
   host: Starter,
   argv: readonly string[],
   options: RunOptions = {},
 ): Promise<RunResult> {
-  return asText(await collect(host, frame(argv, host.turn?.args), options));
+  return asText(await collect(host, frame(argv, host.hostLock?.args), options));
 }
 
-/** {@link Host.userCommand}. The host stops the command when its time is up, so we wait a little longer. */
+/** Implements {@link Host.userCommand}. The host stops the command when its time is up, so we wait a little longer. */
 export async function runUserCommand(
   host: Starter,
   text: string,
@@ -31,7 +31,7 @@ export async function runUserCommand(
   }: Omit<RunOptions, "stdin"> & { readonly args: readonly string[] },
 ): Promise<RunResult> {
   const seconds = Math.ceil(timeoutMs / 1000);
-  const framed = frameUserCommand(text, { args, seconds, turn: host.turn?.args });
+  const framed = frameUserCommand(text, { args, seconds, hostLock: host.hostLock?.args });
   const patience = { timeoutMs: (seconds + ENDS_WITHIN_SECONDS) * 1000, stdin: framed.stdin };
   const result = asText(await collect(host, framed, { ...patience, accept: "any" }));
   const { code, stdout, stderr } = result;
@@ -52,7 +52,7 @@ export interface Collected {
 }
 
 /**
- * Like {@link run}, but returns standard output as bytes.
+ * Like {@link runProgram}, but returns standard output as bytes.
  * @param options.limit the most bytes of output that are accepted
  */
 export async function collect(
@@ -91,8 +91,8 @@ const HEARTBEAT_MS = 5_000;
  * {@link Host.spawn}: starts `argv`, resolves at its first line, and keeps its standard input open until it is
  * released. The program must end when its input ends or is silent for too long. So it ends when this process dies or
  * its network fails.
- * @param options.input what it reads first
- * @param options.timeoutMs until the first line
+ * @param options.input the first input of the program
+ * @param options.timeoutMs how long to wait for the first line
  */
 export async function hold(
   host: Starter,
@@ -131,7 +131,7 @@ export async function hold(
 function line(program: Program): Promise<string> {
   return new Promise((resolve) => {
     let text = Buffer.alloc(0);
-    // The listener stays, because the program would block if nobody reads its output.
+    // The listener stays, because the program would block if its output were not read.
     program.read((chunk) => {
       if (text.includes("\n")) return;
       text = Buffer.concat([text, chunk]);

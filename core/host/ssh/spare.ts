@@ -2,7 +2,8 @@
  * Keeps connections open for the next operation. `pulumi up` checks, compares and updates each resource one after the
  * other, partly while writes are paused. Without this, each of these operations would log in to every host again.
  *
- * They are kept only for a few seconds. If one dies in that time, the next operation notices it only after a timeout.
+ * Connections stay in the pool for only a few seconds, because an operation that gets a dead connection notices that
+ * only after a timeout.
  */
 import type { Link } from "./link";
 
@@ -13,7 +14,7 @@ interface Spare {
   readonly timer: NodeJS.Timeout;
 }
 
-/** By host and login. */
+/** Keyed by host and login. */
 const spares = new Map<string, Spare>();
 
 /** Keeps the connection for the next operation. The caller must not use it any more. */
@@ -23,7 +24,7 @@ export async function leave(key: string, link: Link): Promise<void> {
   spares.set(key, { link, timer });
 }
 
-/** A connection that was kept, if there is one. */
+/** Removes a live connection from the pool, if the pool has one for this key. */
 export function take(key: string): Link | undefined {
   const spare = spares.get(key);
   if (!spare) return undefined;
@@ -32,7 +33,7 @@ export function take(key: string): Link | undefined {
   return spare.link.lost.aborted ? undefined : spare.link;
 }
 
-/** Closes all connections that were kept. Until then, they keep the process alive. */
+/** Closes all pooled connections, which would otherwise keep the process alive. */
 export async function closeSpares(): Promise<void> {
   await Promise.all([...spares.keys()].flatMap((key) => take(key)?.close() ?? []));
 }

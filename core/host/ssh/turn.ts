@@ -1,14 +1,14 @@
 /**
- * Lets only one run at a time change something on a host.
+ * The host lock, which lets only one run at a time change something on a host.
  *
  * The lock of the migration is not enough. When a run is killed, its lock is released at once, but sshd does not stop
  * its commands. So every command that changes something holds a shared lock on a file while it runs. A new run waits
  * until all of them have ended, and then writes its name into the file. From then on, commands of other runs refuse to
  * start, even if they arrive late.
  *
- * We read files only after the run has taken its turn. Otherwise a late command could change them after we read them.
- * Commands that only read do not hold the lock. If they did, a read that hangs on a dead connection would make the next
- * run wait for no reason.
+ * We read files only after the run has taken the host lock. Otherwise a late command could change them after we read
+ * them. Commands that only read do not hold the lock. If they did, a read that hangs on a dead connection would make
+ * the next run wait for no reason.
  */
 import { MigrationError } from "../../engine/errors";
 import type { TurnOptions } from "../contract";
@@ -26,7 +26,6 @@ const takeTurn = defineScript<{ file: string; owner: string; timeoutSeconds: num
   "scripts/take-turn.sh",
 );
 
-/** A command of an earlier run does not end. */
 function stillRunning(host: string, what: string, seconds: number): MigrationError {
   return new MigrationError(
     "earlier-command-running",
@@ -39,13 +38,13 @@ function stillRunning(host: string, what: string, seconds: number): MigrationErr
 export class HostTurn implements Turn {
   private taking: Promise<void> | undefined;
 
-  /** @param host must not have a turn itself */
+  /** @param host must not itself be under a host lock */
   constructor(
     private readonly host: Starter,
     private readonly options: TurnOptions,
   ) {}
 
-  taken(): Promise<void> {
+  acquire(): Promise<void> {
     this.taking ??= this.take().catch((error: unknown) => {
       this.taking = undefined;
       throw error;
@@ -59,15 +58,15 @@ export class HostTurn implements Turn {
 
   private async take(): Promise<void> {
     const { name } = this.host.connection;
-    const { say, patienceSeconds = PATIENCE_SECONDS } = this.options;
-    const first = await this.tryTake(Math.min(AT_ONCE_SECONDS, patienceSeconds));
+    const { say, lockTimeoutSeconds = PATIENCE_SECONDS } = this.options;
+    const first = await this.tryTake(Math.min(AT_ONCE_SECONDS, lockTimeoutSeconds));
     if (first === undefined) return;
     say?.(`${name}  waiting for a command of an earlier run that is still running: ${first}`);
-    const second = await this.tryTake(patienceSeconds);
-    if (second !== undefined) throw stillRunning(name, second, patienceSeconds);
+    const second = await this.tryTake(lockTimeoutSeconds);
+    if (second !== undefined) throw stillRunning(name, second, lockTimeoutSeconds);
   }
 
-  /** @returns the commands that still run; undefined when it is our turn */
+  /** @returns the commands that still run; undefined once the lock is acquired */
   private async tryTake(seconds: number): Promise<string | undefined> {
     const { file, owner } = this.options;
     const argv = toArgv(takeTurn.render({ file, owner, timeoutSeconds: seconds }));

@@ -13,8 +13,8 @@ import { Resident } from "./resident";
 
 interface Request {
   readonly argv: readonly string[];
-  readonly turn?: Turn;
-  /** Its standard input. @default none */
+  readonly hostLock?: Turn;
+  /** The program's standard input. @default none */
   readonly stdin?: string;
   /** After this time, the program and its children are stopped, and the exit code is 124. At most {@link MAX_TIMEOUT_MS}. */
   readonly timeoutMs?: number;
@@ -27,9 +27,9 @@ const BATCH_TIMEOUT_MS = 30_000;
 
 export class WaitingShell extends Resident {
   protected override readonly lifeSeconds = 30 + (BATCH_TIMEOUT_MS + MAX_TIMEOUT_MS) / 1000;
-  /** Whether it was started, and runs no script. */
+  /** Whether the shell is running and idle. */
   isFree = false;
-  /** Scripts that are asked for at the same moment share one round trip. They run one after the other. */
+  /** Scripts that are requested in the same tick share one round trip, and run in sequence. */
   private batch: { readonly requests: Request[]; readonly results: Promise<RunResult[]> } | undefined;
 
   constructor(private readonly starter: Starter) {
@@ -52,7 +52,7 @@ export class WaitingShell extends Resident {
 
   private async send(requests: readonly Request[]): Promise<RunResult[]> {
     [this.batch, this.isFree] = [undefined, false];
-    await Promise.all(requests.flatMap(({ turn }) => turn?.taken() ?? []));
+    await Promise.all(requests.flatMap(({ hostLock }) => hostLock?.acquire() ?? []));
     const mark = newMark();
     let received = Buffer.alloc(0);
     const readAnswer = (chunk: Buffer) => {
@@ -71,9 +71,9 @@ export class WaitingShell extends Resident {
   }
 }
 
-/** If only a part of this text arrives, it is not a complete command. */
-function textOf({ argv, turn, stdin, timeoutMs }: Request, mark: string): string {
-  const enter = turn ? renderEnterTurn(turn.args) : "";
+/** The text is one compound command, so the shell runs nothing if only a part arrives. */
+function textOf({ argv, hostLock, stdin, timeoutMs }: Request, mark: string): string {
+  const enter = hostLock ? renderEnterTurn(hostLock.args) : "";
   const input = stdin === undefined ? "" : `printf %s ${quote(stdin)} | `;
   const limit = timeoutMs === undefined ? "" : `timeout -k 3 ${Math.ceil(timeoutMs / 1000)} `;
   return `{

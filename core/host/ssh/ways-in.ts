@@ -10,7 +10,7 @@ import type { Connection } from "../contract";
 import { localPath } from "../local-path";
 
 export interface WayIn {
-  /** For messages. */
+  /** The method's name in messages. */
   readonly said: string;
   /** For ssh2: a name (the details are in its configuration), or an object. */
   readonly method: AuthenticationType | PublicKeyAuthMethod;
@@ -31,8 +31,9 @@ export function waysIn(connection: Connection): WayIn[] {
 }
 
 /**
- * The login for a client that tries only one source of keys, reads no key files, and refuses a passphrase for a key that
- * has none. A key that the arguments name comes first, then the agent, then the first of the usual key files.
+ * Selects a single set of credentials, for an SSH client that tries only one source of keys, reads no key files, and
+ * rejects a passphrase for an unencrypted key. The order of preference is a key from the arguments, the agent, and the
+ * default key files.
  */
 export function oneLogin(
   connection: Connection,
@@ -48,7 +49,7 @@ export function oneLogin(
     password,
     privateKey,
     privateKeyPassword: isLocked ? privateKeyPassword : undefined,
-    // The socket of the login's agent is another in each session. The client finds it in its environment.
+    // The path of the login agent's socket differs in each session, so the client has to read it from its environment.
     agentSocketPath:
       connection.agentSocketPath === "SSH_AUTH_SOCK"
         ? undefined
@@ -75,7 +76,7 @@ function namesOther({ privateKey, agentSocketPath, password }: Connection): bool
   return [privateKey, agentSocketPath, password].some((one) => one !== undefined);
 }
 
-/** None when there is no key, or it cannot be read. */
+/** Returns an empty list if the key is missing or unreadable. */
 function byKey(said: string, text: string | undefined, connection: Connection): WayIn[] {
   if (text === undefined) return [];
   const key = openKey(text, connection.privateKeyPassword);
@@ -83,7 +84,7 @@ function byKey(said: string, text: string | undefined, connection: Connection): 
   return [{ said, method: { type: "publickey", username: connection.user ?? "root", key } }];
 }
 
-/** undefined when the file cannot be read */
+/** Returns undefined if the file cannot be read. */
 export function readKey(file: string): string | undefined {
   try {
     return readFileSync(localPath(file), "utf8");
@@ -99,7 +100,7 @@ export function checkKey(text: string, passphrase: string | undefined): string |
   return key?.isPrivateKey() ? undefined : "a public key";
 }
 
-/** By text and passphrase. */
+/** Parsed keys, by text and passphrase. */
 const opened = new Map<string, ParsedKey | Error | undefined>();
 
 /**

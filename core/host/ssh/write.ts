@@ -7,8 +7,8 @@
  * The checksum is sent after the content. If the connection is lost, the script on the host only sees the end of its
  * input. Then the last bytes are not the right checksum, and it removes the temporary file.
  *
- * The run needs its turn only for the rename. If it held the lock while the content is sent, a slow transfer would make
- * the next run wait.
+ * The run needs the host lock only for the rename. If it held the lock while the content is sent, a slow transfer would
+ * make the next run wait.
  *
  * The temporary name starts with a dot, because ZooKeeper loads every file that starts with `snapshot.` or `log.`.
  */
@@ -36,16 +36,16 @@ export interface WriteOptions extends FileOptions {
   readonly stallMs: number;
 }
 
-/** {@link Host.writeFile} and {@link Host.writeStream}. */
+/** Implements {@link Host.writeFile} and {@link Host.writeStream}. */
 export async function write(
   host: Starter,
   content: AsyncIterable<Buffer> | Iterable<Buffer>,
   { path, mode = "0644", owner = "", stallMs }: WriteOptions,
 ): Promise<Written> {
   const suffix = `.pulumi-zookeeper-${randomBytes(6).toString("hex")}`;
-  const { turn, ...outside } = host;
-  await turn?.taken();
-  const [turnFile, turnOwner] = turn?.args ?? [];
+  const { hostLock, ...outside } = host;
+  await hostLock?.acquire();
+  const [turnFile, turnOwner] = hostLock?.args ?? [];
   const argv = toArgv(receiveFile.render({ path, suffix, mode, owner, turnFile, turnOwner }));
   const { program } = await start(outside, argv, () => new Deadline(stallMs));
   let printed = "";
@@ -65,7 +65,7 @@ export async function write(
   }
 }
 
-/** Sends everything. It may take any time, as long as it makes progress. */
+/** Sends the content. There is no overall timeout: only a stall of `stallMs` fails the transfer. */
 async function pump(
   program: Program,
   content: AsyncIterable<Buffer> | Iterable<Buffer>,

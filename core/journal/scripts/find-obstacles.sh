@@ -10,14 +10,14 @@ export LC_ALL=C
 path=$(readlink -f -- "$path")
 [ -f "$path" ] || exit 0
 folder=$(dirname "$path")
-locked() {
+print_immutable_flags() {
   flags=$(lsattr -d "$1" 2>/dev/null | cut -d ' ' -f 1 | tr -cd ia)
   [ -n "$flags" ] && echo "attributes=$flags"
 }
-! locked "$path" || exit 0
+! print_immutable_flags "$path" || exit 0
 refused=$(dd if=/dev/null of="$path" conv=notrunc,nocreat status=none 2>&1) || { echo "file=${refused##*: }"; exit 0; }
 ! is_mounted "$path" || exit 0
-! locked "$folder" || exit 0
+! print_immutable_flags "$folder" || exit 0
 env test -w "$folder" || { echo "folder=$folder"; exit 0; }
 [ "$(id -u)" = 0 ] || [ "$(id -u)" = "$(stat -c %u -- "$path")" ] || echo "owner=$(stat -c %U -- "$path")"
 free=$(df -Pk -- "$folder" | awk 'NR == 2 { print $4 }')

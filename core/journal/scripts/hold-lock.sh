@@ -11,22 +11,22 @@
 # `lock.yields` marks an owner that yields. Another run asks for the lock by creating `lock.wanted`, and gets it at the
 # owner's next heartbeat, within 5 s.
 
-IFS= read -r folder && IFS= read -r owner && IFS= read -r yields || exit 1
-mkdir -p -m 0700 "$folder" || exit 1
-exec 9>>"$folder/lock"
-patience=3
-if [ -z "$yields" ] && [ -e "$folder/lock.yields" ]; then
-  : > "$folder/lock.wanted"
-  patience=15
+IFS= read -r directory && IFS= read -r owner && IFS= read -r yields || exit 1
+mkdir -p -m 0700 "$directory" || exit 1
+exec 9>>"$directory/lock"
+timeout_seconds=3
+if [ -z "$yields" ] && [ -e "$directory/lock.yields" ]; then
+  : > "$directory/lock.wanted"
+  timeout_seconds=15
 fi
-if flock -w "$patience" 9; then
-  if [ -n "$yields" ]; then : > "$folder/lock.yields"
-  else rm -f "$folder/lock.yields" "$folder/lock.wanted"; fi
-  printf '%s\n' "$owner" > "$folder/lock.owner"
+if flock -w "$timeout_seconds" 9; then
+  if [ -n "$yields" ]; then : > "$directory/lock.yields"
+  else rm -f "$directory/lock.yields" "$directory/lock.wanted"; fi
+  printf '%s\n' "$owner" > "$directory/lock.owner"
   echo locked
   while [ -n "$(timeout 30 dd bs=512 count=1 2>/dev/null)" ]; do
-    [ -n "$yields" ] && rm "$folder/lock.wanted" 2>/dev/null && exit
+    [ -n "$yields" ] && rm "$directory/lock.wanted" 2>/dev/null && exit
   done
 else
-  echo "held by $(cat "$folder/lock.owner" 2>/dev/null)"
+  echo "held by $(cat "$directory/lock.owner" 2>/dev/null)"
 fi

@@ -65,7 +65,7 @@ export async function withRuntime<T>(
     throw error;
   } finally {
     ending.abort();
-    await Promise.allSettled([...byName.values()].map((host) => host.close({ leaves })));
+    await Promise.allSettled([...byName.values()].map((host) => host.close({ keepInPool: leaves })));
   }
 }
 

@@ -1,10 +1,11 @@
 /**
- * Makes a freshly seeded ensemble look like one in use: every server has taken a snapshot by itself, and has written
- * more since. A 3.4 server that has never reached its snapCount has only logs, and the published procedure cannot copy
- * those.
+ * Makes a freshly seeded ensemble look like an ensemble in production: every server has taken a snapshot by itself, and
+ * has written more since. A 3.4 server that has never reached its snapCount has only logs, which the published
+ * procedure cannot copy.
  *
- * The procedure copies only the newest snapshot and the newest log. A server skips a snapshot while it still writes the one
- * before, as happens during seeding. These two files then lack transactions, so we write until they fit together.
+ * The procedure copies only the newest snapshot and the newest log. A server skips a snapshot while it still writes the
+ * previous snapshot, as happens during seeding. These two files then lack transactions, so we write until they fit
+ * together.
  */
 import type { LabHost } from "../../lab/host";
 import type { Lab } from "../../lab/lab";
@@ -37,7 +38,7 @@ async function everyoneHasSnapshot(lab: Lab): Promise<boolean> {
   return each.every(Boolean);
 }
 
-/** $1 the folder $2 the kind of file. */
+/** Prints the newest file of a kind. $1 is the directory, and $2 is `snapshot` or `log`. */
 const NEWEST = 'ls -t "$1/version-2/$2".* 2>/dev/null | head -n 1';
 
 async function hasFittingSnapshot(host: LabHost): Promise<boolean> {

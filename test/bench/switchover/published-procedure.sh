@@ -1,18 +1,17 @@
 #!/bin/bash
-# The published switchover of a ZooKeeper ensemble under ClickHouse, as the commands that a person gives for it:
-# stop the writers, find the leader, stop the new ensemble, wipe it, scp the newest snapshot and log of the old leader
-# to one new server after the other, start, look, edit metrika.xml, restart ClickHouse, resume. Its roll back is the
-# same with the ensembles changed.
+# The published switchover of a ZooKeeper ensemble under ClickHouse, as the commands that a person gives for it: stop
+# the writers, find the leader, stop the new ensemble, wipe it, scp the newest snapshot and log of the old leader to one
+# new server after the other, start, check, edit metrika.xml, restart ClickHouse, resume. The rollback is the same with
+# the ensembles swapped.
 #
 # It waits for nothing but what its own commands wait for (zkServer.sh sleeps a second in start and stop) and, between
 # start and edit, until the ensemble shows one leader and its followers, as the procedure asks. Writers are resumed at
 # once after the restarts: whatever ClickHouse still needs is then in the pause that the writers see.
 #
-# One thing differs: the state of a server is asked by `srvr` and not by `zkServer.sh status`, which is quicker.
+# One deviation: a server's state is queried with `srvr`, which is quicker than `zkServer.sh status`.
 #
-# Environment: KEY (private key), FROM and TO and CLICKHOUSE (addresses, space-separated), DATA and LOG (folders),
-# TO_START, TO_STOP, TO_OWNER, PORT, METRIKA, RESTART.
-# Prints `phase NAME SECONDS` for each part.
+# Environment: KEY (private key), FROM and TO and CLICKHOUSE (addresses, space-separated), DATA and LOG (directories),
+# TO_START, TO_STOP, TO_OWNER, PORT, METRIKA, RESTART. Prints `phase NAME SECONDS` for each part.
 # shellcheck disable=SC2086 # the lists of addresses and options are split into words
 set -eu
 eval "$(ssh-agent -s)" >/dev/null
@@ -27,14 +26,14 @@ phase() { local name=$1 began; shift; began=$(now); "$@"; echo "phase $name $(ec
 mode() {
   on "$1" "timeout 2 bash -c 'exec 3<>/dev/tcp/$1/$PORT; printf srvr >&3; cat <&3' 2>/dev/null" | sed -n 's/^Mode: //p' || true
 }
-leader_of() { for host; do [ "$(mode "$host")" != leader ] || { echo "$host"; return; }; done; }
+print_leader() { for host; do [ "$(mode "$host")" != leader ] || { echo "$host"; return; }; done; }
 
 stop_writers() { on "${CLICKHOUSE%% *}" writers pause >/dev/null; }
-find_leader() { LEADER=$(leader_of $FROM); [ -n "$LEADER" ]; }
+find_leader() { LEADER=$(print_leader $FROM); [ -n "$LEADER" ]; }
 
 stop_and_wipe() {
   local last host
-  last=$(leader_of $TO)
+  last=$(print_leader $TO)
   for host in $TO; do [ "$host" = "$last" ] || on "$host" "$TO_STOP >/dev/null 2>&1"; done
   [ -z "$last" ] || on "$last" "$TO_STOP >/dev/null 2>&1"
   for host in $TO; do on "$host" "rm -rf $DATA/version-2/* $LOG/version-2/*"; done

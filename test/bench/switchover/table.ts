@@ -10,7 +10,7 @@ export interface Measured {
   /** The longest time, in seconds, in which no replica acknowledged an insert. */
   readonly pause: number;
   readonly inserts: Counts;
-  /** Of those that were acknowledged, in seconds. */
+  /** Latency of the slowest acknowledged insert, in seconds. */
   readonly slowestInsert: number;
 }
 

@@ -1,11 +1,11 @@
-/** Which ensembles are moved to which. */
+/** The pairs of source and target versions that are tested. */
 import { gte } from "semver";
 import type { Scenario } from "../../lab/layout";
 
 export interface Case {
   readonly source: string;
   readonly target: string;
-  /** What is unusual about it. */
+  /** What is unusual about this case. */
   readonly what?: string;
   readonly scenario?: Scenario;
   /** Lines of the source's zoo.cfg. */
@@ -50,7 +50,7 @@ const UNUSUAL: readonly Case[] = [
   },
 ];
 
-/** Never to an older version: the preview refuses that. */
+/** Downgrades are left out, because the preview refuses them. */
 const PAIRS = SOURCES.flatMap((source) =>
   TARGETS.filter((target) => gte(target, source)).map((target) => ({ source, target })),
 );
@@ -64,7 +64,7 @@ export const CASES: readonly Case[] = [
 export const nameOf = ({ source, target, what }: Case) =>
   `${source} → ${target}${what === undefined ? "" : `, ${what}`}`;
 
-/** What a release tries: an observer, and versions that no end-to-end test has. */
+/** The cases that run before a release: an observer, and versions that no end-to-end test covers. */
 export const SAMPLE = [
   "3.4.5 → 3.7.1, five, one an observer",
   "3.5.9 → 3.8.5, dynamic configuration",
@@ -72,5 +72,5 @@ export const SAMPLE = [
   "3.9.4 → 3.9.4, live",
 ];
 
-/** Whether to test container and TTL znodes. Sources before 3.5.5 have none, and `live` cannot follow them. */
+/** Whether to test container and TTL znodes. Sources before 3.5.5 have none, and `live` cannot replicate them. */
 export const hasNewKinds = ({ source, strategy }: Case) => gte(source, "3.5.5") && strategy !== "live";

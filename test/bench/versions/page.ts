@@ -7,7 +7,7 @@ import type { Trip } from "./round-trip";
 
 export interface Row extends Trip {
   readonly name: string;
-  /** `2026-12-18` */
+  /** The date of the test, such as `2026-12-18`. */
   readonly date: string;
 }
 

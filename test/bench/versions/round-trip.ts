@@ -9,7 +9,7 @@ import { differences, readTree, withClient } from "../../e2e/harness/tree";
 import { hasNewKinds, type Case } from "./cases";
 
 export interface Trip {
-  /** Seconds from the fence to the proof of each move: forward, back and forward again. */
+  /** Seconds from the fence to the verification of each move: forward, back and forward again. */
   readonly pauses: readonly string[];
   /** What went wrong first, and when. */
   readonly fault?: string;
@@ -87,7 +87,7 @@ function pauseOf(timeline: readonly Span[]): string[] {
   return [((to - from) / 1000).toFixed(1)];
 }
 
-/** Writes what a day of use leaves: znodes of every kind, some of them changed, deleted or sequential. */
+/** Writes a realistic mix of znodes: every kind, and some that are changed, deleted or sequential. */
 async function write(server: string, round: string, newKinds: boolean): Promise<void> {
   await withClient(server, async (client) => {
     const root = `/${round} größe`;
@@ -109,7 +109,10 @@ async function write(server: string, round: string, newKinds: boolean): Promise<
   });
 }
 
-/** Servers whose /zookeeper/config still names the ensemble that we moved away from. Clients would follow it there. */
+/**
+ * Servers whose /zookeeper/config still names the ensemble that we moved away from. Clients that read this znode would
+ * return to that ensemble.
+ */
 async function strangersIn(left: readonly HostSpec[], joined: readonly HostSpec[]): Promise<string[]> {
   const named = await Promise.all(
     joined.map(async (host) => {

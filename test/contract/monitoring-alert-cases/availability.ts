@@ -4,7 +4,7 @@ import { ensemble, pair, series, server } from "./case";
 const [zk1, zk2, zk3] = [server("zk1"), server("zk2"), server("zk3")];
 const all = [zk1, zk2, zk3];
 
-/** The same series of several servers. */
+/** Builds the same series for each of several servers. */
 function each(
   name: string,
   servers: readonly Record<string, string>[],
@@ -63,7 +63,7 @@ export const AVAILABILITY_CASES = [
     "ZooKeeperNoLeader",
     "5m",
     {
-      description: "two servers run and nobody leads",
+      description: "two servers run without a leader",
       input: each("up", [zk1, zk2], "1x40"),
       labels: { ...ensemble(), announced: "true" },
       summary: "zk-new: no server leads",

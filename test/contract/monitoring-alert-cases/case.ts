@@ -1,6 +1,6 @@
 /**
  * A test case of an alert: series in promtool's notation, a moment, and the alerts that fire at that moment. Every
- * alert has at least one case that fires and a similar one that stays silent. The silent case differs only in what the
+ * alert has at least one case that fires and a similar case that stays silent. The silent case differs only in what the
  * alert is about.
  */
 export interface AlertCase {
@@ -13,11 +13,11 @@ export interface AlertCase {
   readonly input: Readonly<Record<string, string>>;
   /** Moment from the start, for example "10m". */
   readonly at: string;
-  /** The alerts that fire. Empty if none does. */
+  /** The alerts that fire. Empty for a silent case. */
   readonly fires: readonly { readonly labels: Readonly<Record<string, string>>; readonly summary: string }[];
 }
 
-/** Labels of a server's metrics as the targets give them. */
+/** Labels of a server's metrics as set by the scrape targets. */
 export function server(host: string, role = "serving", side: "old" | "new" = "new"): Record<string, string> {
   return { ensemble: `zk-${side}`, host, side, role, job: "zookeeper", instance: `${host}:7000` };
 }
@@ -37,7 +37,7 @@ export function series(name: string, labels: Readonly<Record<string, string>>): 
   return `${name}{${pairs.join(",")}}`;
 }
 
-/** A case that fires, and a similar one that stays silent. */
+/** A case that fires, and a similar case that stays silent. */
 export function pair(
   alert: string,
   at: string,
@@ -51,7 +51,7 @@ export function pair(
   ];
 }
 
-/** Like {@link pair}, for alerts that take hours: one value every five minutes. */
+/** Like {@link createCasePair}, for alerts that take hours: one value every five minutes. */
 export function slowly(...cases: Parameters<typeof pair>): AlertCase[] {
   return pair(...cases).map((one) => ({ ...one, interval: "5m" }));
 }

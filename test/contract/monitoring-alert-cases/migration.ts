@@ -1,4 +1,7 @@
-/** The side out of use: see core/monitoring/alerts/migration.ts. The old sides report by text file, as a 3.4 does. */
+/**
+ * Alerts about the inactive ensemble: see core/monitoring/alerts/migration.ts. The old ensemble reports through a text
+ * file, as 3.4 does.
+ */
 import { ensemble, node, pair, series, server } from "./case";
 
 const old1 = node("old1", "stopped", "old");
@@ -34,7 +37,7 @@ export const MIGRATION_CASES = [
       summary: "zk1: 1 clients on zk-new, which is out of use (idle)",
     },
     {
-      description: "a client that looked in for a minute",
+      description: "a client that was connected for a minute",
       input: { [series("num_alive_connections", newIdle)]: "0x10 1x4 0x40" },
     },
   ),
@@ -70,7 +73,7 @@ export const MIGRATION_CASES = [
     "ZooKeeperStoppedServerRuns",
     "5m",
     {
-      description: "somebody started the old server again",
+      description: "the old server was restarted",
       input: { [series("zookeeper_srvr_up", old1)]: "0x8 1x40" },
       labels: old1,
       summary: "old1: a server of zk-old is running, although it was stopped for the cutover",
@@ -100,6 +103,6 @@ export const MIGRATION_CASES = [
       labels: { ...oldServing, announced: "true" },
       summary: "old1 (zk-old): ZooKeeper does not answer srvr, or has no quorum",
     },
-    { description: "a stopped one is", input: { [series("zookeeper_srvr_up", old1)]: "0x40" } },
+    { description: "a stopped 3.4 is silent", input: { [series("zookeeper_srvr_up", old1)]: "0x40" } },
   ),
 ];

@@ -1,5 +1,5 @@
 /**
- * A switchover without a fault, as Prometheus sees it: 20 minutes before, a pause of a minute, 20 minutes after.
+ * A migration without a fault, as Prometheus sees it: 20 minutes before, a pause of a minute, 20 minutes after.
  *
  * The old side is a 3.4 that is monitored by text file. Its role is first serving, then stopped. The new side is first
  * idle. Then it is stopped, emptied, started with the data, and serves. The role is a label of the targets, so each
@@ -7,7 +7,7 @@
  */
 import { node, series, server } from "./case";
 
-/** Samples before and after, one every 15 s. */
+/** Numbers of samples before and during the pause, one every 15 s. */
 const BEFORE = 80;
 const PAUSE = 4;
 const HOSTS = ["1", "2", "3"];

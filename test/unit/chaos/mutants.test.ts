@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { MUTANTS } from "../../chaos/mutant-list";
 
 describe.each(MUTANTS)("$name", ({ file, text, caughtBy }) => {
-  test("replaces a text that occurs exactly once", () => {
+  test("replaces text that occurs exactly once", () => {
     expect(readFileSync(file, "utf8").split(text).length - 1).toBe(1);
   });
 

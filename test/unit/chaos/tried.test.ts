@@ -9,7 +9,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true }));
 
-test("--resume begins a share that the earlier run has not come to, and notes which program it tries", () => {
+test("--resume starts a shard that the earlier run did not reach, and refuses a different build of the program", () => {
   const file = join(folder, "tried", "pegasus-recover-1-of-2.jsonl");
   const mover = join(folder, "mover.cjs");
   writeFileSync(mover, "one version");
@@ -17,5 +17,5 @@ test("--resume begins a share that the earlier run has not come to, and notes wh
   expect(Tried.goOn(file, mover)).toMatchObject({ relays: [], outcomes: [] });
 
   writeFileSync(mover, "another version");
-  expect(() => Tried.goOn(file, mover)).toThrow("another version of what is killed was tried");
+  expect(() => Tried.goOn(file, mover)).toThrow("the earlier run tested a different build");
 });

@@ -6,7 +6,7 @@ import type { Connection } from "../../../core/host/contract";
 type Theirs = Unwrap<remote.ConnectionArgs>;
 type NamesOf<T> = Required<{ [Name in keyof T]: true }>;
 
-/** This compiles only if every name of theirs is one of ours. The type check is the test. */
+/** This compiles only if `Connection` has every field of @pulumi/command's connection. The type check is the test. */
 const known: NamesOf<Omit<Connection, "insecureIgnoreHostKey" | "privateKeyFile">> = {
   host: true,
   port: true,
@@ -23,7 +23,7 @@ const known: NamesOf<Omit<Connection, "insecureIgnoreHostKey" | "privateKeyFile"
 
 const theirs: Theirs = { host: "10.0.0.1", port: 22, user: "root", proxy: { host: "jump" } };
 
-test("@pulumi/command's connection is one of ours", () => {
+test("a connection of @pulumi/command is a valid Connection", () => {
   const ours: Connection = theirs;
   expect(Object.keys(ours).filter((name) => !(name in known))).toEqual([]);
 });

@@ -1,4 +1,7 @@
-/** What standalone ZooKeeper 3.4.14 and 3.7.1 answered to four-letter words; long answers of mntr are cut to the lines looked at. */
+/**
+ * What standalone ZooKeeper 3.4.14 and 3.7.1 answered to four-letter words; long answers of mntr are cut to the lines
+ * that the tests read.
+ */
 
 export const SRVR_3_4_14 = `Zookeeper version: 3.4.14-4c25d480e66aadd371de8bd2fd8da255ac140bcf, built on 03/06/2019 16:18 GMT
 Latency min/avg/max: 0/0/0

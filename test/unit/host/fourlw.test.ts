@@ -1,11 +1,11 @@
-/** Four-letter words: which kind of answer a text is, and what it says. The texts are recorded from real servers. */
+/** Classifying and parsing the responses to four-letter words, with responses recorded from real servers. */
 import { Duplex } from "node:stream";
 import { HostUnreachable } from "../../../core/engine/errors";
 import { parseCons, parseMntr, parseSrvr } from "../../../core/zookeeper/protocol/four-letter-words";
 import { ask, judge } from "../../../core/zookeeper/protocol/four-letter-words/ask";
 import * as recorded from "./fourlw-recorded";
 
-describe("judge", () => {
+describe("classifying a response", () => {
   test.each([
     ["This ZooKeeper instance is not currently serving requests\n", "notServing"],
     ["mntr is not executed because it is not in the whitelist.\n", "notWhitelisted"],
@@ -43,7 +43,7 @@ describe("srvr", () => {
     expect(parseSrvr(text).zxid).toBe(0x7fffffff00000001n);
   });
 
-  test("what is missing is undefined, never 0", () => {
+  test("a missing field is undefined, not 0", () => {
     const { latency, zxid, mode, nodeCount, version } = parseSrvr(
       "Zxid: -1\nMode: dancing\nLatency min/avg/max: \n",
     );
@@ -68,7 +68,7 @@ describe("mntr", () => {
     });
   });
 
-  test("3.4's followers and 3.7's learners are the same thing", () => {
+  test("reads 3.4's followers and 3.7's learners into the same field", () => {
     expect(parseMntr("zk_followers\t2\nzk_synced_followers\t2\n")).toMatchObject({
       followers: 2,
       syncedFollowers: 2,
@@ -99,19 +99,19 @@ describe("mntr", () => {
     expect(parsed.numbers.get("zk_unavailable_time_count")).toBe(0);
   });
 
-  test("NaN is no count", () => {
+  test("a count of NaN is undefined", () => {
     expect(parseMntr("zk_znode_count\tNaN\n").znodeCount).toBeUndefined();
   });
 });
 
 describe("cons", () => {
-  test("the connection that asks has no session", () => {
+  test("the querying connection has no session", () => {
     const [only, ...rest] = parseCons(recorded.CONS_3_4_14);
     expect(rest).toEqual([]);
     expect(only).toMatchObject({ address: "127.0.0.1", sessionId: undefined, received: 1, sent: 0 });
   });
 
-  test("sessions, IPv6 and host names", () => {
+  test("parses sessions, IPv6 addresses and host names", () => {
     const inside =
       "queued=0,recved=12,sent=13,sid=0x1000046e1a30001,lop=GETD,est=1600000000000,to=30000,lcxid=0x9," +
       "lzxid=0x100000007,lresp=81,llat=0,minlat=0,avglat=1,maxlat=9";
@@ -139,18 +139,18 @@ describe("cons", () => {
 });
 
 describe("a connection that ends before there was an answer", () => {
-  /** @param error what the forwarded connection says when the word is sent */
+  /** @param error the error with which the forwarded connection fails when the word is sent */
   const asked = (error: Error) => {
     const socket = new Duplex({ read: () => undefined, write: (_chunk, _encoding, sent) => sent(error) });
     const host = { name: "zk1", address: "10.0.0.1", dial: async () => socket };
     return ask({ host, port: 2181 }, "srvr");
   };
 
-  test("the server is just ending: it says nothing", async () => {
+  test("a server that is shutting down is reported as silent", async () => {
     await expect(asked(new Error("closed by the other side"))).resolves.toEqual({ kind: "silent" });
   });
 
-  test("the link to the host is lost: that is what is said", async () => {
+  test("a lost SSH connection is reported as such", async () => {
     const lost = new HostUnreachable("zk1", {
       code: "ssh-unreachable",
       reason: "the connection is gone",

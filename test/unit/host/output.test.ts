@@ -1,4 +1,4 @@
-/** Everything between the marks is passed on to the byte, however the stream is cut into chunks. */
+/** Everything between the marks is passed on byte for byte, however the stream is cut into chunks. */
 import fc from "fast-check";
 import { MarkedStream } from "../../../core/host/output";
 
@@ -16,7 +16,7 @@ function read(bytes: Buffer, cuts: readonly number[]) {
   return { stream, output: () => Buffer.concat(chunks) };
 }
 
-/** Bytes that look like marks as often as possible. */
+/** Generates bytes that often resemble marks. */
 const anything = fc
   .array(
     fc.constantFrom(...["\x01", "\x02", "\0", "ü", "\n", MARK, `\x02${MARK}`, `\x02${MARK.slice(0, 5)}`]),
@@ -25,7 +25,7 @@ const anything = fc
   .filter((bytes) => !bytes.includes(BEGIN) && !bytes.includes(END));
 const cuts = fc.array(fc.nat(), { maxLength: 8 });
 
-test("what is printed before and behind a command is not its output", () => {
+test("drops the text before the begin mark and after the end mark", () => {
   fc.assert(
     fc.property(anything, anything, anything, cuts, (before, output, after, at) => {
       fc.pre(!Buffer.concat([before, BEGIN]).subarray(0, -1).includes(BEGIN));
@@ -37,7 +37,7 @@ test("what is printed before and behind a command is not its output", () => {
   );
 });
 
-test("a command that was killed prints no last mark: all that came is its output", () => {
+test("keeps all output of a killed command, which prints no end mark", () => {
   fc.assert(
     fc.property(anything, cuts, (output, at) => {
       const seen = read(Buffer.concat([BEGIN, output]), at);
@@ -47,7 +47,7 @@ test("a command that was killed prints no last mark: all that came is its output
   );
 });
 
-test("without a first mark nothing was started, and what was printed is kept as the reason", () => {
+test("without a begin mark, keeps the printed text as the reason why the command did not start", () => {
   const { stream, output } = read(Buffer.from("sudo: a password is required\n"), [3, 9]);
   stream.finish();
   expect(output()).toHaveLength(0);

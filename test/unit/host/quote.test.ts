@@ -1,4 +1,4 @@
-/** Quoting. A real shell checks it for any text. For the difficult cases we compare the exact result. */
+/** Shell quoting. A real shell checks random text, and the difficult cases are compared with their exact result. */
 import { execFileSync } from "node:child_process";
 import fc from "fast-check";
 import { frame } from "../../../core/host/ssh/frame";
@@ -25,17 +25,17 @@ test.each([
   expect(quote(argument)).toBe(expected);
 });
 
-test("programs speak English, whatever the host speaks", () => {
+test("programs print English messages in any locale", () => {
   const spoken = { ...process.env, LANG: "C.UTF-8", LANGUAGE: "zh_CN" };
   const line = commandLine(["sh", "-c", 'printf "$LANGUAGE"'], false);
   expect(execFileSync("sh", ["-c", line], { env: spoken }).toString()).toBe("en");
 });
 
-test("sudo never asks and never takes an argument for an option of its own", () => {
+test("sudo never prompts, and never treats an argument as its own option", () => {
   expect(commandLine(["cat", "--", "-x"], true)).toBe("LANGUAGE=en exec sudo -n -- 'cat' '--' '-x'");
 });
 
-test("what no argument can hold, and what is no program, is a bug and is said", () => {
+test("throws for a NUL character and for an invalid program name", () => {
   expect(() => quote("a\0b")).toThrow(TypeError);
   expect(() => frame([])).toThrow(TypeError);
   expect(() => frame(["-c"])).toThrow(TypeError);
@@ -46,7 +46,7 @@ test("a command that will be executed is never shortened", () => {
   expect(quoteCommand(["echo", long, "a\nb"])).toBe(`echo ${long} 'a\nb'`);
 });
 
-test("messages show one line of it", () => {
+test("abbreviates a command to one line for messages", () => {
   expect(abbreviateCommand(["ls", "-l", "/a b"])).toBe("ls -l '/a b'");
   expect(abbreviateCommand(["sh", "-c", "set -e\necho x"])).toBe("sh -c 'set -e…");
   expect(abbreviateCommand(["echo", "x".repeat(500)]).length).toBeLessThan(170);

@@ -19,9 +19,9 @@ const host = shellHost("zk1");
 
 const open: (Server | Socket)[] = [];
 afterEach(() => {
-  for (const one of open.splice(0)) {
-    if ("destroy" in one) one.destroy();
-    else one.close();
+  for (const handle of open.splice(0)) {
+    if ("destroy" in handle) handle.destroy();
+    else handle.close();
   }
 });
 
@@ -39,7 +39,7 @@ async function dial(port: number, address: string): Promise<Socket> {
   return socket;
 }
 
-test.each(["127.0.0.1", "::"])("who listens on %s", async (address) => {
+test.each(["127.0.0.1", "::"])("finds the process that listens on %s", async (address) => {
   const port = await listen(address);
   expect(await isListening({ host, port })).toBe(true);
   const [listener, ...others] = await listenersOn({ host, port });
@@ -48,7 +48,7 @@ test.each(["127.0.0.1", "::"])("who listens on %s", async (address) => {
   expect(others).toEqual([]);
 });
 
-test("who listens on several ports", async () => {
+test("finds the listeners of several ports", async () => {
   const [one, none, other] = [await listen("127.0.0.1"), await listen("127.0.0.1"), await listen("::")];
   const unused = open[1] as Server;
   unused.close();
@@ -60,26 +60,26 @@ test("who listens on several ports", async () => {
   ]);
 });
 
-test("nobody listens, and somebody is connected from a port of that number", async () => {
+test("does not mistake an outgoing connection's local port for a listener", async () => {
   const { localPort = 0 } = await dial(await listen("127.0.0.1"), "127.0.0.1");
   expect(await isListening({ host, port: localPort })).toBe(false);
   expect(await listenersOn({ host, port: localPort })).toEqual([]);
 });
 
-test("an IPv4 client of a server that listens on IPv6 goes by its IPv4 address", async () => {
+test("reports an IPv4 client of an IPv6 listener by its IPv4 address", async () => {
   const port = await listen("::");
   const { localPort } = await dial(port, "127.0.0.1");
   const own = { address: "127.0.0.1", port };
   const peer = { address: "127.0.0.1", port: localPort };
   const uid = process.getuid?.();
   // Other programs on this machine may connect from a port with the server's number.
-  const isOurs = (one: TcpConnection) => [one.own.port, one.peer.port].includes(localPort ?? 0);
+  const isOurs = ({ own, peer }: TcpConnection) => [own.port, peer.port].includes(localPort ?? 0);
   expect((await connectionsOf(host, { own: port })).filter(isOurs)).toEqual([{ own, peer, uid }]);
   expect((await connectionsOf(host, { peer: port })).filter(isOurs)).toEqual([{ own: peer, peer: own, uid }]);
   expect(await connectionsOf(host)).toContainEqual({ own, peer, uid });
 });
 
-test("addresses as the kernel writes them", () => {
+test("parses addresses in the kernel's format", () => {
   const stdout = "socket=0100000A:0885 B80D0120000000000000000001000000:0885 7 101 01\n";
   expect(readSocketsScript.parse({ code: 0, stdout, stderr: "" }).sockets).toEqual([
     {
@@ -129,8 +129,8 @@ test("a name resolves to its addresses, and an address only to itself", async ()
 
 test.each([
   ["the kernel's table cannot be read", "awk() { echo 'no such file' >&2; return 2; }"],
-  ["no process can be seen that listens", "find() { :; }"],
-])("%s: an error, and never nobody", async (_, broken) => {
+  ["the listening process is not visible", "find() { :; }"],
+])("throws instead of returning an empty result if %s", async (_, broken) => {
   const port = await listen("127.0.0.1");
   const limited = shellHost("zk1", broken);
   await expect(listenersOn({ host: limited, port })).rejects.toThrow("exit code 1");

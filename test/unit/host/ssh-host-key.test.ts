@@ -1,4 +1,4 @@
-/** Host keys: which texts we accept, and what the user reads when the key is missing or another one. */
+/** Host keys: which texts we accept, and what the user reads when the key is missing or does not match. */
 import {
   checkHostKey,
   checkMismatch,
@@ -11,7 +11,7 @@ import {
 const KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIKboJXavAOJw9r/zIvuOrb7HsnZ5dhucOn5N9FwyLgPf";
 const FINGERPRINT = "SHA256:W95tDzzu9ebLh1goaeVokUiNk5n1XYTYx1WDRZc1qi0";
 
-test("a key as known_hosts has it, with or without a comment", () => {
+test("parses a key in known_hosts format, with or without a comment", () => {
   for (const text of [KEY, `${KEY} root@zk1`, `  ${KEY}\n`]) {
     const key = parseHostKey(text);
     expect(key?.type).toBe("ssh-ed25519");
@@ -26,19 +26,19 @@ test.each([
   ["ssh-ed25519 not!base64", "no base64"],
   ["ssh-ed25519 AAAA", "too short"],
   [FINGERPRINT, "a fingerprint"],
-])("%j is none (%s)", (text) => {
+])("rejects %j (%s)", (text) => {
   expect(parseHostKey(text)).toBeUndefined();
   const [problem] = checkHostKey({ host: "10.0.0.1", port: 2222, hostKey: text }, "hosts.zk1.connection");
   expect(problem?.where).toBe("hosts.zk1.connection.hostKey");
   expect(problem?.fix).toContain("ssh-keyscan -t ed25519 -p 2222 10.0.0.1");
 });
 
-test("no problem about a good key, or where none is wanted", () => {
+test("accepts a valid key, and a missing key with insecureIgnoreHostKey", () => {
   expect(checkHostKey({ host: "h", hostKey: KEY }, "x")).toEqual([]);
   expect(checkHostKey({ host: "h", insecureIgnoreHostKey: true }, "x")).toEqual([]);
 });
 
-test("another key than expected: both fingerprints", () => {
+test("a mismatch shows both fingerprints", () => {
   const problem = checkMismatch(
     { host: "10.0.0.1", hostKey: KEY },
     "x",
@@ -48,7 +48,7 @@ test("another key than expected: both fingerprints", () => {
   expect(problem.expected).toBe(`ssh-ed25519 ${FINGERPRINT}`);
 });
 
-test("the expected key's algorithm is asked for first, an RSA key by its modern names", () => {
+test("offers the expected key's algorithm first, and the SHA-2 algorithms for an RSA key", () => {
   expect(hostKeyAlgorithms(KEY)[0]).toBe("ssh-ed25519");
   const blob = Buffer.concat([Buffer.from([0, 0, 0, 7]), Buffer.from("ssh-rsa"), Buffer.alloc(20)]);
   const algorithms = hostKeyAlgorithms(`ssh-rsa ${blob.toString("base64")}`);

@@ -1,4 +1,6 @@
-/** The wire client's codec, and how it reacts to a server that is damaged, slow or gone. The server is one stream. */
+/**
+ * The wire client's codec, and how it reacts to a server that is damaged, slow or gone. The server is a fake stream.
+ */
 import fc from "fast-check";
 import { ConnectionLost, ZooKeeperClient } from "../../../core/zookeeper/protocol/client";
 import { RequestTimedOut } from "../../../core/zookeeper/protocol/client/errors";
@@ -43,7 +45,7 @@ describe("jute", () => {
     );
   });
 
-  test("several packets in one frame are the packets that each would be", () => {
+  test("several packets in one frame equal the separately framed packets", () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 50 }), { minLength: 1 }), (contents) => {
         const buffers = contents.map((bytes) => Buffer.from(bytes));
@@ -56,7 +58,7 @@ describe("jute", () => {
     );
   });
 
-  test("an ACL that is given again is the one that reading it gives", () => {
+  test("the caching ACL reader returns the same ACLs as the plain reader", () => {
     const acl = fc.record({
       perms: fc.integer({ min: 0, max: 31 }),
       scheme: fc.constantFrom("world", "digest", "ip"),
@@ -75,7 +77,7 @@ describe("jute", () => {
     );
   });
 
-  test("a brief stat is the same stat", () => {
+  test("a brief stat agrees with the full stat", () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 68, maxLength: 68 }), (bytes) => {
         const [one, other] = [new JuteReader(Buffer.from(bytes)), new JuteReader(Buffer.from(bytes))];
@@ -85,7 +87,7 @@ describe("jute", () => {
     );
   });
 
-  test("the layout of a create, byte by byte", () => {
+  test("encodes a create request byte for byte", () => {
     const to = new JuteWriter();
     writeOperation(to, { kind: "create", path: "/a", data: Buffer.from("x") }, (path) => path);
     expect(to.frame().toString("hex")).toBe(
@@ -138,7 +140,7 @@ describe("framer", () => {
     );
   });
 
-  test("a length that no server sends is damage", () => {
+  test("rejects an impossible packet length", () => {
     expect(() => new Framer(1000).push(Buffer.from("48545450", "hex"))).toThrow(RangeError);
     expect(() => new Framer(1000).push(Buffer.from("ffffffff", "hex"))).toThrow(RangeError);
   });
@@ -152,7 +154,7 @@ describe("session", () => {
   }
   const settled = (work: Promise<unknown>) => work.catch((error: Error) => error);
 
-  test("an answer out of order loses the connection, and with it everything under way", async () => {
+  test("a reply out of order closes the connection and fails all pending requests", async () => {
     const { server, client } = await open();
     const both = [settled(client.sync("/a")), settled(client.sync("/b"))];
     server.reply(2);
@@ -160,14 +162,14 @@ describe("session", () => {
     expect(server.destroyed).toBe(true);
   });
 
-  test("a packet that makes no sense does too", async () => {
+  test("a malformed packet closes the connection", async () => {
     const { server, client } = await open();
     const pending = settled(client.sync("/"));
     server.push(Buffer.from("0000000101", "hex"));
     expect(await pending).toBeInstanceOf(ConnectionLost);
   });
 
-  test("a late answer is not taken for the next one", async () => {
+  test("a late reply is not matched with the next request", async () => {
     const { server, client } = await open({ requestTimeoutMs: 40 });
     expect(await settled(client.exists("/slow"))).toBeInstanceOf(RequestTimedOut);
     const next = client.getChildren("/next").catch((error: Error) => error);
@@ -177,7 +179,7 @@ describe("session", () => {
     client.session.abandon();
   });
 
-  test("no more than maxInFlight are sent unanswered, and a bad one in the queue hurts only itself", async () => {
+  test("sends at most maxInFlight requests at once, and an invalid queued request fails alone", async () => {
     const { server, client } = await open({ maxInFlight: 1 });
     const first = client.sync("/1");
     const bad = settled(client.sync("relative"));
@@ -194,7 +196,7 @@ describe("session", () => {
     client.session.abandon();
   });
 
-  test("silence for two thirds of the session is a loss; a ping goes out before", async () => {
+  test("sends a ping, and drops the connection after two thirds of the session timeout in silence", async () => {
     const { server, client } = await open({}, 900);
     expect(await settled(client.sync("/"))).toMatchObject({
       reason: expect.stringContaining("nothing was heard"),
@@ -202,7 +204,7 @@ describe("session", () => {
     expect(server.requests.some((each) => each.readInt32BE(0) === -2)).toBe(true);
   });
 
-  test("close reaches the server before those that still wait here, which are told", async () => {
+  test("close overtakes queued requests, which are rejected", async () => {
     const { server, client } = await open({ maxInFlight: 1 });
     const sent = settled(client.sync("/sent"));
     const waiting = settled(client.sync("/waiting"));

@@ -19,7 +19,7 @@ function hostWith(content: string, mounted: boolean) {
   return { host, migration: runtime.migration, path: PATH };
 }
 
-test("a file that has the wanted bytes is left alone, whatever would be in the way of a write", async () => {
+test("does not write a file that already has the content", async () => {
   const file = hostWith("as it was", true);
   const { host } = file;
   host.writeFile = () => Promise.reject(new Error("Read-only file system"));
@@ -27,7 +27,7 @@ test("a file that has the wanted bytes is left alone, whatever would be in the w
   expect(host.calls).toEqual([]);
 });
 
-test.each([true, false])("mount point: %s", async (mounted) => {
+test.each([true, false])("writes in place only if the file is a mount point (%s)", async (mounted) => {
   const file = hostWith("old", mounted);
   const { host } = file;
   const written: string[] = [];
@@ -42,7 +42,7 @@ test.each([true, false])("mount point: %s", async (mounted) => {
   expect([...host.files.keys()]).toEqual([PATH]);
 });
 
-test("cut off half way: the whole new content counts, and the next write ends it", async () => {
+test("after an interrupted write, reads return the new content and the next write completes the file", async () => {
   const file = hostWith("ne", true);
   const { host, migration } = file;
   host.files.set(`${folderOf(migration)}/in-place${PATH}`, Buffer.from("new"));

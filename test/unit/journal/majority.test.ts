@@ -1,4 +1,4 @@
-/** The journal and the lock on several hosts, some of which are down. Only what a majority has counts. */
+/** The journal and the lock on several hosts, some of which are down. Every operation needs a majority of the hosts. */
 import type { Entry } from "../../../core/engine/journal";
 import { FORMAT } from "../../../core/engine/stored-plan";
 import { lockHosts } from "../../../core/journal/lock";
@@ -22,7 +22,7 @@ const entry = (seq: number): Entry => ({
 });
 const seqs = (entries: readonly Entry[]) => entries.map(({ seq }) => seq).sort();
 
-test("what a killed writer left on one host is read beside what its successor wrote in the same place", async () => {
+test("reads both a killed writer's entry and its successor's entry with the same sequence number", async () => {
   const hosts = journalHosts(3);
   const journal = new RemoteJournal("migration-1", hosts);
   await journal.append([entry(0)]);
@@ -33,7 +33,7 @@ test("what a killed writer left on one host is read beside what its successor wr
   expect(seqs(await journal.read())).toEqual([0, 1, 1]);
 });
 
-test("what was written while one host was down is read while another is", async () => {
+test("entries written while one host was down can be read while another host is down", async () => {
   const hosts = journalHosts(3);
   const journal = new RemoteJournal("migration-1", hosts);
   await journal.append([entry(0)]);
@@ -44,7 +44,7 @@ test("what was written while one host was down is read while another is", async 
   expect(seqs(await journal.read())).toEqual([0, 1, 2]);
 });
 
-describe("what a killed writer left on one host, read under the lock", () => {
+describe("an entry that a killed writer left on one host, once read under the lock", () => {
   const place = { run: "r", at: "2026-01-02T03:04:05Z" };
   const begin: Entry = {
     ...place,
@@ -82,7 +82,7 @@ describe("what a killed writer left on one host, read under the lock", () => {
     expect(await outcome(hosts)).toBe("done");
   });
 
-  test("is written to each host once; one that was down is caught up as soon as it answers", async () => {
+  test("is copied to each host once, including a host that comes back later", async () => {
     const hosts = await killedAtItsEnd();
     hosts[4]!.down = "no route";
     await outcome(hosts);
@@ -94,7 +94,7 @@ describe("what a killed writer left on one host, read under the lock", () => {
     expect(ends()).toEqual([1, 1, 1, 1, 1]);
   });
 
-  test("one host that takes no more is skipped, a majority of them is told", async () => {
+  test("is not copied to a host with a full disk, and the read fails if a majority is full", async () => {
     const hosts = await killedAtItsEnd();
     hosts[1]!.full = true;
     expect(await outcome(hosts)).toBe("done");
@@ -104,7 +104,7 @@ describe("what a killed writer left on one host, read under the lock", () => {
   });
 });
 
-test("a host that did not answer when the journal was read may lack its lines, and counts for none", async () => {
+test("a host that was unreachable during the read does not count towards the write quorum", async () => {
   const hosts = journalHosts(3);
   const journal = new RemoteJournal("migration-1", hosts);
   await new RemoteJournal("migration-1", hosts.slice(1, 2)).append([entry(0)]);
@@ -117,7 +117,7 @@ test("a host that did not answer when the journal was read may lack its lines, a
   );
 });
 
-test("half of the hosts is no majority, neither to write nor to read", async () => {
+test("half of the hosts is not a majority for reads or writes", async () => {
   const hosts = journalHosts(4);
   const journal = new RemoteJournal("migration-1", hosts);
   hosts[0]!.down = hosts[1]!.down = "no route";
@@ -127,7 +127,7 @@ test("half of the hosts is no majority, neither to write nor to read", async () 
   await expect(journal.read()).rejects.toThrow(/^cannot read the journal on a majority/);
 });
 
-test("a line that was cut counts as not written, and does not spoil the next", async () => {
+test("ignores a truncated line, and still reads the next line", async () => {
   const [host] = journalHosts(1);
   const journal = new RemoteJournal("migration-1", [host!]);
   await journal.append([entry(0), entry(1)]);
@@ -136,11 +136,11 @@ test("a line that was cut counts as not written, and does not spoil the next", a
   expect(seqs(await journal.read())).toEqual([0, 2]);
 });
 
-test("nothing was ever written: no entries", async () => {
+test("a journal that was never written has no entries", async () => {
   expect(await new RemoteJournal("migration-1", journalHosts(3)).read()).toEqual([]);
 });
 
-test("a lock on a majority is held, and let go on every host", async () => {
+test("acquires the lock on a majority, and releases it on every host", async () => {
   const hosts = journalHosts(3);
   hosts[1]!.down = "no route";
   const lock = await lockHosts(hosts, "ana");
@@ -149,7 +149,7 @@ test("a lock on a majority is held, and let go on every host", async () => {
   expect(hosts.map(({ released }) => released)).toEqual([1, 0, 1]);
 });
 
-test("the source alone is enough to roll back from a target that is gone, as long as it is held there", async () => {
+test("the source's hosts alone can hold the lock, until one of them loses it", async () => {
   const hosts = journalHosts(4);
   hosts[2]!.down = hosts[3]!.down = "no route";
   const lock = await lockHosts(hosts, "ana");
@@ -158,7 +158,7 @@ test("the source alone is enough to roll back from a target that is gone, as lon
   expect(String(lock.lost.reason)).toMatch(/lock was lost on a majority/);
 });
 
-test("somebody else's lock on a few hosts, who has not got it: no reason to be refused", async () => {
+test("acquires the lock although another operator holds it on a minority", async () => {
   const hosts = journalHosts(3);
   hosts[2]!.holds = "held by bob@ops2, pid 7";
   const lock = await lockHosts(hosts, "ana");
@@ -167,7 +167,7 @@ test("somebody else's lock on a few hosts, who has not got it: no reason to be r
   expect(hosts.map(({ released }) => released)).toEqual([1, 1, 1]);
 });
 
-test("somebody else's lock: refused, with their name, and nothing stays locked", async () => {
+test("refuses a lock that another operator holds, names the owner, and releases every host", async () => {
   const hosts = journalHosts(3);
   hosts[1]!.holds = hosts[2]!.holds = "held by bob@ops2, pid 7";
   await expect(lockHosts(hosts, "ana")).rejects.toThrow(
@@ -176,7 +176,7 @@ test("somebody else's lock: refused, with their name, and nothing stays locked",
   expect(hosts.map(({ released }) => released)).toEqual([1, 1, 1]);
 });
 
-test("too few hosts to be sure: refused, and nothing stays locked", async () => {
+test("refuses the lock without a quorum, and releases every host", async () => {
   const hosts = journalHosts(4);
   hosts[0]!.down = hosts[1]!.down = "no route";
   await expect(lockHosts(hosts, "ana")).rejects.toThrow(

@@ -16,7 +16,7 @@ test.each([1, 2, 3, 4, 5, 6, 7, 8])("of %i hosts, any two quorums have one in co
   }
 });
 
-test("the source's three are enough when all three of the target are gone, not the other way round", () => {
+test("three source hosts are a quorum without the target, but three target hosts are not without the source", () => {
   expect(isQuorum([true, true, true, false, false, false])).toBe(true);
   expect(isQuorum([false, false, false, true, true, true])).toBe(false);
 });

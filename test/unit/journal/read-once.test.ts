@@ -1,4 +1,4 @@
-/** A run reads its journal from the hosts once, and again only if it cannot know what they have. */
+/** A run reads its journal from the hosts once, and again only after a failed write. */
 import type { Entry, JournalStore } from "../../../core/engine/journal";
 import { readOnce } from "../../../core/journal/read-once";
 
@@ -27,7 +27,7 @@ class Disk implements JournalStore {
   }
 }
 
-test("one read, and what is written since comes from memory", async () => {
+test("reads the hosts once, and serves later appends from memory", async () => {
   const disk = new Disk();
   const journal = readOnce(disk);
   await journal.append([entry(1)]);
@@ -37,7 +37,7 @@ test("one read, and what is written since comes from memory", async () => {
   expect(disk.reads).toBe(1);
 });
 
-test("after a write that failed, the hosts are asked: some of them may have it", async () => {
+test("reads the hosts again after a failed write, which some of them may have stored", async () => {
   const disk = new Disk();
   const journal = readOnce(disk);
   await journal.read();
@@ -47,7 +47,7 @@ test("after a write that failed, the hosts are asked: some of them may have it",
   expect(disk.reads).toBe(2);
 });
 
-test("a read that fails is not remembered", async () => {
+test("does not cache a failed read", async () => {
   const disk = new Disk();
   const journal = readOnce(disk);
   jest.spyOn(disk, "read").mockRejectedValueOnce(new Error("no majority"));

@@ -1,4 +1,7 @@
-/** A server may be started while it has to stay stopped. The next run knows where it ran, however the last ended. */
+/**
+ * A consumer's server may start while it should stay stopped. The next run must learn which ensemble the server used,
+ * even if the previous run was killed.
+ */
 import {
   ensureServerIsDown,
   ensureServerIsDownStep,
@@ -17,7 +20,7 @@ const SERVER = { host: "ck1", consumer: "ck", since: "move-1" };
 const MOVE = moving(args({ name: SERVER.consumer, stop: "stop it" }));
 const STEP = ensureServerIsDownStep(MOVE, { name: "ck1" }, SERVER.since);
 
-test("each ensemble that it ran on is kept, until what it wrote is brought over", async () => {
+test("keeps each ensemble that the server used until its writes there are settled", async () => {
   const runtime = new FakeRuntime(["ck1"]);
   expect(await readUnexpectedStarts(runtime, SERVER)).toBeUndefined();
   await recordUnexpectedStart(runtime, SERVER, "left");
@@ -35,13 +38,13 @@ test("each ensemble that it ran on is kept, until what it wrote is brought over"
   expect(await readUnexpectedStarts(runtime, SERVER)).toMatchObject({ on: ["left"], settled: false });
 });
 
-test("what an earlier move's fence found is no longer true", async () => {
+test("ignores a record from an earlier move", async () => {
   const runtime = new FakeRuntime(["ck1"]);
   await recordUnexpectedStart(runtime, SERVER, "left");
   expect(await readUnexpectedStarts(runtime, { ...SERVER, since: "move-2" })).toBeUndefined();
 });
 
-test("stopped, and cut off before anybody heard of it: the next look still tells on what it ran", async () => {
+test("still reports the ensemble if the connection was lost while the server was being stopped", async () => {
   const runtime = runtimeOf(MOVE, ["ck1"]);
   const host = runtime.host("ck1");
   let runs = true;

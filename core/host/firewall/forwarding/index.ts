@@ -2,7 +2,7 @@
  * The scripts that forward a port to another host, with DNAT and masquerading.
  *
  * Forwarding requires the kernel to route. An interface that did not route before must route nothing else, so both the
- * firewall and routing rules drop other packets. The routing rules stay in effect if somebody flushes the firewall.
+ * firewall and routing rules drop other packets. The routing rules stay in effect even if the firewall is flushed.
  *
  * A keeper process restores everything within a second after a firewall reload and, with systemd, after a reboot.
  */
@@ -15,7 +15,7 @@ export const CLIENT_TTLS = { connectionTtlSeconds: 600, addressTtlSeconds: 7 * 8
 export type ForwardingParams = typeof CLIENT_TTLS & {
   /** Identifies the forwarding on its host. */
   readonly port: number;
-  /** A folder that survives a reboot. */
+  /** A directory that survives a reboot. */
   readonly stateFolder: string;
   /** A local address that is not forwarded. */
   readonly reservedAddress: string;
@@ -34,7 +34,10 @@ export type DestinationParams = ForwardingParams & {
  */
 export type ForwardingState = "kept" | "unkept" | "left" | "none";
 
-/** A client that has sent a request through the host. Without a port, it stands for all connections of that address. */
+/**
+ * A client that has sent a request through the host. Without a port, the entry stands for all connections of that
+ * address.
+ */
 export interface Seen {
   readonly address: string;
   readonly port?: number;

@@ -52,7 +52,7 @@ stop_forwarding() {
 remove_forwarding() {
   stop_forwarding || return 1
   routes=$(record_interfaces routes "")
-  # If routing has since been enabled for all interfaces, somebody else needs it.
+  # If routing has since been enabled for all interfaces, other software needs it, so it stays enabled.
   for name in $routes; do ! is_zero "$conf/all/forwarding" || [ ! -d "$conf/$name" ] || echo 0 >"$conf/$name/forwarding"; done
   for name in $(record_interfaces localnet ""); do [ ! -d "$conf/$name" ] || echo 0 >"$conf/$name/route_localnet"; done
   for name in $routes; do

@@ -3,12 +3,12 @@
 # and prints dd's count of the bytes written. Ends when its input ends.
 
 IFS= read -r file || exit 1
-folder=${file%/*}
-[ -d "$folder" ] || { mkdir -p -m 0700 "$folder" && sync "${folder%/*}"; } || exit 1
+directory=${file%/*}
+[ -d "$directory" ] || { mkdir -p -m 0700 "$directory" && sync "${directory%/*}"; } || exit 1
 export LC_ALL=C
-while said=$(dd bs=64k count=1 conv=fsync 2>&1 >> "$file"); do
-  case $said in 0+0*) exit ;; esac
-  echo "$said"
+while dd_report=$(dd bs=64k count=1 conv=fsync 2>&1 >> "$file"); do
+  case $dd_report in 0+0*) exit ;; esac
+  echo "$dd_report"
 done
-echo "$said" >&2
+echo "$dd_report" >&2
 exit 1

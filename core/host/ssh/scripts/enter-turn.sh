@@ -1,6 +1,6 @@
 # shellcheck shell=sh
-# `enter_turn FILE OWNER` takes a shared lock on descriptor 9, and exits with 75 if a later run has taken its turn.
-# See `turn.ts`.
+# `enter_turn FILE OWNER` takes a shared lock on descriptor 9, and exits with 75 if a later run has taken the host lock.
+# See `host-lock.ts`.
 
 enter_turn() {
   exec 9>>"$1"

@@ -1,7 +1,7 @@
 #!/bin/sh
-# Usage: frame.sh MARK TURN_FILE TURN_OWNER PROGRAM [ARGUMENT…]
-# Runs a program between two marks, and exits with its code. TURN_FILE is empty outside a turn.
-# The parameters are positional, because a named one could overwrite a variable in the program's environment.
+# Usage: frame.sh MARK TURN_FILE TURN_OWNER PROGRAM [ARGUMENT…] Runs a program between two marks, and exits with its
+# code. TURN_FILE is empty if the command does not need the host lock. The parameters are positional, because a named
+# one could overwrite a variable in the program's environment.
 . ../../scripts/marks.sh
 . ./enter-turn.sh
 

@@ -1,6 +1,7 @@
 #!/bin/sh
-# Replaces a file atomically with standard input, whose last 64 bytes are the SHA-256 of the rest. Prints the checksum of
-# what is on disk, and exits with 22 if the two differ. `turn_file` is empty outside a turn. See `write.ts`.
+# Replaces a file atomically with standard input, whose last 64 bytes are the SHA-256 of the rest. Prints the checksum
+# of what is on disk, and exits with 22 if the two differ. `turn_file` is empty if the host lock is not needed. See
+# `write.ts`.
 . ./enter-turn.sh
 . ../../safe-paths.sh
 : "${path?}" "${suffix?}" "${mode?}" "${owner?}" "${turn_file?}" "${turn_owner?}"
