@@ -92,7 +92,7 @@ test("if a source server does not start and a client writes to the others, accep
 
     const kept = await scene.up(args());
     expect(kept.failed).toMatch(/nothing is undone.*set acceptDataLoss: true and active: target/s);
-    expect(formatStatus()).toContain("Go on to the source: pulumi config set active source && pulumi up");
+    expect(formatStatus()).toContain("Continue to source: pulumi config set active source && pulumi up");
 
     await follow(args({ acceptDataLoss: true }));
   });

@@ -121,8 +121,8 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
     const dies = diesAt(after("zk.start"));
     expect((await within(scene.up(args("target"), dies))).failed).toContain("dies here");
     const previewOf = (active: ActiveSide) => previewMigration(args(active), { say: () => undefined });
-    const begun = expect.stringMatching(/^(with )?the move to the target, begun \S+ by /);
-    expect(await previewOf("target")).toMatchObject({ plan: { "Goes on": begun } });
+    const begun = expect.stringMatching(/^the move to the target, begun \S+ by /);
+    expect(await previewOf("target")).toMatchObject({ plan: { Resumes: begun } });
     expect(await previewOf("source")).toMatchObject({
       plan: { Undoes: begun, Then: "the source serves as before" },
     });

@@ -52,7 +52,7 @@ test("servers in systemd units migrate with their settings, survive a power cut 
     `dataLogDir ${ZK_DATA_LOG_DIR}`,
     "stop systemctl stop zk.service",
     "skipACL=yes",
-    "do not know them: fancy",
+    "are not inherited: fancy",
   ])
     expect(summary).toContain(found);
   await scene.install((await discover(written({}, { strategy: "live" }))).target);

@@ -67,7 +67,7 @@ test("by default, the rollback moves by snapshot if an old host has no firewall,
     scene.up({ ...byDefault, active: "source" }),
   );
   expect(back.failed).toBe("");
-  expect(back.said).toContain("cannot follow the old one live: moving by snapshot instead");
+  expect(back.said).toContain("live replication is not possible: rolling back by snapshot instead");
   await expectRows();
 });
 

@@ -50,13 +50,13 @@ test("standby keeps the rollback ready, even after a kill, and the rollback then
   await load.untilWriting();
   const second = standby();
   await printed(second, READY);
-  expect(second.output).toMatch(/going on with: move to the source/);
+  expect(second.output).toMatch(/resuming: move to the source/);
   expect(ended(await stage.pulumi.preview())).toMatch(/\d+ unchanged/);
   await reboot("zk-old2");
 
   configure("source");
   const back = ended(await stage.pulumi.up());
-  expect(back).toMatch(/going on with: move to the source/);
+  expect(back).toMatch(/resuming: move to the source/);
   expect(back).not.toMatch(/into one snapshot/);
   expect([await second.done, second.output]).toEqual([
     1,

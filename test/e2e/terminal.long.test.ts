@@ -93,7 +93,7 @@ test("the review fits on a screen, and its lines break between words", async () 
   const screens: TerminalRun[] = [];
   for (const columns of WIDTHS) screens.push(await ends(["preview"], columns));
   expectOn(screens, [
-    /PREVIEW +can be carried out; nothing was changed/,
+    /PREVIEW +checks passed; no changes were made/,
     /WRITES PAUSE +about \d+ s, from step \d+ to step \d+/,
     /Next +pulumi up \(with --plan=FILE/,
   ]);
@@ -123,7 +123,7 @@ test("^C in the pause reports that writes are paused, up resumes, and each direc
     [up, ...(await replay("up"))],
     [
       /WRITES ARE PAUSED: clickhouse cannot write/,
-      /Go on to the target: run the same command again\./,
+      /Continue to target: run the same command again\./,
       /pulumi config set active source && pulumi up/,
     ],
   );
@@ -175,7 +175,7 @@ test("a second operator is refused during a run, and the next up resumes after o
 
   ended(await stage.pulumi.run(["cancel", "--yes"]));
   const second = ended(await stage.pulumi.run(["up", "--yes"]));
-  expect(second).toContain("going on with: move to the target");
+  expect(second).toContain("resuming: move to the target");
 });
 
 test("destroy continues after the first ^C and stops at the second, and the next destroy finishes", async () => {

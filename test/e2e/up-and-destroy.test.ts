@@ -31,7 +31,7 @@ test("if up is killed while writes are paused, the next up resumes and loses no 
   ended(await stage.pulumi.run(["cancel", "--yes"]));
 
   const up = ended(await stage.pulumi.up());
-  expect(up).toContain("going on with: move to the target");
+  expect(up).toContain("resuming: move to the target");
   expect(up).toMatch(/DONE +the target is active/);
   await stage.expectComplete("new");
 });

@@ -21,6 +21,9 @@ interface OfMigration {
   readonly migration: MigrationInput;
 }
 
-/** The arguments as they are complete without a host: nothing is discovered. @throws ZodError, Refusal */
+/**
+ * Parses and completes the arguments without discovering anything on a host.
+ * @throws ZodError, Refusal
+ */
 export const parseMigration = (written: unknown) => completeMigration(migrationSchema.parse(written));
 export const parseExisting = (written: unknown) => completeExisting(existingEnsembleSchema.parse(written));

@@ -2,7 +2,7 @@
  * The checks that come before an action is planned or resumed. `up` and the preview both call these functions.
  *
  * Add a check here, to a planner (`plan/forward.ts`, `plan/rollback.ts`) or as a step of the plan, and never to
- * `migration.ts`: the preview would then pass where `up` fails.
+ * `move.ts`: the preview would then pass where `up` fails.
  */
 import { Refusal } from "../../engine/errors";
 import type { Move } from "../../engine/operation";

@@ -1,7 +1,6 @@
 /**
- * Checks whether the files of a repointed consumer still name the side that it was repointed to. It asks the steps of
- * the repointing, which look at the files as they do before they act. So a file counts as changed if `up` would change
- * it.
+ * Detects whether a repointed consumer's files still name the right ensemble. The check reuses the `observe` of the
+ * repointing's steps, so a file has drifted exactly if `up` would change it.
  */
 import { editsIn } from "../../consumers/driver";
 import { MigrationError } from "../../engine/errors";
@@ -14,9 +13,9 @@ import type { Wanted } from "../plan/repoint";
 import { routeAfterMove } from "../state/route";
 
 export interface Drift {
-  /** Files that somebody has changed since, one line each. */
+  /** One line for each file that was modified after the repointing. */
   readonly changed: readonly string[];
-  /** The hosts of those files. */
+  /** The hosts of the modified files. */
   readonly hosts: readonly string[];
   /** Hosts whose file could not be checked, and why, one line each. */
   readonly unseen: readonly string[];
@@ -30,7 +29,7 @@ export async function readDrift(
   { consumer, migration, to }: Wanted,
   history: History,
 ): Promise<Drift> {
-  // A consumer that was never repointed is as its owners want it.
+  // A consumer that was never repointed has no expected configuration.
   if (!history.lastRepointing(consumer.name)) return NO_DRIFT;
   const edits = editsIn(repointStages(migration, { consumer }, routeAfterMove(migration, history, to)));
   const looked = await Promise.all(
@@ -51,12 +50,12 @@ export async function readDrift(
   );
   return {
     changed: looked.flatMap(({ changed }) => changed ?? []),
-    hosts: edits.flatMap(({ host }, at) => (looked[at]?.changed === undefined ? [] : [host])),
+    hosts: edits.flatMap(({ host }, index) => (looked[index]?.changed === undefined ? [] : [host])),
     unseen: looked.flatMap(({ unseen }) => unseen ?? []),
   };
 }
 
-/** The context of a step that is looked at outside of a run. */
+/** The context for observing a step outside a run. */
 const ALONE: Omit<HandlerContext<RuntimeContext>, "step" | "runtime"> = {
   run: "",
   applied: false,

@@ -1,14 +1,14 @@
 /**
- * What a failed move leaves behind, and what the user is told about it.
+ * Handles a failed move: decides whether to undo it, and what to tell the operator.
  *
- * A failed move forward is undone completely. No consumer has been repointed, so the untouched source can go on.
+ * A failed migration is undone completely. No consumer has been repointed, so the unchanged source serves again.
  *
- * A failed rollback is undone if nobody was fenced yet, or if it was refused (then only the user can decide). The
- * target keeps serving as before. After any other failure, the rollback stops and the consumers stay fenced, since the
- * next command continues it.
+ * A failed rollback is undone if it has not fenced yet, or if it was refused, which needs the operator's decision. The
+ * target then keeps serving. After any other failure, the rollback stops with the consumers fenced, and the next
+ * command resumes it.
  *
- * In both directions, consumers that the last move had left fenced stay fenced, because they may be half repointed.
- * Nothing is undone once clients may write on the side that is joined.
+ * In both directions, consumers that the previous move left fenced stay fenced, because they may be partly repointed.
+ * Nothing is undone once clients may have written to the destination.
  */
 import { adviseDataLoss, commandFor, Ending, needsDecision, otherSide } from "../../engine/advice";
 import { textOf, Refusal, MigrationError } from "../../engine/errors";
@@ -24,11 +24,11 @@ import { requireVerified } from "./verification";
 export interface Guarded {
   readonly args: MigrationArgs;
   readonly to: ActiveSide;
-  /** Hosts that serve nobody while `to` is not active. If undoing fails there, it does no harm. */
+  /** Hosts that serve no clients while `to` is inactive, so that a failed undo on them is harmless. */
   readonly destinationHosts: ReadonlySet<string>;
 }
 
-/** Carries out a move. */
+/** Runs a move, and handles its failure as described at the top of this file. */
 export async function guard(
   session: Session,
   { args, to, destinationHosts }: Guarded,
@@ -38,12 +38,12 @@ export async function guard(
     return await act();
   } catch (error) {
     if (!(error instanceof MigrationError) || session.lost.aborted) throw error;
-    // The run was about to start over. Nothing has failed, so the caller goes on with it.
+    // The run could not start over. No step has failed, so the caller resumes the run.
     if (error instanceof CannotUndo) throw error;
     const { pendingMove, standby } = readHistory(await session.runs());
     const failed = pendingMove ?? standby;
     if (!failed) throw error;
-    // If only the writes of clients keep it from being undone, the user may give them up.
+    // If only client writes prevent the undo, the operator may choose to discard them.
     const mayGiveUp = !isPastReturn({ ...failed, kept: false });
     if (isPastReturn(failed)) throw pastReturn(error, to, mayGiveUp);
     if (to === "source" && hasFenced(failed) && !isRefusal(error)) throw stoppedFenced(error);
@@ -71,8 +71,8 @@ export async function guard(
 }
 
 /**
- * Undoes a run. Failures on hosts that serve nobody are reported and left to the next run.
- * @throws UndoFailed if it fails on any other host
+ * Undoes a run. Failures on destination hosts are logged and left for the next run.
+ * @throws UndoFailed if the undo fails on any other host
  */
 export async function undoHarmless(
   session: Session,
@@ -95,14 +95,14 @@ export async function undoHarmless(
   }
 }
 
-/** Whether it is about how things are, so that trying again changes nothing. */
+/** Whether the error is a refusal, which a retry cannot fix. */
 export function isRefusal(error: MigrationError): boolean {
   return error instanceof Refusal || (error instanceof StepFailed && error.cause instanceof Refusal);
 }
 
 /**
- * The move failed after clients had been let in on the side that is joined.
- * @param mayGiveUp whether `acceptDataLoss` lets the user undo it all the same
+ * The error for a move that failed after the destination was opened to clients.
+ * @param mayGiveUp whether `acceptDataLoss` would still allow an undo
  */
 function pastReturn(cause: Error, to: ActiveSide, mayGiveUp: boolean): Ending {
   const giveUp = mayGiveUp ? ` If the ${to} cannot be repaired, ${adviseDataLoss(to)}` : "";
@@ -118,18 +118,18 @@ interface Undone {
   readonly leftOvers: readonly string[];
   /** Consumers that were fenced before the move began. */
   readonly fenced: readonly string[];
-  /** Whether the move had fenced anybody itself. */
+  /** Whether this move had begun its own fence. */
   readonly hadFenced: boolean;
 }
 
-/** The move failed, and everything is as it was before. */
+/** The error for a failed migration that was undone completely. */
 export function moveUndone({ cause, leftOvers, fenced }: Undone): Ending {
   const [consumers, advice] =
     fenced.length === 0
       ? ["were resumed", "Fix the cause and run pulumi up again."]
       : [
           `are as they were before: ${fenced.join(", ")} fenced by a rollback that did not end`,
-          `Go on: fix the cause and run pulumi up again. Roll back: ${commandFor("source")} resumes them there.`,
+          `Retry: fix the cause and run pulumi up again. Roll back: ${commandFor("source")} resumes them there.`,
         ];
   return new Ending("move-undone", {
     facts: `${cause.message}\nNo consumer was repointed: the source serves again, untouched, and its consumers ${consumers}.`,
@@ -138,7 +138,7 @@ export function moveUndone({ cause, leftOvers, fenced }: Undone): Ending {
   });
 }
 
-/** The rollback would lose something, or cannot be planned as things are. The target keeps serving. */
+/** The rollback would lose data, or cannot be planned in the current state. The target keeps serving. */
 export class RollbackRefused extends Ending {
   readonly hadFenced: boolean;
 
@@ -148,7 +148,7 @@ export class RollbackRefused extends Ending {
         ? ""
         : `Still fenced since the move forward: ${fenced.join(", ")}; pulumi up with active: target resumes them there. `;
     super("rollback-refused", {
-      facts: `${cause.message}\nNothing was moved: the target still serves, with all its data, and the writers that this run paused go on.`,
+      facts: `${cause.message}\nNothing was moved: the target still serves, with all its data, and the writers that this run paused were resumed.`,
       advice: `${stay}Decide as described above, then run the same command again.${formatLeftOvers(leftOvers)}`,
       cause,
     });
@@ -156,37 +156,37 @@ export class RollbackRefused extends Ending {
   }
 }
 
-/** A repointing failed, and the user had chosen to roll back in this case. */
+/** The error for a failed repointing that `onFailure: rollBack` has rolled back. */
 export function rolledBack(cause: Error): Ending {
   return new Ending("rolled-back", {
     facts:
       `${reasonOf(cause)}\nRolled back, as onFailure: rollBack asks for: the source serves again with everything that was written ` +
-      "since, every consumer works with it, and its writers go on.",
+      "since, every consumer works with it, and its writers were resumed.",
     advice: "Fix the cause and run pulumi up again.",
     cause,
   });
 }
 
-/** A repointing failed, and the rollback that the user had chosen for this case failed too. */
+/** The error for a failed repointing whose automatic rollback failed too. */
 export function notRolledBack(cause: Error, second: Error): Ending {
-  // The arguments still say `active: target`, so here the same command does not go on with the rollback.
+  // The arguments still say `active: target`, so repeating the command would not resume the rollback.
   const why = second instanceof Ending ? second.facts : second.message;
   return new Ending("not-rolled-back", {
     facts: `${reasonOf(cause)}\nRolling back, as onFailure: rollBack asks for, failed too: ${why}\nConsumers may still be fenced.`,
-    advice: `Fix the cause. Then go on with the rollback: ${commandFor("source")}. Or try the target again: pulumi up.`,
+    advice: `Fix the cause. Then resume the rollback: ${commandFor("source")}. Or try the target again: pulumi up.`,
     cause,
   });
 }
 
-/** What failed, without the advice for users who do not roll back. */
+/** Returns the underlying failure, without the advice that applies only if there is no automatic rollback. */
 function reasonOf(error: Error): string {
   return error.cause instanceof Error ? error.cause.message : error.message;
 }
 
-/** The move failed, and so did undoing it. */
+/** The error for a failed move whose undo failed too. */
 function notUndone(cause: Error, second: Error, to: ActiveSide): Ending {
   const other = otherSide(to);
-  const advice = `Fix that first. Then the same command goes on to the ${to}, and ${commandFor(other)} stays on the ${other}.`;
+  const advice = `Fix that first. Then the same command continues to the ${to}, and ${commandFor(other)} stays on the ${other}.`;
   return new Ending("not-undone", {
     facts: `${cause.message}\nUndoing it failed too: ${second.message}\nConsumers may still be fenced.`,
     advice: needsDecision(second) ? "" : advice,
@@ -194,10 +194,10 @@ function notUndone(cause: Error, second: Error, to: ActiveSide): Ending {
   });
 }
 
-/** The rollback failed while the only complete copy of the data was being moved. */
+/** The error for a rollback that failed after its fence, while moving the only complete copy of the data. */
 function stoppedFenced(cause: Error): Ending {
   const advice =
-    "The same command again goes on with the rollback; pulumi up with active: target makes the target serve again, " +
+    "Repeating the command resumes the rollback; pulumi up with active: target makes the target serve again, " +
     "even if a host is gone for good; then rolling back is planned without it.";
   return new Ending("rollback-stopped-fenced", {
     facts: `${cause.message}\nThe consumers stay fenced, nothing is lost.`,

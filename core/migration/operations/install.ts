@@ -43,10 +43,7 @@ import { collectEnsembleSecrets } from "../session/secrets";
 import { previewChecks } from "../session/preview-checks";
 import type { EnsembleReview } from "../review/summary";
 
-/**
- * Installs what is missing, changes what differs, and starts servers that are down, except those that must stay
- * stopped.
- */
+/** Installs what is missing, updates what differs, and starts stopped servers unless they must stay stopped. */
 export async function ensureEnsemble(
   args: EnsembleArgs,
   caller: Caller,
@@ -74,8 +71,8 @@ export async function ensureEnsemble(
 }
 
 /**
- * Whether a change or a removal of the ensemble was begun and not finished, or another resource owns it now. Hosts that
- * do not answer quickly are left out, since a rollback must work without them.
+ * Whether a change or removal of the ensemble is unfinished, or another resource now owns the ensemble. Hosts that do
+ * not answer quickly are skipped, because a rollback must work without them.
  */
 export async function isUnsettled(args: WrittenEnsemble, caller: Caller): Promise<boolean> {
   return withRuntime({ migration: ensembleId(args), hosts: [withQuickDial(args.hosts)] }, async (runtime) => {
@@ -87,13 +84,13 @@ export async function isUnsettled(args: WrittenEnsemble, caller: Caller): Promis
   });
 }
 
-/** Also true after a complete removal: Pulumi may have been killed before it saved that. */
+/** Also true after a completed removal, because Pulumi may have been killed before saving its state. */
 function leftHalfWay(runs: readonly Run[]): boolean {
   const last = runs[runs.length - 1];
   return last !== undefined && (last.outcome === undefined || last.plan.operation.kind === "remove");
 }
 
-/** The plan, or the reasons why it cannot be carried out. Changes nothing. */
+/** Returns the installation plan, or the problems that prevent it. Changes nothing. */
 export async function reviewEnsemble(
   args: EnsembleArgs,
   known: KnownInstallation = {},
@@ -129,12 +126,14 @@ function formatSecret(exists: boolean): string[] {
   return [...(exists ? ["-(secret)"] : []), "+(secret)"];
 }
 
-/** How the hosts differ from the arguments, in words. */
+/** Describes how the hosts differ from the arguments. */
 export async function readDrift(args: EnsembleArgs, known: KnownInstallation = {}): Promise<string[]> {
   return withEnsembleRuntime(args, async (runtime) => {
     const facts = await preflight(runtime, args);
-    const unreachable = facts.flatMap((one) => (one.seen ? [] : [`${one.name}: ${one.unreachable}`]));
-    const reached = facts.filter((one) => one.seen);
+    const unreachable = facts.flatMap((server) =>
+      server.seen ? [] : [`${server.name}: ${server.unreachable}`],
+    );
+    const reached = facts.filter((server) => server.seen);
     const [observed, leftDown] = await Promise.all([
       observeServers(runtime, args, reached),
       whyLeftDown(runtime, args),
@@ -149,7 +148,8 @@ export async function readDrift(args: EnsembleArgs, known: KnownInstallation = {
  * Stops and removes the ensemble. Hosts that are gone for good are left out. Its data stays, unless `removeData` is
  * set.
  * @returns false when nothing was removed: its migration is finalized, or another resource owns the ensemble
- * @throws Refusal when clients are connected, a migration has its data here, or `removeData` would delete writes
+ * @throws Refusal when clients are connected, a migration has its data on this ensemble, or `removeData` would delete
+ *   writes
  */
 export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promise<boolean> {
   return withEnsembleRuntime(args, async (opened) => {
@@ -190,12 +190,11 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
 }
 
 /**
- * If `pulumi up` was killed, the migration may be missing in Pulumi's state. Then `pulumi destroy` only knows the
- * ensemble. It would remove it although the source is still fenced, or although the ensemble has the only complete copy
- * of the data.
+ * If `pulumi up` was killed, Pulumi's state may have the ensemble but not the migration. `pulumi destroy` would then
+ * remove the ensemble while the source is still fenced, or while the ensemble holds the only complete copy of the data.
  */
 function refuseUnsettled(migrations: readonly FoundMigration[]): void {
-  const unsettled = migrations.filter((one) => !isOver(one));
+  const unsettled = migrations.filter((migration) => !isOver(migration));
   if (unsettled.length > 0) throw new Refusal(unsettled.map(checkUnsettled));
 }
 
@@ -208,7 +207,7 @@ const checkUnsettled = defineProblem(
       : "a migration whose data is on the target",
     expected: "the data back on the source, before the ensemble is removed",
     fix:
-      "Nothing was changed. To go on, run pulumi up. To roll back, run pulumi config set active source && pulumi up, " +
+      "Nothing was changed. To continue, run pulumi up. To roll back, run pulumi config set active source && pulumi up, " +
       "then pulumi destroy.",
   }),
 );
@@ -237,14 +236,14 @@ async function observe(
 ): Promise<{
   observed?: EnsembleObserved;
   problems: readonly Problem[];
-  /** Why servers that are down must stay stopped. Undefined if they are started. */
+  /** Why stopped servers must stay stopped, or undefined if they should be started. */
   leftDown?: string;
   lostData?: readonly string[];
 }> {
   const facts = await preflight(runtime, args);
   const without = facts.flatMap(({ name, seen }) => (seen?.unpacked === false ? runtime.host(name) : []));
   const problems = [...(await checkRelease(args, without)), ...checkPreflight(args, facts)];
-  // The checks of key stores need Java.
+  // The key store checks need Java, so they run only after the preflight has passed.
   if (problems.length === 0) problems.push(...(await checkSecurity(runtime, args)));
   if (problems.length > 0) return { problems };
   const [observed, leftDown] = await Promise.all([
@@ -259,9 +258,9 @@ async function observe(
 
 async function whyLeftDown(runtime: RuntimeContext, args: EnsembleArgs): Promise<string | undefined> {
   const migrations = await migrationsOn(runtime, namesOf(args.hosts));
-  const namedBy = migrations.flatMap((one) => namedStill(args, one));
+  const namedBy = migrations.flatMap((migration) => namedStill(args, migration));
   if (namedBy.length > 0) return `${namedBy.join(", ")} may still use them until repointed to the source`;
-  if (migrations.some((one) => isMoving(args, one)))
+  if (migrations.some((migration) => isMoving(args, migration)))
     return "a move that is not finished starts and stops them";
   if (await isQuorumDisabled(runtime.ensemble("target"))) {
     const byHand = enableByHand({ ...args, alone: namesOf(args.hosts).length === 1 });
@@ -271,7 +270,10 @@ async function whyLeftDown(runtime: RuntimeContext, args: EnsembleArgs): Promise
   return args.startsWithData && !hasData ? "the migration starts them with their data" : undefined;
 }
 
-/** Whether so many servers are disabled that the others are no quorum. A single one has only missed a move. */
+/**
+ * Whether too many servers are disabled for the rest to form a quorum. A single disabled server has merely missed a
+ * move.
+ */
 async function isQuorumDisabled({ servers, quorum }: Ensemble): Promise<boolean> {
   const each = await Promise.all(servers.map((server) => ifReachable(server.isDisabled())));
   return each.filter((disabled) => !disabled).length < quorum;

@@ -1,4 +1,6 @@
-/** Tells an ensemble that has lost its data from one that never had any, before `install.ts` starts its servers. */
+/**
+ * Distinguishes an ensemble that has lost its data from one that never had any, before `install.ts` starts its servers.
+ */
 import { namesOf } from "../../arguments/hosts";
 import { MigrationError, type Problem } from "../../engine/errors";
 import { runsOf, type Run } from "../../engine/journal";
@@ -36,7 +38,7 @@ export interface LostData {
 
 export const NO_LOST_DATA: LostData = { findings: [], problems: [] };
 
-/** @param members those whose hosts are reachable */
+/** @param members the members whose hosts are reachable */
 export async function findLostData(
   runtime: RuntimeContext,
   members: readonly MemberData[],
@@ -77,7 +79,10 @@ function hasMovedDataTo({ hosts }: EnsembleArgs, { history }: FoundMigration): b
   );
 }
 
-/** Empty without a majority of the hosts. Only a refresh gets that far, and it reports them as unreachable. */
+/**
+ * Returns no runs if a majority of the hosts is unreachable. Only a refresh gets that far, and it reports those hosts
+ * itself.
+ */
 async function readRuns(runtime: RuntimeContext, args: EnsembleArgs): Promise<Run[]> {
   try {
     return runsOf(await readJournal(runtime, namesOf(args.hosts)));

@@ -1,8 +1,8 @@
 /**
- * `ZkDataMigration`: brings the data to the side that the user wants, and reports the result.
+ * The operations of `ZkDataMigration`: moves the data to the requested side, and reports the result.
  *
- * Every operation does the same: it reads the journal, asks `state/next.ts` what to do, and does that. Create, update and
- * delete differ only in the side that they want, and in who releases the consumers at the end.
+ * Every operation reads the journal, gets its actions from `state/next.ts`, and runs them. Create, update and delete
+ * differ only in the requested side, and in who releases the consumers at the end.
  */
 import { namesOf } from "../../arguments/hosts";
 import { CannotUndo, UndoFailed } from "../../engine/undo";
@@ -50,7 +50,7 @@ export interface Moved {
   readonly active: ActiveSide;
   /** The timeline of the move that made this side active. Empty if nothing had to be moved. */
   readonly timeline: readonly Span[];
-  /** Contains at least this move. It is used to describe the rollback. */
+  /** A history that includes at least this move, for describing the rollback. */
   readonly history: History;
 }
 
@@ -61,7 +61,7 @@ export async function moveData(args: MigrationArgs, to: ActiveSide, caller: Call
     await checkMigration({ runtime: session.runtime, args, history });
     await session.own("migration");
     const moved = await activate(session, { ...args, active: to });
-    // Consumers that wait are repointed first.
+    // Maintenance is postponed while fenced consumers are waiting to be repointed.
     if (moved.timeline.length === 0 || args.consumers.length === 0) await maintain(session, args);
     await requireVerified(session, args);
     return moved;
@@ -70,7 +70,8 @@ export async function moveData(args: MigrationArgs, to: ActiveSide, caller: Call
 
 /**
  * The rollback of `pulumi destroy`: brings the data to the source, and releases every consumer there.
- * @returns false if another resource has taken over the migration, for example after a rename. Then nothing is touched.
+ * @returns false if another resource has taken over the migration, for example after a rename. Nothing is changed in
+ *   that case.
  */
 export async function rollBack(args: MigrationArgs, caller: Caller): Promise<boolean> {
   return withMigrationSession({ ...args, active: "source" }, caller, async (session) => {
@@ -88,7 +89,7 @@ export async function rollBack(args: MigrationArgs, caller: Caller): Promise<boo
 /**
  * Repoints one consumer to the active side. If that fails and the user chose `onFailure: "rollBack"`, data and
  * consumers roll back to the source at once, including what was written on the target.
- * @throws `rolled-back` once they are there, or the repointing's own error if the user chose to stop
+ * @throws `rolled-back` after a successful rollback, or the repointing's own error if the user chose to stop
  */
 export async function repointOrRollBack(args: RepointArgs, caller: Caller): Promise<Repointed> {
   const wanted = wantedOf(args);
@@ -98,8 +99,8 @@ export async function repointOrRollBack(args: RepointArgs, caller: Caller): Prom
       const chosen = migration.onFailure === "rollBack" && migration.active === "target";
       if (!(error instanceof StaysFenced) || !chosen) throw error;
       session.progress.say(`${error.message}\nonFailure: rollBack: rolling back to the source`);
-      // Other clients may use the target by now. They must not keep the consumers fenced. But nobody has agreed to
-      // anything for the clients of a source that is shared.
+      // Other clients may use the target by now, and must not keep the consumers fenced. The operator has not, however,
+      // accepted any loss for the clients of a shared source.
       const isShared = !hasStoppedSource(readHistory(await session.runs()));
       const accepted = { acceptForeignClients: true, acceptDataLoss: migration.acceptDataLoss && !isShared };
       await returnToSource(session, { ...migration, ...accepted }).catch((second: Error) => {
@@ -144,7 +145,7 @@ export async function runIfDue(
   if (plan) await session.run(plan);
 }
 
-/** Carries out everything that {@link next} decides for `args`. */
+/** Runs the actions that {@link decideNextActions} returns for `args`. */
 async function activate(session: Session, args: MigrationArgs): Promise<Moved> {
   const acts = next(readHistory(await session.runs()), goalOf(args));
   if (acts.length > 0) await runIfDue(session, args, planDeferred);
@@ -154,21 +155,22 @@ async function activate(session: Session, args: MigrationArgs): Promise<Moved> {
   } catch (error) {
     dropCachedDiscovery(session.runtime.migration);
     if (!(error instanceof CannotUndo)) throw error;
-    // The journal now says that the move is past its point of no return. So it is finished, and rolled back by a copy.
+    // The journal now shows the move as past its point of no return, so the retry finishes it and then copies the data
+    // back.
     session.progress.say(error.message);
     return activate(session, args);
   }
   const timeline = last && last.plan.operation.kind === "move" ? timelineOf(last) : [];
   if (timeline.length > 0) show(session.progress, formatTimeline(timeline));
-  // Somebody may be waiting for the next step. So we read the whole journal only if nothing was moved.
+  // Writes may be paused, so the whole journal is read only if nothing was moved.
   return { active: args.active, timeline, history: readHistory(last ? [last] : await session.runs()) };
 }
 
-/** @returns the run that was carried out, or undefined if one was undone */
+/** @returns the run that was executed, or undefined after an undo */
 async function carryOut(session: Session, args: MigrationArgs, act: Action): Promise<Run | undefined> {
   switch (act.kind) {
     case "resume":
-      // Before the guard, which would take the refusal for a step that has failed.
+      // Check outside `withMoveRecovery`, which would treat the refusal as a failed step.
       await checkBeforeResume({ runtime: session.runtime, args }, act.run);
       return guard(session, guardedBy(args, act.run.plan.operation.to), () => session.resume(act.run));
     case "undo":
@@ -211,20 +213,20 @@ async function move(session: Session, args: MigrationArgs, to: ActiveSide): Prom
     return await begin(plan);
   } catch (error) {
     if (!mayFallBack(args, route) || !onlyFollowingFailed(error)) throw error;
-    progress.say("the new ensemble cannot follow the old one live: moving by snapshot instead");
+    progress.say("live replication is not possible: rolling back by snapshot instead");
     const again = await planRollback({ runtime, args, history: readHistory(await session.runs()) }, false);
     return begin(again.plan);
   }
 }
 
 /**
- * A consumer that the last move left fenced may work again on the side that it left, since its host has started it. A
- * move to that side would copy over what it wrote. So its repointing is finished first, which copies that.
- * @returns the context afterwards
+ * A consumer that the last move left fenced may have been restarted by its host, and be writing to the abandoned side.
+ * A move to that side would overwrite those writes, so the consumer's repointing, which copies them, is finished first.
+ * @returns the updated context
  */
 async function finishLastMove(session: Session, context: Context, to: ActiveSide): Promise<Context> {
   const { args, history } = context;
-  // The other side of a whole ensemble's move does not serve.
+  // After a whole-ensemble move, the abandoned side does not serve.
   if (movesAll(askedRoute(args, to))) return context;
   const migration = { ...args, active: history.active };
   let repointed = false;
@@ -254,16 +256,13 @@ function hostsOfSide(args: MigrationArgs, side: ActiveSide): ReadonlySet<string>
   return new Set(namesOf(args[side].hosts));
 }
 
-/**
- * Undoes a move in the other direction, or one that the user no longer wants as planned. The next one is planned
- * again.
- */
+/** Undoes an unfinished move that goes in the wrong direction or no longer matches the arguments. */
 async function undoPending(session: Session, args: MigrationArgs, run: RunOf<Move>): Promise<void> {
   const { to } = run.plan.operation;
   try {
     await undoHarmless(session, run, hostsOfSide(args, to));
   } catch (error) {
-    // A rollback that is planned again does not need a target that serves. It uses the files that are left there.
+    // A replanned rollback does not need a serving target, because it works from the target's remaining files.
     const isAnother = to === "source" && args.active === "source";
     if (!isAnother || !(error instanceof UndoFailed) || (await targetServes(session.runtime))) throw error;
     session.progress.say(

@@ -1,6 +1,6 @@
 /**
- * What a preview shows of a migration: the same acts that `up` will carry out, with details of the first one. If a
- * half-done move has to be undone first, we cannot know yet what follows. That is planned afterwards.
+ * Previews a migration: the same actions that `up` will run, with details of the first. If an unfinished move must be
+ * undone first, the rest cannot be planned until afterwards.
  */
 import { formatProblem, Refusal, type Problem } from "../../engine/errors";
 import { formatRun, type Run } from "../../engine/journal";
@@ -48,7 +48,7 @@ export type Preview =
   /** `chosen`: the name of the strategy that `auto` has chosen for a move forward. */
   | ({ readonly plan: object; readonly chosen?: string } & ShownPlan)
   | { readonly problems: readonly Problem[] }
-  /** Everything is as wanted. If `takesOver` is set, only the resource that manages it changes. */
+  /** There is nothing to do. If `takesOver` is set, only the owning resource changes. */
   | { readonly isSettled: true; readonly found: readonly Row[]; readonly takesOver?: string };
 
 interface PreviewOptions {
@@ -116,7 +116,7 @@ async function previewActions(
   }
 }
 
-/** A move that was undone except on unreachable hosts, if one of those hosts is back. */
+/** Returns a move that was undone except on unreachable hosts, if any of those hosts is reachable again. */
 async function findReachableLeftOver(
   { runtime }: Context,
   [first]: readonly Action[],
@@ -179,14 +179,16 @@ async function previewRollback(context: PreviewContext, progress: Caller): Promi
   };
 }
 
-/** A failing check is only a warning here. A refusal would block `up`, which must run to undo the move and plan it anew. */
+/**
+ * A failing check is only a warning here. A refusal would block `up`, which must run to undo the move and replan it.
+ */
 async function previewResumption(context: PreviewContext, run: Run): Promise<Preview> {
   const { problems, leftToUp } = await runCheckSteps(context, run.plan, { earlier: run });
   const warnings = problems.map((problem): Row => [
     "Warning",
     `pulumi up is expected to fail at a check: ${formatProblem(problem)}`,
   ]);
-  return shown([["Goes on", `with the ${formatRun(run)}`]], describeSteps(run.plan), [
+  return shown([["Resumes", `the ${formatRun(run)}`]], describeSteps(run.plan), [
     ...conceal(warnings, collectMigrationSecrets(context.args)),
     ...formatLeftToUp(leftToUp),
   ]);
@@ -207,8 +209,8 @@ function undoRun(read: Run, args: MigrationArgs, then: string): Preview {
 }
 
 /**
- * Shows what needs no page of its own: a few steps that were reviewed before.
- * @param notes rows that are not part of the plan which `up` compares with the reviewed one
+ * Builds a preview without an HTML page, for a few steps that were already reviewed.
+ * @param notes rows that are excluded when `up` compares its plan with the reviewed plan
  */
 function shown(summary: readonly Row[], steps: readonly string[], notes: readonly Row[] = []): Preview {
   return {
@@ -223,7 +225,7 @@ function formatThen(then: Action | undefined, { active }: MigrationArgs): string
     : `the ${active} serves as before`;
 }
 
-/** Whether `up` has nothing to do for that migration. */
+/** Whether `up` has nothing to do for this migration. */
 export async function isAsWanted(args: MigrationArgs, caller: Caller): Promise<boolean> {
   return withMigrationRuntime(args, async (runtime) => {
     const { history, acts, owner } = await decide(runtime, args, caller);
@@ -238,7 +240,7 @@ export async function isAsWanted(args: MigrationArgs, caller: Caller): Promise<b
   });
 }
 
-/** The side that has the data, as the journal says. Pulumi's state may come from a backup. */
+/** Reads the active side from the journal, because Pulumi's state may have been restored from a backup. */
 export async function activeSideOf(args: MigrationArgs): Promise<ActiveSide> {
   return withMigrationRuntime(args, async (runtime) => (await readMigration(runtime, args)).active);
 }

@@ -1,4 +1,4 @@
-/** Keeps `removeData` from deleting what clients have written on an ensemble since a move left it. */
+/** Prevents `removeData` from deleting what clients wrote to an ensemble after a move abandoned it. */
 import type { Problem } from "../../engine/errors";
 import { type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
 import { earlierMove } from "../state/earlier-move";
@@ -7,9 +7,9 @@ import type { History } from "../state/history";
 import { writesSince } from "../../zookeeper/server/writes-since";
 
 /**
- * An ensemble that no move has left is not checked: its data is what `removeData` is about.
- * @param ensemble without the hosts that are gone, since nothing is deleted there
- * @param histories of all migrations on its hosts
+ * Only an abandoned ensemble is checked. For any other, deleting the data is the purpose of `removeData`.
+ * @param ensemble excludes the hosts that are gone, because nothing is deleted on them
+ * @param histories the histories of all migrations on the ensemble's hosts
  */
 export async function checkRemovedData(
   ensemble: Ensemble,

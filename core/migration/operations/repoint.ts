@@ -1,6 +1,6 @@
 /**
- * `ConsumerRepoint`: makes one consumer work with the migration's active side. It never moves data. If the migration is
- * not done, it refuses.
+ * The operations of `ConsumerRepoint`: points one consumer at the migration's active side. Never moves data, and
+ * refuses to run before the move has finished.
  */
 import { diffsOf } from "../../consumers/config-files";
 import { Ending, needsDecision } from "../../engine/advice";
@@ -41,13 +41,12 @@ export interface Repointed {
 
 export interface RepointReview {
   readonly steps: readonly string[];
-  /** By host and path. */
+  /** Unified diffs, by host and path. */
   readonly diffs: Readonly<Record<string, readonly string[]>>;
-  /** For the terminal. If the move comes first, this is empty, because the review of the move shows it too. */
+  /** Rows for the terminal. Empty if a move comes first, because the move's preview already includes the repointing. */
   readonly summary: readonly Row[];
 }
 
-/** What a preview shows. */
 export async function reviewRepoint(args: RepointArgs): Promise<RepointReview> {
   const wanted = wantedOf(args);
   return withMigrationRuntime(wanted.migration, async (runtime) => {
@@ -67,7 +66,7 @@ export async function reviewRepoint(args: RepointArgs): Promise<RepointReview> {
 }
 
 export interface RepointStatus {
-  /** Whether `up` has anything to do. The hosts decide this, not Pulumi's state. */
+  /** Whether `up` has work to do, according to the hosts rather than Pulumi's state. */
   readonly awaits: boolean;
   readonly drift: Drift;
 }
@@ -94,7 +93,7 @@ export function wantedOf(args: RepointArgs): Wanted {
   return { consumer: args.consumer, migration, to: migration.active };
 }
 
-/** The consumer's own checks replace those of the migration. */
+/** The consumer's own verify commands replace the migration's. */
 function withOwnChecks({ consumer, migration, verify }: RepointArgs): MigrationArgs {
   if (!verify) return migration;
   return { ...migration, verify: { ...migration.verify, [consumer.name]: verify } };
@@ -130,7 +129,7 @@ export async function repointConsumer(session: Session, wanted: Wanted): Promise
   }
 }
 
-/** Corrects files of the consumer that somebody has changed since. Its writers continue meanwhile. */
+/** Repairs consumer files that were modified after the repointing, without pausing the writers. */
 async function repair(session: Session, wanted: Wanted, history: History): Promise<Repointed> {
   const { runtime, progress } = session;
   const drift = await readDrift(runtime, wanted, history);
@@ -154,7 +153,7 @@ function nextOf({ consumer, migration, to }: Wanted, history: History): RepointA
   return nextOfConsumer(history, { consumer: consumer.name, to }, isStillWanted);
 }
 
-/** The consumer was to be repointed, but its data is not there yet. */
+/** The error for a repointing that was requested before the data had moved. */
 function migrationNotThere(to: string, history: History): MigrationError {
   return new MigrationError(
     "migration-not-there",
@@ -176,29 +175,31 @@ export class StaysFenced extends Ending {
   }
 }
 
-/** Repointing failed after the consumer had gone over by itself. Its writers continue. */
+/**
+ * The error for a repointing that failed after the consumer had reconnected by itself, so its writers are not paused.
+ */
 function notRestarted(consumer: string, to: ActiveSide, cause: Error): Ending {
   return new Ending("consumer-not-restarted", {
-    facts: `${cause.message}\n${consumer} works with the ${to} already, and its writers go on.`,
+    facts: `${cause.message}\n${consumer} already uses the ${to}, and its writers are running.`,
     advice: "Fix the cause and run the same command again.",
     cause,
   });
 }
 
-/** Which commands the user can run next. `pulumi destroy` cannot undo a rollback. */
+/** The advice after a failed repointing, by destination. `pulumi destroy` cannot undo a rollback. */
 const OPEN: Readonly<Record<ActiveSide, string>> = {
-  target: "Go on: fix the cause and run pulumi up again. Roll back: pulumi destroy.",
+  target: "Retry: fix the cause and run pulumi up again. Roll back: pulumi destroy.",
   source:
     "Continue rolling back: fix the cause and run the same command again. To cancel it: set active: target and run pulumi up.",
 };
 
-/** From the fence of the last move until the consumer could write again. */
+/** Measures the time from the last move's fence until the consumer could write again. */
 export function findWritePause(
   { runs }: History,
   consumer: string,
   repointing: Run,
 ): { until: Date; seconds: number } | undefined {
-  // A rollback that is only prepared, or one that was undone, has not paused this consumer.
+  // A standby or an undone rollback has not paused this consumer.
   const move = runs.findLast(({ plan, outcome }) => plan.operation.kind === "move" && outcome === "done");
   const fence = move && timelineOf(move).find((span) => span.phase === "fence");
   if (!fence) return undefined;

@@ -1,8 +1,8 @@
 /**
- * Keeps the old ensemble warm after a move: prepares the rollback, and lets the old ensemble follow the new one live.
- * When somebody wants to roll back, `pulumi up` or `pulumi destroy` continues at the fence. See docs/standby.md.
+ * Keeps the old ensemble warm after a migration by preparing a live rollback and replicating the new ensemble to it. To
+ * roll back, `pulumi up` or `pulumi destroy` resumes this run at the fence. See docs/standby.md.
  *
- * It can be killed at any moment, as every run. It gives its lock to every other run that asks, and then ends.
+ * Like every run, a standby can be killed at any moment. It yields its lock to any other run, and then exits.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { defineProblem, type Problem } from "../../engine/errors";
@@ -34,13 +34,13 @@ import type { Session } from "../session/session";
 import { restoreTimeouts } from "../../zookeeper/steps/cutover/timeout-steps";
 import { serversWith } from "../../zookeeper/server/expiry";
 
-/** Writes are paused from there on. */
+/** The standby stops before the fence, where the write pause would begin. */
 const WAITS = { before: "fence" } as const;
 const SAY_EVERY_MS = 60_000;
 
 /**
- * Resolves when there is no rollback to prepare: the data is on the source, or the migration is finalized.
- * @throws MigrationError if the source cannot follow, or if another run has taken over
+ * Resolves only if there is no rollback to prepare, because the data is on the source or the migration is finalized.
+ * @throws MigrationError if the source cannot replicate, or another run has taken over
  */
 export async function standBy(asked: MigrationArgs, caller: Caller): Promise<void> {
   const args = { ...asked, active: "source", finalized: false } as const;
@@ -75,13 +75,16 @@ async function prepare(session: Session, args: MigrationArgs, history: History):
   await guard(session, guarded, () => session.run(withChoices({ ...plan, operation, stages }, args), WAITS));
 }
 
-/** @throws MigrationError when another run takes over, or when the source cannot follow any longer */
+/** @throws MigrationError when another run takes over, or replication fails */
 async function followUntilTaken(session: Session): Promise<never> {
   const { runtime, progress } = session;
   const following = runtime.ensemble("source");
   const relay = runningRelay(runtime);
   if (!relay)
-    throw new MigrationError("standby-stopped", "the source no longer follows. Run the same command again.");
+    throw new MigrationError(
+      "standby-stopped",
+      "the source no longer replicates. Run the same command again.",
+    );
   const ended = relay.ended();
   ended.catch(() => undefined);
   for (;;) {
@@ -95,7 +98,7 @@ async function followUntilTaken(session: Session): Promise<never> {
   }
 }
 
-/** A host that has rebooted lacks its server, and the rule that keeps clients out. */
+/** Restores the firewall rule and restarts the server, both of which a reboot loses. */
 async function keepUp(server: Server, suspendsExpiry: boolean, { say }: Progress): Promise<void> {
   try {
     await closeAgain(server);
@@ -123,7 +126,7 @@ const UNUSED: Problem = {
   where: "standby",
   found: "a target that nobody has used yet",
   expected: "consumers that write there",
-  fix: "Nothing to prepare: pulumi destroy lets the source go on with its own files, within seconds.",
+  fix: "Nothing to prepare: pulumi destroy restarts the source on its own files, within seconds.",
 };
 
 const CANNOT_FOLLOW: Problem = {

@@ -19,12 +19,12 @@ import { forwardedClients, isForwarding } from "../preflight/forwarding";
 
 /** `npx pulumi-zookeeper status --json` prints this. */
 export interface MigrationStatus {
-  /** The worst of the findings. */
+  /** The most severe level among the findings. */
   readonly level: Level;
   readonly active: ActiveSide;
   readonly finalized: boolean;
   readonly servers: Verification["servers"];
-  /** Who comes through the old addresses, or did in the last week. Absent unless the old hosts forward. */
+  /** The clients that used the old addresses in the last week. Absent unless the old hosts forward. */
   readonly forwarded?: readonly ForwardedClient[];
   readonly findings: readonly Finding[];
 }
@@ -38,7 +38,8 @@ export function observeStatus(args: MigrationArgs): Promise<MigrationStatus> {
     const context = { runtime, args, history };
     const [ofServers, ofConsumers] = await Promise.all([observeServers(context), observeConsumers(context)]);
     const findings = [...ofConsumers, ...ofServers.findings];
-    const level = LEVELS.findLast((one) => findings.some((finding) => finding.level === one)) ?? "ok";
+    const level =
+      LEVELS.findLast((candidate) => findings.some((finding) => finding.level === candidate)) ?? "ok";
     return {
       level,
       active: history.active,
@@ -49,7 +50,7 @@ export function observeStatus(args: MigrationArgs): Promise<MigrationStatus> {
   });
 }
 
-/** The old hosts may be gone. The new ones have the journal, too. */
+/** Reads the journal from the target's hosts only, because the old hosts may be gone. */
 async function readFinalized(runtime: RuntimeContext, args: MigrationArgs): Promise<History> {
   const entries = await readJournal(runtime, namesOf(args.target.hosts));
   return { ...historyOf(entries, args), active: "target", finalized: true };
@@ -69,12 +70,12 @@ async function checkForwards({ runtime, history }: Context): Promise<Finding[]> 
   const states = await Promise.all(
     isForwarding(history) ? servers.map(({ endpoint }) => ifReachable(forwardingOf(endpoint))) : [],
   );
-  return states.flatMap((state, at): Finding[] =>
+  return states.flatMap((state, index): Finding[] =>
     state && state !== "kept"
       ? [
           {
             level: "warning",
-            text: `${servers[at]?.name}: nothing keeps its client port forwarded. pulumi up repairs it.`,
+            text: `${servers[index]?.name}: nothing keeps its client port forwarded. pulumi up repairs it.`,
           },
         ]
       : [],
@@ -100,18 +101,23 @@ async function observeConsumers({ runtime, args, history }: Context): Promise<Fi
   ]);
 }
 
-/** `Target  zk1 follower, zk2 leader, zk3 follower`, and a row for each finding. */
+/**
+ * Formats the status as rows, such as `Target  zk1 follower, zk2 leader, zk3 follower`, plus a row for each finding.
+ */
 export function rowsOfStatus({ servers, forwarded, findings }: OfServers): Row[] {
   const titled = (word: string) => word.replace(/^./, (first) => first.toUpperCase());
   return [
     ...Object.entries(servers).map(([side, modes]): Row => [
       titled(side),
       Object.entries(modes)
-        .map((one) => one.join(" "))
+        .map((entry) => entry.join(" "))
         .join(", "),
     ]),
     ...(forwarded?.some(({ isCurrent }) => isCurrent) === false ? [["Forwarded", "nobody"] as const] : []),
-    ...(forwarded ?? []).map((one): Row => [one.isCurrent ? "Forwarded" : "Earlier", formatForwarded(one)]),
+    ...(forwarded ?? []).map((client): Row => [
+      client.isCurrent ? "Forwarded" : "Earlier",
+      formatForwarded(client),
+    ]),
     ...findings.map(({ level, text }): Row => [titled(level), text]),
   ];
 }

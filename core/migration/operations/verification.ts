@@ -102,8 +102,8 @@ export async function requireVerified(session: Session, args: MigrationArgs, fai
 }
 
 /**
- * Once after a cutover, names the clients that have not come back to the sessions that were kept for them. That may take
- * some seconds, so it is left to the operation that repoints the last consumer.
+ * Once after each cutover, reports the clients that have not reconnected to their preserved sessions. This may take
+ * seconds, so it runs in the operation that repoints the last consumer.
  */
 async function reportReconnectedClients(
   session: Session,
@@ -125,7 +125,7 @@ async function reportReconnectedClients(
   for (const line of result ? describeReconnected(result) : []) session.progress.say(line);
 }
 
-/** The same ending for an installation, a rolling change or a repair of the target. */
+/** Like {@link requireVerified}, for an installation, a rolling change or a repair of the target. */
 export async function requireServing(
   { runtime, progress }: Session,
   acknowledgedZxid: bigint | undefined,
@@ -172,7 +172,10 @@ async function verifyInactiveSide(context: Context, side: ActiveSide) {
   return { servers, findings };
 }
 
-/** From the latest move that knows one: a finished move to that side, or an undone move that had fenced it. */
+/**
+ * Takes the zxid from the latest move that recorded it: a finished move to that side, or an undone move that had fenced
+ * that side.
+ */
 function findAcknowledgedZxid({ runtime, history }: Context, side: ActiveSide): bigint | undefined {
   for (const run of history.runs.toReversed()) {
     const { operation } = run.plan;

@@ -1,9 +1,9 @@
 /**
- * Shows numbers to reviewers as upper bounds. Exact counts change every second while clients write, and a reviewed plan
- * is compared with the one that is carried out.
+ * Formats numbers as upper bounds. Exact counts change every second while clients write, and the reviewed plan must
+ * equal the plan that `up` runs.
  */
 
-/** The next higher number of 1, 2, 5, 10, 20, 50 … */
+/** Returns the next higher number in the series 1, 2, 5, 10, 20, 50, … */
 export function upperBound(value: number): number {
   const power = 10 ** Math.floor(Math.log10(Math.max(value, 1)));
   return [1, 2, 5, 10].map((factor) => factor * power).find((bound) => bound > value) ?? 10 * power;

@@ -1,8 +1,10 @@
 /**
- * Tells what the user has changed since a run was planned. Pure. Steps ask the current arguments, so a corrected command
- * or time limit simply applies. The first entry of a run notes the rest, which is only compared:
- * - its choices: what the arguments ask for. If they differ, the run is undone and planned again.
- * - its places: the folders, ports and files that it works on. If they differ, it can be neither resumed nor undone.
+ * Detects which arguments have changed since a run was planned. Pure.
+ *
+ * Steps read the current arguments, so a corrected command or timeout simply takes effect. A run's first journal entry
+ * records two more things, only for comparison:
+ * - its choices, a fingerprint of the requested plan. If they differ, the run is undone and planned again.
+ * - its places: the directories, ports and files that it works on. If they differ, the run cannot be resumed or undone.
  */
 import type { ConsumerArgs } from "../../consumers/driver";
 import { declaredBy } from "../../consumers/drivers";
@@ -16,7 +18,7 @@ import { planOperationOffline } from "./offline";
 
 const SIDES = ["source", "target"] as const;
 
-/** The plan of a move or a repointing, ready for the journal. */
+/** Adds the choices and places to the plan of a move or a repointing, for the journal. */
 export function withChoices(plan: Plan, args: MigrationArgs): Plan {
   return { ...plan, choices: choicesOf(args, plan.operation), places: placesOf(args, plan.operation) };
 }
@@ -25,7 +27,7 @@ export function hasSameChoices({ choices, operation }: Plan, args: MigrationArgs
   return choices === choicesOf(args, operation);
 }
 
-/** The arguments are planned offline, so every one that reaches a step's params counts. */
+/** Fingerprints an offline plan, so that every argument which reaches a step's params is covered. */
 function choicesOf(args: MigrationArgs, operation: Operation): string {
   const { strategy } = args;
   const { version, membership, juteMaxBuffer, extendedTypes } = argumentsOf(args).ensemble("target");
@@ -39,19 +41,19 @@ function choicesOf(args: MigrationArgs, operation: Operation): string {
     ]),
     places: placesOf(args, operation),
     roots: typeof strategy !== "string" && strategy.kind === "tree" ? strategy.roots : [],
-    // The data is written for these.
+    // The copied data is converted for these properties of the target.
     target: isMove ? [version, membership, juteMaxBuffer, extendedTypes] : [],
     consumers: args.consumers
       .filter(({ name }) => operation.kind !== "repoint" || name === operation.consumer)
-      // If a command should have stopped the writers and did not, the corrected one must run.
-      .map((one: ConsumerArgs) => [
-        declaredBy(one).choices,
-        isMove ? [one.writers?.pause, one.writers?.addresses] : [],
+      // If a pause command failed to stop the writers, the corrected command must run.
+      .map((consumer: ConsumerArgs) => [
+        declaredBy(consumer).choices,
+        isMove ? [consumer.writers?.pause, consumer.writers?.addresses] : [],
       ]),
   });
 }
 
-/** As JSON, by the argument that names each. Only a repointing changes a consumer's files. */
+/** Returns the places as JSON values, keyed by argument path. Only a repointing touches a consumer's files. */
 export function placesOf(args: MigrationArgs, operation: Operation): Record<string, string> {
   const ofEnsembles = SIDES.flatMap((side) => {
     const { dataDir, dataLogDir = dataDir, clientPort } = args[side];
@@ -59,7 +61,7 @@ export function placesOf(args: MigrationArgs, operation: Operation): Record<stri
   });
   const ofConsumer = args.consumers
     .filter(({ name }) => operation.kind === "repoint" && name === operation.consumer)
-    .flatMap((one) => named(`consumers.${one.name}`, declaredBy(one).places));
+    .flatMap((consumer) => named(`consumers.${consumer.name}`, declaredBy(consumer).places));
   return Object.fromEntries([...ofEnsembles, ...ofConsumer]);
 }
 

@@ -1,4 +1,4 @@
-/** What the consumers do around a move: they stop writing before it, and are repointed and resume after it. Pure. */
+/** Plans the consumers' stages: they stop writing before a move, and are repointed and resumed after it. Pure. */
 import type { ConsumerMove, ConsumerState } from "../../consumers/driver";
 import { driverOf } from "../../consumers/drivers";
 import { commandSteps } from "../../consumers/steps/command";
@@ -11,8 +11,8 @@ import { excludedBy, moveOf } from "../state/consumers";
 import type { DataMove } from "./strategy";
 
 /**
- * A move, together with what its consumers do before it.
- * @param fenced consumers that the last move left fenced. Their servers may be down, so they cannot be asked anything.
+ * Adds the consumers' fence stages and excluded paths to a move.
+ * @param fenced consumers that the last move left fenced. Their servers may be down, so they cannot be queried.
  */
 export function withConsumers(
   move: Omit<DataMove, "consumerFence" | "excluded">,
@@ -20,9 +20,11 @@ export function withConsumers(
   fenced: ReadonlySet<string> = new Set(),
 ): DataMove {
   const { args, route } = move;
-  const moves = consumers.map((one) => moveOf(args, one, route));
-  const stages = moves.flatMap((one) =>
-    fenced.has(one.consumer.name) ? withoutUndo(fenceStages(one)) : fenceStages(one),
+  const moves = consumers.map((state) => moveOf(args, state, route));
+  const stages = moves.flatMap((consumerMove) =>
+    fenced.has(consumerMove.consumer.name)
+      ? withoutUndo(fenceStages(consumerMove))
+      : fenceStages(consumerMove),
   );
   return {
     ...move,
@@ -43,8 +45,8 @@ function fenceStages(move: ConsumerMove): Stage[] {
 }
 
 /**
- * For a consumer that was fenced before the move. If the move is undone, the consumer stays fenced, because its
- * half-edited files name two ensembles.
+ * Strips the undo from the stages of an already fenced consumer. That consumer must stay fenced if the move is undone,
+ * because its half-edited files name both ensembles.
  */
 function withoutUndo(stages: readonly Stage[]): Stage[] {
   return stages.map((stage) => ({
@@ -53,7 +55,7 @@ function withoutUndo(stages: readonly Stage[]): Stage[] {
   }));
 }
 
-/** The stages that make a fenced consumer work with that side, and resume its writers. */
+/** Plans the stages that point a fenced consumer at the destination and resume its writers. */
 export function repointStages(args: MigrationArgs, state: ConsumerState, route: Route): Stage[] {
   const move = moveOf(args, state, route);
   const stages = driverOf(state.consumer).planRepoint(move);
@@ -67,7 +69,10 @@ export function repointStages(args: MigrationArgs, state: ConsumerState, route: 
   ].filter(({ steps }) => steps.length > 0);
 }
 
-/** The step until which `from` must stay stopped. In a rolling restart, the hosts that wait would still write there. */
+/**
+ * Finds the step until which `from` must stay stopped. In a rolling restart, hosts that are not restarted yet would
+ * still write to `from`.
+ */
 function lastToLeave(stages: readonly Stage[]): Step | undefined {
   const restarts = stages.flatMap(({ steps }) => steps.find((step) => step.role === "restart") ?? []);
   return restarts.length > 1

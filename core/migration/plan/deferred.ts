@@ -1,5 +1,5 @@
 /**
- * Plans the work that earlier runs could not do because its hosts were unreachable. It runs before any other operation,
+ * Plans the work that earlier runs skipped because hosts were unreachable. This work runs before any other operation,
  * so that a returning host is in the state that the next plan expects.
  */
 import { BEST_EFFORT, stepsOf, type Plan, type Step } from "../../engine/step";
@@ -43,7 +43,7 @@ export async function planDeferred(context: Sources): Promise<Plan | undefined> 
 /** All outstanding work, as the steps of consecutive stages. Contacts no host. */
 export function listDeferred({ runtime, history }: Sources): (readonly Step[])[] {
   const { active, finalized, standby, isSettledOn, lastMoveTo } = history;
-  // While a move is under way, it decides the state of the hosts.
+  // While a move is under way, the move controls the hosts' state.
   if (finalized || standby || !isSettledOn(active)) return [];
   const observers = active === "source" ? earlierMove(lastMoveTo("target"))?.observers : [];
   const ensemble = runtime.ensemble(active).with({ observers });
@@ -87,7 +87,7 @@ function listStagingToRemove({ runtime, history: { runs } }: Sources): Step[] {
   return isCompletedSince(runs, move, step.id) ? [] : [step];
 }
 
-/** A rollback is planned without the source's unreachable hosts. They rejoin one at a time. */
+/** A rollback is planned without the source's unreachable hosts, which later rejoin one at a time. */
 function listRejoins(ensemble: Ensemble, { runs, active, lastMoveTo }: History): Step[][] {
   const move = lastMoveTo(active);
   if (!move || !start.isIn(move.plan)) return [];

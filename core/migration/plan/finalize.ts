@@ -1,6 +1,6 @@
 /**
- * Closes the rollback: verifies that the target is active and whole, makes sure that the old servers stay down, removes
- * their data if the user asked for it, and marks the hosts of the target.
+ * Plans finalizing, which gives up the rollback: verifies that the target is active and healthy, keeps the old servers
+ * disabled, removes their data if requested, and marks the target's hosts.
  */
 import { ifReachable, type Problem } from "../../engine/errors";
 import { describeSteps } from "../../engine/plan-text";
@@ -19,7 +19,7 @@ import type { Row } from "../../report/model";
 import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
 import { checkNobodyForwarded, forwardedClients } from "../preflight/forwarding";
 
-/** What a preview shows of finalizing. */
+/** Returns the summary and the steps that a preview of finalizing shows. */
 export async function reviewFinalize(context: Context): Promise<{ summary: Row[]; steps: string[] }> {
   const earlier = ((await forwardedClients(context)) ?? []).flatMap(({ address }) => address ?? []);
   const warning = `${[...new Set(earlier)].sort().join(", ")} came through the old addresses in the last week, and will be refused there`;
@@ -52,7 +52,10 @@ export async function checkFinalize(context: Context): Promise<Problem[]> {
   return [...checkNobodyForwarded((await forwardedClients(context)) ?? []), ...(await checkCleanUp(context))];
 }
 
-/** The reasons against `cleanUpSource`. No argument overrides them, since no copy would be left. */
+/**
+ * Returns the problems that forbid `cleanUpSource`. No argument overrides them, because no copy of the data would
+ * remain.
+ */
 async function checkCleanUp(context: Context): Promise<Problem[]> {
   const { args, history } = context;
   if (!args.cleanUpSource) return [];
@@ -74,7 +77,7 @@ async function checkCleanUp(context: Context): Promise<Problem[]> {
   ];
 }
 
-/** @param history absent for a plan that is only shown */
+/** @param history absent for an offline plan */
 export function planFinalize(args: MigrationArgs, history?: History): Plan {
   const isStopped = !askedRoute(args, "target").fromKeepsServing && (!history || hasStoppedSource(history));
   const target = ensembleOf("target", args.target);

@@ -31,15 +31,15 @@ import { askedRoute, chooseRoute } from "../state/route";
 import { checkForwarding, checkForwardingRoute } from "../preflight/forwarding";
 import { checkClientPorts, compareSecurity } from "../preflight/compare-security";
 
-/** A server that has lost its session needs seconds to find an ensemble that serves again. */
+/** How long to wait for consumers after an undo. A consumer that lost its session needs some seconds to reconnect. */
 const WELL_AGAIN_MS = 60_000;
 
-/** Observes the hosts before a move forward. The target need not exist yet. */
+/** Observes the hosts before a migration. The target need not be installed yet. */
 export async function observeForward(context: Context, { isPreview = false } = {}): Promise<ForwardFacts> {
   const { runtime, args } = context;
   const fenced = stillFenced(context);
   const consumers = await observeWorking(context, fenced);
-  // This comes after the consumers. While we wait for them, other clients find the source again too.
+  // Observe the ensembles after the consumers, so that other clients have also had time to reconnect to the source.
   const source = runtime.ensemble("source");
   const target = runtime.ensemble("target");
   const [ensemble, onTarget] = await Promise.all([observeEnsemble(source), observeEnsemble(target)]);
@@ -60,7 +60,7 @@ export async function observeForward(context: Context, { isPreview = false } = {
     ...(movesAll(asked) ? await compareSecurity(security) : []),
   ];
   const ofForwarding = forwards ? await checkForwarding(context, { source, target, ensemble, clients }) : [];
-  // This comes last, so that no check takes its listeners for servers.
+  // Probe the ports last, so that no other check mistakes the probe's listeners for servers.
   const ports = await tryPorts(target, args.target, {
     clients: dialledByConsumers(context),
     listens: isPreview,
@@ -80,21 +80,18 @@ export async function observeForward(context: Context, { isPreview = false } = {
   };
 }
 
-/**
- * Observes every consumer. If a move was just undone, the ensemble was started again. Then we wait until the
- * consumers work with it.
- */
+/** Observes every consumer. If a move was just undone, waits for the consumers to reconnect to the restarted source. */
 async function observeWorking(context: Context, fenced: ReadonlySet<string>): Promise<ConsumerState[]> {
   const { args, history } = context;
-  const problemsOf = (one: ConsumerState, healthMatters: boolean) =>
-    checkConsumer(moveOf(args, one, askedRoute(args, "target")), healthMatters);
-  const isWell = (one: ConsumerState) =>
-    fenced.has(one.consumer.name) || problemsOf(one, true).length === problemsOf(one, false).length;
+  const problemsOf = (state: ConsumerState, healthMatters: boolean) =>
+    checkConsumer(moveOf(args, state, askedRoute(args, "target")), healthMatters);
+  const isWell = (state: ConsumerState) =>
+    fenced.has(state.consumer.name) || problemsOf(state, true).length === problemsOf(state, false).length;
   let consumers: ConsumerState[] = [];
   await waitFor(
     async () => {
       consumers = await observeConsumers(context, "target");
-      const unwell = consumers.filter((one) => !isWell(one));
+      const unwell = consumers.filter((state) => !isWell(state));
       const isHopeless = unwell.some(({ facts }) => facts?.mayRecover === false);
       return {
         done: unwell.length === 0 || isHopeless,
@@ -110,7 +107,7 @@ export function chooseForward(context: Context, facts: ForwardFacts): Promise<Ch
   return chooseRoute(context.args, () => checkFollowing(context, facts));
 }
 
-/** All reasons against moving forward. */
+/** Returns every problem that prevents the migration. */
 export function checkForward(args: MigrationArgs, facts: ForwardFacts, route: Route): Problem[] {
   const { ensemble, clients, consumers } = facts;
   return [
@@ -122,8 +119,8 @@ export function checkForward(args: MigrationArgs, facts: ForwardFacts, route: Ro
     ...(movesAll(route) ? facts.settings.problems : []),
     ...(route.fromKeepsServing ? [] : checkForeign(args, clients)),
     ...checkSecure(args.source, clients),
-    ...consumers.flatMap((one) =>
-      checkConsumer(moveOf(args, one, route), !facts.fenced.has(one.consumer.name)),
+    ...consumers.flatMap((state) =>
+      checkConsumer(moveOf(args, state, route), !facts.fenced.has(state.consumer.name)),
     ),
     ...checkWriters(args, clients),
     ...facts.commands,
@@ -137,6 +134,6 @@ export function planForward(args: MigrationArgs, facts: ForwardFacts, route: Rou
   if (problems.length > 0) throw new Refusal(problems);
   const sides = { route, from: source, to: target };
   const plan = STRATEGIES[route.strategy].plan(withConsumers({ args, ...sides }, consumers, fenced), facts);
-  const working = consumers.filter((one) => !fenced.has(one.consumer.name));
+  const working = consumers.filter((state) => !fenced.has(state.consumer.name));
   return { ...plan, stages: [...checksBefore(args, working, route), ...plan.stages] };
 }

@@ -1,9 +1,10 @@
 /**
- * Moves the whole ensemble, like `snapshot`, but the target follows the source live (`core/zookeeper/relay/`). We start
- * and check the target while the source serves, so no part of the pause grows with the data.
+ * The `live` strategy. Like `snapshot`, it moves the whole ensemble, but the target replicates the source
+ * (`core/zookeeper/relay/`). The target is started and verified while the source serves, so the pause does not grow
+ * with the data.
  *
- * The rollback is the same in the other direction. If the side that is left has no leader any more, or a host cannot
- * be reached, the rollback is by snapshot.
+ * The rollback is the same in reverse. If the target has no leader, or a host is unreachable, the rollback uses a
+ * snapshot.
  */
 import { type Problem, Refusal } from "../../engine/errors";
 import { formatServers, type Ensemble } from "../../zookeeper/server/ensemble";
@@ -49,12 +50,12 @@ export const live: Strategy = {
       args.acceptForeignClients && !route.forwards ? await formatEndingSessions(facts.source) : [];
     const goesOn = ({ consumer }: ConsumerState) =>
       route.forwards && driverOf(consumer).keepsSession?.(consumer);
-    const restarted = facts.consumers.filter((one) => !goesOn(one)).map(({ consumer }) => consumer.name);
+    const restarted = facts.consumers.filter((state) => !goesOn(state)).map(({ consumer }) => consumer.name);
     const ofConsumers = !facts.consumers.every(goesOn) ? ["sessions and ephemerals of the consumers"] : [];
     return {
       ...review,
       cannotMove: [...ofConsumers, ...review.cannotMove, ...ending],
-      size: `${review.size}; the target follows live, before writes pause`,
+      size: `${review.size}; replicated live, before writes pause`,
       pause: `about 4 s, whatever the data${restarted.length > 0 ? `; about 10 s for ${restarted.join(", ")}` : ""}`,
       pauseParts: undefined,
       warnings: [
@@ -83,7 +84,7 @@ function warningsOf(
   const other = isExpiring ? supervisors.find(({ kind }) => kind !== "systemd") : undefined;
   const why =
     whyCannotFollow(source) ??
-    (other && `under ${other.kind}, the old servers would delete containers while they follow`);
+    (other && `under ${other.kind}, the old servers would delete containers while replicating`);
   const rollbackKeepsSessions = !why && (acceptForeignClients || forwardClientPort);
   return [
     ...(isExpiring ? [RESTARTS] : []),
@@ -95,7 +96,7 @@ function warningsOf(
 const RESTARTS =
   "there are container or TTL znodes: after the move, the new servers are restarted one at a time, with one election";
 
-/** Everything that speaks against following live, and not against moving by snapshot. */
+/** Returns the problems that rule out a live move but not a snapshot move. */
 export async function checkFollowing(
   context: Pick<Context, "runtime" | "args">,
   facts: ForwardFacts,
@@ -123,7 +124,7 @@ async function lookAtHosts(
   return [
     ...(tree ? checkSchemes(formatServers(source), tree, args.target) : []),
     ...(await checkLoad(facts)),
-    // We check both sides, because the rollback needs the same.
+    // Check both sides, because the rollback needs the firewall too.
     ...(await checkFirewalls([...source.servers, ...target.servers])),
     ...(whyCannotFollow(source) ? [] : await tryQuorumPort(source, facts.ensemble)),
     ...(await checkReservedAddress(

@@ -1,4 +1,4 @@
-/** What a preview measures of a busy or a large source, and how long the move will take before writes pause. */
+/** Measures a busy or large source during a preview, and estimates how long the move takes before writes pause. */
 import type { Problem } from "../../engine/errors";
 import { megabytes } from "../../engine/progress";
 import {
@@ -15,16 +15,16 @@ interface Load {
   readonly leader: string;
   readonly link: Link;
   readonly writes?: Writes;
-  /** Of the leader's largest snapshot. */
+  /** The size of the leader's largest snapshot. */
   readonly bytes: number;
 }
 
-/** With fewer znodes, the preparation takes seconds. */
+/** Below this size, the preparation takes only seconds. */
 const LARGE = 100_000;
-/** How many a server loads and writes in a second. It does that twice: to compact, and to start. */
+/** The rate at which a server loads and writes znodes, which happens twice: to compact, and to start. */
 const ZNODES_PER_SECOND = 100_000;
 
-/** Undefined for a small source that is idle. */
+/** Returns undefined for a small, idle source. */
 const measure = oncePerObservation(async (_: undefined, facts): Promise<Load | undefined> => {
   const { source, target, ensemble } = facts;
   const seen = ensemble.servers.find(({ server }) => server.name === ensemble.leader?.name)?.seen;
@@ -42,12 +42,12 @@ export async function checkLoad(facts: ForwardFacts): Promise<Problem[]> {
   return load?.writes ? checkCatchesUp(load.leader, load.writes, load.link) : [];
 }
 
-/** `about 90 s, at 40 MB/s; the source takes 1200 writes a second` */
+/** Formats the estimate, such as `about 90 s, at 40 MB/s; the source takes 1200 writes a second`. */
 export async function formatPreparation(facts: ForwardFacts): Promise<string | undefined> {
   const load = await measure(undefined, facts);
   if (!load) return undefined;
   const { bytes, link, writes } = load;
-  // The snapshot goes to one new host, and from there to all of them.
+  // The snapshot is copied to one new host, and from that host to every target server.
   const copying = (bytes * (1 + facts.target.servers.length)) / link.bytesPerSecond;
   const seconds = 10 + copying + (2 * countZnodes(facts.ensemble)) / ZNODES_PER_SECOND;
   const busy = writes ? `; the source takes ${Math.round(writes.transactions)} writes a second` : "";

@@ -1,6 +1,6 @@
 /**
- * Plans what is left to do on the hosts after a move, once every consumer is repointed. So no writer waits for it.
- * Nothing is resumed here: the hosts say what is due.
+ * Plans the work that remains after a move. This work starts once every consumer is repointed, so no writer waits for
+ * it. Maintenance runs are never resumed: what is due is derived from the hosts each time.
  */
 import { ifReachable } from "../../engine/errors";
 import { BEST_EFFORT, stagesOf, type Plan, type Step } from "../../engine/step";
@@ -33,7 +33,7 @@ export async function planMaintenance(context: Context): Promise<Plan | undefine
     : undefined;
 }
 
-/** The old hosts forward until the migration is finalized. The new ones forward only during a rollback. */
+/** The old hosts forward until the migration is finalized. The new hosts forward only during a rollback. */
 async function forwardingSteps({ runtime, args, history }: Context): Promise<Step[][]> {
   if (!args.forwardClientPort || history.finalized || history.runs.length === 0) return [];
   const move = { from: runtime.ensemble("source"), to: runtime.ensemble("target") };
@@ -41,17 +41,20 @@ async function forwardingSteps({ runtime, args, history }: Context): Promise<Ste
   const servers = [...move.from.servers, ...move.to.servers];
   const states = await Promise.all(servers.map(({ endpoint }) => ifReachable(forwardingOf(endpoint))));
   const wrong = servers.filter(
-    (one, at) => states[at] && states[at] !== (wanted.includes(one) ? "kept" : "none"),
+    (server, index) => states[index] && states[index] !== (wanted.includes(server) ? "kept" : "none"),
   );
-  const missing = wrong.filter((one) => wanted.includes(one));
+  const missing = wrong.filter((server) => wanted.includes(server));
   return [
-    wrong.filter((one) => !wanted.includes(one)).map(removeForwardingStep),
+    wrong.filter((server) => !wanted.includes(server)).map(removeForwardingStep),
     missing.map((server) => forwardStep(move, server)),
     missing.map(keepForwardingStep),
   ];
 }
 
-/** For servers that were kept from deleting containers and TTL znodes while they followed (`server/expiry.ts`). */
+/**
+ * Restarts the servers on which expiry of container and TTL znodes was suspended during replication
+ * (`server/expiry.ts`).
+ */
 async function restartSteps({ runtime, history }: Context): Promise<Step[]> {
   const { active, runs, lastMoveTo } = history;
   const move = lastMoveTo(active);

@@ -1,4 +1,6 @@
-/** Moves no data: the consumer rebuilds its own. The ensemble that it leaves need not serve any more. */
+/**
+ * The `none` strategy moves no data, because the consumer rebuilds its own. The abandoned ensemble need not be serving.
+ */
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
 import { silentIn, withFlags } from "../state/sides";
 import type { Strategy } from "./strategy";

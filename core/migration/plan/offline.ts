@@ -1,6 +1,6 @@
 /**
- * Plans moves from the arguments alone, as between two healthy ensembles. This shows the rollback, and tells whether
- * the user still asks for a run that was begun. Pure.
+ * Plans moves from the arguments alone, assuming two healthy ensembles. Offline plans are used to display the rollback,
+ * and to detect whether an unfinished run still matches the arguments. Pure.
  */
 import type { ConsumerState } from "../../consumers/driver";
 import type { ActiveSide, Operation } from "../../engine/operation";
@@ -15,9 +15,9 @@ import { repointStages, withConsumers } from "./consumer-stages";
 import { checksBefore, withVerify } from "./verify";
 
 /**
- * What `pulumi destroy` prints before it begins.
- * @param consumers as they would be found by then
- * @param forward the route of the move to the target, if it is known
+ * Plans the rollback that `pulumi destroy` prints before it begins.
+ * @param consumers their expected state at the time of the rollback
+ * @param forward the migration's route, if known
  */
 export function planRollbackOffline(
   args: MigrationArgs,
@@ -26,7 +26,7 @@ export function planRollbackOffline(
 ): Plan {
   const route = rollbackRoute(args, forward);
   const move = planRoute(args, route, consumers);
-  const release = consumers.flatMap((one) => repointStages(args, one, route));
+  const release = consumers.flatMap((state) => repointStages(args, state, route));
   return { ...move, stages: [...move.stages, ...release] };
 }
 
@@ -46,11 +46,11 @@ function planRoute(args: MigrationArgs, route: Route, consumers: readonly Consum
   return { ...plan, stages: [...checks, ...plan.stages] };
 }
 
-/** A move or a repointing. Other operations, and consumers that are no longer declared, have no steps. */
+/** Plans a move or a repointing. Other operations, and consumers that are no longer declared, have no steps. */
 export function planOperationOffline(args: MigrationArgs, operation: Operation): Pick<Plan, "stages"> {
   if (operation.kind === "move") return planMoveOffline(args, operation.to);
   if (operation.kind !== "repoint") return { stages: [] };
-  const consumer = offlineConsumers(args).find((one) => one.consumer.name === operation.consumer);
+  const consumer = offlineConsumers(args).find((state) => state.consumer.name === operation.consumer);
   if (!consumer) return { stages: [] };
   const stages = repointStages(args, consumer, askedRoute(args, operation.to));
   return { stages: withVerify(stages, args, consumer.consumer) };

@@ -1,4 +1,4 @@
-/** Plans what one consumer's own resource does: repoint it and resume its writers. */
+/** Plans the work of a consumer's resource: repointing the consumer and resuming its writers. */
 import type { ConsumerState } from "../../consumers/driver";
 import { Refusal } from "../../engine/errors";
 import type { ActiveSide, Repointing } from "../../engine/operation";

@@ -16,7 +16,7 @@ import { withConsumers } from "./consumer-stages";
 import { movesAll } from "../../engine/route";
 
 /**
- * @param mayFollow false after a live rollback has failed
+ * @param allowsLive false after a live rollback has failed
  * @throws Refusal with every problem
  */
 export async function planRollback(
@@ -39,7 +39,7 @@ export async function planRollback(
   const problems = [
     ...back.problems,
     ...(movesAll(route) ? await checkBeforeRollback(context, { source, target }) : []),
-    ...consumers.flatMap((one) => checkConsumer(moveOf(args, one, route), false)),
+    ...consumers.flatMap((state) => checkConsumer(moveOf(args, state, route), false)),
     ...(await checkCommands(runtime, args)),
   ];
   if (problems.length > 0) throw new Refusal(problems);
@@ -48,8 +48,8 @@ export async function planRollback(
 }
 
 /**
- * A rollback that waits was planned days ago. It would cut off clients that came since.
- * @throws Refusal for each of them, unless the user accepts it
+ * A standby may have been planned days ago, and would disconnect clients that have connected since.
+ * @throws Refusal for each such client, unless `acceptForeignClients` is set
  */
 export async function refuseNewClients(context: Pick<Context, "runtime" | "args">): Promise<void> {
   const target = context.runtime.ensemble("target");

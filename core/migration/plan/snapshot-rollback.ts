@@ -1,8 +1,8 @@
 /**
- * The rollback of strategy `snapshot`, from whatever is left of the target.
+ * Plans a whole-ensemble rollback from whatever is left of the target.
  *
- * If nothing on the target can be read any more, the source can go on with its own files, as they were at the fence.
- * Everything written since is then lost. So the user must accept this, and we first say since when.
+ * If none of the target's files are readable, the source can restart on its own files as of the fence. All later writes
+ * are then lost, so the operator is told since when and must accept the loss.
  */
 import type { ConsumerArgs } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
@@ -62,7 +62,7 @@ export async function observeSnapshotRollback(context: Context, ensembles: Ensem
       ...checkForeign(args, clients, "target"),
     ],
     source,
-    // Nobody can follow an ensemble that has no leader. And the relay needs every host, since any of them may come to lead.
+    // Live replication needs a leader, and the relay needs every host, because any server may become the leader.
     canFollow:
       choice.chosen?.donorLeads === true &&
       whyCannotFollow(source) === undefined &&
@@ -96,7 +96,10 @@ export function moveArgsOf(move: DataMove): MoveArgs {
   };
 }
 
-/** If the target has no usable files, only the source's own are left. Says what would be lost with them. */
+/**
+ * Returns the donor's problems. If the target has no usable files, also reports what restarting on the source's own
+ * files would lose.
+ */
 function formatWhatIsLost(
   choice: DonorChoice,
   args: MigrationArgs,
@@ -121,8 +124,8 @@ function formatWhatIsLost(
 }
 
 /**
- * The rollback stops the source, so its other clients are cut off. `acceptForeignClients` alone does not accept that: it
- * is needed for the clients of the target.
+ * The rollback stops the source, which disconnects its other clients. `acceptForeignClients` alone does not permit
+ * that, because the flag is also needed for the target's clients.
  */
 async function checkSourceClients(
   context: Context,
@@ -142,5 +145,5 @@ async function checkSourceClients(
 }
 
 function reachable(facts: EnsembleFacts) {
-  return facts.servers.filter((one) => one.seen !== undefined).map((one) => one.server.name);
+  return facts.servers.filter((member) => member.seen !== undefined).map((member) => member.server.name);
 }

@@ -52,7 +52,7 @@ export const snapshot: Strategy = {
   },
 };
 
-/** The reasons against copying the source's files. */
+/** Returns the problems that prevent copying the source's files. */
 export function checkSource(args: MigrationArgs, { ensemble, source }: ForwardFacts): Problem[] {
   return [
     ...chooseServing(ensemble).problems,
@@ -84,7 +84,7 @@ export async function reviewTree(
 ): Promise<DataReview> {
   const tree = await describeNewest(runtime, facts);
   const limits = limitsOf(facts.target, args.acceptDataLoss);
-  // The leader's current count. Its newest snapshot may be days old.
+  // Prefer the leader's current count, because its newest snapshot may be days old.
   const znodes = Math.max(countZnodes(facts.ensemble), tree?.znodes ?? 0);
   const unfit = [
     ...(tree ? checkUnfit(formatServers(facts.target), limits, tree) : []),
@@ -101,7 +101,10 @@ export async function reviewTree(
   };
 }
 
-/** As the leader counts them now. 0 if it does not answer `mntr`: then the newest snapshot has to do. */
+/**
+ * Returns the data size that the leader reports, or 0 if `mntr` is unavailable, in which case the snapshot's size is
+ * used.
+ */
 async function countBytes({ source, ensemble: { leader } }: ForwardFacts): Promise<number> {
   const answer = leader && (await source.server(leader.name).ask("mntr"));
   return (
@@ -123,9 +126,9 @@ function formatTtls({ ttls }: TreeSummary): string[] {
 }
 
 /**
- * Estimates the pause in seconds, as measured on a two-core machine with 10 000, 100 000 and 300 000 znodes and rounded
- * up. It is a constant for stopping, electing and reconnecting, plus the time in which the servers load the tree. What
- * was written since staging is copied at the speed of the network. Its size is not known beforehand.
+ * Estimates the pause, rounded up from measurements on a two-core machine with 10 000, 100 000 and 300 000 znodes: a
+ * constant for stopping, electing and reconnecting, plus the time to load the tree. Copying the log's tail is not
+ * included, because its size is not known in advance.
  */
 function formatPause(znodes: number): Pick<DataReview, "pause" | "pauseParts"> {
   const start = Math.ceil(4 + upperBound(znodes) / 150_000);
@@ -151,7 +154,7 @@ async function readNewest(
     const plain = unpacked(newest, stream as AsyncIterable<Buffer>);
     return (await describeSnapshot(newest, plain)).summary;
   } catch (error) {
-    // The snapshot is still being written, or is truncated. The staging will look for an older one.
+    // The snapshot is truncated or still being written. Staging will fall back to an older snapshot.
     if (error instanceof BrokenFile) return undefined;
     throw error;
   }

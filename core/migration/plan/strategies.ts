@@ -1,4 +1,4 @@
-/** All strategies, by the name that a route has. */
+/** All strategies, keyed by `Route.strategy`. */
 import type { StrategyName } from "../../engine/route";
 import { live } from "./live-strategy";
 import { none } from "./none-strategy";

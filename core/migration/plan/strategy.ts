@@ -1,6 +1,6 @@
 /**
- * What a migration needs from a strategy. The strategy decides how the data gets from one ensemble to the other. Each
- * strategy is a file in this folder, and `kinds.ts` lists them. `../route.ts` picks one.
+ * A strategy decides how the data gets from one ensemble to the other. Each strategy has a file in this directory.
+ * `strategies.ts` lists them, and `state/route.ts` chooses among them.
  */
 import type { Problem } from "../../engine/errors";
 import type { Plan, Stage } from "../../engine/step";
@@ -11,24 +11,24 @@ import type { Route } from "../../engine/route";
 import type { Ensemble, FromTo } from "../../zookeeper/server/ensemble";
 
 export interface Strategy {
-  /** The reasons against going forward from the source as it was found. Pure. */
+  /** Returns the problems that prevent migrating the observed source. Pure. */
   check(args: MigrationArgs, facts: ForwardFacts): Problem[];
   /** Plans the move to the target. Pure. */
   plan(move: DataMove, facts: ForwardFacts): Plan;
   /** Plans a move between two healthy ensembles, from the arguments alone. Pure. */
   offline(move: DataMove): Plan;
-  /** Looks at what is left of both sides. */
+  /** Inspects both ensembles, either of which may be damaged, before a rollback. */
   observeRollback(context: Context, ensembles: Ensembles): Promise<Rollback>;
   /**
-   * Reads from the source what the data contains. This is the only slow part of a preview.
-   * @throws Refusal if the target could not load it
+   * Summarises the source's data, which is the only slow part of a preview.
+   * @throws Refusal if the target could not load the data
    */
   review(context: Pick<Context, "runtime" | "args">, facts: ForwardFacts, route: Route): Promise<DataReview>;
 }
 
 export interface DataMove extends FromTo {
   readonly route: Route;
-  /** What stops the consumers' writes before the data moves. */
+  /** The stages that stop the consumers' writes before the data moves. */
   readonly consumerFence: { readonly check: readonly Stage[]; readonly stop: readonly Stage[] };
   /** Znodes of the consumers that are never copied. */
   readonly excluded: readonly string[];
@@ -39,23 +39,26 @@ export interface DataMove extends FromTo {
 
 export interface Rollback {
   readonly problems: readonly Problem[];
-  /** The side that is joined, with the version and the limits that its servers have. */
+  /** The rollback's destination, with the version and limits of its servers. */
   readonly source: Ensemble;
-  /** Whether the source can follow the target live. @default false */
+  /** Whether the source can replicate the target live. @default false */
   readonly canFollow?: boolean;
   plan(move: DataMove): Plan;
 }
 
-/** What a reviewer reads about the data. */
+/** The preview's description of the data. */
 export interface DataReview {
-  /** In short: `under 5 000 znodes, under 200 kB`. */
+  /** A short form, such as `under 5 000 znodes, under 200 kB`. */
   readonly size: string;
   readonly data: string;
   readonly cannotMove: readonly string[];
   readonly pause: string;
-  /** What the pause is made of. The summary has no room for it. */
+  /** A breakdown of the pause, shown on the plan page but not in the summary. */
   readonly pauseParts?: string;
-  /** How long it takes until writes pause. It is measured, so it differs each time. Absent if it takes seconds. */
+  /**
+   * The estimated time until writes pause, which is measured and so varies between previews. Absent if it is only
+   * seconds.
+   */
   readonly preparation?: string;
   readonly warnings?: readonly string[];
 }

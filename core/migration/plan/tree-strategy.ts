@@ -51,7 +51,10 @@ export function planPartForward(move: DataMove, { ensemble, stoppedTarget }: For
     : plan;
 }
 
-/** @param silent servers that do not serve although a quorum does. The move does without them. */
+/**
+ * Plans a move of subtrees, or of no data.
+ * @param silent servers that are not serving although a quorum is. The move skips them.
+ */
 export function planPart(
   { route, from, to, excluded, consumerFence: fence }: DataMove,
   silent?: ReadonlySet<string>,

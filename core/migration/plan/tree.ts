@@ -1,10 +1,10 @@
 /**
- * Plans the move of parts of a tree over the wire. If a consumer rebuilds its own data, nothing is copied. Both
- * ensembles keep serving other clients.
+ * Plans a move of subtrees over the client protocol, while both ensembles keep serving other clients. If a consumer
+ * rebuilds its own data, nothing is copied.
  *
- * Order: both serve → save the other ensemble's old content as a dump → copy the bulk while the consumers work → they stop
- * → copy the difference, read both sides again and verify that they are equal. The bulk copy makes the pause short. Only what is
- * copied after the stop counts.
+ * The plan backs up the destination's old content, copies the bulk while the consumers run, stops the consumers, copies
+ * the difference, and verifies that both sides are equal. The bulk copy only shortens the pause; correctness depends on
+ * the final copy alone.
  *
  * The rollback is the same plan with the sides swapped. Pure.
  */
@@ -20,13 +20,13 @@ export interface TreeMoveArgs {
   readonly operation: Move;
   readonly from: Ensemble;
   readonly to: Ensemble;
-  /** Names of servers that do not serve while a quorum does. The move works without them. @default none */
+  /** The names of servers that are not serving although a quorum is. The move skips them. @default none */
   readonly silent?: ReadonlySet<string>;
   /** Paths on the servers, without any chroot. Empty if a consumer rebuilds what it needs. */
   readonly roots: readonly string[];
-  /** Left out on both sides, with everything below, for example where clients queue for a lock. */
+  /** Subtrees that are ignored on both sides, such as the znodes where clients queue for a lock. */
   readonly excluded: readonly string[];
-  /** Steps of the consumers: what must hold before anything is copied, and what stops them. */
+  /** The consumers' stages: checks that run before anything is copied, and steps that stop the consumers. */
   readonly fence: { readonly check: readonly Stage[]; readonly stop: readonly Stage[] };
 }
 

@@ -1,8 +1,8 @@
 /**
- * Business verification: checks that a consumer does its work, before it is fenced and after it was repointed.
+ * Plans the checks that a consumer works, both before it is fenced and after it is repointed.
  *
- * If a check fails before the move, we refuse and fence nobody. After the move, nobody could tell what caused the
- * failure.
+ * A check that fails before the move stops the run before anything is fenced. Without that baseline, a later failure
+ * could not be attributed to the move.
  */
 import { commandSteps } from "../../consumers/steps/command";
 import type { ConsumerArgs, ConsumerState } from "../../consumers/driver";
@@ -13,21 +13,21 @@ import { argumentsOf, type MigrationArgs } from "../state/args";
 import { moveOf } from "../state/consumers";
 import { tryLoginSteps } from "../../zookeeper/steps/install/try-login";
 
-/** One check after the other, in the user's order. */
+/** Runs the user's commands one at a time, in the declared order. */
 function verifyStages(args: MigrationArgs, consumer: ConsumerArgs, list: "preflight" | "verify"): Stage[] {
   const steps = commandSteps({ consumer, verify: argumentsOf(args).verifyCommands(consumer.name) }, list);
   return stagesOf(list === "verify" ? "repoint" : "prepare", ...steps.map((step) => [step]));
 }
 
-/** A login at the target; then each consumer's built-in check, and the user's own. */
+/** Plans a trial login to the target, followed by each consumer's built-in check and the user's verify commands. */
 export function checksBefore(
   args: MigrationArgs,
   consumers: readonly ConsumerState[],
   route: Route,
 ): Stage[] {
-  const ofConsumers = consumers.flatMap((one) => [
-    ...driverOf(one.consumer).planPreflight(moveOf(args, one, route)),
-    ...verifyStages(args, one.consumer, "preflight"),
+  const ofConsumers = consumers.flatMap((state) => [
+    ...driverOf(state.consumer).planPreflight(moveOf(args, state, route)),
+    ...verifyStages(args, state.consumer, "preflight"),
   ]);
   return [...stagesOf("prepare", tryLoginSteps(args.target)), ...ofConsumers];
 }

@@ -16,7 +16,7 @@ import { formatWrites, lastCopied, writesSinceLeft } from "./left-behind";
 
 /** @returns the side that must not accept clients, or undefined if both may, as they do when only a subtree is moved */
 export function findAbandonedSide({ args, history }: Context): ActiveSide | undefined {
-  // The user may have started the source again for other clients, and said so in the arguments.
+  // The operator may have restarted the source for other clients, and declared that in the arguments.
   if (history.finalized || askedRoute(args, "target").fromKeepsServing) return undefined;
   const { pendingMove, active, lastMoveTo } = history;
   if (pendingMove && isUndoneButForFolders(pendingMove))
@@ -64,14 +64,14 @@ export async function checkAbandonedSide(
       where,
       found: `the old ensemble serving again${writes?.state === "known" ? `, and ${formatWrites(writes, "source")}` : ""}`,
       expected: history.standby
-        ? "a firewall rule that keeps clients out while it follows"
+        ? "a firewall rule that keeps clients out while it replicates"
         : "it stopped since the fence",
       fix: `${stopIt} ${written}${history.undoable ? ` ${UNDO_KEEPS_ALL}` : ""}`,
     },
   ];
 }
 
-/** A host that only the operator cannot reach may still serve clients, so its neighbours are asked. */
+/** A host that only the operator cannot reach may still serve clients, so it is probed from the other hosts. */
 async function acceptsClients({ runtime }: Context, status: ServerStatus): Promise<boolean> {
   const { endpoint } = status.server;
   if (!status.answer) return (await askEverywhere(runtime, endpoint)).some(({ zxid }) => zxid !== undefined);

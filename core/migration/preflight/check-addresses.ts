@@ -1,6 +1,6 @@
 /**
- * Checks that each server's address leads to that server. One that is not its host's own may be a NAT rule, a proxy, or
- * simply another host. We would then ask one server, and stop another.
+ * Checks that each server's address leads to that server. An address that its host does not own may be a NAT rule, a
+ * proxy or another host, in which case a move would query one server and stop another.
  */
 import { defineProblem, ifReachable, type Problem } from "../../engine/errors";
 import { ifKnown } from "../../engine/fact";
@@ -22,7 +22,7 @@ export async function checkAddresses(ensemble: Ensemble, facts: EnsembleFacts): 
   });
   const hosts = (await Promise.all(each)).flat();
   const problems = hosts.map(async ({ server, pid, resolved, own }) => {
-    const other = hosts.find((one) => resolved.some((ip) => one.own.has(ip) && !own.has(ip)));
+    const other = hosts.find((candidate) => resolved.some((ip) => candidate.own.has(ip) && !own.has(ip)));
     if (other) return [leadsElsewhere(server, `which is an address of ${other.server.name}`)];
     if (pid === undefined || resolved.some((ip) => own.has(ip) || isLoopback(ip))) return [];
     const arrives = await ifReachable(leadsTo(server, pid));
@@ -33,10 +33,10 @@ export async function checkAddresses(ensemble: Ensemble, facts: EnsembleFacts): 
   return (await Promise.all(problems)).flat();
 }
 
-/** A load balancer passes one try by luck. */
+/** A load balancer could pass a single attempt by chance. */
 const TRIES = 4;
 
-/** Whether the server gets a new connection each time that we open one. */
+/** Whether every connection that we open to the server's address arrives at the server's process. */
 async function leadsTo({ host, endpoint: { port } }: Server, pid: number): Promise<boolean> {
   const peers = async () =>
     (await connectionsOf(host, { own: port }, pid)).map(({ peer }) => `${peer.address} ${peer.port}`);
@@ -44,7 +44,7 @@ async function leadsTo({ host, endpoint: { port } }: Server, pid: number): Promi
     const before = await peers();
     const socket = (await host.dial(port)).on("error", () => undefined);
     const hasArrived = async () => ({
-      done: (await peers()).some((one) => !before.includes(one)),
+      done: (await peers()).some((peer) => !before.includes(peer)),
       found: "",
     });
     const { done } = await waitFor(hasArrived, { timeoutMs: 2000 }).finally(() => socket.destroy());

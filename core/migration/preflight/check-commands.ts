@@ -1,6 +1,6 @@
 /**
- * Finds commands of the user that cannot run on their hosts. They are checked before anything is changed, with the
- * login that will run them, since most of them run while writes are paused.
+ * Finds user commands that cannot run on their hosts. Most commands run while writes are paused, so they are checked
+ * before anything is changed, with the login that will run them.
  */
 import { ensembleOf } from "../../zookeeper/server/ensemble-of";
 import { CommandFailed, MigrationError, UnknownHost, type Problem } from "../../engine/errors";
@@ -50,7 +50,7 @@ export async function checkCommands(runtime: RuntimeContext, args: MigrationArgs
   return formatMissing([...commands.flatMap(checkVerb), ...missing.flat()]);
 }
 
-/** By the name of an argument: the words with which a command does that. */
+/** The verbs that are acceptable in a command, by the name of its argument. */
 const VERBS: Readonly<Record<string, readonly string[]>> = {
   start: ["start", "restart"],
   stop: ["stop"],
@@ -58,7 +58,7 @@ const VERBS: Readonly<Record<string, readonly string[]>> = {
   reload: ["reload", "restart"],
 };
 
-/** Finds `stop: service zookeeper start`. Only a single command is judged. */
+/** Detects a wrong verb, as in `stop: service zookeeper start`. Compound commands are not checked. */
 function checkVerb(command: Planned): Missing[] {
   const { where, run } = command;
   const [, name = ""] = /^(?:source|consumers\..*)\.(\w+)$/.exec(where) ?? [];
@@ -72,16 +72,16 @@ function checkVerb(command: Planned): Missing[] {
 function formatMissing(missing: readonly Missing[]): Problem[] {
   const keyOf = ({ where, run, why }: Missing) => JSON.stringify([where, run, why]);
   return missing
-    .filter((one, index) => missing.findIndex((other) => keyOf(other) === keyOf(one)) === index)
-    .map((one) => {
+    .filter((failure, index) => missing.findIndex((other) => keyOf(other) === keyOf(failure)) === index)
+    .map((failure) => {
       const places = missing
-        .filter((other) => keyOf(other) === keyOf(one))
+        .filter((other) => keyOf(other) === keyOf(failure))
         .map(({ on }) => on ?? "this machine");
       return {
         code: "command-cannot-run",
-        where: one.where,
-        found: `${one.why} on ${places.join(", ")}`,
-        expected: `that \`${one.run}\` can run there`,
+        where: failure.where,
+        found: `${failure.why} on ${places.join(", ")}`,
+        expected: `that \`${failure.run}\` can run there`,
         fix: "Correct the command, or install what it needs.",
       };
     });
@@ -90,7 +90,9 @@ function formatMissing(missing: readonly Missing[]): Problem[] {
 function commandsOf({ source, consumers, verify }: MigrationArgs): Planned[] {
   return [
     ...(isManaged(source) ? [] : withPlace("source", commandsOfSource(source))),
-    ...consumers.flatMap((one) => withPlace(`consumers.${one.name}`, declaredBy(one).commands)),
+    ...consumers.flatMap((consumer) =>
+      withPlace(`consumers.${consumer.name}`, declaredBy(consumer).commands),
+    ),
     ...withPlace("verify", verify),
   ];
 }

@@ -1,4 +1,4 @@
-/** Checks about consumers as they are declared, before any host is asked. Pure. */
+/** Validates the consumers' declarations before any host is contacted. Pure. */
 import { isDeepStrictEqual } from "node:util";
 import type { Problem } from "../../engine/errors";
 import type { MigrationArgs, RepointArgs } from "../state/args";
@@ -6,17 +6,20 @@ import type { MigrationArgs, RepointArgs } from "../state/args";
 /** The journal identifies a consumer by its name. If two had the same name, the second would count as repointed. */
 export function checkNames({ consumers }: Pick<MigrationArgs, "consumers">): Problem[] {
   const names = consumers.map(({ name }) => name);
-  const repeated = new Set(names.filter((name, at) => names.indexOf(name) !== at));
+  const repeated = new Set(names.filter((name, index) => names.indexOf(name) !== index));
   return [...repeated].map((name) => ({
     code: "consumer-name-used-twice",
     where: "consumers",
-    found: `${names.filter((one) => one === name).length} consumers with the name ${name}`,
+    found: `${names.filter((other) => other === name).length} consumers with the name ${name}`,
     expected: "a different name for each consumer",
     fix: "Set name in each of them, or write consumers as a map by name.",
   }));
 }
 
-/** Only a consumer of the migration can be repointed. Any other was not fenced when the data moved. */
+/**
+ * Only a consumer that the migration declares can be repointed, because no other consumer was fenced when the data
+ * moved.
+ */
 export function checkUnknown({
   consumer,
   migration,

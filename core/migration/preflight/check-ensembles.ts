@@ -36,7 +36,9 @@ export async function checkBeforeMove(
   return [...checkConfigsKnown(ensembles.source), ...ofDirectories, ...problems.flat()];
 }
 
-/** A whole rollback must work on broken ensembles. So it is only refused for a server that it would leave running. */
+/**
+ * A whole-ensemble rollback must work on damaged ensembles, so it is refused only if it would leave a server running.
+ */
 export async function checkBeforeRollback(context: Context, ensembles: Ensembles): Promise<Problem[]> {
   const sides = ["source", "target"] as const;
   return (await Promise.all(sides.map((side) => checkStoppable(context, ensembles, side)))).flat();

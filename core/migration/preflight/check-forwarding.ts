@@ -1,11 +1,14 @@
-/** What does not work through a forwarded port: the server sees the old host, and the client believes that it sees it. Pure. */
+/**
+ * Checks the limitations of a forwarded port, where the server sees the old host as the client, and the client believes
+ * that it talks to the old host. Pure.
+ */
 import { isIPv4 } from "node:net";
 import { defineProblem, type Problem } from "../../engine/errors";
 import { formatClient, type Client } from "../../zookeeper/observation/clients";
 import { portPairsOf } from "../../zookeeper/server/forwarding-pairs";
 import type { FromTo } from "../../zookeeper/server/ensemble";
 
-/** @param limit `maxClientCnxns` of the new servers. 0 is none. */
+/** @param limit the new servers' `maxClientCnxns`, where 0 means unlimited */
 export function checkConnectionLimit(clients: readonly Client[], limit: number): Problem[] {
   if (limit <= 0 || clients.length < limit) return [];
   return [
@@ -33,11 +36,11 @@ export const cannotForward = defineProblem("forwarding-unsupported", (where: str
   fix: "Change that, or repoint every client as a consumer.",
 }));
 
-/** A port is forwarded only if both sides offer one of its kind to other hosts. */
+/** A plain or TLS port is forwarded only if both ensembles offer that kind of port to other hosts. */
 export function checkPortsForwarded(move: FromTo, clients: readonly Client[]): Problem[] {
   const forwarded = portPairsOf(move).map(([port]) => port);
   const others = clients.filter(({ own }) => !forwarded.includes(own.port));
-  const found = new Map(others.map((one) => [formatClient(one), one.own.port]));
+  const found = new Map(others.map((client) => [formatClient(client), client.own.port]));
   return [...found].map(([where, port]) => ({
     code: "forwarding-port-unmatched",
     where,

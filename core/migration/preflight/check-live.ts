@@ -1,7 +1,7 @@
 /**
- * The reasons why a new ensemble cannot follow the old one live, from the arguments and from what was found. Pure.
+ * Finds the problems that prevent live replication, from the arguments and the observed facts. Pure.
  *
- * A snapshot can move all of these, so every refusal says that first.
+ * A snapshot move works in all these cases, so every refusal suggests that first.
  */
 import { BlockList, isIPv4 } from "node:net";
 import type { Problem } from "../../engine/errors";
@@ -19,7 +19,7 @@ type Target = Pick<EnsembleArgs, "hosts" | "zooCfg" | "jvm">;
 
 const FIX = "Use strategy snapshot.";
 
-/** The relay joins the leader that follows, as its followers do. */
+/** The relay connects to the destination's leader on the quorum port, which a standalone server does not have. */
 export function checkQuorumPort(target: Target): Problem[] {
   if (Object.keys(target.hosts).length > 1) return [];
   return [
@@ -33,21 +33,21 @@ export function checkQuorumPort(target: Target): Problem[] {
   ];
 }
 
-/** Why the source could not follow in a rollback. Undefined if nothing speaks against it. */
+/** Explains why the source could not replicate in a live rollback, or returns undefined if it could. */
 export function whyCannotFollow({ servers }: Ensemble): string | undefined {
   return servers.length === 1 ? "the source is a single server" : undefined;
 }
 
 /**
- * A container follows in a rollback. The host's firewall then closes its published port, which does not keep out the
- * clients in the container's own network. And the server must see the mark that the port is closed (`disable.ts`).
+ * A containerised source replicates during a rollback. The host's firewall closes the published port, but cannot block
+ * clients in the container's own network. The server must also see the marker file of the closed port (`disable.ts`).
  */
 export function checkContainers(source: EnsembleFacts, clients: readonly Client[]): Problem[] {
   return source.servers.flatMap(({ server, seen }): Problem[] => {
     const container = ifKnown(seen?.config)?.container;
     if (!container) return [];
     const near = new BlockList();
-    for (const [network = "", bits] of container.subnets.map((one) => one.split("/")))
+    for (const [network = "", bits] of container.subnets.map((subnet) => subnet.split("/")))
       near.addSubnet(network, Number(bits));
     const isNear = ({ peer: { address } }: Client) => !isIPv4(address) || near.check(address);
     const direct = clients.find((client) => client.server === server.name && isNear(client));
@@ -59,14 +59,14 @@ export function checkContainers(source: EnsembleFacts, clients: readonly Client[
         found: direct
           ? `a client in the network of the server's container: ${formatClient(direct)}`
           : "a container without the host's /run/pulumi-zookeeper",
-        expected: "for strategy live, a container that can be kept closed to clients while it follows",
-        fix: direct ? FIX : `${FIX} Or mount that folder into it, at the same path.`,
+        expected: "for strategy live, a container that can be kept closed to clients while it replicates",
+        fix: direct ? FIX : `${FIX} Or mount that directory into it, at the same path.`,
       },
     ];
   });
 }
 
-/** The target would refuse writes that the source has accepted. */
+/** A target that enforces quotas would reject writes that the source has accepted. */
 export function checkQuotas(source: EnsembleFacts, target: Target): Problem[] {
   const enforces = source.servers.every(({ seen }) => isEnabled(entriesOf(seen), "enforceQuota"));
   if (enforces || !isEnabled(getCustomSettings(target), "enforceQuota")) return [];
@@ -98,7 +98,7 @@ export function checkSchemes(where: string, { aclSchemes }: TreeSummary, target:
     }));
 }
 
-/** Class names, or other words that contain the scheme. */
+/** Lists the target's authentication providers, as class names or other strings that contain the scheme. */
 function providersOf(target: Target): string[] {
   const settings = getCustomSettings(target);
   const classNames = [...settings].flatMap(([key, value]) => (isProvider(key) ? [value] : []));

@@ -1,9 +1,9 @@
 /**
- * Compares the declared hosts with the ensemble's own members, voters and observers. A member that is not declared is
- * never stopped, and its clients are not seen. If such members are a quorum, they go on taking writes after the move.
+ * Compares the declared hosts with the ensemble's actual voters and observers. An undeclared member is never stopped,
+ * and its clients are not seen. If undeclared members form a quorum, they keep accepting writes after the move.
  *
- * No single source is enough. The servers' files may disagree, or were edited since the start. `conf` and `mntr` are not
- * allowed everywhere. The leader's connections show only the members that run.
+ * No single source of membership suffices: configuration files may disagree or have been edited since the start, `conf`
+ * and `mntr` may be disabled, and the leader's connections show only running members.
  */
 import { readProperties } from "../../editors/properties/parse-properties";
 import { defineProblem, ifReachable, type Problem } from "../../engine/errors";
@@ -17,25 +17,24 @@ import { entriesOf, type EnsembleFacts, type ServerFacts } from "../../zookeeper
 
 type Declaration = Pick<Ensemble, "side">;
 
-/** A declared host. */
 interface Declared extends ServerFacts {
   readonly server: Server;
-  /** The declared one, what that resolves to, and those of its interfaces. */
+  /** The declared address, the addresses that it resolves to, and the addresses of the host's interfaces. */
   readonly addresses: ReadonlySet<string>;
 }
 
-/** The members as one server has them. */
+/** The membership according to one server. */
 interface View {
   readonly owner: Declared;
-  /** `zk1:/etc/zoo.cfg` */
+  /** The origin of this view, such as `zk1:/etc/zoo.cfg`. */
   readonly where: string;
-  /** With `hosts` resolved on the owner's host. */
+  /** The members, with their host names resolved on the owner's host. */
   readonly members: readonly Member[];
 }
 
 /**
- * Servers that do not run have no say, and an ensemble of which none runs passes.
- * @param options.onlyUndeclared accepts hosts that are no members: the ensemble may be about to get them
+ * Stopped servers are ignored, so a fully stopped ensemble passes.
+ * @param options.onlyUndeclared accepts declared hosts that are not members, because they may be about to join
  */
 export async function checkMembers(
   ensemble: Ensemble,
@@ -47,11 +46,11 @@ export async function checkMembers(
     observers: observersIn({ servers: facts.servers.map(({ server }) => server) }),
   });
   const hosts = await Promise.all(
-    facts.servers.map((one) => observeDeclared(found.server(one.server.name), one)),
+    facts.servers.map((member) => observeDeclared(found.server(member.server.name), member)),
   );
-  const leader = hosts.find((one) => isMember(one) && one.server.name === facts.leader?.name);
-  const read = hosts.filter(isMember).map((one) => ifReachable(readViews(one)));
-  const views = (await Promise.all(read)).flatMap((some) => some ?? []);
+  const leader = hosts.find((host) => isMember(host) && host.server.name === facts.leader?.name);
+  const read = hosts.filter(isMember).map((host) => ifReachable(readViews(host)));
+  const views = (await Promise.all(read)).flatMap((hostViews) => hostViews ?? []);
   const undeclared = checkUndeclared(views, hosts, ensemble);
   if (undeclared.length > 0) return undeclared;
   return [
@@ -71,10 +70,10 @@ async function observeDeclared(server: Server, facts: ServerFacts): Promise<Decl
   const found =
     facts.seen && (await ifReachable(Promise.all([resolveNames(host, [address]), readOwnAddresses(host)])));
   const all = [...(found?.[0].get(address) ?? []), ...(found?.[1] ?? [])];
-  return { ...facts, server, addresses: new Set([address, ...all.filter((one) => !isLoopback(one))]) };
+  return { ...facts, server, addresses: new Set([address, ...all.filter((ip) => !isLoopback(ip))]) };
 }
 
-/** What its files say, and what it has in memory: from 3.5 on, `conf` lists the members. */
+/** Reads the membership from the server's configuration files and, from 3.5 on, from its answer to `conf`. */
 async function readViews(owner: Declared): Promise<View[]> {
   const { server, seen } = owner;
   const { host } = server;
@@ -91,20 +90,22 @@ async function readViews(owner: Declared): Promise<View[]> {
   );
   const resolve = (member: Member) => ({
     ...member,
-    hosts: member.hosts.flatMap((one) => known.get(one) ?? []),
+    hosts: member.hosts.flatMap((name) => known.get(name) ?? []),
   });
   return views.map(({ where, members }) => ({ owner, where, members: members.map(resolve) }));
 }
 
-/** Whether that line, of one of the views, means this host. */
+/** Whether a `server.N` line from one of the views refers to the given host. */
 function means(member: Member, host: Declared, views: readonly View[]): boolean {
   const owner = views.find(({ members }) => members.includes(member))?.owner;
-  const isAt = (addresses: Iterable<string>) => [...addresses].some((one) => member.hosts.includes(one));
+  const isAt = (addresses: Iterable<string>) =>
+    [...addresses].some((address) => member.hosts.includes(address));
   const myid = host.seen?.myid;
   if (myid === undefined) return isAt(host.addresses);
   if (myid !== member.id) return false;
   if (host === owner || isAt(host.addresses)) return true;
-  // Behind NAT, a host does not know the address at which the others reach it. But it serves, and they all agree.
+  // Behind NAT, a host does not know the address at which its peers reach it. Accept the line if the host serves and
+  // all peers agree.
   const others = views.filter((view) => view.owner !== host).flatMap(({ members }) => members);
   return host.seen?.answer.kind === "serving" && others.every(({ id, hosts }) => id !== myid || isAt(hosts));
 }
@@ -128,7 +129,7 @@ function checkUndeclared(
     }));
   });
   return problems
-    .filter(({ id }, at) => problems.findIndex((first) => first.id === id) === at)
+    .filter(({ id }, index) => problems.findIndex((first) => first.id === id) === index)
     .map(({ where, found }) => undeclaredMember(where, found, side));
 }
 
@@ -144,7 +145,7 @@ const undeclaredMember = defineProblem(
   }),
 );
 
-/** A voter must be in every server's configuration. An observer works even if only its own names it. */
+/** A voter must appear in every server's configuration. An observer only needs to appear in its own. */
 function checkUnlisted(views: readonly View[], hosts: readonly Declared[], { side }: Declaration): Problem[] {
   const without = (host: Declared) =>
     views.find(
@@ -166,7 +167,7 @@ function checkUnlisted(views: readonly View[], hosts: readonly Declared[], { sid
   });
 }
 
-/** Finds members that no file names any more, or never has: a leader takes any observer. */
+/** Finds members that no configuration file lists, which is possible because a leader accepts any observer. */
 async function checkLeader(leader: Declared, hosts: readonly Declared[]): Promise<Problem[]> {
   const { server, seen, addresses } = leader;
   const { host } = server;
@@ -180,17 +181,19 @@ async function checkLeader(leader: Declared, hosts: readonly Declared[]): Promis
   const check = (found: string) => [undeclaredMember(server.name, found, side)];
   // Our own relay joins from the leader's host.
   const peers = [...new Set(connections.map(({ peer }) => peer.address))].filter(
-    (one) => !isLoopback(one) && !addresses.has(one),
+    (ip) => !isLoopback(ip) && !addresses.has(ip),
   );
-  const strangers = peers.filter((peer) => !hosts.some((one) => one.addresses.has(peer)));
-  // These may be connected under an address that we do not know.
+  const strangers = peers.filter((peer) => !hosts.some((candidate) => candidate.addresses.has(peer)));
+  // These hosts may be connected from an address that we do not know.
   const unaccounted = hosts.filter(
-    (one) =>
-      one !== leader && one.seen?.answer.kind !== "refused" && !peers.some((peer) => one.addresses.has(peer)),
+    (candidate) =>
+      candidate !== leader &&
+      candidate.seen?.answer.kind !== "refused" &&
+      !peers.some((peer) => candidate.addresses.has(peer)),
   );
   if (strangers.length > unaccounted.length)
     return check(`a leader that is followed from ${strangers.join(", ")}, which is not in ${side}.hosts`);
-  // `followers` also counts our relay, and dead connections. So it is only used if the connections are not seen.
+  // `followers` also counts our relay and dead connections, so it is used only if the connections cannot be listed.
   const count = Math.max(mntr?.quorumSize ?? 0, connections.length === 0 ? (mntr?.followers ?? 0) + 1 : 0);
   return count > hosts.length
     ? check(`${count} members in its answer to mntr, and ${hosts.length} in ${side}.hosts`)

@@ -1,4 +1,4 @@
-/** The reasons against a move as a whole. Ensembles and consumers have their own. Pure. */
+/** Checks that apply to a move as a whole, rather than to one ensemble or consumer. Pure. */
 import { gt, lt } from "semver";
 import type { Problem } from "../../engine/errors";
 import { entriesOf, type EnsembleFacts } from "../../zookeeper/observation/observe";
@@ -26,9 +26,9 @@ export function checkNewer(
 }
 
 /**
- * With extendedTypesEnabled, a server takes an ephemeral for a TTL znode if its session id begins with 0xff. Then the
- * server does not start. Since 2022, servers before 3.4.6 give out such ids (ZOOKEEPER-1622). Other servers do so if
- * their own id is 255.
+ * With extendedTypesEnabled, a server mistakes an ephemeral for a TTL znode if its session id begins with 0xff, and
+ * then fails to start. Servers before 3.4.6 have issued such ids since 2022 (ZOOKEEPER-1622), as does any server whose
+ * id is 255.
  */
 export function checkSessions({ target }: Pick<MigrationArgs, "target">, ensemble: EnsembleFacts): Problem[] {
   const { version } = ensemble;
@@ -47,7 +47,7 @@ export function checkSessions({ target }: Pick<MigrationArgs, "target">, ensembl
   ];
 }
 
-/** What a znode takes in the heap beside its data: its node, its Stat, its path twice, and its entries in two maps. */
+/** A znode's heap overhead beyond its data: the node, its Stat, two copies of its path, and entries in two maps. */
 const BYTES_PER_ZNODE = 300;
 
 /** A server keeps the whole tree in its heap. */

@@ -1,6 +1,6 @@
 /**
- * A following server is only reached at {@link RESERVED_ADDRESS}, so it must listen on all addresses of its host. The
- * source is checked too: it follows in a rollback.
+ * A replicating server is reachable only at {@link RESERVED_ADDRESS}, so it must listen on all addresses of its host.
+ * The source is checked too, because it replicates in a rollback.
  */
 import { ifReachable, type Problem } from "../../engine/errors";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
@@ -26,10 +26,10 @@ export async function checkReservedAddress(source: Ensemble, target: EnsembleArg
   const key = usesTls(clientPortsOf(target)) ? "secureClientPortAddress" : "clientPortAddress";
   const bound = target.zooCfg[key] ?? "0.0.0.0";
   const ofTarget = ["0.0.0.0", "::"].includes(bound) ? [] : [{ where: `target.zooCfg.${key}`, found: bound }];
-  return [...unreached.flat(), ...ofTarget].map((one) => ({
+  return [...unreached.flat(), ...ofTarget].map((finding) => ({
     code: "live-reserved-address-closed",
-    ...one,
-    expected: `for strategy live, a server that its own host reaches at ${RESERVED_ADDRESS}: while it follows, all other addresses are closed`,
+    ...finding,
+    expected: `for strategy live, a server that its own host reaches at ${RESERVED_ADDRESS}: while it replicates, all other addresses are closed`,
     fix: "Use strategy snapshot. Or let it listen on all addresses (no clientPortAddress), and allow that one in the host's firewall and in sshd's PermitOpen.",
   }));
 }

@@ -1,6 +1,6 @@
 /**
- * Compares the source's `start` and `stop` with what really runs each server. Both are first used while writes are
- * paused: `stop` in the move, `start` in the rollback. A command that we do not understand is believed.
+ * Compares the source's `start` and `stop` commands with how each server is really run. Both are first used during a
+ * write pause: `stop` in the migration, and `start` in the rollback. Unrecognised commands are not validated.
  */
 import { posix } from "node:path";
 import { defineProblem, ifReachable, type Problem } from "../../engine/errors";
@@ -43,7 +43,7 @@ async function checkServer(server: Server, seen: SeenServer): Promise<Problem[]>
     return [restartsServer(server.name, supervisor, commands.stop)];
   const each = (["start", "stop"] as const).map(async (verb) => {
     const [words, ...more] = programsIn(commands[verb]);
-    // Variables may name another configuration.
+    // Environment variables may select a different configuration.
     if (!words || more.length > 0 || !areKnown(words) || /\b[A-Z_]+=/.test(commands[verb])) return [];
     const why = await whyOtherServer(server, seen, words);
     return why === undefined ? [] : [otherServer({ server, verb, supervisor }, why)];
@@ -70,14 +70,14 @@ async function whyOtherServer({ host }: Server, seen: SeenServer, words: Words):
     configSeenByServer: pathSeenBy(pid, path),
     runningConfig: pathSeenBy(pid, config.path),
   });
-  // If no file is named, zkEnv.sh may choose another folder than conf/.
+  // If the command names no file, zkEnv.sh may choose a directory other than conf/.
   if (mismatch === "missing") return path === file ? `but ${path} does not exist` : undefined;
   return mismatch === undefined
     ? undefined
     : `which uses ${posix.normalize(path)}, while the server runs on ${config.path}`;
 }
 
-/** The supervisor would start the server again during the move, and in a rollback beside our own start command. */
+/** The supervisor would restart the server during the move, and race with our start command in a rollback. */
 const restartsServer = defineProblem(
   "supervisor-restarts-server",
   (where: string, by: Supervisor, stop: string) => ({

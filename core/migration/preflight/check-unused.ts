@@ -1,6 +1,6 @@
 /**
- * Refuses to replace the data of a target that somebody uses. Its znodes are read from its files: that needs no right
- * on them, and works whether the servers run or not.
+ * Refuses to replace the data of a target that is in use. The znodes are read from the data files, which needs no ACL
+ * permissions and works whether or not the servers run.
  */
 import { defineProblem, formatSome, ifReachable, type Problem } from "../../engine/errors";
 import type { Host } from "../../host/contract";
@@ -23,7 +23,7 @@ import { walkLogs } from "../../zookeeper/server/data/walk-logs";
 const EXPECTED = "a target that nobody uses: this strategy replaces all its data";
 const USE_TREE = "To add to what is there, use strategy { kind: tree, roots: [/path] }.";
 
-/** @param clients of the target, without those that this migration itself has sent there */
+/** @param clients the target's clients, except those that this migration has repointed or forwarded */
 export function checkNoClients(clients: readonly Client[]): Problem[] {
   return [...new Set(clients.map(({ server }) => server))].map((where) => {
     const named = [...countByClient(clients.filter(({ server }) => server === where)).keys()];
@@ -43,11 +43,11 @@ const OWN_ZNODES = 5;
 /** Parts of the tree that an earlier move has copied to the target. */
 export interface CopiedTree {
   readonly roots: readonly string[];
-  /** Since 1970, by the operator's clock. A znode that was written later is somebody else's. */
+  /** Milliseconds since the epoch, by the operator's clock. A znode that was written later is not part of the copy. */
   readonly copiedAtMs: number;
 }
 
-/** @param copies what does not count, because the source has it too */
+/** @param copies subtrees to ignore, because the source has them too */
 export async function checkNoZnodes(
   target: Ensemble,
   { servers }: EnsembleFacts,
@@ -67,12 +67,12 @@ export async function checkNoZnodes(
       return isKnown ? { server, paths: paths ?? [], more } : undefined;
     }),
   );
-  const known = read.flatMap((one) => one ?? []);
+  const known = read.flatMap((result) => result ?? []);
   const holders = known.filter(({ paths, more }) => paths.length > 0 || more > 0);
   // Every acknowledged write is on a quorum.
   if (holders.length === 0)
     return servers.length - known.length < target.quorum ? [] : [unknownData(target, known.length)];
-  const paths = [...new Set(holders.flatMap((one) => one.paths))].sort();
+  const paths = [...new Set(holders.flatMap((holder) => holder.paths))].sort();
   return [
     {
       code: "target-has-data",
@@ -92,16 +92,16 @@ const unknownData = defineProblem("target-data-unknown", (target: Ensemble, reac
 }));
 
 /**
- * Reads the children of the root except /zookeeper, and below those that hold `copies` every znode that is no part of a
- * copy. Of a broken file, the part before the break counts.
- * @returns undefined if none was found, but a broken file may hide some
+ * Lists the top-level znodes except /zookeeper and, under the ancestors of `copies`, every znode that is not part of a
+ * copy. A corrupt file is read up to the corruption.
+ * @returns undefined if no znode was found but a corrupt file may hide some
  */
 async function readForeignZnodes(
   host: Host,
   folders: Folders,
   copies: readonly CopiedTree[],
 ): Promise<string[] | undefined> {
-  /** Each with the session that owns it, or 0. */
+  /** Maps each path to the session that owns the znode, or to 0. */
   const owners = new Map<string, bigint>();
   const copiedTops = new Set(copies.flatMap(({ roots }) => roots.map((root) => root.split("/")[1])));
   const isListed = (path: string) =>

@@ -1,7 +1,7 @@
 /**
- * Refuses servers that we cannot see into. A move stops a server by watching its process, lists its clients from that
- * process's sockets, and copies its files from the host's folders. For a server behind a proxy or a NAT rule, each of these
- * finds nothing, and that would pass for "stopped" and "no clients".
+ * Refuses servers that cannot be inspected. A move stops a server by watching its process, lists its clients from that
+ * process's sockets, and copies its files from the host. Behind a proxy or a NAT rule, each of these finds nothing,
+ * which would be mistaken for "stopped" and "no clients".
  */
 import { ifReachable, type Problem } from "../../engine/errors";
 import { whyUnknown } from "../../engine/fact";
@@ -12,9 +12,9 @@ import { PATIENCE_MS } from "../../zookeeper/server/stopped";
 
 /** Hosts that cannot be reached are reported elsewhere. */
 export async function checkVisible(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
-  const reasons = await Promise.all(facts.servers.map((one) => ifReachable(whyHidden(ensemble, one))));
-  return facts.servers.flatMap(({ server }, at) => {
-    const found = reasons[at];
+  const reasons = await Promise.all(facts.servers.map((server) => ifReachable(whyHidden(ensemble, server))));
+  return facts.servers.flatMap(({ server }, index) => {
+    const found = reasons[index];
     if (found === undefined) return [];
     return {
       code: "server-not-visible",
@@ -23,7 +23,7 @@ export async function checkVisible(ensemble: Ensemble, facts: EnsembleFacts): Pr
       expected: "a server whose process, clients and files can be seen on this host",
       fix:
         "If it runs on another machine, correct this host's connection and address. If it runs in a container, publish its " +
-        "client port under the same number, keep its data in a volume, and name that folder of the host as dataDir.",
+        "client port under the same number, keep its data in a volume, and name that directory of the host as dataDir.",
     };
   });
 }
@@ -35,11 +35,11 @@ async function whyHidden(
   if (seen?.process.state !== "absent") return whyUnknown(seen?.process);
   const server = ensemble.server(name);
   const { done, found } = await server.observeStopped(PATIENCE_MS.preview);
-  // A process that listens now was started a moment ago.
+  // If a process is listening now, the server has only just started.
   return done || (await processesOf(server.endpoint)).length > 0 ? undefined : found;
 }
 
-/** Without its configuration, neither a server's folders nor its ensemble's members can be checked. */
+/** Without a server's configuration, neither its directories nor its ensemble's membership can be checked. */
 export function checkConfigsKnown({ servers }: EnsembleFacts): Problem[] {
   return servers.flatMap(({ server, seen }) => {
     const found = whyUnknown(seen?.config) ?? whyUnknown(seen?.supervisor);
@@ -49,7 +49,7 @@ export function checkConfigsKnown({ servers }: EnsembleFacts): Problem[] {
       where: server.name,
       found,
       expected:
-        "the configuration that the server runs on: its folders and members are checked, and it may be started again",
+        "the configuration that the server runs on: its directories and members are checked, and it may be started again",
       fix: "Put that configuration back. Or, if its data is safe on a disk of the host, restart the server with its file as the argument after the main class.",
     };
   });

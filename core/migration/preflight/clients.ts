@@ -1,4 +1,4 @@
-/** Tells the consumers' connections from those of other clients, and refuses to cut those off. */
+/** Separates the consumers' connections from those of other clients, and refuses to disconnect the other clients. */
 import type { ConsumerArgs } from "../../consumers/driver";
 import { isSecure } from "../../consumers/secure";
 import { ifReachable, type Problem } from "../../engine/errors";
@@ -25,9 +25,15 @@ export interface SortedClients extends Clients {
   readonly addresses: readonly string[];
   /** Names of the consumers' hosts that are connected. */
   readonly consumerHosts: readonly string[];
-  /** Each with its consumers: those on one host cannot always be told apart. */
+  /**
+   * The consumers' connections, each with all candidate consumers, because consumers on one host cannot always be
+   * distinguished.
+   */
   readonly ofConsumers: readonly (Client & { readonly consumers: readonly ConsumerArgs[] })[];
-  /** Neither a consumer's nor a writer's, and not forwarded by an old host. Includes those without a known process. */
+  /**
+   * Connections that belong to no consumer or writer and are not forwarded by an old host, including those without a
+   * known process.
+   */
   readonly foreign: readonly Client[];
 }
 
@@ -38,7 +44,7 @@ export async function sortClients(
 ): Promise<SortedClients> {
   const { runtime } = context;
   const { consumers } = context.args;
-  // If a host is declared by a name, or reaches the ensemble over another network, it is seen at another address.
+  // A host that is declared by name, or reaches the ensemble over another network, appears under a different address.
   const observeAddresses = async ({ name, address }: { name: string; address: string }) => {
     const seen = await ifReachable(
       Promise.all(allPortsOf(ensemble).map((port) => connectsFrom(runtime.host(name), port))),
@@ -56,12 +62,12 @@ export async function sortClients(
     ...place,
     own: selectConsumerClients(runtime, place, clients.named),
   }));
-  const writers = consumers.flatMap((one: ConsumerArgs) => one.writers?.addresses ?? []);
+  const writers = consumers.flatMap((consumer: ConsumerArgs) => consumer.writers?.addresses ?? []);
   const known = new Set<Client>(owned.flatMap(({ own }) => own));
   // A process on an old host that has dialled the new server itself does not depend on the forwarding.
   const isForwarded = ({ own, peer, dialled }: Client) =>
     forwarders.includes(peer.address) && dialled !== own.address;
-  // These are reported in `unnamed` instead, so that a consumer's dead host does not block a rollback.
+  // These connections are reported in `unnamed` instead, so that a consumer's dead host does not block a rollback.
   const isFromLostConsumerHost = ({ origin, program }: Client) =>
     !program && owned.some(({ host }) => host === origin && unreachable.includes(host));
   return {
@@ -71,7 +77,7 @@ export async function sortClients(
     ofConsumers: [...known].map((client) => ({
       ...client,
       consumers: consumers.filter(({ name }) =>
-        owned.some(({ consumer, own }) => consumer === name && own.some((its) => its === client)),
+        owned.some(({ consumer, own }) => consumer === name && own.some((candidate) => candidate === client)),
       ),
     })),
     foreign: clients.named.filter(
@@ -87,7 +93,7 @@ export async function sortClients(
 async function addressesOfSource({ ensemble }: Context["runtime"]): Promise<string[]> {
   const move = { from: ensemble("source"), to: ensemble("target") };
   return (
-    await Promise.all(move.from.servers.map((one) => addressesOf(one, partnerOf(move, one.name))))
+    await Promise.all(move.from.servers.map((server) => addressesOf(server, partnerOf(move, server.name))))
   ).flat();
 }
 
@@ -109,7 +115,9 @@ export function checkForeign(
   return checkCutOff(others, { side: left, isRollback });
 }
 
-/** Only a move forward is refused for a count that cannot be made. */
+/**
+ * Refuses clients that the move would disconnect. An unknown connection count blocks a migration, but not a rollback.
+ */
 export function checkCutOff(
   { foreign, unnamed }: Others,
   { side: left, isRollback }: { readonly side: ActiveSide; readonly isRollback: boolean },
@@ -141,7 +149,10 @@ export function checkCutOff(
   return [...ofNamed, ...ofUnnamed];
 }
 
-/** The pause waits until nobody is connected from the writers' addresses. A consumer that keeps running stays connected. */
+/**
+ * The fence waits until no connection from the writers' addresses remains, which never happens if a running consumer
+ * shares an address.
+ */
 export function checkWriters({ consumers }: MigrationArgs, { ofConsumers }: SortedClients): Problem[] {
   return consumers.flatMap(({ name, writers }: ConsumerArgs) =>
     (writers?.addresses ?? [])
@@ -156,7 +167,10 @@ export function checkWriters({ consumers }: MigrationArgs, { ofConsumers }: Sort
   );
 }
 
-/** `secure` is a claim. A connection on the other port would be cut off, and its address would not be changed. */
+/**
+ * Validates each consumer's `secure` setting. A connection on the other port would be dropped, and its address never
+ * repointed.
+ */
 export function checkSecure(
   source: ClientPorts,
   { ofConsumers }: Pick<SortedClients, "ofConsumers">,
@@ -167,7 +181,7 @@ export function checkSecure(
     const unclaimed = ofConsumers.filter(
       ({ own, consumers }) =>
         (own.port === tls.securePort) === isOnTls &&
-        consumers.every((one) => isSecure(one, source) !== isOnTls),
+        consumers.every((consumer) => isSecure(consumer, source) !== isOnTls),
     );
     const [dialled, claimed] = isOnTls ? ["TLS", "plain"] : ["plain", "TLS"];
     return [...countByClient(unclaimed)].map(([where, count]): Problem => ({

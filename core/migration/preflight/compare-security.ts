@@ -1,6 +1,6 @@
 /**
- * Compares the logins and certificates of the two sides: whoever logs in to the old servers must be able to log in to the
- * new ones. Passwords are compared, and never shown.
+ * Compares the logins and certificates of both ensembles, so that every client of the old servers can log in to the new
+ * servers. Passwords are compared but never shown.
  */
 import { isDeepStrictEqual } from "node:util";
 import { defineProblem, type Problem } from "../../engine/errors";
@@ -32,7 +32,7 @@ import { isKerberos, usersOf, type LoginModule } from "../../zookeeper/security/
 import { splitPrincipal } from "../../zookeeper/security/keytab";
 
 interface Compared extends FromTo {
-  /** Of the source. */
+  /** The observed facts of the source. */
   readonly facts: EnsembleFacts;
   readonly target: EnsembleArgs;
   /** Whether clients will reach the new servers at the old addresses. */
@@ -50,7 +50,9 @@ export function compareSecurity(move: Compared): Promise<Problem[]> {
       Promise.all(move.to.servers.map(({ host }) => readCredentials(configuredFor(host, move.target)))),
     ]);
     const isCompared = (setting: string) => !move.target.notInherited.includes(setting);
-    const logins = isCompared(JAAS) ? await Promise.all(news.map((one) => compareLogins(olds, one))) : [];
+    const logins = isCompared(JAAS)
+      ? await Promise.all(news.map((credentials) => compareLogins(olds, credentials)))
+      : [];
     const throughOld = (old: Credentials) => {
       const { name } = partnerOf(move, old.server.host.name);
       return checkOldName(old, news.find(({ server }) => server.host.name === name) as Credentials);
@@ -58,13 +60,13 @@ export function compareSecurity(move: Compared): Promise<Problem[]> {
     return [
       ...olds.flatMap((old) => checkOwnCertificate(move.from, old)),
       ...logins.flat(),
-      ...(isCompared(TRUST_STORE) ? news.flatMap((one) => compareTrust(olds, one)) : []),
+      ...(isCompared(TRUST_STORE) ? news.flatMap((credentials) => compareTrust(olds, credentials)) : []),
       ...(move.forwards ? olds.flatMap(throughOld) : []),
     ];
   });
 }
 
-/** Every port is closed while a server follows, so all must be known. */
+/** Every client port is closed while a server replicates, so all ports must be known. */
 export function checkClientPorts(ensemble: Ensemble, { servers }: EnsembleFacts): Problem[] {
   return servers.flatMap(({ server, seen }) => {
     const config = ifKnown(seen?.config);
@@ -94,14 +96,14 @@ async function compareLogins(
   if (!isKerberos(login)) {
     const known = usersOf(login);
     const lost = logins
-      .flatMap((one) => [...usersOf(one)])
+      .flatMap((oldLogin) => [...usersOf(oldLogin)])
       .filter(([user, password]) => known.get(user) !== password);
     const users = [...new Set(lost.map(([user]) => user))].join(", ");
     return lost.length > 0
       ? differs(`no password, or another one, for ${users}`, "every user of the old servers")
       : [];
   }
-  if (logins.length > 1 && logins.every((one) => isSamePrincipal(one, login))) return [];
+  if (logins.length > 1 && logins.every((oldLogin) => isSamePrincipal(oldLogin, login))) return [];
   const [had, gets] = [splitPrincipal(principalOf(first)), splitPrincipal(principalOf(login))];
   const isSameService =
     had.service === gets.service && (had.realm ?? gets.realm) === (gets.realm ?? had.realm);
@@ -126,7 +128,10 @@ const loginsDiffer = defineProblem("logins-differ", (where: string, found: strin
 
 const TRUST_STORE = "ssl.trustStore.location";
 
-/** We cannot see what the clients trust. It is taken to be what the old servers trust, and who has signed for them. */
+/**
+ * The clients' trust stores are not visible, so assume that clients trust what the old servers trust, plus the old
+ * servers' issuers.
+ */
 function compareTrust(olds: readonly Credentials[], { server, tls: { ssl: gets } }: Credentials): Problem[] {
   const had = olds.flatMap(({ tls }) => tls.ssl ?? []);
   if (!gets || had.length === 0) return [];
@@ -136,7 +141,7 @@ function compareTrust(olds: readonly Credentials[], { server, tls: { ssl: gets }
   );
   const lost = had
     .flatMap(({ trusted = [] }) => trusted)
-    .find((one) => !isTrusted([one], gets.trusted ?? []));
+    .find((authority) => !isTrusted([authority], gets.trusted ?? []));
   const faults = [
     !isAccepted && `a certificate of ${formatName(gets.own.issuer)}, whom the old servers do not know`,
     lost && `a trust store without ${formatName(lost.subject)}`,
@@ -161,7 +166,10 @@ function formatName(name: string): string {
   return name.replaceAll("\n", ", ");
 }
 
-/** On a server that has only a TLS port, we show its own certificate. */
+/**
+ * To query a TLS-only server, we present the server's own certificate, so the server must accept that certificate from
+ * a client.
+ */
 function checkOwnCertificate(source: Ensemble, { server, tls: { ssl } }: Credentials): Problem[] {
   if (!ssl || !usesTls(source) || !needsCertificate(server.settings)) return [];
   if (mayBeClient(ssl.own) && isTrusted(ssl.chain, ssl.trusted)) return [];

@@ -1,4 +1,4 @@
-/** Compares the settings of the old ensemble with those that the new one gets. Pure. */
+/** Compares the old ensemble's settings with the settings that the new ensemble will get. Pure. */
 import { defineProblem, type Problem } from "../../engine/errors";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { settingsOf } from "../../zookeeper/config/config-files";
@@ -19,13 +19,13 @@ import {
 import { isSameValue } from "../../zookeeper/config/setting-values";
 
 export interface Comparison {
-  /** Without these settings, clients would be locked out or let in. Nobody has said that they may be left out. */
+  /** Missing settings that would lock clients out or weaken access control, and that `notInherited` does not list. */
   readonly problems: readonly Problem[];
-  /** Where clients lose something by what the user has set. */
+  /** Differences that the user has configured and that clients may notice. */
   readonly warnings: readonly string[];
-  /** `skipACL=yes`: what the target has from the source. */
+  /** The settings that the target inherits from the source, such as `skipACL=yes`. */
   readonly inherited: readonly string[];
-  /** Keys that we do not know, and that the target does not have. */
+  /** Unrecognised keys that the source has and the target lacks. */
   readonly unknown: readonly string[];
 }
 
@@ -35,20 +35,23 @@ export function compareSettings(source: EnsembleSettings, target: EnsembleArgs):
   const all = servers.flatMap((settings) =>
     [...settings].map(([key, value]) => ({ key, value, kind: kindOf(key, value, source.version) })),
   );
-  const lacking = all.filter((one) => one.kind !== "own" && !isMet(one, has));
+  const lacking = all.filter((setting) => setting.kind !== "own" && !isMet(setting, has));
   const isChosen = ({ key }: Setting) =>
     target.notInherited.includes(key) || (has.has(key) && !isProvider(key) && key !== "clientPort");
-  const isVital = (one: Setting) => (one.kind === "access" || one.kind === "site") && !isChosen(one);
+  const isVital = (setting: Setting) =>
+    (setting.kind === "access" || setting.kind === "site") && !isChosen(setting);
   const isNoticed = ({ key, kind }: Setting) =>
     kind !== "unknown" && !(key in LIMITS) && !TICKS.includes(key);
   const vital = lacking
     .filter(isVital)
-    .filter((one, at, list) => list.findIndex(({ key }) => key === one.key) === at);
+    .filter((setting, index, list) => list.findIndex(({ key }) => key === setting.key) === index);
   return {
-    problems: vital.map((one) => notOnTarget([...source.servers.keys()].join(", "), one)),
+    problems: vital.map((setting) => notOnTarget([...source.servers.keys()].join(", "), setting)),
     warnings: distinct([
       ...servers.flatMap((settings) => formatLowered(settings, has)),
-      ...lacking.filter((one) => isNoticed(one) && !isVital(one)).map((one) => formatDiffering(one, has)),
+      ...lacking
+        .filter((setting) => isNoticed(setting) && !isVital(setting))
+        .map((setting) => formatDiffering(setting, has)),
     ]),
     inherited: Object.entries(inheritedOf(source).inherited)
       .filter(
@@ -70,7 +73,7 @@ interface Setting {
 function isMet({ key, value, kind }: Setting, target: Settings): boolean {
   if (isProvider(key)) return [...target].some(([other, name]) => isProvider(other) && name === value);
   if (key === WORDS) return missingWords(value, target).length === 0;
-  // A secret, a path or a port is another one on the new hosts.
+  // Secrets, paths and ports differ on the new hosts, so only their presence is compared.
   if (!isInherited(kind) || namesPlace(key)) return target.has(key);
   return isSameValue(key, target.get(key), value);
 }

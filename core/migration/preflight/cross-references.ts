@@ -10,13 +10,13 @@ import { membersIn } from "../../zookeeper/config/members";
 import { resolveNames } from "../../host/addresses";
 import { entriesOf, type EnsembleFacts, type ServerFacts } from "../../zookeeper/observation/observe";
 
-/** Resolves each name on the host whose configuration has it. */
+/** Host names are resolved on the host whose configuration contains them. */
 export async function findCrossReferences(
   runtime: RuntimeContext,
   { servers }: EnsembleFacts,
   other: Ensemble,
 ): Promise<Problem[]> {
-  return (await Promise.all(servers.map((one) => referencesOf(runtime, one, other)))).flat();
+  return (await Promise.all(servers.map((server) => referencesOf(runtime, server, other)))).flat();
 }
 
 async function referencesOf(

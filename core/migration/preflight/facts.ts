@@ -1,4 +1,4 @@
-/** What is found on the hosts before a move. */
+/** The facts that are observed on the hosts before a move. */
 import type { ConsumerState } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
@@ -8,21 +8,21 @@ import type { Comparison } from "./compare-settings";
 import type { StoppedTarget } from "../../zookeeper/steps/tree/start-target";
 import type { SortedClients } from "./clients";
 
-/** Everything that a move forward is planned from. The review prints it. */
+/** Everything that a migration is planned from and that its preview shows. */
 export interface ForwardFacts {
   readonly source: Ensemble;
   readonly target: Ensemble;
   readonly ensemble: EnsembleFacts;
   /** Set if a move that copies over the wire has to start the target first. */
   readonly stoppedTarget?: StoppedTarget;
-  /** Where the two ensembles are not what the arguments claim: their members, their processes, an unused target. */
+  /** Mismatches between the arguments and the real ensembles, such as undeclared members or a target that is in use. */
   readonly ensembleProblems: readonly Problem[];
   readonly consumers: readonly ConsumerState[];
   readonly clients: SortedClients;
-  /** Those of the source, compared with those that the target gets. */
+  /** The source's settings, compared with the target's. */
   readonly settings: Comparison;
   readonly ports: TriedPorts;
-  /** Consumers that a rollback left fenced. They cannot be healthy, and need not be. */
+  /** Consumers that a rollback left fenced, and whose health is therefore not checked. */
   readonly fenced: ReadonlySet<string>;
   /** Problems about the user's own commands. */
   readonly commands: readonly Problem[];
@@ -34,7 +34,10 @@ export interface Ensembles {
   readonly target: EnsembleFacts;
 }
 
-/** A preview asks twice: to choose the strategy, and to review it. The hosts are asked once for each observation. */
+/**
+ * Caches a query for each observation, because a preview needs the answer twice: to choose the strategy, and to review
+ * it.
+ */
 export function oncePerObservation<Where, Found>(
   observe: (where: Where, facts: ForwardFacts) => Promise<Found>,
 ): typeof observe {

@@ -18,7 +18,7 @@ import { forwardRoute } from "../state/route";
 import type { ForwardFacts } from "./facts";
 import { readInteger } from "../../zookeeper/config/setting-values";
 
-/** The reasons against forwarding that need no trial. */
+/** Returns the problems with forwarding that can be found without trying it. */
 export async function checkForwarding(
   { args }: Pick<Context, "args">,
   { source, target, ensemble, clients }: Pick<ForwardFacts, "source" | "target" | "ensemble" | "clients">,
@@ -27,7 +27,7 @@ export async function checkForwarding(
     ...(ifKnown(seen?.config)?.container
       ? [cannotForward(name, "a server in a container with its own network")]
       : []),
-    ...(target.servers.some((one) => one.address === address)
+    ...(target.servers.some((server) => server.address === address)
       ? [cannotForward(name, "a host of both ensembles")]
       : []),
   ]);
@@ -64,7 +64,10 @@ export function checkForwardingRoute({ forwardClientPort }: MigrationArgs, route
   ];
 }
 
-/** Without the argument, we would take the forwarded port for a source that serves. @throws Refusal */
+/**
+ * Refuses a change of `forwardClientPort` after the move. Without that argument, a forwarded port would look like a
+ * serving source.
+ */
 export function refuseChangedForwarding({ forwardClientPort }: MigrationArgs, history: History): void {
   const { pendingMove, active, finalized } = history;
   const isThere = pendingMove?.plan.operation.to === "target" && isPastReturn(pendingMove);
@@ -86,7 +89,7 @@ export function isForwarding(history: History): boolean {
   return history.isSettledOn("target") && !history.finalized && forwardRoute(history)?.forwards === true;
 }
 
-/** Undefined unless the old hosts forward. */
+/** Returns undefined unless the old hosts are forwarding. */
 export async function forwardedClients({
   runtime,
   history,
@@ -95,7 +98,7 @@ export async function forwardedClients({
   return observeForwarded({ from: runtime.ensemble("source"), to: runtime.ensemble("target") });
 }
 
-/** Finalizing removes the forwarding. */
+/** Refuses to finalize while clients use the old addresses, because finalizing removes the forwarding. */
 export function checkNobodyForwarded(clients: readonly ForwardedClient[]): Problem[] {
   return clients
     .filter(({ isCurrent }) => isCurrent)

@@ -1,6 +1,6 @@
 /**
- * Finds the journals of all migrations on a host. If Pulumi's state was lost or the list of hosts has changed, Pulumi
- * does not know what was begun there before. Then only the journals on the hosts say where the data is.
+ * Finds the journals of all migrations on a host. If Pulumi's state was lost or the list of hosts has changed, these
+ * journals are the only record of where the data is.
  */
 import { gather, ifReachable } from "../../engine/errors";
 import { runsOf } from "../../engine/journal";
@@ -25,7 +25,7 @@ export const readJournalsScript = defineScript<{ stateDir: string }>(
 
 export interface FoundMigration {
   readonly folder: string;
-  /** Names of the hosts that have its journal. */
+  /** The names of the hosts that have this migration's journal. */
   readonly hosts: readonly string[];
   readonly history: History;
 }

@@ -1,6 +1,6 @@
 /**
- * Keeps the data of the ensemble that the last move has left from being replaced or deleted while it has writes that the
- * other side lacks. How it was left is read from the journal, not from the arguments, which may have been changed since.
+ * Protects an abandoned ensemble's data from being replaced or deleted while it has writes that the active side lacks.
+ * The last move is read from the journal, because the arguments may have changed since.
  */
 import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
@@ -24,17 +24,20 @@ import {
 } from "../../zookeeper/server/writes-since";
 import { ABSENT } from "../../engine/fact";
 
-/** The last transaction of that side which the other one got. Undefined if no move has copied all its data. */
+/**
+ * Returns the side's last transaction that was copied to the other side, or undefined if no move has copied the whole
+ * ensemble.
+ */
 export function lastCopied(history: History, side: ActiveSide): Since | undefined {
   const move = history.lastMoveTo(side === "source" ? "target" : "source");
   const zxid = tail.resultIn(move)?.lastZxid;
   if (!move || zxid === undefined) return undefined;
-  // The user has given up the rest of that epoch, which may be on disks that could not be read.
+  // The operator has accepted losing the rest of that epoch, which may be on unreadable disks.
   const isRestLost = side === "target" && earlierMove(move)?.acceptDataLoss === true;
   return { zxid: isRestLost ? String(((epochOf(BigInt(zxid)) + 1n) << 32n) - 1n) : zxid };
 }
 
-/** Reads what clients have written on the inactive side since it was left, whether its servers run or not. */
+/** Reads what clients have written on the inactive side since it was abandoned, whether or not its servers run. */
 export async function writesSinceLeft({ runtime, history }: Context, side: ActiveSide): Promise<Writes> {
   const observers = side === "source" ? earlierMove(history.lastMoveTo("target"))?.observers : [];
   const ensemble = runtime.ensemble(side).with({ observers });
@@ -43,21 +46,21 @@ export async function writesSinceLeft({ runtime, history }: Context, side: Activ
   const own = lastCopied(history, side);
   return collectWrites(ensemble, async (server) => {
     if (unfinished && (await hasBackup(server.host, { dataDir, dataLogDir, run: unfinished.id }))) {
-      // This is a copy of ours. The server's own files were checked before they were backed up.
+      // The data directory holds our copy. The server's own files were checked before they were backed up.
       return readWritesInCopy(server, unfinished);
     }
-    // A target that no rollback has copied was never left, or its loss was accepted.
+    // A target that no rollback has copied was either never abandoned, or its loss was accepted.
     return side === "target" && !own ? ABSENT : readServerWrites(server, own);
   });
 }
 
-/** None from the cutover on, and none in a move by snapshot: the undo of the move looks for those. */
+/** Reports no writes from the cutover on, or for a snapshot move, because the move's undo checks those cases. */
 async function readWritesInCopy(server: Server, { plan, found: results }: Run): Promise<Writes> {
   const isFollowing = followOrigin.isIn(plan) && !tail.resultIn({ results });
   return isFollowing ? readReplicaWrites(server, stage.resultIn({ results })?.lastZxid) : ABSENT;
 }
 
-/** The reason against replacing the data of that side by a move. */
+/** Refuses a move that would replace client writes on the given side. */
 export async function checkReplaced(context: Context, side: ActiveSide): Promise<Problem[]> {
   if (context.args.acceptDataLoss) return [];
   const writes = await writesSinceLeft(context, side);
@@ -70,12 +73,12 @@ export async function checkReplaced(context: Context, side: ActiveSide): Promise
       expected: `a ${side} as it was left: the move replaces its data`,
       fix:
         `${writes.state === "known" ? "Copy what is needed of it to the other ensemble" : "Bring its hosts back if they are down"}. ` +
-        "To go on without it, set acceptDataLoss: true and run pulumi up. It then stays only in version-2.aside-… on these hosts.",
+        "To proceed without it, set acceptDataLoss: true and run pulumi up. It then stays only in version-2.aside-… on these hosts.",
     },
   ];
 }
 
-/** @param writes `known` or `unknown` */
+/** @param writes must be in the state `known` or `unknown` */
 export function formatWrites(writes: Writes, side: ActiveSide): string {
   return writes.state === "known"
     ? `${formatChanges(writes.value)} in the ${side}'s logs since the fence: clients have written there`

@@ -42,7 +42,10 @@ export async function warnOfManaged(
 
 const SEE = "(docs/runbook.md, Configuration management)";
 
-/** @returns `ck1, ck2: /etc/metrika.xml looks managed (a comment names Puppet)`, once for the same finding */
+/**
+ * @returns one line for each distinct finding, such as `ck1, ck2: /etc/metrika.xml looks managed (a comment names
+ *   Puppet)`
+ */
 async function managed(
   runtime: RuntimeContext,
   files: readonly { host: string; path: string }[],
@@ -61,11 +64,12 @@ async function managed(
     }),
   );
   const distinct = [...new Set(found.map(({ what }) => what))].filter(Boolean);
-  const hostsWith = (what: string) => found.flatMap((one) => (one.what === what ? [one.host] : []));
+  const hostsWith = (what: string) =>
+    found.flatMap((finding) => (finding.what === what ? [finding.host] : []));
   return distinct.map((what) => `${hostsWith(what).join(", ")}: ${what}`);
 }
 
-/** By the names that their headers, processes and cron jobs have. */
+/** Patterns that identify each tool in file headers, processes and cron jobs. */
 const TOOLS: Readonly<Record<string, RegExp>> = {
   Puppet: /\bpuppet/i,
   Chef: /\b(chef|cinc)\b/i,
@@ -79,7 +83,7 @@ const TOOLS: Readonly<Record<string, RegExp>> = {
 const HEADER =
   /managed|generated|maintained|controlled|do not (edit|modify|change)|will be (lost|overwritten|reverted)/i;
 
-/** Only our own words are returned, since a file or a command line may hold secrets. */
+/** Returns only fixed descriptions, never the matched text, because a file or a command line may contain secrets. */
 function signsIn(output: ScriptOutput): string[] {
   const toolsIn = (lines: readonly string[]) =>
     Object.keys(TOOLS).filter((tool) => lines.some((line) => TOOLS[tool]?.test(line)));

@@ -1,6 +1,6 @@
 /**
- * Finds the programs that shell code certainly starts, without running it. When in doubt, it names none, because a
- * command that works must never be refused. Pure.
+ * Finds the programs that a shell command is certain to start, without running it. In case of doubt no program is
+ * returned, because a working command must never be refused. Pure.
  */
 import { parse, type ParseEntry } from "shell-quote";
 
@@ -8,12 +8,12 @@ import { parse, type ParseEntry } from "shell-quote";
 export type Words = readonly [program: string, ...args: string[]];
 
 /**
- * After these operators, the next command runs too. After any other (`||`, `(`, `<<`), it may not run, or the text
- * before it may not be a command.
+ * After these operators, the next command also runs. After any other (`||`, `(`, `<<`), the next command may not run,
+ * or the preceding text may not be a command.
  */
 const GOES_ON = [";", "&", "&&", "|"];
 const REDIRECTS = [">", ">>", "<", ">&", "&>", "&>>"];
-/** Stands for what only a shell knows: the value of a variable. */
+/** A placeholder for a variable's value, which only the shell knows. */
 const UNKNOWN = "\0";
 
 export function programsIn(text: string): Words[] {
@@ -34,7 +34,7 @@ export function programsIn(text: string): Words[] {
     } else return readable(commands);
   }
   const all = readable([...commands, words]);
-  // The parser treats the end of a line as a blank, so we do not know where the arguments end.
+  // The parser treats a newline as a space, so the end of the first command's arguments is unknown.
   return text.trim().includes("\n") ? all.slice(0, 1).map(([program]) => [program]) : all;
 }
 
@@ -46,7 +46,10 @@ function tokensOf(text: string): ParseEntry[] {
   }
 }
 
-/** The commands before the first one whose program is unknown. That one may change what the later ones find. */
+/**
+ * Returns the commands up to the first whose program is unknown, because that command may change what later commands
+ * resolve to.
+ */
 function readable(commands: readonly string[][]): Words[] {
   const found: Words[] = [];
   for (const words of commands) {
@@ -59,7 +62,7 @@ function readable(commands: readonly string[][]): Words[] {
   return found;
 }
 
-/** Whether every argument is known. */
+/** Whether no argument contains a variable or a command substitution. */
 export function areKnown(args: readonly string[]): boolean {
   return args.every((arg) => !/[\0`]/.test(arg));
 }

@@ -1,6 +1,7 @@
 /**
- * Tells what earlier moves have left on the target from what somebody else has written there. Only the former may be set
- * aside by another move: the source has all of it. A rehearsal may have had another source, and so another journal.
+ * Distinguishes what earlier moves left on the target from what other clients wrote. A new move may replace only the
+ * former, because the source has all of that data. A rehearsal may have used a different source, and therefore a
+ * different journal.
  */
 import { namesOf } from "../../arguments/hosts";
 import { ifReachable, type Problem } from "../../engine/errors";
@@ -24,7 +25,7 @@ import { sortClients } from "./clients";
 import { migrationsOn } from "./found-migrations";
 import { checkReplaced } from "./left-behind";
 
-/** Returns the reasons against setting aside all the data of the target. */
+/** Returns the problems that forbid replacing all the target's data. */
 export async function checkTargetReplaceable(context: Context, facts: EnsembleFacts): Promise<Problem[]> {
   const target = context.runtime.ensemble("target");
   const [histories, { named, foreign }] = await Promise.all([
@@ -53,7 +54,7 @@ export async function findStoppedTarget({
   const disabled = namesIn(target).filter((_, index) => states[index]);
   // A server that missed the rollback is not disabled, but its data is just as outdated.
   if (target.servers.length - disabled.length < target.quorum) return { outdated: namesIn(target) };
-  // The undo of a whole move leaves the servers stopped, with the files that they had.
+  // Undoing a whole-ensemble move leaves the servers stopped, with their original files.
   const lastRoute = history.runs.findLast(isMoveToTarget)?.plan.route;
   const isStopped =
     disabled.length > 0 || args.target.startsWithData || (lastRoute !== undefined && movesAll(lastRoute));
@@ -73,8 +74,8 @@ async function findHistories({ runtime, args, history }: Context): Promise<Histo
 }
 
 /**
- * Returns the migration whose copy of a whole ensemble is on the target. A move that was undone has restored what was
- * there, and a target that was emptied since has only lower zxids.
+ * Returns the migration whose whole-ensemble copy is on the target. An undone move has restored the previous data, and
+ * a target that was emptied since has only lower zxids.
  */
 function findCopyOwner(histories: readonly History[], { servers }: EnsembleFacts): History | undefined {
   const [latest] = histories
@@ -101,8 +102,9 @@ function isMoveToTarget({ plan: { operation } }: Run): boolean {
 }
 
 /**
- * Below its roots, the target had nothing but the source's data when a copy to it ended, and when a rollback was
- * verified. A copy that was killed has no entry of its own, and the next entry may be days later.
+ * Lists the times at which the target held only the source's data below the roots: the end of a copy, or the
+ * verification of a rollback. A killed copy is skipped, because it has no final entry and the next entry may be days
+ * later.
  */
 function listCopiedTrees({ runs }: History): CopiedTree[] {
   return runs.flatMap((run) => {

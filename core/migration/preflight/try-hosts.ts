@@ -1,6 +1,6 @@
 /**
- * Tries on every host what a move does there right after the fence, with its own temporary files. So the preview
- * already reports a login without root, or tools that are too old.
+ * Rehearses on every host, with temporary files, the operations that a move runs right after the fence. The preview can
+ * then report a login without root privileges, or outdated tools.
  */
 import { defineProblem, CommandFailed, HostUnreachable, Refusal, type Problem } from "../../engine/errors";
 import type { Host } from "../../host/contract";
@@ -19,9 +19,7 @@ const awaitBarrierScript = defineScript<{ directory: string; index: number; coun
   "scripts/await-barrier.sh",
 ).returning((output) => output.has("met"));
 
-/**
- * @throws Refusal with what was found on any host. Hosts that cannot be reached are reported where they are observed.
- */
+/** @throws Refusal with the problems of all hosts. Unreachable hosts are reported by other checks. */
 export async function tryHosts(runtime: Pick<RuntimeContext, "host" | "hostNames">): Promise<void> {
   const found = await Promise.all(runtime.hostNames.map((name) => problemFor(runtime.host(name))));
   if (found.flat().length > 0) throw new Refusal(found.flat());
@@ -42,7 +40,7 @@ async function problemFor(host: Host): Promise<readonly Problem[]> {
   }
 }
 
-/** Uses the same scripts that move data and edit files, in a turn as in a run. */
+/** Exercises the same scripts that move data and edit files, under a host lock as in a real run. */
 async function useFiles(host: Host, folder: string): Promise<Problem[]> {
   try {
     const mine = host.inTurn({ file: `${folder}/turn`, owner: "preflight" });
@@ -61,7 +59,10 @@ async function useFiles(host: Host, folder: string): Promise<Problem[]> {
   }
 }
 
-/** The lock, the journal, the log's reader, a shell, and a file that is read while one is written. More wait: `ssh/link.ts`. */
+/**
+ * A move needs channels for the lock, the journal, the log reader, a shell, one file read and one file write. Further
+ * commands queue (`ssh/link.ts`).
+ */
 const CHANNELS = 6;
 
 const fewChannels = defineProblem("ssh-sessions-too-few", (where: string) => ({

@@ -1,18 +1,21 @@
-/** Tries whether we reach the port at which the relay joins the leader in a rollback. sshd may forward only to some ports. */
+/**
+ * Tests the connection to the quorum port, which the relay needs in a rollback. sshd may allow forwarding only to some
+ * ports.
+ */
 import { HostUnreachable, Refusal, type Problem } from "../../engine/errors";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { membersIn } from "../../zookeeper/config/members";
 import { entriesOf, type EnsembleFacts } from "../../zookeeper/observation/observe";
 import { quorumAddressOf } from "../../zookeeper/relay/served-tree";
 
-/** Nothing is sent but a login. The leader logs the connection as that of a follower which has left. */
+/** Sends nothing but a login. The leader logs the connection as a follower that has disconnected. */
 export async function tryQuorumPort(
   ensemble: Ensemble,
   { servers, leader }: EnsembleFacts,
 ): Promise<Problem[]> {
   const facts = servers.find(({ server }) => server.name === leader?.name);
   const hasLine = membersIn(entriesOf(facts?.seen)).some(({ id }) => id === facts?.seen?.myid);
-  // An ensemble without a leader, and a leader without a line of its own, have problems of their own.
+  // Other checks report an ensemble without a leader, and a leader without its own `server.N` line.
   const quorum = facts && hasLine && quorumAddressOf(facts, facts.seen?.myid);
   if (!leader || !quorum) return [];
   try {

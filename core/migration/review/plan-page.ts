@@ -28,7 +28,7 @@ export interface PlanToShow {
   readonly route: Route;
   /** Absent when the plan is refused. */
   readonly plan?: Plan;
-  /** Only for a move forward. */
+  /** The installation's review. Present only for a move to the target. */
   readonly install?: EnsembleReview;
   readonly review?: Review;
   readonly brief?: Brief;
@@ -40,9 +40,7 @@ export interface PlanToShow {
 
 export interface ShownPlan {
   readonly summary: readonly Row[];
-  /**
-   * Absolute path of the page. Undefined if it could not be written. Then the user is told, and the preview continues.
-   */
+  /** The page's absolute path. Undefined if writing failed, which is logged and does not fail the preview. */
   readonly page?: string;
 }
 
@@ -70,13 +68,13 @@ function reviewOf({
   consumers,
   leftToUp,
 }: PlanToShow): PlanReview {
-  const moves = consumers.map((one) => moveOf(args, one, route));
+  const moves = consumers.map((state) => moveOf(args, state, route));
   const chapters = [
     { title: "Install the new ensemble", stages: install?.plan?.stages ?? [] },
     { title: "Move the data", stages: plan?.stages ?? [] },
-    ...consumers.map((one) => ({
-      title: `Repoint ${one.consumer.name}`,
-      stages: plan ? repointStages(args, one, route) : [],
+    ...consumers.map((state) => ({
+      title: `Repoint ${state.consumer.name}`,
+      stages: plan ? repointStages(args, state, route) : [],
     })),
   ]
     .filter(({ stages }) => stages.length > 0)
@@ -105,7 +103,7 @@ function reviewOf({
   };
 }
 
-/** What the summary has no room for. */
+/** Returns the details that appear on the page but not in the terminal summary. */
 function foundIn(review: Review | undefined): Row[] {
   if (!review) return [];
   const facts: Row[] = [

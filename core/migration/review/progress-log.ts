@@ -8,7 +8,10 @@ import type { Caller } from "../session/progress";
 import { PHASES, timeOfDay } from "../session/progress";
 import { reportsFolder } from "./report-files";
 
-/** @param reports the folder, as in the arguments of a migration */
+/**
+ * Wraps a caller so that its progress is also appended to the log file.
+ * @param reports the `reports` argument of the migration
+ */
 export function logged(caller: Caller, reports: string): Caller {
   const folder = reportsFolder(reports);
   ifPossible(() => mkdirSync(folder, { recursive: true }));
@@ -32,11 +35,11 @@ export function logged(caller: Caller, reports: string): Caller {
   };
 }
 
-/** Pulumi shows the lines too, and a full disk must not end a move. */
+/** Ignores write errors, because Pulumi shows the lines too and a full disk must not abort a move. */
 function ifPossible(write: () => void): void {
   try {
     write();
   } catch {
-    // The log lacks that line.
+    // The line is simply missing from the log.
   }
 }

@@ -23,7 +23,7 @@ export function factsOf(args: MigrationArgs, route: Route): Row[] {
     ["from", to === "target" ? source : target],
     ["to", to === "target" ? target : source],
     ["strategy", formatStrategy(route)],
-    ["old ensemble", args.fence === "stopSource" ? "stopped by the move" : "goes on serving other clients"],
+    ["old ensemble", args.fence === "stopSource" ? "stopped by the move" : "keeps serving other clients"],
     ...args.consumers.map((consumer): Row => [
       `consumer ${consumer.name}`,
       `${consumer.kind}: ${clientsOf(consumer)
@@ -38,7 +38,7 @@ export function acceptedBy(args: MigrationArgs, route: Route): string[] {
   const { hosts } = gatherHosts(hostMapsOf(args));
   const careless = namesOf(hosts).filter((name) => hosts[name]?.connection.insecureIgnoreHostKey);
   return [
-    ...(args.acceptDataLoss ? ["acceptDataLoss: a move that would lose something may go on"] : []),
+    ...(args.acceptDataLoss ? ["acceptDataLoss: a move may proceed even if it loses data"] : []),
     ...(["source", "target"] as const)
       .filter((side) => args[side].acceptEmptyMajority)
       .map(
@@ -50,7 +50,9 @@ export function acceptedBy(args: MigrationArgs, route: Route): string[] {
             (route.strategy === "live" ? ", unless they know both ensembles" : ""),
         ]
       : []),
-    ...(args.fence === "consumersOnly" ? ["fence consumersOnly: the source goes on serving others"] : []),
+    ...(args.fence === "consumersOnly"
+      ? ["fence consumersOnly: the source keeps serving other clients"]
+      : []),
     ...(args.cleanUpSource ? ["cleanUpSource: finalizing removes the source's data"] : []),
     ...(careless.length > 0
       ? [`insecureIgnoreHostKey: the host key of ${careless.join(", ")} was not checked`]
@@ -61,7 +63,10 @@ export function acceptedBy(args: MigrationArgs, route: Route): string[] {
   ];
 }
 
-/** @param consumers as they will be when the rollback begins */
+/**
+ * Describes the rollback's steps, and until when a rollback is possible.
+ * @param consumers their expected state when the rollback begins
+ */
 export function rollbackOf(
   args: MigrationArgs,
   {

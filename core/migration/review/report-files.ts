@@ -5,9 +5,9 @@ import { localPath } from "../../host/local-path";
 import type { MigrationArgs } from "../state/args";
 
 /**
- * Writes both files. Neither is ever half written.
- * @param name without extension
- * @returns absolute path of the page
+ * Writes the HTML and JSON files, each atomically.
+ * @param name the file name without an extension
+ * @returns the page's absolute path
  */
 export async function writePage(
   { reports }: Pick<MigrationArgs, "reports">,
@@ -22,7 +22,7 @@ export async function writePage(
   return path;
 }
 
-/** A relative folder is beside the program's Pulumi.yaml. */
+/** A relative path is resolved against the directory of the program's Pulumi.yaml. */
 export function reportsFolder(reports: string, from = process.cwd()): string {
   return localPath(reports, from);
 }

@@ -1,7 +1,7 @@
 /**
- * Writes a report after an operation, also after a failed one. The report is made from the journal.
+ * Writes a report from the journal after every operation, including a failed one.
  *
- * If it cannot be written, the user is told, and the operation still counts as done. The next report is made from the
+ * A failure to write the report is logged and does not fail the operation, because the next report is built from the
  * same journal.
  */
 import { readFileSync } from "node:fs";
@@ -29,13 +29,14 @@ import { collectMigrationSecrets } from "../session/secrets";
 export interface Reporting {
   readonly args: MigrationArgs;
   readonly progress: Progress;
-  /** Whether the stack is gone afterwards. @default false */
+  /** Whether the operation is `pulumi destroy`. @default false */
   readonly destroys?: boolean;
 }
 
 /**
- * Does `act` and writes its report.
- * @param waits whether a consumer is still paused after `act`. Then the report has to wait, unless `act` has failed.
+ * Runs `act` and writes its report.
+ * @param waits whether a consumer is still paused after `act`, in which case the report is postponed unless `act`
+ *   failed
  */
 export async function reported<T>(
   reporting: Reporting,
@@ -79,7 +80,7 @@ async function fileReport(
   }
 }
 
-/** The report about the latest switchover. */
+/** Builds the report about the latest move and its repointings. */
 function makeReport(args: MigrationArgs, runs: readonly Run[], error: string | undefined): Report {
   const switchover = latestSwitchover(runs);
   const history = readHistory(runs);
@@ -101,7 +102,7 @@ function latestSwitchover(runs: readonly Run[]): Run[] {
   return switchoversOf(runs).at(-1) ?? [];
 }
 
-/** `forward`, `back`, `repoint`, `finalize`: part of the page's name. */
+/** Returns the operation's part of the report's file name: `forward`, `back`, `repoint` or `finalize`. */
 function nameOf(run: Run | undefined): string {
   const operation = run?.plan.operation;
   if (operation?.kind === "move") return operation.to === "target" ? "forward" : "back";
@@ -109,7 +110,8 @@ function nameOf(run: Run | undefined): string {
 }
 
 /**
- * When the first run began: `20261128T011022Z`. So a later report about the same switchover replaces the earlier one.
+ * Formats the first run's start time as `20261128T011022Z`, so that a later report about the same move replaces the
+ * earlier report.
  */
 function stampOf({ runs, written }: Report): string {
   return (runs[0]?.begun ?? written).replace(/[-:]|\.\d+/g, "");
@@ -123,7 +125,7 @@ function formatVersions(): string {
   return `pulumi-zookeeper ${ownVersion()}, Node.js ${process.versions.node}`;
 }
 
-/** From the package.json of this package. It is in a folder above this file, also after compiling. */
+/** Searches upwards for this package's package.json, whose relative location differs after compiling. */
 function ownVersion(folder = __dirname): string {
   try {
     const { name, version } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8")) as {
@@ -132,7 +134,7 @@ function ownVersion(folder = __dirname): string {
     };
     if (name === "pulumi-zookeeper") return version;
   } catch {
-    // Not in this folder, so look in the one above.
+    // Not in this directory, so try the parent.
   }
   return folder === dirname(folder) ? "of unknown version" : ownVersion(dirname(folder));
 }

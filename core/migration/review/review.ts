@@ -1,8 +1,8 @@
 /**
- * The plan of a move as the reviewer reads it: what was found, what will be done, and what it will cost.
+ * Builds the review of a move: what was observed, what will be done, and what it will cost.
  *
- * It must read the same as long as nothing important has changed, because a reviewed plan is compared with the one that
- * is carried out (see `bounds.ts`). So zxids, sessions and times are left out.
+ * The review must stay identical unless something important changes, because the reviewed plan is compared with the
+ * plan that `up` runs (see `bounds.ts`). It therefore omits zxids, sessions and times.
  */
 import { checksumsOf } from "../../consumers/config-files";
 import { describeSteps } from "../../engine/plan-text";
@@ -28,18 +28,18 @@ export interface Review extends Omit<DataReview, "pauseParts" | "preparation"> {
   readonly from: string;
   readonly to: string;
   readonly clients: readonly string[];
-  /** Arguments of the source that were not written: `dataDir /var/lib/zookeeper`. */
+  /** The source's arguments that were discovered rather than set, such as `dataDir /var/lib/zookeeper`. */
   readonly discovered: readonly string[];
-  /** `tickTime=3000`: what the target has from the source. */
+  /** The settings that the target inherits from the source, such as `tickTime=3000`. */
   readonly inherited: readonly string[];
   /** Settings that may be intended, but may cause problems. */
   readonly warnings: readonly string[];
-  /** Checksums of the consumers' files when this was written. The diffs are in the repointing's own plan. */
+  /** Checksums of the consumers' files at the time of the review. The diffs are in each repointing's own plan. */
   readonly files: Readonly<Record<string, string>>;
   readonly steps: readonly string[];
 }
 
-/** What the summary has instead of the review's longer texts. */
+/** Short forms of the review's texts, for the terminal summary. */
 export interface Brief {
   readonly pause: string;
   readonly preparation?: string;
@@ -64,7 +64,7 @@ export async function reviewForward(
     ...data
   } = await STRATEGIES[route.strategy].review(context, facts, route);
   const { source, target, ensemble, consumers, settings } = facts;
-  const goesOn = movesAll(route) ? "" : "; the source goes on";
+  const goesOn = movesAll(route) ? "" : "; source keeps serving";
   const review = {
     moves:
       `${ensemble.version ?? "?"} ${formatWithLeader(source, ensemble.leader?.name)} → ` +
@@ -82,7 +82,7 @@ export async function reviewForward(
       ...settings.warnings,
       ...settings.problems.map(({ found }) => `the old servers have ${found}`),
       ...(settings.unknown.length > 0
-        ? [`not carried over, since we do not know them: ${settings.unknown.join(", ")}`]
+        ? [`unrecognised settings that are not inherited: ${settings.unknown.join(", ")}`]
         : []),
       ...facts.ports.untried,
       ...(source.servers.length === 1 && target.servers.length > 1 ? [NEEDS_TARGET] : []),
@@ -104,7 +104,10 @@ export async function reviewForward(
 const NEEDS_TARGET =
   "a rollback needs hosts of the target too: the single old host is no majority for the journal";
 
-/** What other arguments cannot do if the whole ensemble is copied, and the source goes on serving others. */
+/**
+ * Warns of arguments that cannot take effect if the whole ensemble is copied while the source keeps serving other
+ * clients.
+ */
 function warnOfSharedSource(args: MigrationArgs, route: Route): string[] {
   if (!movesAll(route) || !route.fromKeepsServing) return [];
   const rollBack =
@@ -113,7 +116,7 @@ function warnOfSharedSource(args: MigrationArgs, route: Route): string[] {
   return [
     ...(args.onFailure === "rollBack" ? [rollBack] : []),
     ...(args.cleanUpSource
-      ? ["cleanUpSource will be refused, since other clients go on using the source"]
+      ? ["cleanUpSource will be refused, since other clients keep using the source"]
       : []),
   ];
 }
@@ -125,7 +128,7 @@ function formatDiscovered({ source: args }: MigrationArgs, source: Ensemble): st
   });
 }
 
-/** What a move forward was planned from, for its report. */
+/** Summarises the facts that a migration was planned from, for its report. */
 export function foundOf(args: MigrationArgs, facts: ForwardFacts, route: Route): Record<string, string> {
   const { ensemble } = facts;
   const clients = formatClients(facts, args, route);
@@ -134,15 +137,15 @@ export function foundOf(args: MigrationArgs, facts: ForwardFacts, route: Route):
     znodes: `${countZnodes(ensemble)}, as the leader counted them`,
     clients: clients.length > 0 ? clients.join("\n") : "none connected",
     ...Object.fromEntries(
-      facts.consumers.flatMap((one) => {
-        const { found } = describeConsumer(moveOf(args, one, route));
-        return found.length > 0 ? [[one.consumer.name, found.join("\n")]] : [];
+      facts.consumers.flatMap((state) => {
+        const { found } = describeConsumer(moveOf(args, state, route));
+        return found.length > 0 ? [[state.consumer.name, found.join("\n")]] : [];
       }),
     ),
   };
 }
 
-/** `zk-old1 zk-old2 (leader) zk-old3` */
+/** Formats the servers as `zk-old1 zk-old2 (leader) zk-old3`. */
 function formatWithLeader({ servers }: Ensemble, leader?: string): string {
   return servers.map(({ name }) => (name === leader ? `${name} (leader)` : name)).join(" ");
 }

@@ -1,7 +1,7 @@
 /**
- * Remembers which strategy `auto` has chosen, from the preview until the move is made. Pulumi checks a resource again
- * after the user has confirmed the preview, and hands nothing over from the first check. So the choice is kept in a file
- * beside the plan's page.
+ * Remembers the strategy that `auto` chose, from the preview until the move. Pulumi checks a resource again after the
+ * user confirms the preview, and passes nothing on from the first check, so the choice is stored in a file beside the
+ * plan page.
  */
 import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -20,7 +20,7 @@ export async function readReviewed(args: MigrationArgs): Promise<string | undefi
 
 /** @param strategy undefined to forget the last choice */
 export async function writeReviewed(args: MigrationArgs, strategy: string | undefined): Promise<void> {
-  // Nothing depends on forgetting: the next preview chooses again.
+  // A failed deletion is harmless, because the next preview chooses again.
   if (strategy === undefined) return rm(pathOf(args), { force: true }).catch(() => undefined);
   try {
     await mkdir(reportsFolder(args.reports), { recursive: true });

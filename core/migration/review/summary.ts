@@ -30,15 +30,15 @@ export interface Reviewed {
   readonly route: Route;
   readonly plan: Plan;
   readonly consumers: readonly ConsumerState[];
-  /** For a move forward: what was found on the hosts. */
+  /** What was observed on the hosts. Present only for a move to the target. */
   readonly review?: Review;
   readonly brief?: Brief;
   readonly leftToUp?: readonly string[];
 }
 
 /**
- * A group of steps. All chapters together have every step from the installation to the last consumer's release, in the
- * order of their numbers.
+ * A titled group of steps. Together, the chapters list every step in order, from the installation to the last
+ * consumer's release.
  */
 export interface Chapter {
   readonly title: string;
@@ -46,12 +46,12 @@ export interface Chapter {
 }
 
 const MAY_FALL_BACK =
-  "if the source cannot follow live, the rollback goes on by snapshot: a longer pause, and all sessions end";
+  "if live replication fails, the rollback falls back to a snapshot: a longer pause, and all sessions end";
 
 export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Row[] {
   const { args, route, plan, consumers, review, brief } = reviewed;
   const { active } = args;
-  const repointings = consumers.map((one) => ({ one, stages: repointStages(args, one, route) }));
+  const repointings = consumers.map((state) => ({ state, stages: repointStages(args, state, route) }));
   const warnings = [
     ...(review?.warnings ?? []),
     ...(mayFallBack(args, route) ? [MAY_FALL_BACK] : []),
@@ -65,15 +65,15 @@ export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Row
     ["Clients", brief ? clientsOf(brief) : ""],
     ["Preparation", brief?.preparation ?? ""],
     [WRITES_PAUSE, formatPause(chapters, brief)],
-    ...consumers.flatMap((one): Row[] =>
-      describeConsumer(moveOf(args, one, route)).impact.map((line) => [one.consumer.name, line]),
+    ...consumers.flatMap((state): Row[] =>
+      describeConsumer(moveOf(args, state, route)).impact.map((line) => [state.consumer.name, line]),
     ),
     [
       "Edits",
       join(repointings.map(({ stages }) => formatRows([{ phase: "repoint", steps: editsIn(stages) }]))),
     ],
     ["Restarts", join(repointings.map(({ stages }) => restartsIn(stages)))],
-    ["Checks", join([...new Set(repointings.flatMap(({ one, stages }) => checksOf(args, one, stages)))])],
+    ["Checks", join([...new Set(repointings.flatMap(({ state, stages }) => checksOf(args, state, stages)))])],
     ...formatLeftToUp(reviewed.leftToUp),
     ...warnings.map((warning): Row => ["Warning", warning]),
     rollbackRow(active),
@@ -82,8 +82,8 @@ export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Row
 }
 
 /**
- * Numbers of the first step that stops a writer, and of the last step that a writer waits for. That is the step that
- * lets it go on, or else the last step of all.
+ * Returns the numbers of the steps that begin and end the write pause. A consumer's pause ends at its release step, or
+ * else at its last step before the clean-up.
  */
 export function pauseIn(chapters: readonly Chapter[]): PlanReview["pause"] {
   const rows = chapters.flatMap((chapter) => chapter.rows);
@@ -96,7 +96,7 @@ export function pauseIn(chapters: readonly Chapter[]): PlanReview["pause"] {
   return from === -1 ? undefined : { from: from + 1, to: to + 1 };
 }
 
-/** `about 14 s, from step 9 to step 22` */
+/** Formats the pause as `about 14 s, from step 9 to step 22`. */
 function formatPause(chapters: readonly Chapter[], brief: Brief | undefined): string {
   const pause = pauseIn(chapters);
   const steps = pause ? [`from step ${pause.from} to step ${pause.to}`] : [];
@@ -109,15 +109,18 @@ function clientsOf({ consumerHosts: known, otherClients: others }: Brief): strin
   return [...consumers, ...(shown.length > 0 ? shown : ["no others"])].join("; ");
 }
 
-/** `ck1, ck2 restart (/usr/local/sbin/ck restart)`: what makes the servers use the other ensemble. */
+/**
+ * Formats the steps that switch the consumers to the other ensemble, such as `ck1, ck2 restart (/usr/local/sbin/ck
+ * restart)`.
+ */
 function restartsIn(stages: readonly Stage[]): string {
   return formatRows(
     stages.map(({ phase, steps }) => ({ phase, steps: steps.filter(({ role }) => role === "restart") })),
   );
 }
 
-function checksOf({ verify }: MigrationArgs, one: ConsumerState, stages: readonly Stage[]): string[] {
-  const own = (verify[one.consumer.name] ?? []).map(({ run }) => run);
+function checksOf({ verify }: MigrationArgs, state: ConsumerState, stages: readonly Stage[]): string[] {
+  const own = (verify[state.consumer.name] ?? []).map(({ run }) => run);
   const builtIn = stepsOf({ stages }).flatMap(({ kind, verifies, description, brief = description }) =>
     verifies !== undefined && kind !== userCommand.kind ? [brief] : [],
   );
@@ -140,17 +143,23 @@ function join(parts: readonly string[]): string {
   return parts.filter((part) => part !== "").join("; ");
 }
 
-/** The review as the terminal shows it. @param page absolute path */
+/**
+ * Returns the rows of the preview in the terminal.
+ * @param page the plan page's absolute path
+ */
 export function previewFacts(summary: readonly Row[], page: string | undefined): Row[] {
   return [
-    ["PREVIEW", "can be carried out; nothing was changed"],
+    ["PREVIEW", "checks passed; no changes were made"],
     ...summary,
     ...(page === undefined ? [] : [["Page", page] as const]),
     ["Next", "pulumi up (with --plan=FILE, if you have saved the plan)"],
   ];
 }
 
-/** The same if there is nothing to do. @param takesOver from which resource the migration is taken over */
+/**
+ * Returns the rows of a preview that has nothing to do.
+ * @param takesOver describes the resource that owned the migration before
+ */
 export function settledFacts(
   { active, finalized }: MigrationArgs,
   found: readonly Row[],
@@ -165,8 +174,9 @@ export function settledFacts(
 }
 
 /**
- * The last lines of `up`. If a consumer is still fenced, its own resource follows, and only the report is named here.
- * @param switchover the runs that the report is about
+ * Returns the last lines of `up`. If a consumer is still fenced, its resource runs next, so only the report's path is
+ * shown.
+ * @param moveRuns the runs that the report covers
  */
 export function outcomeFacts(
   args: MigrationArgs,
@@ -185,9 +195,9 @@ export function outcomeFacts(
   ];
 }
 
-const NEXT = "once you need no rollback: pulumi config set finalized true && pulumi up";
+const NEXT = "to give up the rollback: pulumi config set finalized true && pulumi up";
 
-/** Once the source is active, there is nothing to roll back. */
+/** Once the source is active, the row shows how to migrate again instead. */
 function rollbackRow(active: ActiveSide): Row {
   return [active === "target" ? "Rollback" : "Move again", rollbackFrom(active)];
 }
@@ -215,7 +225,7 @@ export function installFacts(
   ];
 }
 
-/** Changes to files that already exist. The same change on several hosts counts once. */
+/** Lists the changes to existing files, merging identical changes on several hosts. */
 function changesIn(diffs: Readonly<Record<string, readonly string[]>>): [string, readonly string[]][] {
   const changes = new Map<string, { hosts: string[]; path: string; lines: readonly string[] }>();
   for (const [where, all] of Object.entries(diffs)) {

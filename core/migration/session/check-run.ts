@@ -1,10 +1,10 @@
 /**
- * Refuses to resume or undo a run that does not fit the arguments. Pure.
+ * Refuses to resume or undo a run that does not match the arguments. Pure.
  *
- * Root on any one host can write a journal, and a vote does not help: the old hosts alone are a quorum. Such a journal
- * can run nothing of its own, because steps only name things, and each kind checks its params and results when it uses
- * them. The checks here say so before anything is changed. They look only at the steps that would run, so an argument
- * that has changed does not keep a finished run from being read.
+ * Root on any single host can write a journal, and voting does not help, because the old hosts alone are a quorum. A
+ * forged journal cannot run commands of its own: steps only refer to things by name, and each step kind validates its
+ * params and results on use. The checks in this file report a mismatch before anything is changed. They cover only the
+ * steps that would run, so a finished run can still be read after an argument has changed.
  */
 import type { Problem } from "../../engine/errors";
 import { defineProblem, formatSome, MigrationError, Refusal } from "../../engine/errors";
@@ -23,7 +23,10 @@ import { argumentsOf, hostMapsOf, migrationId } from "../state/args";
 import { handlers, isAllowed } from "./handlers";
 import { placesOf } from "../plan/choices";
 
-/** Gives the steps of a journal their texts. */
+/**
+ * Returns a function that derives a stored step's descriptions from the arguments, or undefined if the step does not
+ * match them.
+ */
 export function describeWith(args: MigrationArgs): Describe {
   const known = argumentsOf(args);
   return (step, operation) => {
@@ -36,14 +39,14 @@ export function describeWith(args: MigrationArgs): Describe {
   };
 }
 
-/** @throws Refusal if a step that is still to run does not fit the arguments */
+/** @throws Refusal if a remaining step does not match the arguments */
 export function checkResume(run: Run, args: MigrationArgs): void {
   check(run, args, stepsAhead(run));
 }
 
 /**
- * @returns the run without the undo of steps whose host was removed from the arguments, together with its consumer
- * @throws Refusal if another step that is to be undone does not fit the arguments
+ * @returns the run, without the undo of steps whose consumer and host were removed from the arguments
+ * @throws Refusal if any other step to be undone does not match the arguments
  */
 export function checkUndo(run: Run, args: MigrationArgs): { run: Run; skipped: readonly Step[] } {
   const declared = new Set(["ops", ...hostMapsOf(args).flatMap((hosts) => Object.keys(hosts))]);
@@ -61,7 +64,10 @@ export function checkUndo(run: Run, args: MigrationArgs): { run: Run; skipped: r
   };
 }
 
-/** Whether this release could have written the entry with these arguments. @param begins those of its run */
+/**
+ * Whether this release could have written the journal entry with these arguments.
+ * @param begins the `begin` entries of the same run
+ */
 export function isTrusted(entry: Entry, begins: readonly Begin[], args: MigrationArgs): boolean {
   if (entry.event === "done")
     return begins.some(({ plan }) => fitsResult(plan, [entry.step, entry.result ?? {}]));
@@ -87,7 +93,7 @@ function check(run: Run, args: MigrationArgs, steps: readonly Step[]): void {
 }
 
 function fitsResult(plan: Begin["plan"], [id, result]: readonly [string, JsonObject]): boolean {
-  const step = stepsOf(plan).find((one) => one.id === id);
+  const step = stepsOf(plan).find((candidate) => candidate.id === id);
   return step !== undefined && handlerOf(step, plan.operation)?.isResult(result) === true;
 }
 

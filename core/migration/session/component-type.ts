@@ -1,4 +1,7 @@
-/** The type of the component `ZooKeeperMigration`. It is a part of its resources' URNs, and so of the owners in a journal. */
+/**
+ * The Pulumi type of the `ZooKeeperMigration` component. The type is part of its resources' URNs, which journals record
+ * as owners.
+ */
 
-/** As in `cli/plugin/schema.json`. */
+/** Must match `cli/plugin/schema.json`. */
 export const COMPONENT_TYPE = "zookeeper:index:ZooKeeperMigration";

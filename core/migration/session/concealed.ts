@@ -1,14 +1,14 @@
 /**
- * Keeps the secret arguments from leaving an operation by its three exits: the journal, the progress and the errors. A
- * user's command may print a secret, or have one in its own text. `report/conceal.ts` finds and replaces them.
+ * Masks secret arguments in an operation's journal, progress output and errors. A user's command may contain or print a
+ * secret. The replacement itself is in `report/conceal.ts`.
  */
 import type { Entry, JournalStore } from "../../engine/journal";
 import { conceal } from "../../report/conceal";
 import type { Caller } from "./progress";
 
 /**
- * Names in an entry whose texts are only shown. All others stay: a password such as `zookeeper` may also be a part of a
- * name that a resumed run needs.
+ * The journal fields that are only displayed. Other fields are not masked, because a password such as `zookeeper` may
+ * also be part of a name that a resumed run needs.
  */
 const TEXTS = new Set(["reason", "because", "found", "expected", "matched", "stopped", "hints", "diff"]);
 
@@ -16,8 +16,8 @@ export function concealedJournal(store: JournalStore, secrets: readonly string[]
   const inTexts = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.map(inTexts);
     if (typeof value !== "object" || value === null) return value;
-    // An object may hold more than texts: `found` of a plan is a map.
-    const isText = (inner: unknown) => [inner].flat().every((one) => typeof one === "string");
+    // A field of the same name may hold an object: a plan's `found` is a map.
+    const isText = (inner: unknown) => [inner].flat().every((item) => typeof item === "string");
     return Object.fromEntries(
       Object.entries(value).map(([name, inner]: [string, unknown]) => [
         name,
@@ -39,7 +39,7 @@ export function concealedProgress(caller: Caller, secrets: readonly string[]): C
   };
 }
 
-/** Changes the error itself and its causes, so that callers still know them by their classes. */
+/** Masks the error and its causes in place, so that `instanceof` still works for callers. */
 export function concealError(error: unknown, secrets: readonly string[]): void {
   if (!(error instanceof Error)) return;
   for (const name of ["message", "stack", "problems", "output", "command", "reason", "fix", "facts"]) {

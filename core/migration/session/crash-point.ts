@@ -1,8 +1,8 @@
 /**
- * Kills this process at a chosen point, for the tests in `test/chaos/`. `PULUMI_ZOOKEEPER_CRASH_AT=12` kills it with SIGKILL
- * at the twelfth crash point. There is a crash point before and after each append to a journal. So the tests cover
- * steps that are done but not written down, and steps that are written down but not done. Without the variable, nothing
- * happens.
+ * Kills this process at a chosen point, for the tests in `test/chaos/`. `PULUMI_ZOOKEEPER_CRASH_AT=12` kills it with
+ * SIGKILL at the twelfth crash point. There is a crash point before and after each append to a journal. The tests
+ * therefore cover both steps that ran but were not recorded, and steps that were recorded but did not run. Without the
+ * variable, nothing happens.
  *
  * With `PULUMI_ZOOKEEPER_CRASH_SIGNAL=SIGSTOP` the process only pauses there, so that a test can let hosts fail.
  */
@@ -17,7 +17,6 @@ export function crashPoint(): void {
   if (passed === crashAt) kill(pid, signal);
 }
 
-/** How many crash points this process has passed. */
 export function crashPointsPassed(): number {
   return passed;
 }

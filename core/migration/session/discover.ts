@@ -1,9 +1,9 @@
 /**
- * Completes the written arguments with what the hosts show. Every operation begins here.
+ * Completes the user's arguments with values discovered on the hosts. Every operation begins here.
  *
- * An ensemble is discovered once, when it is installed. A migration is discovered anew for as long as the source is
- * active. While a move is unfinished or the target is active, the source's servers may be stopped, so the values from
- * before the move are read from the hosts (`journal/discovered.ts`).
+ * An ensemble is discovered once, at installation. A migration is rediscovered on every run while the source is active.
+ * During a move, and while the target is active, the source's servers may be stopped, so the values saved on the hosts
+ * before the move are used instead (`journal/discovered.ts`).
  */
 import { z } from "zod";
 import { namesOf } from "../../arguments/hosts";
@@ -45,10 +45,13 @@ const foundSchema = z.object({
   target: foundEnsembleSchema,
 });
 
-/** What the hosts keep, by migration. Consumers are repointed while writes are paused, and need not ask again. */
+/**
+ * Caches the values saved on the hosts, by migration id, so that repointing does not read them again during the write
+ * pause.
+ */
 const kept = new Map<string, z.output<typeof foundSchema>>();
 
-/** @throws Refusal for each argument that is neither written nor found */
+/** @throws Refusal for each argument that was neither set nor discovered */
 export async function discoverMigration(written: WrittenMigration): Promise<MigrationArgs> {
   const { source, target } = written;
   const migration = migrationId(written);
@@ -70,7 +73,7 @@ export async function discoverMigration(written: WrittenMigration): Promise<Migr
   try {
     return completeMigration(written, found);
   } catch (error) {
-    // A host on which we cannot look is the better explanation.
+    // A host that cannot be inspected explains the failure better than a missing argument does.
     if (error instanceof Refusal)
       await withRuntime({ migration, hosts: [source.hosts] }, async (runtime) => {
         await gather(hostsOf(runtime, source).map((host) => host.run(["true"])));
@@ -102,14 +105,19 @@ export function dropCachedDiscovery(migration: string): void {
   kept.delete(migration);
 }
 
-/** Before a move forward, whose preflight checks have compared all of this with the servers. */
+/**
+ * Saves the discovered values on the hosts. Called before a migration, once the preflight checks have validated the
+ * values.
+ */
 export async function keepMigration(runtime: Connections, { source, target }: MigrationArgs): Promise<void> {
   const found = foundSchema.parse({ source, target });
   await writeDiscovered(hostsOf(runtime, source, target), runtime.migration, found);
   kept.set(runtime.migration, found);
 }
 
-/** After `pulumi destroy`. The next migration between these hosts looks for itself. */
+/**
+ * Deletes the saved values after `pulumi destroy`, so that the next migration between these hosts discovers its own.
+ */
 export async function forgetMigration(
   runtime: Connections,
   { source, target }: MigrationArgs,
@@ -123,7 +131,7 @@ export async function discoverEnsemble(written: WrittenEnsemble): Promise<Ensemb
   return completeEnsemble(written, await withRuntime(options, (runtime) => findEnsemble(runtime, written)));
 }
 
-/** Before anything is installed. */
+/** Saves the discovered values on the ensemble's hosts. Called before anything is installed. */
 export function keepEnsemble(runtime: Connections, args: EnsembleArgs): Promise<void> {
   return writeDiscovered(hostsOf(runtime, args), ensembleId(args), foundEnsembleSchema.parse(args));
 }
@@ -154,7 +162,9 @@ async function findEnsemble(runtime: Connections, written: WrittenEnsemble): Pro
   return { service, inherited: written.inheritFrom ? await findInherited(written.inheritFrom) : {} };
 }
 
-/** Of servers that do not run, nothing is inherited. The migration compares both sides, and refuses what is missing. */
+/**
+ * Nothing is inherited from stopped servers. The migration later compares both ensembles and refuses missing settings.
+ */
 function findInherited(from: { hosts: Hosts; clientPort?: number }): Promise<Record<string, string>> {
   return withRuntime({ migration: "", hosts: [from.hosts] }, async (runtime) => {
     const hosts = hostsOf(runtime, from);

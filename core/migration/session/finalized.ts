@@ -1,6 +1,6 @@
 /**
- * A migration after it was finalized. Its old hosts may be switched off or reused, so they are never contacted again.
- * The marks on the target's hosts say that it is finalized, also if Pulumi's state was lost.
+ * Handles a finalized migration. Its old hosts may be switched off or reused, so they are never contacted again. Marker
+ * files on the target's hosts record the finalization, even if Pulumi's state is lost.
  */
 import { z } from "zod";
 import { namesOf } from "../../arguments/hosts";
@@ -17,10 +17,10 @@ import { migrationsOn } from "../preflight/found-migrations";
 import { withRuntime } from "./runtime";
 
 /**
- * Asks only the target's hosts. One mark is enough: marking is the last stage of finalizing.
- *
- * @returns the id of the migration, or undefined if it is not finalized yet
- * @throws Refusal if it is not finalized and `source` is left out
+ * Contacts only the target's hosts. A single marker suffices, because writing the markers is the last stage of
+ * finalizing.
+ * @returns the migration's id, or undefined if the migration is not finalized yet
+ * @throws Refusal if the migration is not finalized and `source` is omitted
  */
 export async function findFinalizedId(written: WrittenMigration): Promise<string | undefined> {
   const marks = await withTargetRuntime(written, (_, hosts) =>

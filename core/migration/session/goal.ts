@@ -1,4 +1,4 @@
-/** What the user's arguments ask of {@link next}. */
+/** Converts the user's arguments to the goal that `state/next.ts` decides from. */
 import type { MigrationArgs } from "../state/args";
 import { hasSameChoices } from "../plan/choices";
 import type { Goal } from "../state/next";

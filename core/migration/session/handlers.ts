@@ -1,4 +1,4 @@
-/** Every kind of step, who carries it out, and which operations may have it. */
+/** The registry of step handlers, and the step kinds that each operation may contain. */
 import type { Operation } from "../../engine/operation";
 import type { DefinedHandler } from "../../zookeeper/steps/definition/define-step";
 import { handlersOf } from "../../zookeeper/steps/definition/define-step";
@@ -27,7 +27,7 @@ type Handlers = Readonly<Record<string, DefinedHandler>>;
 
 const OF_INSTALLATION = { ...ensembleHandlers, ...serviceHandlers };
 
-/** So a move from a journal can never delete the source's data, for example. */
+/** Limits what a forged journal can do: for example, a move can never delete the source's data. */
 const ALLOWED: Readonly<Record<Operation["kind"], Handlers>> = {
   move: {
     ...serviceHandlers,

@@ -1,4 +1,4 @@
-/** Judges the migrations that were found on some hosts (`preflight/found-migrations.ts`): which are over, and which are in the way. */
+/** Classifies the migrations found on the hosts (`preflight/found-migrations.ts`) as finished or conflicting. */
 import { defineProblem, Refusal } from "../../engine/errors";
 import { stepsOf } from "../../engine/step";
 import { folderOf } from "../../journal/folder";
@@ -12,12 +12,12 @@ import { isUndoneButForFolders } from "../state/history";
 import { migrationsOn, type FoundMigration } from "../preflight/found-migrations";
 import { journalHostsOf } from "./open";
 
-/** Whether the migration is over: its data is back on the source, or it is finalized. */
+/** Whether the migration is finalized, or its data is back on the source. */
 export function isOver({ history }: FoundMigration): boolean {
   return history.finalized || history.isSettledOn("source");
 }
 
-/** Whether a move, or a standby, has stopped servers of that ensemble and is not over. */
+/** Whether an unfinished move or standby has stopped servers of the ensemble. */
 export function isMoving(ensemble: EnsembleArgs, { history }: FoundMigration): boolean {
   const unfinished = history.pendingMove ?? history.standby;
   if (!unfinished || isUndoneButForFolders(unfinished)) return false;
@@ -25,35 +25,35 @@ export function isMoving(ensemble: EnsembleArgs, { history }: FoundMigration): b
 }
 
 /**
- * Consumers that may still use the ensemble after the data has rolled back to the source. If the ensemble were started
- * before they are repointed, they would write to it, and the source would never get that data.
+ * Lists the consumers that may still use the ensemble after a rollback. If the ensemble were started before they are
+ * repointed, they would write data that the source never receives.
  */
 export function namedStill(ensemble: EnsembleArgs, { history }: FoundMigration): readonly string[] {
   const back = history.lastMoveTo("source");
-  // Only a rollback by snapshot starts the source and leaves the target stopped. With the other strategies both keep
+  // Only a snapshot rollback starts the source and leaves the target stopped. With the other strategies, both keep
   // running.
   const started = back ? stepsOf(back.plan).filter(({ kind }) => kind === start.kind) : [];
   return started.length > 0 && !started.some(({ host }) => host in ensemble.hosts) ? history.unreleased : [];
 }
 
 /**
- * The name of a migration is made from its addresses. So with another list of hosts it is a new migration, with an
- * empty journal. It would overwrite the data that consumers have written on the target with old data from the source.
- * Or it would find nothing to do when it should roll back.
- * @throws Refusal when the target belongs to another migration that is not over
+ * A migration's id is derived from its addresses, so a changed list of hosts looks like a new migration with an empty
+ * journal. That migration would overwrite the consumers' data on the target with stale data from the source, or find
+ * nothing to do when asked to roll back.
+ * @throws Refusal if the target belongs to another unfinished migration
  */
 export async function refuseAnother(
   runtime: RuntimeContext,
   args: MigrationArgs,
   history: History,
 ): Promise<void> {
-  // It has a move of its own, so nothing may stop it from rolling back.
+  // This migration has moved data itself, so nothing may block its rollback.
   if (!history.isSettledOn("source")) return;
   const others = (await migrationsOn(runtime, journalHostsOf(args))).filter(
-    (one) =>
-      one.folder !== folderOf(runtime.migration) &&
-      one.hosts.some((name) => name in args.target.hosts) &&
-      !isOver(one),
+    (migration) =>
+      migration.folder !== folderOf(runtime.migration) &&
+      migration.hosts.some((name) => name in args.target.hosts) &&
+      !isOver(migration),
   );
   if (others.length > 0) throw new Refusal(others.map(checkAnother));
 }

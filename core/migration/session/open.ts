@@ -33,7 +33,7 @@ export function withMigrationRuntime<T>(
   );
 }
 
-/** The servers of both sides have the journal and the lock. Those of the source come first, see `journal/quorum.ts`. */
+/** The servers of both ensembles hold the journal and the lock. The source's come first: see `journal/quorum.ts`. */
 export function journalHostsOf(args: WrittenMigration): string[] {
   return [...new Set([...namesOf(args.source.hosts), ...namesOf(args.target.hosts)])];
 }
@@ -43,7 +43,7 @@ export function readEntries(runtime: RuntimeContext, args: WrittenMigration): Pr
   return readJournal(runtime, journalHostsOf(args), namesOf(args.source.hosts).length);
 }
 
-/** What has happened to the migration so far. Takes no lock: this is for previews, which change nothing. */
+/** Reads the migration's history without taking the lock, for read-only operations such as previews. */
 export async function readMigration(runtime: RuntimeContext, args: MigrationArgs): Promise<History> {
   return historyOf(await readEntries(runtime, args), args);
 }

@@ -1,15 +1,15 @@
 /**
- * Which Pulumi resource owns a migration or an ensemble.
+ * Tracks which Pulumi resource owns a migration or an ensemble.
  *
- * When a resource is renamed, Pulumi creates a new one and then deletes the old one. That must not undo the migration.
- * So each resource that creates or updates it is written to the journal on the hosts as its owner. When an earlier
- * owner is deleted, nothing changes on the hosts.
+ * When a resource is renamed, Pulumi creates the new resource and then deletes the old one, which must not undo the
+ * migration. Every create or update therefore records its resource as the owner in the journal, and deleting a previous
+ * owner changes nothing on the hosts.
  */
 import type { Entry } from "../../engine/journal";
 import { ownerOf } from "../../engine/journal";
 import type { Caller } from "./progress";
 
-/** The owner, if it is another resource than the caller. A journal without an owner belongs to the caller. */
+/** Returns the owner's URN, unless the caller is the owner. A journal without an owner belongs to the caller. */
 export function otherOwner(
   entries: readonly Entry[],
   what: string,
@@ -20,7 +20,7 @@ export function otherOwner(
   return urns.some((urn) => owner.includes(urn)) ? undefined : owner[0];
 }
 
-/** The message when an earlier owner is deleted. */
+/** The message shown when a previous owner is deleted. */
 export function formatTakenOver(what: string, owner: string): string {
   return (
     `no host is touched: this ${what} now belongs to ${owner}, probably because the resource was renamed without aliases. ` +
@@ -28,7 +28,7 @@ export function formatTakenOver(what: string, owner: string): string {
   );
 }
 
-/** For the preview of the new owner. */
+/** The text of the "Takes over" row in the new owner's preview. */
 export function formatTakesOver(owner: string): string {
   return `it from ${owner}; deleting that resource then changes no host`;
 }

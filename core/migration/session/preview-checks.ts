@@ -12,19 +12,22 @@ import type { PreviewCheck } from "../../zookeeper/steps/definition/define-step"
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { handlers } from "./handlers";
 
-/** A preview reports a condition that `up` would wait minutes for after this long. */
+/** A preview waits only this long for a condition that `up` would wait minutes for. */
 const MAX_PREVIEW_WAIT_MS = 10_000;
 
 export interface CheckResults {
   readonly problems: readonly Problem[];
-  /** The names of the checks that were not run, each once. */
+  /** The distinct names of the checks that only `up` can run. */
   readonly leftToUp: readonly string[];
 }
 
 export interface CheckOptions {
   /** The unfinished run of this plan that `up` would resume. Its completed checks are not repeated. */
   readonly earlier?: Pick<Run, "results" | "begunSteps">;
-  /** Whether another resource changes the hosts before this plan runs. Asked only if it matters. @default false */
+  /**
+   * Whether another resource changes the hosts before this plan runs. Called only if a check depends on the answer.
+   * @default false
+   */
   readonly isInstallPending?: () => Promise<boolean>;
 }
 

@@ -3,16 +3,16 @@ import type { Progress } from "../../engine/progress";
 import type { Phase } from "../../engine/step";
 import type { LockOptions } from "../../journal/lock";
 
-/** The resource that asks for an operation. */
+/** The resource that requests an operation. */
 export interface Caller extends Progress, LockOptions {
-  /** Its URN, and its earlier one if it was renamed. Empty outside Pulumi. */
+  /** The resource's URN, plus its previous URN if it was renamed. Empty outside Pulumi. */
   readonly urns?: readonly string[];
 }
 
 export interface Line {
   readonly text: string;
   readonly urn?: string;
-  /** Shown until the next line comes, and not at the end. */
+  /** Whether the line is transient: replaced by the next line, and omitted from the final output. */
   readonly passing?: boolean;
 }
 
@@ -24,7 +24,7 @@ export function setProgressSink(next: (line: Line) => void): void {
 }
 
 export function callerOf(urn: string | undefined, earlier?: string): Caller {
-  const urns = [urn, earlier].filter((one) => one !== undefined);
+  const urns = [urn, earlier].filter((candidate) => candidate !== undefined);
   return {
     urns: [...new Set(urns)],
     say: (text) => sink({ text, urn }),
@@ -35,19 +35,19 @@ export function callerOf(urn: string | undefined, earlier?: string): Caller {
 
 export const PHASES: Readonly<Record<Phase, string>> = {
   install: "install the servers",
-  prepare: "prepare, while everything works",
-  compact: "compact the data into one snapshot, while everything works",
-  replicate: "follow the old ensemble, while everything works",
+  prepare: "prepare (writes continue)",
+  compact: "compact the data into one snapshot (writes continue)",
+  replicate: "replicate transactions (writes continue)",
   fence: "WRITES PAUSED",
-  copy: "copy what was written since",
-  cutover: "switch to the ensemble that followed",
+  copy: "copy the last transactions",
+  cutover: "cut over to the destination",
   start: "start the servers and verify the data",
   repoint: "repoint the consumer",
-  release: "let the writers go on",
+  release: "resume the writers",
   "clean up": "clean up",
 };
 
-/** `01:10:22`, as the operator's own clock shows it. */
+/** Formats as `01:10:22`, in the operator's time zone. */
 export function timeOfDay(at = new Date()): string {
   return at.toTimeString().slice(0, 8);
 }

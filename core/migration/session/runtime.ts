@@ -1,4 +1,4 @@
-/** Opens the hosts of an operation, and closes them in any case. */
+/** Opens the hosts for an operation, and always closes them afterwards. */
 import { hostname, userInfo } from "node:os";
 import { CommandFailed, gather, Refusal, UnknownHost } from "../../engine/errors";
 import type { Progress } from "../../engine/progress";
@@ -16,17 +16,17 @@ import { hostsSchema } from "../../arguments/hosts";
 export { closeSpares } from "../../host/ssh/spare";
 
 export interface RuntimeOptions {
-  /** Name of the migration or ensemble, and of its folder on every host. */
+  /** The id of the migration or ensemble, which also names its directory on every host. */
   readonly migration: string;
   readonly hosts: readonly Hosts[];
-  /** @default none: no step runs */
+  /** @default none, in which case no step can run */
   readonly args?: Arguments;
   readonly secrets?: Readonly<Record<string, string | undefined>>;
-  /** Texts that no error may have. @default the secrets of the hosts' logins */
+  /** Secrets to mask in errors. @default the secrets of the hosts' logins */
   readonly concealed?: readonly string[];
 }
 
-/** @throws Refusal with all problems about the arguments of the connections */
+/** @throws Refusal with every problem in the connection arguments */
 export async function withRuntime<T>(
   options: RuntimeOptions,
   act: (runtime: RuntimeContext) => Promise<T>,
@@ -84,7 +84,9 @@ export function withQuickDial(hosts: Hosts): Hosts {
   );
 }
 
-/** The same hosts, for the commands of one session. See {@link Host.inTurn}. */
+/**
+ * Returns a runtime whose commands run under the session's host lock, so that a superseded run cannot change a host.
+ */
 export function inTurn(runtime: RuntimeContext, owner: string, progress: Progress): RuntimeContext {
   const hosts = new Map<string, Host>();
   const mine: RuntimeContext = {
@@ -101,7 +103,7 @@ export function inTurn(runtime: RuntimeContext, owner: string, progress: Progres
   return mine;
 }
 
-/** Names this process, in the lock and in the journal. */
+/** Identifies this process in the lock and in the journal. */
 export function ownerName(): string {
   return `${userInfo().username}@${hostname()}, pid ${process.pid}, since ${new Date().toISOString()}`;
 }

@@ -1,8 +1,8 @@
 /**
- * A session: takes the lock, lets an operation read and write the journal, and releases the lock in any case.
+ * A session takes the lock, lets an operation read and write the journal, and always releases the lock.
  *
- * Pulumi may work on several resources at the same time. Operations of this process wait for each other. Those of
- * another process are refused.
+ * Pulumi may work on several resources concurrently. Operations in this process queue up, and operations from another
+ * process are refused.
  */
 import { randomBytes } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
@@ -35,19 +35,25 @@ export interface Session {
   /** The hosts, for the commands of this session. */
   readonly runtime: RuntimeContext;
   readonly progress: Progress;
-  /** The runs so far, the oldest first. */
+  /** Reads all runs from the journal, oldest first. */
   runs(): Promise<Run[]>;
-  /** Carries out a new plan, or a part of it. */
+  /** Executes a new plan, optionally only up to a given phase. */
   run(plan: Plan, part?: Part): Promise<Run>;
-  /** Continues an interrupted run. @throws Refusal if it is not trusted */
+  /**
+   * Resumes an interrupted run.
+   * @throws Refusal if the run does not match the arguments
+   */
   resume(run: Run, part?: Part): Promise<Run>;
-  /** Undoes a run, finished or not. @throws Refusal if it is not trusted */
+  /**
+   * Undoes a run, finished or not.
+   * @throws Refusal if the run does not match the arguments
+   */
   undoRun(run: Run): Promise<void>;
   /** Makes the calling resource the owner, see owner.ts. */
   own(what: string): Promise<void>;
-  /** URN of the owner, if it is not the calling resource. */
+  /** Returns the owner's URN, unless the calling resource is the owner. */
   otherOwner(what: string): Promise<string | undefined>;
-  /** Aborted when another run may have begun. Then this one can change nothing any more. */
+  /** Aborted when the lock is lost and another run may have begun. The session can then make no more changes. */
   readonly lost: AbortSignal;
 }
 
@@ -58,20 +64,20 @@ export interface SessionOptions {
   readonly opened: RuntimeContext;
   /** Names of the hosts that have the journal and the lock. */
   readonly journalHosts: readonly string[];
-  /** How many of them belong to the source, see `journal/quorum.ts`. @default all */
+  /** How many of the journal hosts belong to the source, see `journal/quorum.ts`. @default all */
   readonly sourceHosts?: number;
   readonly caller: Caller;
-  /** Texts that neither the journal nor the progress may have. @default none */
+  /** Secrets to mask in the journal and the progress output. @default none */
   readonly concealed?: readonly string[];
   /** @default no run of another session is resumed or undone */
   readonly trust?: Trust;
   /** See {@link Execution.acceptDataLoss}. */
   readonly acceptDataLoss?: boolean;
-  /** Wraps the journal, to see what is read and written. @default not wrapped */
+  /** Wraps the journal store to observe reads and writes. @default not wrapped */
   readonly watch?: (journal: JournalStore) => JournalStore;
 }
 
-/** Judges what was read from the hosts. See `session/check-run.ts`. */
+/** Validates runs that were read from the hosts. See `session/check-run.ts`. */
 export interface Trust {
   readonly describe?: Describe;
   readonly isTrusted: IsTrusted;
@@ -99,7 +105,7 @@ export async function withSession<T>(
     try {
       const runtime = inTurn(opened, owner, caller);
       const remote = new RemoteJournal(runtime.migration, hosts, sourceHosts);
-      // This session goes on with its entries as they were made.
+      // The session keeps its own entries unmasked in memory. Only the copy on the hosts is masked.
       const store = watch(readOnce(concealedJournal(guarded(remote, lock, trust), concealed)));
       return await act(
         openSession({ runtime, caller, store, owner, trust, acceptDataLoss, lost: lock.lost }),
@@ -121,11 +127,11 @@ export async function readJournal(
 }
 
 /**
- * Writes to the journal only while the lock is held. Every step is written to the journal before it begins, so a run
- * that has lost the lock stops there.
+ * Writes to the journal only while the lock is held. Every step is recorded before it begins, so a run that has lost
+ * the lock stops at its next step.
  *
- * When some hosts lack lines, reading also writes these to them. A killed run may have written its last line to a
- * single host, and that host may be down at the next read.
+ * Reading also copies missing entries to the hosts that lack them, because a killed run may have written its last entry
+ * to a single host, which may be down at the next read.
  */
 function guarded(journal: RemoteJournal, lock: Lock, { isTrusted }: Trust): JournalStore {
   const write = async (act: () => Promise<void>) => {
@@ -166,11 +172,11 @@ function openSession({
   const clock = () => new Date();
   const runs = async () => runsOf(await store.read(), trust.describe);
   const reread = async (id: string) => {
-    const run = (await runs()).find((one) => one.id === id);
+    const run = (await runs()).find((candidate) => candidate.id === id);
     if (!run) throw new Error(`run ${id} vanished from the journal`);
     return run;
   };
-  // What this session has planned itself needs no check. A failed move is then undone whatever facts its steps hold.
+  // Plans made by this session need no validation, so a failed move can always be undone.
   const planned = new Set<string>();
   const isOwn = ({ entries: [first] }: Run) =>
     first?.event === "begin" && planned.has(fingerprint(first.plan));
@@ -189,7 +195,7 @@ function openSession({
     },
     async resume(run, part) {
       if (!isOwn(run)) trust.checkResume(run);
-      progress.say(`going on with: ${formatRun(run)}`);
+      progress.say(`resuming: ${formatRun(run)}`);
       const journal = Journal.resume(store, run, clock);
       await execute({
         plan: run.plan,
@@ -236,7 +242,7 @@ export function isBusy(): boolean {
   return underWay > 0;
 }
 
-/** One operation at a time in this process. */
+/** Runs one operation at a time in this process. */
 function alone<T>(act: () => Promise<T>): Promise<T> {
   underWay++;
   return queue(act).finally(() => underWay--);

@@ -1,6 +1,6 @@
 /**
- * Says whether writes are paused, and which command to run next. It is the last line of every run, also of one that is
- * stopped. Then there is no time to ask the hosts. So this process remembers what it has read from and written to each
+ * Formats the last line of every run, which says whether writes are paused and which command to run next. An
+ * interrupted run has no time to query the hosts, so this process caches what it has read from and written to each
  * journal.
  */
 import { commandFor, otherSide } from "../../engine/advice";
@@ -11,10 +11,10 @@ import { formatOperation } from "../../engine/operation";
 import type { History } from "../state/history";
 import { hasFenced, readHistory } from "../state/history";
 
-/** What the command that runs now asks for. */
+/** The state that the current command requests. */
 interface Asked {
   readonly consumers: readonly string[];
-  /** The side that the same command would go to again. It need not be the side that a half-done move goes to. */
+  /** The side that repeating the command would make active. An unfinished move may have a different destination. */
   readonly active: ActiveSide;
 }
 
@@ -24,10 +24,10 @@ interface KnownJournal extends Asked {
   outage?: ActiveSide;
 }
 
-/** By migration. */
+/** The cached journals, by migration id. */
 const journals = new Map<string, KnownJournal>();
 
-/** Remembers what is read from and written to the journal of a migration. */
+/** Wraps a journal store so that its entries are cached for {@link formatStatus}. */
 export function remembered(
   store: JournalStore,
   { migration, ...asked }: Asked & { readonly migration: string },
@@ -39,7 +39,7 @@ export function remembered(
       known.entries = await store.read();
       return known.entries;
     },
-    // Remembered before it is written: if this process ends in between, the line may already be on the hosts.
+    // Cache the entries first: if the process is interrupted during the write, they may already be on the hosts.
     async append(entries) {
       known.entries = [...known.entries, ...entries];
       await store.append(entries);
@@ -47,20 +47,22 @@ export function remembered(
   };
 }
 
-/** Keeps the last line from saying that writes go on when only the journal suggests so. */
+/** Records an observed outage, so that the last line does not claim from the journal alone that writes are working. */
 export function recordOutage(migration: string, side: ActiveSide | undefined): void {
   const known = journals.get(migration);
   if (known) known.outage = side;
 }
 
-/** For all migrations that this process has worked on; undefined when there are none. */
+/**
+ * Formats the write status of all migrations that this process has worked on, or returns undefined if there are none.
+ */
 export function formatStatus(): string | undefined {
   const standing = [...journals.values()].map(({ entries, outage, ...asked }) =>
     outage
       ? `WRITES ARE PAUSED: the ${outage} does not accept writes from clients.`
       : formatWrites(readHistory(runsOf(entries)), asked),
   );
-  const paused = standing.filter((one) => one !== WRITES_GO_ON);
+  const paused = standing.filter((status) => status !== WRITES_GO_ON);
   return standing.length === 0 ? undefined : paused.join("\n") || WRITES_GO_ON;
 }
 
@@ -90,5 +92,5 @@ export function formatWrites(history: History, asked: Asked): string {
 function formatPaused(why: string, to: ActiveSide, { active }: Asked): string {
   const other = otherSide(to);
   const how = (side: ActiveSide) => (side === active ? "run the same command again." : commandFor(side));
-  return `WRITES ARE PAUSED: ${why}.\n  Go on to the ${to}: ${how(to)}\n  Go to the ${other} instead: ${how(other)}`;
+  return `WRITES ARE PAUSED: ${why}.\n  Continue to ${to}: ${how(to)}\n  Or return to ${other}: ${how(other)}`;
 }

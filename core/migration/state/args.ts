@@ -24,7 +24,7 @@ import { completeEnsemble, completeExisting } from "../../zookeeper/discovery/co
 import type { ActiveSide } from "../../engine/operation";
 import type { ConsumerHost } from "../../zookeeper/observation/client-processes";
 
-/** Either kind of ensemble. One that is managed here has a `distribution`. */
+/** An existing ensemble, or an ensemble installed by this package, which is recognised by its `distribution`. */
 const eitherEnsemble = z
   .union([existingEnsembleSchema, ensembleSchema])
   .describe("the ensemble that has the data");
@@ -77,9 +77,9 @@ const strategySchema = z
   );
 
 /**
- * Whether a new ensemble must not start before it has the data. A client that knows both ensembles would lose its session
- * on one that is still empty.
- * @param written the argument `strategy`, not checked yet
+ * Whether a new ensemble must stay stopped until it has the data. A client that knows both ensembles would lose its
+ * session if it reached an empty server.
+ * @param written the unvalidated `strategy` argument
  */
 export function targetStartsWithData(written: unknown): true | undefined {
   return written === "live" || undefined;
@@ -95,34 +95,33 @@ export const commonSchema = z.strictObject({
     .default("target")
     .describe("the side that serves: target moves forward, source moves back"),
   strategy: strategySchema,
-  /** A list, or a map by name. In a map, only the password is hidden. In a list, a password hides the whole list. */
+  /**
+   * A list, or a map by name. Pulumi hides only the password in a map, but hides a whole list that contains a password.
+   */
   consumers: z
     .preprocess(listOf, z.array(consumerSchema))
     .default([])
-    .describe("who uses ZooKeeper, each by a name"),
+    .describe("the applications that use ZooKeeper, by name"),
   fence: z
     .enum(["stopSource", "consumersOnly"])
     .default("stopSource")
     .describe(
-      "who can no longer write: stopSource stops the old ensemble, consumersOnly leaves it running for others",
+      "how writes are stopped: stopSource stops the old ensemble, consumersOnly leaves it running for others",
     ),
   finalized: z.boolean().default(false).describe("whether the rollback is closed"),
   cleanUpSource: z.boolean().default(false).describe("whether finalized removes the old ensemble's data"),
-  acceptDataLoss: z
-    .boolean()
-    .default(false)
-    .describe("whether a rollback that would lose something may go on"),
+  acceptDataLoss: z.boolean().default(false).describe("whether a rollback may proceed even if it loses data"),
   acceptForeignClients: z
     .boolean()
     .default(false)
-    .describe("whether clients that are no consumers may be cut off"),
+    .describe("whether clients that are not declared as consumers may be disconnected"),
   forwardClientPort: z
     .boolean()
     .default(false)
     .describe(
       "whether the old hosts forward their client port to the new servers, from the cutover until finalized",
     ),
-  /** Run before the fence, after the repointing, and after a rollback. */
+  /** These commands run before the fence, after the repointing, and after a rollback. */
   verify: z
     .record(z.string(), z.array(userCommandSchema))
     .default({})
@@ -130,7 +129,7 @@ export const commonSchema = z.strictObject({
   onFailure: z
     .enum(["stop", "rollBack"])
     .default("stop")
-    .describe("what follows a repointing that fails: stop there, or roll back to the source"),
+    .describe("what to do if repointing a consumer fails: stop, or roll back to the source"),
   onCall: z
     .array(
       z.strictObject({
@@ -145,23 +144,23 @@ export const commonSchema = z.strictObject({
     .string()
     .min(1)
     .default("reports")
-    .describe("the folder of plan pages and reports on the machine that runs Pulumi"),
+    .describe("the directory for plan pages and reports on the machine that runs Pulumi"),
 });
 
 /** A migration as the user has written it, defaults filled in. */
 export type WrittenMigration = z.output<typeof commonSchema>;
 
-/** The same with what was found on the hosts: see `session/discover.ts`. */
+/** The migration's arguments, completed with the values discovered on the hosts: see `session/discover.ts`. */
 export interface MigrationArgs extends WrittenMigration {
   readonly source: EitherEnsemble;
   readonly target: EnsembleArgs;
-  /** No argument: the name of the strategy that `auto` has chosen in the preview. It does not choose again. */
+  /** Not a user argument: the strategy that `auto` chose in the preview, which `up` must keep. */
   readonly reviewed?: string;
-  /** No argument: the {@link migrationId} of a finalized migration, whose source is no longer known. */
+  /** Not a user argument: the {@link migrationId} of a finalized migration, whose source is no longer known. */
   readonly id?: string;
 }
 
-/** @throws Refusal for each argument that is neither written nor found */
+/** @throws Refusal for each argument that was neither set nor discovered */
 export function completeMigration(
   written: WrittenMigration,
   found: { readonly source?: FoundExisting & FoundEnsemble; readonly target?: FoundEnsemble } = {},
@@ -176,7 +175,7 @@ export function completeMigration(
   };
 }
 
-/** The `user:password` of each digest login, one in each line. */
+/** Returns the `user:password` of each digest login, one per line. */
 export function digestsOf({ strategy }: MigrationArgs): string | undefined {
   return (
     (typeof strategy !== "string" && strategy.kind === "tree" && strategy.digests?.join("\n")) || undefined
@@ -198,9 +197,9 @@ export function isManaged<T extends WrittenEnsemble | WrittenExisting>(
 }
 
 /**
- * The name of a migration on the hosts. It is made from the two ensembles alone. So another checkout, another backend,
- * or a stack whose state was lost finds the same journal and the same lock. A port that was discovered is no part
- * of it, since the name is needed to find that port again.
+ * The id of a migration on the hosts. The id depends only on the two ensembles, so another checkout, another backend or
+ * a stack that lost its state finds the same journal and lock. A discovered port is excluded, because the id is needed
+ * to look that port up.
  */
 export function migrationId({
   source,
@@ -217,7 +216,7 @@ export function ensembleId(args: WrittenEnsemble): string {
   return `ensemble-${createHash("sha256").update(connectStringOf(args)).digest("hex").slice(0, 12)}`;
 }
 
-/** The arguments as steps see them. */
+/** Converts the migration's arguments to the lookup interface that steps use. */
 export function argumentsOf(args: MigrationArgs): Arguments {
   const of = (side: ActiveSide) =>
     ensembleOf(side, args[side]).with({ mayForward: args.forwardClientPort || undefined });
@@ -234,7 +233,7 @@ export function argumentsOf(args: MigrationArgs): Arguments {
       );
     },
     consumer(name) {
-      const consumer = args.consumers.find((one) => one.name === name);
+      const consumer = args.consumers.find((candidate) => candidate.name === name);
       if (consumer) return consumer;
       throw new MigrationError(
         "consumer-removed",
@@ -260,11 +259,11 @@ export function listConsumerHosts({ consumers }: Pick<MigrationArgs, "consumers"
 
 /** The hosts of both sides and of every consumer. */
 export function hostMapsOf(args: MigrationArgs): Hosts[] {
-  const ofConsumers = args.consumers.map((one) => declaredBy(one).hosts);
+  const ofConsumers = args.consumers.map((consumer) => declaredBy(consumer).hosts);
   return [args.source.hosts, args.target.hosts, ...ofConsumers];
 }
 
-/** All hosts of a migration by name. Checks about two different hosts with the same name. */
+/** Merges the host maps by name, and reports a problem if two different hosts share a name. */
 export function gatherHosts(maps: readonly Hosts[]): { hosts: Hosts; problems: Problem[] } {
   const hosts: Record<string, Hosts[string]> = {};
   const problems: Problem[] = [];

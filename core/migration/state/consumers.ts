@@ -1,4 +1,4 @@
-/** The consumers of a migration, of any kind. */
+/** Observes, checks and describes a migration's consumers through their drivers. */
 import { namesOf } from "../../arguments/hosts";
 import { loadFiles } from "../../consumers/config-files";
 import type { ConsumerContext, ConsumerMove, ConsumerState, Past } from "../../consumers/driver";
@@ -16,10 +16,10 @@ import { declaredBy, driverOf } from "../../consumers/drivers";
 import type { Endpoint, Host } from "../../host/contract";
 import { checkDialled, dialledBy } from "../../consumers/secure";
 
-/** Looks at every consumer before it goes to that side, all at the same time. */
+/** Observes all consumers concurrently, before a move to the given side. */
 export function observeConsumers(context: Context, to: ActiveSide): Promise<ConsumerState[]> {
   return Promise.all(
-    context.args.consumers.map((one) => observeConsumer(context, one, { kind: "move", to })),
+    context.args.consumers.map((consumer) => observeConsumer(context, consumer, { kind: "move", to })),
   );
 }
 
@@ -35,7 +35,7 @@ export async function observeConsumer(
     const there = { ...asked, facts, host: context.runtime.host(name) };
     return loadFiles(there, await driver.configFiles(there));
   };
-  // The driver's checks say what is wrong with a host whose files cannot be read.
+  // Ignore unreadable files here, because the driver's checks report them.
   const files = await Promise.all(
     namesOf(declaredBy(consumer).hosts).map((name) =>
       filesOn(name).catch((error: unknown) => {
@@ -47,7 +47,7 @@ export async function observeConsumer(
   return { consumer, past: asked.past, facts, files: files.flat() };
 }
 
-/** The consumers for a plan that is only shown. @param history if it is known */
+/** Returns consumer states for an offline plan, without contacting any host. */
 export function offlineConsumers(
   { consumers }: Pick<MigrationArgs, "consumers">,
   history?: History,
@@ -60,12 +60,12 @@ export function afterMove({ consumer, facts }: ConsumerState): ConsumerState {
   return { consumer, earlierFacts: facts };
 }
 
-/** What a driver plans from. */
+/** Builds the input from which a driver plans its steps. */
 export function moveOf(args: MigrationArgs, state: ConsumerState, route: Route): ConsumerMove {
   return { ...state, ...dialledBy(state.consumer, sidesOf(args, route.to)), route };
 }
 
-/** An offline plan has no problems: nothing was found. */
+/** Returns no problems for an offline plan, which has no observed facts. */
 export function checkConsumer({ facts, ...move }: ConsumerMove, healthMatters: boolean): Problem[] {
   if (!facts) return [];
   return [
@@ -110,19 +110,19 @@ function pastOf(history: History, { name }: Consumer): Past {
   return { worked: workedOf(name), fencedBy: fencedBy(name), lastDone };
 }
 
-/** Hosts that are connected to the ensemble, by name. */
+/** Lists the names and addresses of the consumer's hosts, which are the ensemble's clients. */
 export function clientsOf(consumer: Consumer): { name: string; address: string }[] {
   const { hosts } = declaredBy(consumer);
   return namesOf(hosts).map((name) => ({ name, address: addressOf(hosts, name) }));
 }
 
-/** The hosts of all consumers, each once. */
+/** Returns the distinct hosts of all consumers. */
 export function hostsOfConsumers({ runtime, args }: Pick<Context, "runtime" | "args">): Host[] {
   const names = new Set(args.consumers.flatMap(clientsOf).map(({ name }) => name));
   return [...names].map((name) => runtime.host(name));
 }
 
-/** The same, each with the target's port that it will dial. */
+/** Pairs each consumer host with the target port that the consumer will connect to. */
 export function dialledByConsumers({ runtime, args }: Pick<Context, "runtime" | "args">): Endpoint<Host>[] {
   const all = args.consumers.flatMap((consumer) => {
     const port = dialledBy(consumer, sidesOf(args, "target")).to.clientPort;

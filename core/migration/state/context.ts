@@ -1,4 +1,4 @@
-/** What every decision about a migration is based on. */
+/** The inputs to every decision about a migration. */
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { History } from "./history";
 import type { MigrationArgs } from "./args";
@@ -9,7 +9,7 @@ export interface Context {
   readonly history: History;
 }
 
-/** Names of the consumers that did not follow the last move, in either direction. */
+/** Returns the names of the consumers that have not been repointed since the last move, in either direction. */
 export function stillFenced({ args, history }: Pick<Context, "args" | "history">): ReadonlySet<string> {
   return new Set(args.consumers.map(({ name }) => name).filter(history.awaitsRepointing));
 }

@@ -1,4 +1,7 @@
-/** What the plan of an earlier move knew of the ensemble that it left. Its servers show nothing once they are stopped. */
+/**
+ * Reads what an earlier move recorded about the ensemble that it abandoned, whose stopped servers can no longer be
+ * queried.
+ */
 import type { Run } from "../../engine/journal";
 import type { EnsembleTraits } from "../../zookeeper/server/ensemble";
 import { backUpData } from "../../zookeeper/steps/undo/back-up-data";
@@ -13,7 +16,7 @@ export interface EarlierMove {
   readonly acceptDataLoss: boolean;
 }
 
-/** Undefined if that run did not copy the whole ensemble. */
+/** Returns undefined if the run did not copy the whole ensemble. */
 export function earlierMove(run: Pick<Run, "plan"> | undefined): EarlierMove | undefined {
   if (!run) return undefined;
   const staged = stage.paramsIn(run.plan);

@@ -1,6 +1,6 @@
 /**
- * Reads from the journal what has happened to a migration so far: which side is active, and what was left half done.
- * `next.ts` decides what follows from it. Pure.
+ * Derives a migration's state from its journal: which side is active, and what is unfinished. `next.ts` decides what to
+ * do about that state. Pure.
  */
 import type { LastDone, Worked } from "../../consumers/driver";
 import { isPastReturn } from "../../engine/execute";
@@ -13,17 +13,17 @@ import { start } from "../../zookeeper/steps/service/start";
 import { backUpData } from "../../zookeeper/steps/undo/back-up-data";
 
 export interface History {
-  /** The side whose data counts. This is the source until a move forward has finished. */
+  /** The side with the authoritative data: the source, until a move to the target has finished. */
   readonly active: ActiveSide;
   /** A move that has neither ended nor been undone. */
   readonly pendingMove?: RunOf<Move>;
-  /** A rollback that was prepared by `../standby.ts`. It waits until somebody wants to roll back. */
+  /** A rollback that `operations/standby.ts` has prepared, and that waits for the operator to request it. */
   readonly standby?: RunOf<Move>;
-  /** The move that made the target active, if it can still be undone as if it had never happened. */
+  /** The move that made the target active, if that move can still be undone without copying data back. */
   readonly undoable?: Run;
   /**
-   * Whether this side is active and no move is half done. A move that was undone except for some folders does not
-   * count.
+   * Whether the side is active and no move is unfinished. A move that was undone except on the destination's hosts does
+   * not count.
    */
   readonly isSettledOn: (side: ActiveSide) => boolean;
   /** Repointings to the target that stopped before the consumer's servers were started there, latest first. */
@@ -32,7 +32,8 @@ export interface History {
   /** Whether a finished rollback left the consumer fenced. A repointing then resumes it. */
   readonly awaitsRelease: (consumer: string) => boolean;
   /**
-   * All consumers that a finished rollback left fenced, if they were ever repointed. They may still name the target.
+   * The previously repointed consumers that a finished rollback left fenced. Their configuration may still name the
+   * target.
    */
   readonly unreleased: readonly string[];
   /** Id of the last finished move, if the consumer was not repointed after it. */
@@ -45,7 +46,7 @@ export interface History {
    * after finalizing.
    */
   readonly deferred: readonly Stage[];
-  /** The consumer's last repointing. One that was undone does not count, since it changed nothing. */
+  /** The consumer's last repointing, ignoring any that were undone. */
   readonly lastRepointing: (consumer: string) => RunOf<Repointing> | undefined;
   /**
    * Whether the consumer already writes on the active side, although its repointing there is not finished: its writers were
@@ -54,7 +55,7 @@ export interface History {
   readonly isReleased: (consumer: string) => boolean;
   /** The last finished move to that side. */
   readonly lastMoveTo: (side: ActiveSide) => RunOf<Move> | undefined;
-  /** The result of the step with that id when it was last done, in any run. */
+  /** The most recent result of the step with the given id, from any run. */
   readonly lastDone: (step: string) => LastDone | undefined;
   readonly runs: readonly Run[];
 }
@@ -77,7 +78,7 @@ export function readHistory(runs: readonly Run[]): History {
     repointedSince.some((run) => isDone(run) && consumerOf(run) === consumer) ? undefined : moved?.id;
   const awaitsRepointing = (consumer: string) => fencedBy(consumer) !== undefined;
   const awaitsRelease = (consumer: string) => active === "source" && awaitsRepointing(consumer);
-  // A rollback only begins if somebody has worked with the target. So even one that was undone counts here.
+  // A rollback is only planned once clients have used the target, so even an undone rollback rules out a plain undo.
   const isUndoable =
     active === "target" &&
     moves.at(-1) === moved &&
@@ -117,7 +118,7 @@ export function readHistory(runs: readonly Run[]): History {
   };
 }
 
-/** A move that was undone completely does not hide an earlier one that still has to be cleaned up on some hosts. */
+/** A fully undone move does not hide an earlier move that still needs cleaning up on some hosts. */
 function findLastMove(moves: readonly RunOf<Move>[]): RunOf<Move> | undefined {
   const earlier = moves.findLast(({ outcome }) => outcome !== "undone");
   return earlier && isUndoneButForFolders(earlier) ? earlier : moves.at(-1);
@@ -137,7 +138,7 @@ function findDeferred(move: Run, runs: readonly Run[]): Stage[] {
     .filter(({ steps }) => steps.length > 0);
 }
 
-/** Whether an unfinished move was only prepared, and nobody has asked for it yet. */
+/** Whether an unfinished move is a standby that the operator has not yet asked to complete. */
 export function isStandby(run: RunOf<Move>): boolean {
   return run.plan.operation.standby === true && !run.isUndoing && !hasFenced(run);
 }
@@ -162,7 +163,10 @@ function consumerOf({ plan }: RunOf<Repointing>): string {
   return plan.operation.consumer;
 }
 
-/** A server that was restarted on a side, or may have been, has worked there. */
+/**
+ * Determines which side a consumer uses. A repointing past its point of no return may already have restarted it on the
+ * other side.
+ */
 function workedOf(repointings: readonly RunOf<Repointing>[]): Worked {
   return repointings.reduce<Worked>(
     (worked, run) => {
@@ -180,15 +184,13 @@ function lastDone(runs: readonly Run[], step: string): LastDone | undefined {
   return run && result && { result, stands: run.results.has(step) };
 }
 
-/** Steps on hosts of the side that was to be joined. Nobody uses that side yet. */
+/** Whether the step only prepares a destination host, which no client uses yet. */
 function isJoining({ kind, params }: Step): boolean {
-  // A silent rule holds the clients of the side that is left.
+  // A silent rule holds the clients of `from`, so it is not a destination step.
   return kind === backUpData.kind || kind === start.kind || (kind === closePort.kind && !params["silent"]);
 }
 
-/**
- * Whether a move was undone except on hosts that could not be reached. The next move begins with cleaning up there.
- */
+/** Whether a move was undone except on unreachable destination hosts. The next move cleans those hosts up first. */
 export function isUndoneButForFolders({ isUndoing, begunSteps }: Run): boolean {
   return isUndoing && begunSteps.every((step) => step.undo === undefined || isJoining(step));
 }
@@ -198,9 +200,9 @@ function hasReleased({ plan, results }: Run): boolean {
   return release.length > 0 && release.every(({ id }) => results.has(id));
 }
 
-/** Whether the run has begun to stop writes, and this was not undone since. */
+/** Whether the run has begun to pause writes, and the pause has not been undone. */
 export function hasFenced({ plan, begunSteps, isUndoing }: Run): boolean {
-  // A step without an undo stays begun when the others are undone.
+  // A step without an undo remains in `begunSteps` after the other steps are undone.
   const fence = stepsIn(plan, "fence").filter(({ undo }) => !isUndoing || undo !== undefined);
   return begunSteps.some(({ id }) => fence.some((step) => step.id === id));
 }

@@ -1,8 +1,8 @@
 /**
- * The one place that decides what happens next. It takes what the journal says and what the user wants, and returns
- * what to do, in order. The preview, Pulumi's diff, `up` and `destroy` all ask here, so they cannot disagree.
+ * Decides what to do next, from the journal's history and the user's goal. The preview, Pulumi's diff, `up` and
+ * `destroy` all use this one decision, so they cannot disagree.
  *
- * Nothing here looks at a host: the callers do that.
+ * This file never contacts a host.
  */
 import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
@@ -20,29 +20,29 @@ export interface Goal {
   readonly acceptDataLoss?: boolean;
   /** Names of the consumers. */
   readonly consumers: readonly string[];
-  /** Whether the user still asks for a run that was begun. If not, it is undone and planned again. */
+  /** Whether an unfinished run still matches the arguments. If not, the run is undone and planned again. */
   readonly isStillWanted: (run: Run) => boolean;
 }
 
 export type Action =
-  /** Continues a move that was begun, to its end. */
+  /** Resumes an unfinished move. */
   | { readonly kind: "resume"; readonly run: RunOf<Move> }
   | { readonly kind: "undo"; readonly run: RunOf<Move> }
-  /** Undoes what could not be reached when the move was undone. Nobody waits for it. */
+  /** Finishes an undo on the hosts that were unreachable. No client waits for this work. */
   | { readonly kind: "tidy"; readonly run: RunOf<Move> }
-  /** {@link howToMove} says how, when its turn has come. */
+  /** {@link chooseMoveMethod} decides how, immediately before the move. */
   | { readonly kind: "move"; readonly to: ActiveSide }
   | { readonly kind: "finalize" };
 
 /**
- * What to do, in this order. Empty if everything is as wanted.
- * @throws Refusal for what can never be done, or not yet
+ * Returns the actions in order, or none if the goal is reached.
+ * @throws Refusal if the goal is impossible, or not possible yet
  */
 export function next(history: History, goal: Goal): readonly Action[] {
   const problem = checkFinalized(history, goal);
   if (problem) throw new Refusal([problem]);
   const { pendingMove, standby } = history;
-  // As long as the target is to serve, a prepared rollback only waits.
+  // A standby keeps waiting for as long as the target should serve.
   const isAwaited = goal.active === "target" && !goal.finalized;
   const unfinished = pendingMove ?? (isAwaited ? undefined : standby);
   if (unfinished) {
@@ -54,12 +54,13 @@ export function next(history: History, goal: Goal): readonly Action[] {
 }
 
 export type HowToMove =
-  /** Undoes the move that made the target active. The source goes on with its own files. */
+  /** Undoes the move that made the target active, so that the source restarts on its own files. */
   { readonly kind: "undo"; readonly run: Run } | { readonly kind: "plan" };
 
 /**
- * A rollback needs no plan if nobody has used the target. That can change at any moment, so ask right before the move.
- * @param isUnused looks at the hosts. It is called only if the journal leaves the question open.
+ * A rollback needs no copy if no client has used the target. That can change at any moment, so call this right before
+ * the move.
+ * @param isUnused queries the hosts, and is called only if the journal cannot answer the question
  */
 export async function howToMove(
   { undoable }: History,
@@ -70,13 +71,13 @@ export async function howToMove(
   return { kind: "plan" };
 }
 
-/** What a consumer's own resource does once the data is on that side. */
+/** What a consumer's resource does once the data has moved. */
 export type RepointAction =
   | { readonly kind: "nothing" }
   | { readonly kind: "resume"; readonly run: RunOf<Repointing> }
   | { readonly kind: "repoint" };
 
-/** A consumer that was never repointed works with the source, as it was found. */
+/** A consumer that was never repointed still uses the source. */
 export function nextOfConsumer(
   history: History,
   { consumer, to }: Pick<Repointing, "consumer" | "to">,
@@ -90,30 +91,30 @@ export function nextOfConsumer(
   return { kind: isLastTo && !history.awaitsRepointing(consumer) ? "nothing" : "repoint" };
 }
 
-/** Whether nothing is left to do that somebody waits for. */
+/** Whether only background clean-up remains. */
 export function isSettled(acts: readonly Action[]): boolean {
   return acts.every(({ kind }) => kind === "tidy");
 }
 
 type Settling = Extract<Action, { readonly run: RunOf<Move> }>;
 
-/** What to do with a move that was left half done. */
+/** Decides whether to resume or undo an unfinished move. */
 function settle(run: RunOf<Move>, goal: Goal): Settling {
   const isWanted = run.plan.operation.to === goal.active && !run.isUndoing && goal.isStillWanted(run);
-  // After its point of no return, a move can only be finished. The rollback is then a separate move.
-  // If only the writes of clients keep it from being undone, the user may give them up.
+  // Past its point of no return, a move can only be finished, and the rollback is a separate move. If only client
+  // writes prevent the undo, `acceptDataLoss` discards them.
   if (isWanted || isPastReturn(goal.acceptDataLoss ? { ...run, kept: false } : run))
     return { kind: "resume", run };
   return { kind: isUndoneButForFolders(run) ? "tidy" : "undo", run };
 }
 
-/** The history as it will be once the act is carried out. */
+/** Returns the history as it will be after the action has run. */
 function afterwards({ runs }: History, { kind, run }: Settling): History {
   const settled: Run =
     kind === "resume"
       ? { ...run, outcome: "done" }
       : { ...run, outcome: "undone", begunSteps: [], results: new Map() };
-  return readHistory(runs.map((one) => (one === run ? settled : one)));
+  return readHistory(runs.map((candidate) => (candidate === run ? settled : candidate)));
 }
 
 function checkFinalized(history: History, { active, finalized, consumers }: Goal): Problem | undefined {

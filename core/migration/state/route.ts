@@ -1,9 +1,9 @@
 /**
- * Decides the route of each operation. Nothing else reads the arguments `strategy` and `fence` to find out what kind of
- * move this is.
+ * Decides the route (the kind of move) for each operation. No other code interprets the `strategy` and `fence`
+ * arguments.
  *
- * A move forward has the route that the arguments ask for, and the journal keeps it with the plan. Repointing, rollback
- * and finalizing start from that one, because the arguments may have been changed since.
+ * A migration takes the route that the arguments request, and the journal stores the route with the plan. Repointing,
+ * rollback and finalizing start from the stored route, because the arguments may have changed since.
  */
 import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
@@ -16,16 +16,19 @@ import type { MigrationArgs } from "./args";
 type Asked = Pick<MigrationArgs, "strategy" | "fence"> &
   Partial<Pick<MigrationArgs, "forwardClientPort" | "consumers">>;
 
-/** What the journal says. `History` has this shape. */
+/** The part of `History` that routes depend on. */
 interface Moves {
   readonly active: ActiveSide;
   readonly lastMoveTo: (side: ActiveSide) => Run | undefined;
 }
 
-/** From the arguments alone. Until the hosts were asked, `auto` is the best strategy that the fence allows. */
+/**
+ * Derives the route from the arguments alone. Without querying the hosts, `auto` means the best strategy that the fence
+ * allows.
+ */
 export function askedRoute(args: Asked, to: ActiveSide): Route {
   const route = withoutForwarding(args, to);
-  // In a rollback, only consumers have the target's addresses. It forwards until they are repointed.
+  // In a rollback, only consumers know the target's addresses, so the target forwards only until they are repointed.
   const isNeeded = to === "target" || (args.consumers ?? []).length > 0;
   return args.forwardClientPort && isNeeded && route.strategy === "live"
     ? { ...route, forwards: true }
@@ -41,26 +44,26 @@ function withoutForwarding({ strategy, fence }: Asked, to: ActiveSide): Route {
   return {
     to,
     strategy: strategy !== "auto" ? strategy : isShared ? "snapshot" : "live",
-    // In a rollback, the ensemble that is left serves nobody else.
+    // In a rollback, the abandoned target has no other clients.
     fromKeepsServing: isShared && to === "target",
     toServesOthers: isShared && to === "source",
   };
 }
 
-/** Whether the route forward depends on the hosts. Then the preview chooses, and `pulumi up` keeps to its choice. */
+/** Whether the strategy depends on the hosts. If so, the preview chooses, and `pulumi up` keeps that choice. */
 export function isChosen({ strategy }: Asked): boolean {
   return strategy === "auto";
 }
 
 export interface Chosen {
   readonly route: Route;
-  /** Why the new ensemble cannot follow. */
+  /** Why live replication is impossible, if `auto` fell back to a snapshot. */
   readonly instead?: string;
 }
 
 /**
- * The route of a move forward. With `auto`, it is live if both ensembles can do that, and by snapshot otherwise.
- * @param checkFollowing looks at the hosts. It is called only if there is a choice.
+ * Chooses a migration's route. `auto` is live if both ensembles support that, and snapshot otherwise.
+ * @param checkLive queries the hosts, and is called only if there is a choice
  */
 export async function chooseRoute(
   args: Asked & Pick<MigrationArgs, "reviewed">,
@@ -74,22 +77,22 @@ export async function chooseRoute(
   return { route: args.reviewed === "snapshot" ? bySnapshot(route) : route };
 }
 
-/** The same route, for ensembles that cannot follow each other. */
+/** Downgrades a live route to a snapshot route. */
 export function bySnapshot({ forwards: _, ...route }: Route): Route {
   return route.strategy === "live" ? { ...route, strategy: "snapshot" } : route;
 }
 
 /**
- * Whether the move goes on by snapshot if following turns out to be impossible. Only a rollback does, since somebody may
- * be waiting for it. A move forward stops. So does one that was to forward, since its consumers would need other steps.
+ * Whether the move falls back to a snapshot if live replication proves impossible. Only a rollback does, because it may
+ * be urgent. A rollback with forwarding does not, because its consumers would need different steps.
  */
 export function mayFallBack(args: Asked, route: Route): boolean {
   return isChosen(args) && route.to === "source" && route.strategy === "live" && !route.forwards;
 }
 
 /**
- * The route of a rollback. With `auto` it goes like the move forward. The user may also name another strategy, for
- * example `none` once the target is lost. {@link checkRollbackRoute} says which are refused.
+ * The route of a rollback. With `auto`, the rollback uses the migration's strategy. The user may also name another
+ * strategy, for example `none` once the target is lost. {@link checkRollbackRoute} refuses the unsafe choices.
  */
 export function rollbackRoute(args: Asked, forward: Route | undefined): Route {
   const asked = askedRoute(args, "source");
@@ -100,7 +103,10 @@ export function rollbackRoute(args: Asked, forward: Route | undefined): Route {
   return follows && !toServesOthers ? live : bySnapshot(live);
 }
 
-/** After a move of a part, the target has nothing else of the source. To copy more back would replace what others use. */
+/**
+ * After a partial move, the target lacks the rest of the source's tree, so copying more back would overwrite other
+ * clients' data.
+ */
 export function checkRollbackRoute(route: Route, forward: Route | undefined): Problem[] {
   // What a consumer has rebuilt on the target may be copied back.
   const isRebuilt = forward?.strategy === "none" && route.strategy === "tree";
@@ -108,11 +114,10 @@ export function checkRollbackRoute(route: Route, forward: Route | undefined): Pr
 }
 
 /**
- * The route of a repointing to that side. It allows for what the move did, and for what
- * the arguments say:
- * - The side that was left serves if either says so. The user may have started it again for others.
- * - It is live if either says so, so that the steps stay as they were reviewed
- *   when a move falls back to a snapshot. Pulumi would refuse other steps than those of a saved plan, during the pause.
+ * The route of a repointing, which combines the recorded move with the current arguments:
+ * - The abandoned side serves if either says so, because the operator may have restarted it for other clients.
+ * - The route is live if either says so. The steps then stay as reviewed when a move falls back to a snapshot;
+ *   otherwise Pulumi would reject them during the pause for differing from the saved plan.
  */
 export function routeAfterMove(args: Asked, moves: Moves, to: ActiveSide): Route {
   const asked = to === "target" ? askedRoute(args, to) : rollbackRoute(args, forwardRoute(moves));
@@ -154,12 +159,12 @@ export function forwardRoute({ lastMoveTo }: Pick<Moves, "lastMoveTo">): Route |
   return lastMoveTo("target")?.plan.route;
 }
 
-/** Whether the last move to the target has stopped the source. Only the journal counts here. */
+/** Whether the last migration stopped the source, according to the journal rather than the arguments. */
 export function hasStoppedSource(moves: Pick<Moves, "lastMoveTo">): boolean {
   return forwardRoute(moves)?.fromKeepsServing === false;
 }
 
-/** Undefined while the move to that side is still to come. */
+/** Returns undefined until the move to that side has finished. */
 function takenRoute(moves: Moves, to: ActiveSide): Route | undefined {
   return moves.active === to ? moves.lastMoveTo(to)?.plan.route : undefined;
 }

@@ -18,7 +18,7 @@ export const migrationSchema = commonSchema
   })
   .superRefine(({ verify, consumers }, context) => {
     const names = consumers.map(({ name }) => name);
-    for (const name of Object.keys(verify).filter((one) => !names.includes(one))) {
+    for (const name of Object.keys(verify).filter((key) => !names.includes(key))) {
       const expected = `the name of a consumer: ${formatList(names) || "there is none"}`;
       const fix = "Correct the name.";
       context.addIssue(

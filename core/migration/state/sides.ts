@@ -1,4 +1,4 @@
-/** The two ensembles of a migration, for planning: from the arguments, and with what their servers show. */
+/** Builds a migration's two ensembles for planning, from the arguments and from what their servers report. */
 import { ifKnown } from "../../engine/fact";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
@@ -11,19 +11,19 @@ import { earlierMove } from "./earlier-move";
 import { argumentsOf, type MigrationArgs } from "./args";
 import { settingsIn } from "../../zookeeper/config/settings";
 
-/** They have no hosts. The runtime has those that can be asked. */
+/** These ensembles are not connected to hosts. Use the runtime's ensembles to query servers. */
 export function sidesOf(args: MigrationArgs, to: ActiveSide): FromTo {
   const { ensemble } = argumentsOf(args);
   return { from: ensemble(otherSide(to)), to: ensemble(to) };
 }
 
-/** Names of the servers that do not serve, whether their hosts can be reached or not. */
+/** Returns the names of the servers that are not serving, including unreachable servers. */
 export function silentIn(...ensembles: readonly EnsembleFacts[]): ReadonlySet<string> {
   const all = ensembles.flatMap(({ servers }) => servers);
   return new Set(all.filter(({ seen }) => seen?.answer.kind !== "serving").map(({ server }) => server.name));
 }
 
-/** An existing ensemble with the version, the limits and the observers that its running servers really have. */
+/** Updates an existing ensemble with the version, limits and observers that its running servers report. */
 export function withFlags(ensemble: Ensemble, facts: EnsembleFacts): Ensemble {
   const configs = facts.servers.flatMap(({ seen }) => ifKnown(seen?.config) ?? []);
   if (ensemble.managed || configs.length === 0) return ensemble;
@@ -36,12 +36,11 @@ export function withFlags(ensemble: Ensemble, facts: EnsembleFacts): Ensemble {
 }
 
 /**
- * A stopped server shows neither its version, its flags nor whether it votes. Then we use those from when the move
- * forward was planned.
+ * A stopped server reports no version, flags or voting role, so this fills them in from the migration's recorded plan.
  */
 export function withTraitsThen(source: Ensemble, facts: EnsembleFacts, forward: Run | undefined): Ensemble {
   const runs = facts.servers.some(({ seen }) => seen?.config.state === "known");
   const { traits, observers } = earlierMove(forward) ?? {};
-  // A server that runs without a quorum does not say its version.
+  // A server without a quorum does not report its version.
   return source.with({ ...(runs ? {} : traits), version: source.version ?? traits?.version, observers });
 }

@@ -1,8 +1,8 @@
 /**
- * Tells whether an ensemble is unchanged since it was verified: nobody has opened a session or written.
+ * Detects whether a client has opened a session or written on an ensemble since the ensemble was verified.
  *
- * Only then may a move be undone by letting the other side continue with its own files. Otherwise a client that
- * nobody declared may have written, and its acknowledged writes must be moved back too.
+ * Only an untouched destination allows a plain undo, in which the other side restarts on its own files. Otherwise an
+ * undeclared client may have written, and its acknowledged writes must be copied back.
  */
 import type { Run } from "../../engine/journal";
 import { highestZxid } from "../../zookeeper/protocol/srvr";
@@ -11,15 +11,14 @@ import { cutover } from "../../zookeeper/steps/cutover/cutover";
 import { keepSessions } from "../../zookeeper/steps/cutover/kept-sessions";
 import { verifyTree } from "../../zookeeper/steps/verify/verify-tree";
 
-/** @param move the one that brought the data there */
+/** @param move the move that copied the data to this ensemble */
 export async function touchedSince(
   move: Run | undefined,
   ensemble: Ensemble,
 ): Promise<"untouched" | "touched" | "unknown"> {
   // Clients that kept their sessions may write at any moment.
   if (move && keepSessions.isIn(move.plan)) return "touched";
-  // An ensemble that followed live was verified while the relay still wrote there. So we compare with its zxid at the
-  // cutover.
+  // A live destination is verified while the relay is still writing, so compare with its zxid at the cutover instead.
   const before = verifyTree.resultIn(move)?.zxidAfterProof ?? cutOverAt(move);
   if (before === undefined) return "unknown";
   const zxid = highestZxid(await ensemble.status());

@@ -1,12 +1,12 @@
-/** The one thing that `next.ts` needs to know from the hosts. */
+/** The only fact that `next.ts` needs from the hosts. */
 import { backUpData } from "../../zookeeper/steps/undo/back-up-data";
 import { touchedSince } from "./untouched";
 import { mayHaveWritten } from "./consumers";
 import type { Context } from "./context";
 
 /**
- * Whether nobody has used the target yet. A target that got all the data must show this by its zxid. If it got only a
- * part, it serves others too. Then only the declared consumers count, and none of them was repointed.
+ * Whether no client has used the target yet. After a whole-ensemble move, the target's zxid must be unchanged. After a
+ * partial move the target also serves other clients, so only the declared consumers count, none of which was repointed.
  */
 export async function isUnused(context: Context): Promise<boolean> {
   const { runtime, args, history } = context;

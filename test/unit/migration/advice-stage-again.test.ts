@@ -1,6 +1,6 @@
 /**
- * After the fence, the copy turns out to be of no use. The same command must then copy again, and not resume with that
- * copy. The planner, the engine and the journal are real. The hosts and the steps are fakes, and no data moves.
+ * If the copy proves unusable after the fence, repeating the command must copy again rather than resume. The planner,
+ * the engine and the journal are real. The hosts and the steps are fakes, and no data moves.
  */
 import { caller, migration, NEW, OLD, runs } from "./fake-migration";
 import { otherSide } from "../../../core/engine/advice";
@@ -14,7 +14,7 @@ import { Disk } from "../zookeeper/steps/disk";
 
 /** Ids of the steps that were applied. */
 let applied: string[];
-/** By the id of a step. */
+/** The failures to inject, by step id. */
 let failing: Record<string, () => Promise<unknown>>;
 
 beforeEach(() => {

@@ -1,7 +1,7 @@
 /**
- * Follows the advice of the errors that a consumer can end in, through the calls that Pulumi makes. The hosts and the
- * consumer are fakes, and no data moves. So this shows that the advice is accepted, and that the consumer ends up working
- * on the side that was asked for. It does not show that no write is lost.
+ * Follows the advice in each consumer error, through the calls that Pulumi makes. The hosts and the consumer are fakes,
+ * and no data moves, so these tests show that the advice works and leaves the consumer on the requested side. They do
+ * not show that no write is lost.
  */
 import { fake, NEW, runs } from "./fake-migration";
 import { NeedsDecision } from "../../../core/engine/advice";
@@ -18,7 +18,7 @@ import { ensembleInput, existing } from "../zookeeper/samples";
 import { play, playing, toy } from "./toy-consumer";
 import { fakeIdleHost } from "../sockets";
 
-// The toy takes the place of Pegasus in the list of kinds.
+// The toy consumer replaces Pegasus in the list of consumer kinds.
 jest.mock("../../../core/consumers/pegasus/driver", () => ({
   pegasus: jest.requireActual<{ toy: unknown }>("./toy-consumer").toy,
 }));
@@ -27,7 +27,7 @@ const consumer = { kind: "toy", name: "toy", players: { toy1: { connection: { ho
 const BROKEN = new MigrationError("fake-failure", "broken");
 
 let state: { on: string; isPaused: boolean };
-/** By the id of a step, or `undo`. */
+/** The errors to inject, by step id or under the key `undo`. */
 let failing: Record<string, Error>;
 
 beforeEach(() => {
@@ -35,9 +35,9 @@ beforeEach(() => {
   setProgressSink(() => undefined);
   fake.runtime.hosts.set("toy1", fakeIdleHost(new FakeHost("toy1")));
   runs(NEW, "serving");
-  // Its host reaches every server.
+  // The consumer's host can reach every server.
   fake.runtime.host("toy1").dial = async () => answering("follower");
-  // It has used the target before it was repointed there, so a rollback is planned.
+  // The consumer used the target before being repointed, so a rollback is planned rather than a plain undo.
   jest
     .spyOn(toy, "mayHaveWritten")
     .mockImplementation(async ({ to, past }) => to.side === "target" && past.worked.on === "source");
@@ -78,7 +78,7 @@ function argumentsFor(active: ActiveSide, more: object = {}): Properties {
   };
 }
 
-/** @returns the error, or an empty string */
+/** @returns the error message, or an empty string on success */
 async function apply(...resources: (readonly [Lifecycle, Properties])[]): Promise<string> {
   for (const [resource, args] of resources)
     expect((await resource.check({}, args)).failures ?? []).toEqual([]);
@@ -113,7 +113,7 @@ test("a consumer is repointed before its data is there: up moves first", async (
 test("a repointing fails after the writers were resumed: the same command finishes it", async () => {
   failing = { restart: BROKEN };
   expect(await up("target")).toMatch(
-    /writers go on.*same command again. \[consumer-not-restarted\]\nWrites are not paused.$/,
+    /writers are running.*same command again. \[consumer-not-restarted\]\nWrites are not paused.$/,
   );
   await follow("target");
 });
@@ -137,8 +137,8 @@ describe.each(SIDES)("up with active: %s", (side) => {
     const pauseFailsNow = () => ((failing["pause"] = BROKEN), BROKEN);
     Object.defineProperty(failing, "target", { get: pauseFailsNow });
     const failed = await up("target", ROLL_BACK);
-    expect(failed).toMatch(/failed too.*Go on to the source: pulumi config set active source/s);
-    expect(failed).not.toContain("same command again goes on with the rollback");
+    expect(failed).toMatch(/failed too.*Continue to source: pulumi config set active source/s);
+    expect(failed).not.toContain("Repeating the command resumes the rollback");
     await follow(side, ROLL_BACK);
   });
 
@@ -149,10 +149,10 @@ describe.each(SIDES)("up with active: %s", (side) => {
     await follow(side);
   });
 
-  test("after a rollback that stopped behind its fence", async () => {
+  test("after a rollback that stopped past its fence", async () => {
     await follow("target");
     failing = { pause: BROKEN };
-    expect(await up("source")).toContain("The same command again goes on with the rollback");
+    expect(await up("source")).toContain("Repeating the command resumes the rollback");
     await follow(side);
   });
 
@@ -180,7 +180,7 @@ describe.each(SIDES)("up with active: %s", (side) => {
       undo: new HostUnreachable("toy1", { code: "ssh-unreachable", reason: "no answer", fix: "Start it." }),
     };
     expect(await up(to)).toMatch(
-      new RegExp(`Bring the host back.*the same command goes on to the ${to}`, "s"),
+      new RegExp(`Bring the host back.*the same command continues to the ${to}`, "s"),
     );
     await follow(side);
   });

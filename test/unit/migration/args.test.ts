@@ -1,4 +1,4 @@
-/** Messages about arguments that cannot be right: where it is, what was found, what to do. */
+/** Tests the messages for invalid arguments, which must give the location, the value found and the fix. */
 import { namesOf } from "../../../core/arguments/hosts";
 import { formatProblem } from "../../../core/engine/errors";
 import { readArguments } from "../../../core/arguments/read";
@@ -61,12 +61,12 @@ test.each([
   expect(problems({ ...ensembleInput(), ...change })).toEqual([expect.stringMatching(message)]);
 });
 
-test("a state with a folder in the release's can be read, to be destroyed", () => {
+test("a state with a directory inside the release directory can still be read, so that it can be destroyed", () => {
   const logDir = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/logs";
   expect(problems(ensembleInput({ logDir }))).toEqual([]);
 });
 
-test("the published procedure's typo: a server at a loopback address", () => {
+test("a server at a loopback address, as in the published procedure's typo, is refused", () => {
   const typo = { ...NEW_HOSTS, "zk-new3": { connection: { host: "127.26.64.168" } } };
   expect(problems(ensembleInput({ hosts: typo }))).toEqual([
     expect.stringMatching(/^hosts\.zk-new3: found the address 127\.26\.64\.168, .*typo/),
@@ -74,14 +74,14 @@ test("the published procedure's typo: a server at a loopback address", () => {
   expect(problems(ensembleInput({ hosts: { zk1: { connection: { host: "127.0.0.1" } } } }))).toEqual([]);
 });
 
-test("two servers at one address, named once", () => {
+test("two servers with the same address are reported once", () => {
   const twins = { ...NEW_HOSTS, "zk-new2": { connection: { host: "10.0.0.21" } } };
   expect(problems(ensembleInput({ hosts: twins }))).toEqual([
     expect.stringMatching(/^hosts\.zk-new2: found 10\.0\.0\.21, which is the address of zk-new1 too/),
   ]);
 });
 
-test("every mistake is told at once, also inside a migration", () => {
+test("all mistakes are reported together, including those nested in a migration", () => {
   const all = problems(
     { ...migration, target: ensembleInput({ clientPort: 0, runAs: "?" }), actve: "target" },
     migrationSchema,
@@ -90,7 +90,7 @@ test("every mistake is told at once, also inside a migration", () => {
   expect(all.join("\n")).toMatch(/target\.clientPort[\s\S]*target\.runAs[\s\S]*Did you mean active\?/);
 });
 
-test("an existing source names what it lacks, a managed one is told by its distribution", () => {
+test("a source is validated as managed if it has a distribution, and as existing otherwise", () => {
   const { start: _start, ...without } = existing;
   expect(() => parseMigration({ ...migration, source: without })).toThrow(/^source\.start: /);
   const managed = { ...migration, source: ensembleInput({ hosts: hosts(["a"], "10.0.0.1"), clientPort: 0 }) };
@@ -115,7 +115,7 @@ test("consumers are a list, or a map by name", () => {
   expect(migrationSchema.parse({ ...migration, consumers: { ck: consumer } })).toEqual(listed);
 });
 
-test("numbers and true or false need no quotes in zooCfg: they become text in the file", () => {
+test("numbers and booleans in zooCfg are converted to strings", () => {
   const zooCfg = { extendedTypesEnabled: true, "autopurge.snapRetainCount": 3 };
   expect(ensemble({ zooCfg }).zooCfg).toEqual({
     extendedTypesEnabled: "true",
@@ -133,7 +133,7 @@ test("ids follow the natural order of names, whatever the order of the map", () 
   ]);
 });
 
-test("the name of a migration follows from the two ensembles alone", () => {
+test("a migration's id depends only on its two ensembles", () => {
   const id = migrationId(migrationSchema.parse(migration));
   expect(id).toMatch(/^migration-[0-9a-f]{12}$/);
   const other = { ...migration, active: "source", fence: "consumersOnly", acceptDataLoss: true };

@@ -1,4 +1,7 @@
-/** For every step that runs while writers wait, docs/cutover.md says what has shown before that it can succeed. */
+/**
+ * For every step that runs during the write pause, docs/cutover.md must name the earlier check that shows that the step
+ * can succeed.
+ */
 import { readFileSync } from "node:fs";
 import { blockServer } from "../../../core/consumers/clickhouse/steps/block-server";
 import { consumerSchema } from "../../../core/consumers/drivers";
@@ -62,8 +65,8 @@ const CASES = [
   { consumers: [{ ...pegasus, method: "recover" }], strategy: { kind: "none" } },
 ];
 
-const PLANS = CASES.flatMap((one) => {
-  const args = parseMigration({ source: existing, target: ensembleInput(), ...one });
+const PLANS = CASES.flatMap((testCase) => {
+  const args = parseMigration({ source: existing, target: ensembleInput(), ...testCase });
   const operations = (["target", "source"] as const).flatMap((to): Operation[] => [
     { kind: "move", to },
     ...args.consumers.map(({ name }) => ({ kind: "repoint" as const, consumer: name, to })),
@@ -74,12 +77,12 @@ const PLANS = CASES.flatMap((one) => {
 function kindsBehindTheFence(): Set<string> {
   const stages = PLANS.flatMap((plan) => plan.stages);
   const behind = stages.filter(({ phase }) => BEHIND.includes(phase));
-  // These are only planned for some versions, which an offline plan does not know.
+  // These steps are planned only for some versions, which an offline plan does not know.
   const others = [sessionIds, sessionIdsOnUndo, blockServer];
   return new Set([...behind.flatMap(({ steps }) => steps), ...others].map(({ kind }) => kind));
 }
 
-test("the table has a row for each of them, and none is empty", () => {
+test("the table in docs/cutover.md has a complete row for every step kind in the pause", () => {
   expect(ROWS.map(({ kind }) => kind).sort()).toEqual([...kindsBehindTheFence()].sort());
   expect(ROWS.flatMap(({ texts }) => texts).filter((text) => text === "")).toEqual([]);
 });
@@ -106,7 +109,7 @@ test("every check before the pause says whether the preview runs it", () => {
   const checks = beforePause.filter(
     ({ role, guardsUndo }) => (role === "check" || role === "verify") && !guardsUndo,
   );
-  // An offline plan has these only for some versions and settings.
+  // An offline plan includes these checks only for some versions and settings.
   const kinds = new Set([...checks, tryReload, tryLogin].map(({ kind }) => kind));
   expect([...kinds].filter((kind) => !handlers[kind]?.preview)).toEqual([]);
 });

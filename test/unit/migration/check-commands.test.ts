@@ -1,4 +1,4 @@
-/** A real shell finds commands that cannot run. A few stand-ins replace the programs of a host. */
+/** Tests the detection of commands that cannot run, in a real shell with stubs for a host's programs. */
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -50,7 +50,7 @@ test.each([
   "sudo -u zk anything",
   "cd /nowhere && bin/nothing",
   "nothing || true",
-])("%s can run, or nobody can tell", async (stop) => {
+])("%s is accepted, because it can run or cannot be checked", async (stop) => {
   await expect(problems({ stop })).resolves.toEqual([]);
 });
 
@@ -69,7 +69,7 @@ test.each([
   ]);
 });
 
-test("one of a check is looked for where it will run", async () => {
+test("a verify command is checked on the machine where it will run", async () => {
   await expect(problems({ verify: { run: "chek" } })).resolves.toEqual([
     expect.stringContaining("verify.clickhouse: found no program chek on this machine"),
   ]);

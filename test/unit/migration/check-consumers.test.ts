@@ -1,4 +1,4 @@
-/** Every consumer has its own name, and we repoint only what the migration has fenced. */
+/** Consumer names must be unique, and only consumers that the migration has fenced can be repointed. */
 import { formatProblem } from "../../../core/engine/errors";
 import { checkNames, checkUnknown } from "../../../core/migration/preflight/check-consumers";
 import type { ConsumerInput } from "../inputs";
@@ -14,7 +14,7 @@ const clickhouse = (host: string, name?: string): ConsumerInput => ({
 const repointing = (consumer: ConsumerInput, consumers: readonly ConsumerInput[]) =>
   repointSchema.parse({ consumer, migration: { source: existing, target: ensembleInput(), consumers } });
 
-test("two consumers without a name would both be `clickhouse`: refused", () => {
+test("two unnamed consumers are refused, because both would be called `clickhouse`", () => {
   const { migration } = repointing(clickhouse("ck1"), [clickhouse("ck1"), clickhouse("ck2")]);
   expect(checkNames(migration).map(formatProblem)).toEqual([
     "consumers: found 2 consumers with the name clickhouse; expected a different name for each consumer. " +
@@ -22,7 +22,7 @@ test("two consumers without a name would both be `clickhouse`: refused", () => {
   ]);
 });
 
-test("a repointing of a consumer that the migration does not know, or knows otherwise, is refused", () => {
+test("repointing is refused for a consumer that the migration does not declare, or declares differently", () => {
   const known = [clickhouse("ck1", "events"), clickhouse("ck2", "billing")];
   const say = (consumer: ConsumerInput) => checkUnknown(repointing(consumer, known)).map(formatProblem);
   expect(say(clickhouse("ck2", "billing"))).toEqual([]);

@@ -35,39 +35,41 @@ describe("members", () => {
     expect(await preview(withSource(["zk-old1", "zk-old2"]))).not.toBe("accepted");
   });
 
-  test("each is named once", async () => {
+  test("each undeclared member is reported once", async () => {
     expect((await preview(withSource(["zk-old1"]))).match(/server\.\d/g)).toEqual(["server.2", "server.3"]);
   });
 
-  test("an observer that only one file names", async () => {
+  test("an observer that only one configuration file lists is refused", async () => {
     edit(["zk-old3"], (text) => `${text}\nserver.9=10.0.0.19:2888:3888:observer`);
     expect(await preview(migration())).toContain("server.9=10.0.0.19:2888:3888:observer, a member that");
   });
 
-  test("a stopped host with the id of a member that is elsewhere", async () => {
+  test("a stopped host with the id of a member at another address is refused", async () => {
     runs(["zk-old3"], "stopped");
     edit(OLD, (text) => text.replace("10.0.0.13", "10.0.0.19"));
     expect(await preview(migration())).toContain("server.3=10.0.0.19");
   });
 
-  test("a server of another ensemble with the same id", async () => {
+  test("a server of another ensemble with the same id is refused", async () => {
     edit(["zk-old3"], (text) => text.replace("10.0.0.11", "10.0.9.11"));
     expect(await preview(migration())).toContain("server.1=10.0.9.11");
   });
 
   test("servers that reach each other at other addresses than the declared ones are accepted", async () => {
-    OLD.forEach((name, at) =>
-      edit([name], (text) => text.replace(`10.0.0.1${at + 1}`, "0.0.0.0").replaceAll("=10.0.0.", "=10.9.9.")),
+    OLD.forEach((name, index) =>
+      edit([name], (text) =>
+        text.replace(`10.0.0.1${index + 1}`, "0.0.0.0").replaceAll("=10.0.0.", "=10.9.9."),
+      ),
     );
     expect(await preview(migration())).toBe("accepted");
   });
 
-  test("a declared host that is no member", async () => {
+  test("a declared host that is not a member is refused", async () => {
     edit(OLD, (text) => text.replace(/server\.3.*/, ""));
     expect(await preview(migration())).toContain("no line for zk-old3");
   });
 
-  describe("that were taken out of the files since the start", () => {
+  describe("that were removed from the configuration files after the start", () => {
     const two = () => withSource(["zk-old1", "zk-old2"]);
     beforeEach(() => edit(OLD, (text) => text.replace(/server\.3.*/, "")));
 
@@ -115,17 +117,17 @@ describe("the configuration", () => {
     },
   );
 
-  test("a dataLogDir that the arguments leave out", async () => {
+  test("a dataLogDir that the arguments omit is refused", async () => {
     runs(OLD, "serving", { file: "/etc/zookeeper.properties", cfg: "dataLogDir=/logs" });
     expect(await preview(migration())).toContain("dataLogDir=/logs");
   });
 
-  test("a file that is gone", async () => {
+  test("a missing configuration file is refused", async () => {
     fake.runtime.host("zk-old2").files.delete("/etc/zoo.cfg");
     expect(await preview(migration())).toContain("cannot be read, /etc/zoo.cfg");
   });
 
-  test("a server that listens on one address cannot follow", async () => {
+  test("a server that listens on a single address cannot replicate", async () => {
     fake.runtime.host("zk-old2").dial = async (_, address) =>
       answering(address === RESERVED_ADDRESS ? "stopped" : "follower");
     expect(await preview(migration({ strategy: "live" }))).toContain(

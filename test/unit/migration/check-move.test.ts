@@ -1,4 +1,4 @@
-/** Reasons against a whole move that follow from versions and settings alone. */
+/** Tests the problems of a whole-ensemble move that follow from versions and settings alone. */
 import { checkHeap, checkNewer, checkSessions } from "../../../core/migration/preflight/check-move";
 import { formatProblem } from "../../../core/engine/errors";
 import type { Client } from "../../../core/zookeeper/observation/clients";
@@ -80,7 +80,7 @@ describe("secure is compared with the port that a consumer is connected to", () 
   });
 });
 
-test("it is fine with any other source", () => {
+test("extendedTypesEnabled is accepted with any other source", () => {
   expect(checkSessions(extended, facts("3.4.6", { "server.1": "zk-old1:2888:3888" }))).toEqual([]);
 });
 

@@ -1,4 +1,7 @@
-/** Which runs from a journal may be resumed or undone: the user's own, and none with another command, user, port or path. */
+/**
+ * A run from a journal may be resumed or undone only if it matches the user's arguments, with no other command, user,
+ * port or path.
+ */
 import type { Run } from "../../../core/engine/journal";
 import { withSteps } from "../../../core/engine/journal";
 import type { Operation, Repointing } from "../../../core/engine/operation";
@@ -39,13 +42,13 @@ const OPERATIONS = (["target", "source"] as const).flatMap((to): Operation[] => 
   { kind: "repoint", consumer: "pg", to },
 ]);
 
-/** Every step is begun, and none is done. */
+/** Builds a run in which every step has begun and none has finished. */
 function begun(args: MigrationArgs, operation: Operation = FORWARD): Run {
   const plan = withChoices({ ...planOperationOffline(args, operation), title: "", operation }, args);
   return runWith({ plan, begunSteps: stepsOf(plan) });
 }
 
-/** What is said against resuming and against undoing the run, as it is read with these arguments. */
+/** Returns the refusal messages for resuming and for undoing the run with these arguments, each empty if accepted. */
 function refusals(run: Run, args: MigrationArgs): string[] {
   return [checkResume, checkUndo].map((check) => {
     try {
@@ -76,7 +79,7 @@ test.each([
   }
 });
 
-test("so is a run with steps and values that only the hosts could tell", () => {
+test("a run with steps and values that depend on observed facts is resumed and undone", () => {
   const args = asked();
   const { from, to } = sidesOf(args, "source");
   const clients = {
@@ -142,7 +145,7 @@ test.each<[kind: string, params: JsonObject, host: string]>([
   ["zk.remove", { paths: [] }, "zk-new1"],
   ["zk.start", { side: "source" }, "ck1"],
   ["constructor", {}, "zk-new1"],
-])("a move with a step %s of its own making is refused: %j on %s", (kind, params, host) => {
+])("a move with a forged step %s is refused: %j on %s", (kind, params, host) => {
   const steps = [{ id: "x", host, kind, params, description: "", undo: "" }];
   const plan = { title: "", operation: FORWARD, stages: [{ phase: "prepare" as const, steps }] };
   expect(refusals(runWith({ plan, begunSteps: steps }), asked())).not.toContain("");
@@ -205,7 +208,7 @@ test("no journal has a command, and no step's params have a path or a port", () 
     for (const operation of [...OPERATIONS, { ...REPOINT_CK, consumer: "kafka" }]) {
       const plan = toStored(begun(args, operation).plan);
       expect(JSON.stringify(plan)).not.toContain("OWN-COMMAND");
-      // Some ids have a path, as they always had. An id is only looked up.
+      // Some step ids contain a path, which is safe because an id is only used as a lookup key.
       expect(JSON.stringify(stepsOf(plan).map(({ params }) => params))).not.toMatch(/OWN-PATH|32181/);
     }
   }
@@ -224,7 +227,7 @@ describe("after the user has changed", () => {
     expect(refusals(run, asked({ source: { ...existing, start: "g" } }))).toEqual(["", ""]);
   });
 
-  test("a folder, the refusal names the one to set back", () => {
+  test("a directory, the refusal names the value to restore", () => {
     const now = asked({ source: { ...existing, dataDir: "/elsewhere" } });
     for (const refusal of refusals(run, now)) {
       expect(refusal).toContain(`source.dataDir: found "/elsewhere"; expected "${existing.dataDir}"`);
@@ -232,7 +235,7 @@ describe("after the user has changed", () => {
     }
   });
 
-  test("a consumer's file, the move is undone, but not the repointing that has edited the other one", () => {
+  test("a consumer's file path, the move is undone, but not the repointing that edited the old file", () => {
     const now = asked({ consumers: [ck, { ...pg, configPath: "/other.ini" }] });
     expect(refusals(run, now)[1]).toBe("");
     expect(refusals(begun(asked(), { ...REPOINT_CK, consumer: "pg" }), now)[1]).toContain(

@@ -1,4 +1,4 @@
-/** What the user has changed since a run was planned. The run adopts some changes, and others need a new plan. */
+/** Tests argument changes after a run was planned. A resumed run adopts some changes, and others require a new plan. */
 import type { Run } from "../../../core/engine/journal";
 import type { Operation } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
@@ -41,7 +41,7 @@ test.each<[string, Change]>([
   ["how the writers resume", { consumer: { writers: { pause: ["stop-jobs"], resume: ["a", "b"] } } }],
   ["a host's login", { consumer: { hosts: { ck1: { connection: { ...connection, user: "ops" } } } } }],
   ["the side that is wanted", { migration: { active: "source" } }],
-])("a half done move is gone on with after a change of %s", (_what, change) => {
+])("an unfinished move is resumed after a change of %s", (_what, change) => {
   expect(fingerprintOf(args(change), BACK)).toBe(fingerprintOf(args(), BACK));
 });
 
@@ -58,18 +58,18 @@ test.each<[string, Change]>([
   ],
   ["the target's version", { migration: { target: ensembleInput({ version: "3.8.6" }) } }],
   ["what may be lost", { migration: { acceptDataLoss: true } }],
-])("it is planned again after a change of %s", (_what, change) => {
+])("an unfinished move is replanned after a change of %s", (_what, change) => {
   expect(fingerprintOf(args(change), BACK)).not.toBe(fingerprintOf(args(), BACK));
 });
 
-test("a repointing is planned again for another file, and for one more check", () => {
+test("a repointing is replanned after a change of its file or its verify commands", () => {
   const before = fingerprintOf(args(), REPOINT);
   expect(fingerprintOf(args({ consumer: { restart: "other" } }), REPOINT)).toBe(before);
   expect(fingerprintOf(args({ consumer: { configPath: "/etc/other.xml" } }), REPOINT)).not.toBe(before);
   expect(fingerprintOf(args({ migration: { verify: { ck: ["true"] } } }), REPOINT)).not.toBe(before);
 });
 
-test("what is left of a run, and what is undone, uses the commands of today; the rest stays as it was done", () => {
+test("remaining steps and undos use the current commands, while stored params stay unchanged", () => {
   const { plan, begunSteps } = reread(
     begun(args()),
     describeWith(
@@ -79,14 +79,16 @@ test("what is left of a run, and what is undone, uses the commands of today; the
       }),
     ),
   );
-  const step = (id: string) => stepsOf(plan).find((one) => one.id === id);
+  const step = (id: string) => stepsOf(plan).find((candidate) => candidate.id === id);
   expect(step("start zk-old1")?.params).toEqual({ side: "source", follows: false });
   expect(step("pause writers of ck 1")).toMatchObject({
     undo: "fixed-resume",
     params: { consumer: "ck", list: "pause", index: 0 },
   });
   expect(begunSteps).toEqual(stepsOf(plan));
-  expect(plan.stages.every(({ steps }) => steps.every((one) => begunSteps.includes(one)))).toBe(true);
+  expect(plan.stages.every(({ steps }) => steps.every((stageStep) => begunSteps.includes(stageStep)))).toBe(
+    true,
+  );
 });
 
 const pegasus = {
@@ -97,13 +99,13 @@ const pegasus = {
   ...{ start: "start-meta", stop: "stop-meta", shell: "run.sh shell" },
 };
 
-test("another command for Pegasus's shell needs no new plan, and no step has it", () => {
+test("changing Pegasus's shell command needs no new plan, and no step stores the command", () => {
   const asking = (shell: string) => args({ migration: { consumers: [{ ...pegasus, shell }] } });
   expect(fingerprintOf(asking("fixed.sh shell"), BACK)).toBe(fingerprintOf(asking("run.sh shell"), BACK));
   expect(JSON.stringify(begun(asking("run.sh shell")).plan)).not.toContain("run.sh");
 });
 
-test("a cluster of Pegasus is compared as well, though its files are not read for that", () => {
+test("the fingerprint covers a Pegasus cluster without reading its files", () => {
   const by = (method: string) => args({ migration: { consumers: [{ ...pegasus, method }] } });
   expect(fingerprintOf(by("copy"), BACK)).toBe(fingerprintOf(by("copy"), BACK));
   expect(fingerprintOf(by("copy"), BACK)).not.toBe(fingerprintOf(by("recover"), BACK));

@@ -1,4 +1,4 @@
-/** How the preflight tells the consumers' connections from those of other clients. */
+/** Tests how the preflight separates the consumers' connections from those of other clients. */
 import { CLICKHOUSE, fake, migration, NEW, OLD, runs } from "./fake-migration";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { readSocketsScript } from "../../../core/host/sockets";

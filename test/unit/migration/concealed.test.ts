@@ -1,4 +1,4 @@
-/** A secret argument leaves an operation by none of its exits: the journal, the progress, the errors. */
+/** A secret argument must not appear in the journal, the progress output or errors. */
 import { caller, CLICKHOUSE, fake, migration, NEW, OLD } from "./fake-migration";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -43,7 +43,7 @@ test("a failed command that prints a secret leaves it in no journal and no log",
   writeFileSync(join(fake.folder, "client.xml"), "<password>hunter2</password>");
   const { args, plan } = verifying("hunter2", [{ run: `cat ${fake.folder}/client.xml; false` }]);
   const progress = logged(caller, fake.folder);
-  // guard.ts says the message of the error.
+  // `withMoveRecovery` logs the error's message in the same way.
   await withMigrationSession(args, progress, (session) => session.run(plan)).catch((error: Error) =>
     progress.say(error.message),
   );
@@ -52,7 +52,7 @@ test("a failed command that prints a secret leaves it in no journal and no log",
   expect({ journals, log }).toEqual({ journals: [], log: false });
 });
 
-test("nor in what a command has matched, in a quoted output, in the progress, or in the causes of the error", async () => {
+test("a secret appears in no matched text, quoted output, progress line or error cause", async () => {
   const run = `echo 'hunter"2'`;
   const { args, plan } = verifying('hunter"2', [
     { run, expect: "h.*" },

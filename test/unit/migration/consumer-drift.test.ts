@@ -1,4 +1,4 @@
-/** A consumer's file after its repointing: changed by somebody, unchanged, or out of reach. */
+/** Tests drift detection for a repointed consumer's file that is modified, unchanged or unreachable. */
 import { argumentsOf } from "../../../core/migration/state/args";
 import type { Operation } from "../../../core/engine/operation";
 import { folderOf } from "../../../core/journal/folder";
@@ -27,7 +27,7 @@ function driftOn(runtime: FakeRuntime, ...runs: Operation[]) {
 
 const REPOINTED: Operation = { kind: "repoint", consumer: "ck", to: "target" };
 
-test("a host that cannot be reached is named, and is not taken for one that has nothing to do", async () => {
+test("an unreachable host is reported, and not treated as unchanged", async () => {
   const runtime = new FakeRuntime(["ck1", "ck2"]);
   runtime.host("ck1").files.set(PATH, Buffer.from(naming("10.9.9.9")));
   runtime
@@ -43,7 +43,7 @@ test("a host that cannot be reached is named, and is not taken for one that has 
   });
 });
 
-test("what was never repointed is as its owners want it", async () => {
+test("a consumer that was never repointed has no drift", async () => {
   expect(await driftOn(new FakeRuntime([]))).toEqual({ changed: [], hosts: [], unseen: [] });
 });
 

@@ -1,4 +1,4 @@
-/** When the values that were discovered before a move are used, and when the running servers are asked again. */
+/** Tests when the values saved before a move are reused, and when the running servers are queried again. */
 import { caller, fake, migration, NEW, OLD, runs } from "./fake-migration";
 import { moveTo } from "../../../core/engine/operation";
 import { writeDiscovered } from "../../../core/journal/discovered";

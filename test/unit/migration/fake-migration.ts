@@ -1,6 +1,6 @@
 /**
- * A whole migration on fake hosts: the real preview, planner and journal, with servers that only answer. Import it
- * before anything of core, since it replaces SSH and the readers of ZooKeeper's files.
+ * Sets up a migration on fake hosts, with the real preview, planner and journal, and servers that only answer queries.
+ * Import this file before anything from core, because it mocks SSH and the readers of ZooKeeper's files.
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -35,12 +35,12 @@ export const NEW = ["zk-new1", "zk-new2", "zk-new3"];
 export const CLICKHOUSE = { kind: "clickhouse", name: "ck", hosts: hosts(["ck1"], "10.0.0.31") };
 export const caller = { say: () => undefined };
 
-/** Made anew for each test. The source serves, and the target is stopped. */
+/** Reset before each test. The source serves, and the target is stopped. */
 export const fake = {
   runtime: new FakeRuntime([]),
-  /** An empty folder of this machine. */
+  /** An empty temporary directory on this machine. */
   folder: "",
-  /** The kinds of transactions that every log has since the fence. */
+  /** The changes that every transaction log reports since the fence. */
   writtenSince: [] as string[],
 };
 
@@ -94,17 +94,17 @@ export function migration(change: object = {}): MigrationArgs {
 }
 
 /**
- * The first server leads. A client is at 10.0.0.99.
- * @param options.cfg lines at the end of the configuration, which has the folder and the three members of that ensemble
+ * Makes the fake servers serve or stop. The first server is the leader, and the optional client is at 10.0.0.99.
+ * @param options.cfg extra lines for zoo.cfg, which already has the data directory and the three members
  */
 export function runs(
   names: string[],
   how: "serving" | "stopped",
   { client = false, file = "/etc/zoo.cfg", cfg = "" } = {},
 ): void {
-  names.forEach((name, at) => {
+  names.forEach((name, index) => {
     const host = fake.runtime.host(name);
-    const state: State = how === "stopped" ? "stopped" : at === 0 ? "leader" : "follower";
+    const state: State = how === "stopped" ? "stopped" : index === 0 ? "leader" : "follower";
     const [{ dataDir }, tens] = OLD.includes(name) ? [existing, 1] : [ensemble(), 2];
     const members = [1, 2, 3].map((id) => `server.${id}=10.0.0.${tens}${id}:2888:3888`);
     host.dial = async () => answering(state);
@@ -117,7 +117,7 @@ export function runs(
   });
 }
 
-/** What `pulumi preview` answers: the reasons against, or the word `accepted`. */
+/** Runs the preview, and returns its problems as text, or `accepted`. */
 export async function preview(args: MigrationArgs): Promise<string> {
   const shown = await previewMigration(args, caller).catch((error: Error) => {
     if (error.name === "Refusal") return { problems: [error.message] };
@@ -132,7 +132,7 @@ export function moved(args: MigrationArgs, results = new Map()) {
   return readHistory([runWith({ plan, outcome: "done", begunSteps: stepsOf(plan), results })]);
 }
 
-/** A real folder, as a member of an ensemble has it. */
+/** Creates a real data directory with a `myid` file and an empty `version-2`. */
 export function dataFolder(): string {
   const dataDir = join(fake.folder, "data");
   mkdirSync(join(dataDir, "version-2"), { recursive: true });

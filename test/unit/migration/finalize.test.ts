@@ -1,4 +1,4 @@
-/** What finalizing does to the old servers, on fake hosts and real folders. */
+/** Tests what finalizing does to the old servers, with fake hosts and real directories. */
 import { dataFolder, fake, migration, moved, OLD, onShell } from "./fake-migration";
 import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -25,7 +25,7 @@ function cleaning(dataDir: string) {
   return onShell(cleanSourceStep(source.server("zk-old1")));
 }
 
-test("it undoes a standby, and disables the old servers unless the move has left them running", () => {
+test("finalizing undoes a standby, and disables the old servers unless the move left them running", () => {
   const args = migration({ finalized: true });
   const plan = {
     ...planMoveOffline(args, "source"),
@@ -130,7 +130,7 @@ test("a standalone server still cannot start after cleanUpSource", async () => {
   expect(await handler.observe(context)).toMatchObject({ done: true });
 });
 
-test("every kind of its steps is allowed in that operation", () => {
+test("every step kind of the plan is allowed in a finalize operation", () => {
   const plan = planFinalize(migration({ cleanUpSource: true }));
   expect(stepsOf(plan).filter(({ kind }) => !isAllowed(plan.operation, kind))).toEqual([]);
 });

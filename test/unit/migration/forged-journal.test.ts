@@ -1,4 +1,6 @@
-/** Root on one old host writes lines into its journal. Nothing of them runs, and they stay on that host. */
+/**
+ * Root on one old host forges journal entries. The forged steps must not run, and must not be copied to other hosts.
+ */
 import { caller, CLICKHOUSE, fake, migration, NEW, OLD, preview } from "./fake-migration";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -25,11 +27,11 @@ const holders = (args: MigrationArgs, text: string) =>
 const readLocked = (args: MigrationArgs) => withMigrationSession(args, caller, (session) => session.runs());
 
 function write(args: MigrationArgs, lines: readonly unknown[], hosts = ["zk-old3"]): void {
-  const text = lines.map((one) => JSON.stringify(one)).join("\n");
+  const text = lines.map((line) => JSON.stringify(line)).join("\n");
   for (const name of hosts) fake.runtime.host(name).files.set(journalOf(args), Buffer.from(text));
 }
 
-/** A move that was interrupted in this step. */
+/** Builds the journal entries of a move that was interrupted during the given step. */
 function interrupted(step: object, { run = "r", ...more }: Partial<StoredPlan> & { run?: string } = {}) {
   const steps = [{ id: "x", description: "x", undo: "clean up", hasUndo: true, ...step }];
   const plan = { title: "move", operation: moveTo("target"), stages: [{ phase: "prepare", steps }], ...more };
@@ -114,7 +116,7 @@ test("a forged run is not resumed, though it has the fingerprint of the argument
   expect(existsSync(proof)).toBe(false);
 });
 
-test("whatever a journal says of one of the user's commands, the user's own is shown and run", async () => {
+test("the command from the arguments is shown and run, whatever the journal claims", async () => {
   const [forged, own] = [join(fake.folder, "forged"), join(fake.folder, "own")];
   const writers = { pause: ["true"], resume: [`touch ${own}`] };
   const args = migration({ active: "source", consumers: [{ ...CLICKHOUSE, writers }] });
@@ -133,7 +135,7 @@ test("whatever a journal says of one of the user's commands, the user's own is s
   expect([existsSync(forged), existsSync(own)]).toEqual([false, true]);
 });
 
-test("the preview refuses, and shows the command instead of the step's own words", async () => {
+test("the preview refuses a forged step, and shows its command instead of its description", async () => {
   const args = migration({ active: "source" });
   write(args, interrupted(touching("/pwned")));
   const shown = await preview(args);
@@ -141,7 +143,7 @@ test("the preview refuses, and shows the command instead of the step's own words
   expect(shown).not.toContain("clean up");
 });
 
-test("harmless words for one of our own steps are replaced by its own", async () => {
+test("a forged description of a genuine step is replaced with the real description", async () => {
   const args = migration({ active: "source" });
   const start = stepsOf(planMoveOffline(args, "target")).find(({ kind }) => kind === "zk.start");
   write(args, interrupted({ ...start, undo: "look\u001b[8m" }));
@@ -180,7 +182,7 @@ test("a run that has ended on a quorum is copied, though a consumer was removed 
   expect(holders(args, '"begin"')).toEqual([...OLD, ...NEW]);
 });
 
-test("the limits of a stopped source bring no command and no folder into the plan of a rollback", () => {
+test("forged traits of a stopped source add no command or directory to the rollback's plan", () => {
   const source = sidesOf(migration(), "target").from;
   const limits = { version: "3.4.14", juteMaxBuffer: 5, extendedTypes: false };
   const args = {
@@ -197,7 +199,7 @@ test("the limits of a stopped source bring no command and no folder into the pla
 test("the three old hosts are enough for the lock and the journal if five new ones are gone", async () => {
   const target = ensembleInput();
   const more = ["zk-new4", "zk-new5"].map(
-    (name, at) => [name, { connection: { host: `10.0.0.2${at + 4}` } }] as const,
+    (name, index) => [name, { connection: { host: `10.0.0.2${index + 4}` } }] as const,
   );
   const args = migration({
     target: { ...target, hosts: { ...target.hosts, ...Object.fromEntries(more) } },

@@ -1,4 +1,4 @@
-/** What the journal says has happened, for every sequence of runs of a move and its consumers. */
+/** Tests the history that is derived from sequences of moves and repointings. */
 import type { Outcome, Run } from "../../../core/engine/journal";
 import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
@@ -24,7 +24,7 @@ test("nothing has happened: the source is active", () => {
   expect(readHistory([]).pendingMove).toBeUndefined();
 });
 
-test("a move that was interrupted leaves the source active, and is to be settled", () => {
+test("an interrupted move is pending, and leaves the source active", () => {
   const pending = forward();
   expect(readHistory([pending])).toMatchObject({ active: "source", pendingMove: pending });
 });
@@ -38,18 +38,18 @@ test("a move that is done can be undone as long as no consumer worked with the t
   expect(readHistory([moved, repoint("target", "done")]).undoable).toBeUndefined();
 });
 
-test("undone, it is as if it had never been; a second one may follow", () => {
+test("an undone move leaves no trace, and another move may follow", () => {
   const second = forward("done");
   expect(readHistory([forward("undone")])).toMatchObject({ active: "source", undoable: undefined });
   expect(readHistory([forward("undone"), second])).toMatchObject({ active: "target", undoable: second });
 });
 
-test("half undone (its outcome is gone again) it is to be settled", () => {
+test("a partly undone move is pending again", () => {
   const half = forward();
   expect(readHistory([forward("undone"), half])).toMatchObject({ active: "source", pendingMove: half });
 });
 
-test("there and back: the source is active, nothing can be undone, consumers wait for their release", () => {
+test("after a rollback, the source is active, nothing can be undone, and consumers await their release", () => {
   const history = readHistory([forward("done"), repoint("target", "done"), back("done")]);
   expect(history).toMatchObject({ active: "source", undoable: undefined, pendingMove: undefined });
   expect(history.workedOf("ck").on).toBe("target");
@@ -67,7 +67,7 @@ test("a rollback that was interrupted leaves the target active", () => {
   expect(history).toMatchObject({ active: "target", pendingMove: pending });
 });
 
-test("forward, back, forward again: only the last counts", () => {
+test("after a migration, a rollback and another migration, only the last move counts", () => {
   const third = forward("done");
   const history = readHistory([
     forward("done"),
@@ -80,12 +80,12 @@ test("forward, back, forward again: only the last counts", () => {
   expect(history.awaitsRelease("ck")).toBe(false);
 });
 
-test("closed only once that was done", () => {
+test("a migration is finalized only once the finalize run has finished", () => {
   expect(readHistory([forward("done"), run({ kind: "finalize" })]).finalized).toBe(false);
   expect(readHistory([forward("done"), run({ kind: "finalize" }, "done")]).finalized).toBe(true);
 });
 
-test("where the servers have worked is where they were last released; a repointing that stopped may have begun to", () => {
+test("a consumer is placed where it was last released, and possibly where an interrupted repointing sent it", () => {
   const there = [forward("done"), repoint("target", "done")];
   expect(readHistory([]).workedOf("ck")).toEqual({ on: "source" });
   expect(readHistory([forward("done"), repoint("target")]).workedOf("ck")).toEqual({ on: "source" });
@@ -108,7 +108,7 @@ test("a repointing that stopped before a start is to be undone with its move", (
   expect(readHistory([forward("done"), stopped, forward("done")]).halfRepointed).toEqual([]);
 });
 
-test("moved there and back and there again, a consumer waits for its repointing, though its last one named that side", () => {
+test("after a second migration, a consumer awaits repointing even though it was last repointed to the target", () => {
   const there = [forward("done"), repoint("target", "done")];
   expect(readHistory(there).awaitsRepointing("ck")).toBe(false);
   const again = readHistory([
@@ -124,7 +124,7 @@ test("moved there and back and there again, a consumer waits for its repointing,
   expect(readHistory([]).awaitsRepointing("ck")).toBe(false);
 });
 
-test("a repointing that was undone changed nothing: the one before it is the last", () => {
+test("an undone repointing does not count as the last repointing", () => {
   const released = repoint("source", "done");
   const before = [forward("done"), repoint("target", "done"), back("done"), released];
   const taken = readHistory([...before, forward("undone"), repoint("target", "undone")]);
@@ -136,7 +136,7 @@ test("a repointing that was undone changed nothing: the one before it is the las
   expect(readHistory(before).lastRepointing("another")).toBeUndefined();
 });
 
-test("what a step last came to is told also when it was undone since, and that it no longer stands", () => {
+test("a step's last result is kept after an undo, and marked as no longer valid", () => {
   const first = recorded("done", { tables: 3 });
   const taken = { ...recorded("undone", { tables: 4 }), results: new Map() };
   expect(readHistory([]).lastDone("record ck")).toBeUndefined();
@@ -148,13 +148,13 @@ test("what a step last came to is told also when it was undone since, and that i
   });
 });
 
-/** A move whose step recorded something. */
+/** Builds a move with one recorded step result. */
 function recorded(outcome: Outcome, result: JsonObject): Run {
   const results = new Map([["record ck", result]]);
   return { ...forward(outcome), results, found: results };
 }
 
-test("undone but for folders of the side that was to be joined, it is settled; with anything else left it is not", () => {
+test("an undone move is settled only if its remaining steps are all on the destination", () => {
   const rest = (...begun: readonly Step[]) =>
     readHistory([{ ...run(moveTo("target"), undefined, begun), isUndoing: true }]);
   const backUpData = step("set aside", { kind: "zk.backUpData" });
@@ -168,7 +168,7 @@ test("undone but for folders of the side that was to be joined, it is settled; w
   expect(readHistory([run(moveTo("target"), undefined, [backUpData])]).isSettledOn("source")).toBe(false);
 });
 
-test("once a rollback was begun that copies, the move forward is never undone as if nobody had worked there", () => {
+test("once a copying rollback has begun, the migration can no longer be undone", () => {
   const moved = forward("done");
   expect(readHistory([moved, back()]).undoable).toBeUndefined();
   expect(readHistory([moved, back("undone")])).toMatchObject({ active: "target", undoable: undefined });

@@ -1,4 +1,4 @@
-/** What the journals on hosts say about other migrations, and about an ensemble that consumers have not left yet. */
+/** Tests what the hosts' journals reveal about other migrations, and about an ensemble that consumers still use. */
 import type { Entry, Outcome } from "../../../core/engine/journal";
 import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { moveTo, formatOperation } from "../../../core/engine/operation";
@@ -25,7 +25,7 @@ const repoint = (to: ActiveSide): Operation => ({ kind: "repoint", consumer: "ck
 
 type Told = readonly [operation: Operation, outcome?: Outcome, steps?: readonly Step[]];
 
-/** The journal of these runs, one after the other. */
+/** Builds the journal entries of the given runs, in order. */
 function journal(...runs: readonly Told[]): Entry[] {
   return runs.flatMap(([operation, outcome, steps = []], number) => {
     const plan: Plan = { ...planOf(steps), title: formatOperation(operation), operation };
@@ -43,7 +43,7 @@ function journal(...runs: readonly Told[]): Entry[] {
   });
 }
 
-/** Hosts of both ensembles, of which some have the journal of a migration. */
+/** Builds fake hosts for both ensembles, and gives the listed hosts the migration's journal. */
 function runtimeWith(migration: string, entries: readonly Entry[], hosts: readonly string[] = EVERYWHERE) {
   const runtime = new FakeRuntime(EVERYWHERE);
   const text = entries.map((entry) => `\n${JSON.stringify(entry)}\n`).join("");
@@ -64,7 +64,7 @@ const refusal = (runtime: FakeRuntime, own: readonly Entry[] = []) =>
 
 const THERE = journal([FORWARD, "done"]);
 
-test("another migration's data on the target is a refusal: where its journal lies, which, and what to put back", async () => {
+test("another migration's data on the target is refused, with its journal's location and the fix", async () => {
   expect(await refusal(runtimeWith("migration-2", THERE, NEW))).toBe(
     `${FOLDER}/migration-2 on zk-new1, zk-new2, zk-new3: found another migration of these hosts, whose data is on its target: ` +
       "move to the target, begun 2026-01-02T03:04:05Z; expected the source and target of that migration, or one that is back on " +
@@ -74,12 +74,12 @@ test("another migration's data on the target is a refusal: where its journal lie
   );
 });
 
-test("also for one that has been there and back itself since", async () => {
+test("the refusal also applies to a migration that has already been rolled back once", async () => {
   const own = journal([FORWARD, "done"], [BACK, "done"]);
   expect(await refusal(runtimeWith("migration-2", THERE), own)).toContain("[another-migration]");
 });
 
-test("so is one that is half done, in either direction; a rollback that was undone is not its last move", async () => {
+test("another unfinished migration is refused in either direction, and an undone rollback is not its last move", async () => {
   expect(await refusal(runtimeWith("migration-2", journal([FORWARD])))).toContain(
     "half done: move to the target",
   );
@@ -90,7 +90,7 @@ test("so is one that is half done, in either direction; a rollback that was undo
   expect(await refusal(runtimeWith("migration-2", stayed))).toContain("on its target: move to the target");
 });
 
-test("one host of the target that answers is enough, and those that do not are skipped", async () => {
+test("a single reachable target host is enough to find the other migration", async () => {
   const runtime = runtimeWith("migration-2", THERE);
   for (const name of [...OLD, "zk-new1", "zk-new2"]) runtime.host(name).down = "no route";
   expect(await refusal(runtime)).toContain("migration-2 on zk-new3: found");
@@ -109,11 +109,11 @@ test.each<[string, string, readonly Entry[], readonly string[]]>([
   ["one that rolled back", "migration-2", journal([FORWARD, "done"], [BACK, "done"]), EVERYWHERE],
   ["one that was undone", "migration-2", journal([FORWARD, "undone"]), EVERYWHERE],
   ["one that brought the data to what is the source now", "migration-2", THERE, OLD],
-])("nothing is said about %s", async (_what, migration, entries, hosts) => {
+])("no conflict is reported for %s", async (_what, migration, entries, hosts) => {
   expect(await refusal(runtimeWith(migration, entries, hosts))).toBe("");
 });
 
-test("a migration whose own data is on the target, or half way, is never kept from rolling back", async () => {
+test("a migration that has moved data, even partly, is never blocked from rolling back", async () => {
   expect(await refusal(runtimeWith("migration-2", THERE), THERE)).toBe("");
   expect(await refusal(runtimeWith("migration-2", THERE), journal([FORWARD]))).toBe("");
 });
@@ -134,7 +134,7 @@ describe("an ensemble whose data rolled back", () => {
     return namedStill(ensemble(hosts && { hosts }), found!);
   };
 
-  test("is named by the consumers that are not repointed yet, until they are, or the data is there again", async () => {
+  test("is in use until its consumers are repointed or the data is migrated again", async () => {
     expect(await named(undefined, ...there)).toEqual([]);
     expect(await named(undefined, ...there, [BACK, undefined, started])).toEqual([]);
     const back: readonly Told[] = [...there, [BACK, "done", started]];
@@ -145,9 +145,9 @@ describe("an ensemble whose data rolled back", () => {
     expect(await named(undefined, ...back, [FORWARD, "done"])).toEqual([]);
   });
 
-  test("is not the one that they rolled back to, nor one that serves on beside it", async () => {
+  test("is not in use if it is the rollback's destination, or if both ensembles keep serving", async () => {
     expect(await named(OLD_HOSTS, ...there, [BACK, "done", started])).toEqual([]);
-    // A rollback over the wire waits until the source serves, and starts none of its servers.
+    // A tree rollback waits for the source to serve, and starts none of its servers.
     expect(await named(undefined, ...there, [BACK, "done", joined])).toEqual([]);
   });
 });

@@ -1,4 +1,6 @@
-/** Before servers are started, an ensemble that has lost its data is told from one that never had any. */
+/**
+ * Before its servers are started, an ensemble that has lost its data must be distinguished from one that never had any.
+ */
 import { Journal, type JournalStore } from "../../../core/engine/journal";
 import type { Plan } from "../../../core/engine/step";
 import { RemoteJournal } from "../../../core/journal/remote-journal";

@@ -7,7 +7,10 @@ import { warnOfManaged } from "../../../core/migration/preflight/managed";
 import { shellHost } from "../shell";
 import { FakeRuntime } from "../runtime";
 
-/** @param processes what the host's processes are called. Those of this machine, and its cron jobs, are hidden. */
+/**
+ * @param processes the command lines of the fake host's processes. This machine's real processes and cron jobs are
+ *   hidden.
+ */
 async function warningsFor(text: string, processes = ""): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), "managed-"));
   const path = join(folder, "metrika.xml");
@@ -33,10 +36,10 @@ test.each([
   expect(warnings).not.toContain("hunter2");
 });
 
-test("an agent that runs is enough", async () => {
+test("a running agent alone causes a warning", async () => {
   expect(await warningsFor("<yandex/>", "python3 /usr/bin/salt-minion")).toContain("(Salt runs on the host)");
 });
 
-test("settings that only have such words do not count", async () => {
+test("settings that merely contain a tool's name cause no warning", async () => {
   expect(await warningsFor("<yandex>\n<host>puppet-managed-by-us</host>\n</yandex>")).toBe("");
 });

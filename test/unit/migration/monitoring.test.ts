@@ -36,18 +36,18 @@ test.each([
   [{ active: "target" }, ["old1 stopped", "new1 serving"]],
   [{ active: "target", fence: "consumersOnly" }, ["old1 serving", "new1 serving"]],
   [{ active: "target", finalized: true }, ["new1 serving"]],
-])("the side that is out of use follows from the side that is active: %j", async (change, roles) => {
+])("each host's monitoring role follows from the active side: %j", async (change, roles) => {
   expect(await rolesAfter(change)).toEqual(roles);
 });
 
-test("who is on call lands in the labels of every alert", async () => {
+test("the on-call person appears in the labels of every alert", async () => {
   await rolesAfter({});
   const rules = readFileSync(join(files, "rules/zookeeper.yml"), "utf8");
   const alerts = rules.match(/- alert:/g)?.length;
   expect(rules.match(/on_call: "?Li Wei"?$/gm)).toHaveLength(alerts!);
 });
 
-test("the preview names the files, and what no rule can see", async () => {
+test("the preview lists the generated files and the unmonitored ensembles", async () => {
   const { inputs, failures } = await monitoring.check({}, { migration, files });
   expect(failures).toEqual([]);
   expect(inputs["plan"]).toMatchObject({

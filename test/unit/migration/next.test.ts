@@ -1,6 +1,6 @@
 /**
- * What happens next, for every state of a migration and everything that a user can ask for. A state is given by its
- * runs, as in the journal.
+ * Tests the next actions for every combination of a migration's state and the user's goal. Each state is a list of
+ * journal runs.
  */
 import type { Outcome, Run } from "../../../core/engine/journal";
 import type { ActiveSide, Operation } from "../../../core/engine/operation";
@@ -61,7 +61,7 @@ const WISHES: Readonly<Record<string, Partial<Goal>>> = {
   "source, finalized": { active: "source", finalized: true },
 };
 
-test("every state and every wish", () => {
+test("the actions for every state and every goal", () => {
   const rows = Object.entries(STATES).flatMap(([state, told]) => [
     `${state}:`,
     ...Object.entries(WISHES).map(([name, goal]) => `  ${name.padEnd(24)} ${decide(told, goal)}`),
@@ -163,7 +163,7 @@ test("every state and every wish", () => {
   `);
 });
 
-test("a move is undone instead only if journal and hosts agree that nobody has used the target", async () => {
+test("a rollback is a plain undo only if the journal and the hosts agree that the target is unused", async () => {
   const rows: string[] = [];
   for (const [state, told] of Object.entries(STATES)) {
     for (const to of ["target", "source"] as const) {
@@ -182,7 +182,7 @@ test("a move is undone instead only if journal and hosts agree that nobody has u
   ]);
 });
 
-test("a consumer is repointed once the data is there, and gone on with as long as it is asked for as it was planned", () => {
+test("a consumer is repointed after the move, and its repointing is resumed unless the arguments have changed", () => {
   const states = Object.entries(STATES).map(([state, told]) => {
     const act = (to: ActiveSide, isStillWanted = true) =>
       nextOfConsumer(readHistory(runsOf(told)), { consumer: "ck", to }, () => isStillWanted).kind;
@@ -207,7 +207,7 @@ test("a consumer is repointed once the data is there, and gone on with as long a
   `);
 });
 
-test("what could not be reached is tidied, and nobody waits for that", () => {
+test("a migration is settled even if clean-up on unreachable hosts remains", () => {
   const rest = readHistory(runsOf(STATES["undone but for folders out of reach"] ?? []));
   const acts = (active: ActiveSide) => next(rest, goalOf({ active }));
   expect([isSettled(acts("source")), isSettled(acts("target")), isSettled([])]).toEqual([true, false, true]);

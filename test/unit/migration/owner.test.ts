@@ -1,4 +1,4 @@
-/** For Pulumi, a renamed resource is a new one. Pulumi creates it first, and deletes the earlier one afterwards. */
+/** Pulumi treats a renamed resource as new: it creates the new resource first, and then deletes the old resource. */
 import type { Entry } from "../../../core/engine/journal";
 import { ownedBy } from "../../../core/engine/journal";
 import { otherOwner } from "../../../core/migration/session/owner";
@@ -15,7 +15,7 @@ function owned(...urns: readonly string[]): Entry[] {
   );
 }
 
-test("the one that was created last owns it, in whatever order the hosts tell their entries", () => {
+test("the resource that was created last is the owner, regardless of the order of the entries", () => {
   const entries = owned("urn:zookeeper", "urn:renamed");
   for (const told of [entries, entries.toReversed()]) {
     expect(otherOwner(told, "migration", earlier)).toBe("urn:renamed");
@@ -24,7 +24,7 @@ test("the one that was created last owns it, in whatever order the hosts tell th
   expect(otherOwner(entries, "ensemble", earlier)).toBeUndefined();
 });
 
-test("with aliases it is the same one; nobody else's where none was noted, or who asks has no name", () => {
+test("there is no other owner if the caller has an alias, no owner was recorded, or the caller has no URN", () => {
   const entries = owned("urn:zookeeper");
   expect(otherOwner(entries, "migration", { say, urns: ["urn:renamed", "urn:zookeeper"] })).toBeUndefined();
   expect(otherOwner([], "migration", renamed)).toBeUndefined();

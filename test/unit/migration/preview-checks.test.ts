@@ -116,6 +116,6 @@ test("up calls no check of its own: the preview calls each of them too", () => {
   const inPreview = listCheckCalls("preview.ts");
   const inUp = listCheckCalls("move.ts");
   expect(inUp).toContain("checkMigration");
-  // This one decides how an undo that has failed goes on, and refuses nothing.
+  // `checkQuorumServes` only decides how to continue after a failed undo, and refuses nothing.
   expect(inUp.filter((name) => !inPreview.includes(name))).toEqual(["checkQuorumServes"]);
 });

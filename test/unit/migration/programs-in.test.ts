@@ -1,4 +1,4 @@
-/** The programs that a shell text certainly starts. If only a shell can tell, we name none. */
+/** Tests which programs a shell command is certain to start. No program is returned if only a shell could tell. */
 import { programsIn } from "../../../core/migration/preflight/programs-in";
 
 test.each<[string, string[][]]>([

@@ -1,4 +1,4 @@
-/** Steps around a repointing: the check that the ensemble it leaves stays stopped, on both ways, and the canary. */
+/** Tests two parts of a repointing: the check that the abandoned ensemble stays stopped, and the canary. */
 import type { ActiveSide } from "../../../core/engine/operation";
 import { offlineConsumers } from "../../../core/migration/state/consumers";
 import { repointStages } from "../../../core/migration/plan/consumer-stages";
@@ -20,7 +20,7 @@ function guardOf(to: ActiveSide, options: object = {}) {
   return first?.kind === "zk.checkFenced" ? first : undefined;
 }
 
-test("a whole ensemble is left stopped on either way, until its consumers have started elsewhere", () => {
+test("in both directions, the abandoned ensemble must stay stopped until its consumers have moved", () => {
   expect(guardOf("target")).toMatchObject({ host: "zk-old1", holdsUntil: "edit ck1" });
   expect(guardOf("source")).toMatchObject({
     host: "zk-new1",
@@ -29,7 +29,7 @@ test("a whole ensemble is left stopped on either way, until its consumers have s
   });
 });
 
-test("in a rolling restart, it must stay stopped until the last host is restarted", () => {
+test("in a rolling restart, the abandoned ensemble must stay stopped until the last host is restarted", () => {
   const app = {
     kind: "generic",
     hosts: hosts(["app1", "app2"], "10.0.0.61"),
@@ -39,7 +39,7 @@ test("in a rolling restart, it must stay stopped until the last host is restarte
   expect(guardOf("target", { consumers: { app } })).toMatchObject({ holdsUntil: "restart app app2" });
 });
 
-test("what others use goes on serving: the source with the fence consumersOnly, both sides of a part", () => {
+test("a shared ensemble keeps serving: the source with fence consumersOnly, and both sides of a tree move", () => {
   expect(guardOf("target", { fence: "consumersOnly" })).toBeUndefined();
   expect(guardOf("source", { fence: "consumersOnly" })).toBeDefined();
   const strategy = { kind: "tree", roots: ["/pegasus"] };

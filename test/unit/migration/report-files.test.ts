@@ -1,11 +1,11 @@
-/** Only the user who runs Pulumi can read plan pages and reports. They never get into a repository. */
+/** Plan pages and reports must be readable only by the user who runs Pulumi, and must be ignored by git. */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { writePage } from "../../../core/migration/review/report-files";
 
-test("others cannot read them", async () => {
+test("other users cannot read a page or its JSON file", async () => {
   const reports = mkdtempSync(join(tmpdir(), "reports-"));
   await writePage({ reports }, "plan", { html: "<p>", data: {} });
   const modes = readdirSync(reports).map((file) => statSync(join(reports, file)).mode & 0o777);

@@ -13,7 +13,7 @@ import { existing } from "../zookeeper/samples";
 
 const SHARED = { strategy: "snapshot", fence: "consumersOnly" };
 
-/** @param then the arguments at the time of the move */
+/** @param then the arguments at the time of the migration */
 async function plan(now: object, then = now): Promise<Plan> {
   runs(NEW, "serving");
   return (
@@ -41,7 +41,7 @@ test("accepting other clients of the target does not stop a source that others s
   await plan({ ...SHARED, acceptForeignClients: true, acceptDataLoss: true });
 });
 
-test("a rollback that fails early starts a shared source again, as the journal says, and no other", async () => {
+test("a rollback that fails early restarts the source only if the journal shows it as shared", async () => {
   const early = (of: Plan) => undone(of, stepsOf({ stages: of.stages.slice(0, 3) }));
   expect(early(planMoveOffline(migration(SHARED), "source"))).toMatch(/zk-old1.* start/);
   expect(early(await plan({ strategy: "snapshot" }, SHARED))).toMatch(/zk-old1.* start/);
@@ -90,7 +90,7 @@ test.each(["zk-old2", "zk-new2"])("a rollback is planned by snapshot while %s is
   expect(await follows()).toBe(false);
 });
 
-test("a rollback from a target that nobody leads is planned by snapshot", async () => {
+test("a rollback from a target without a leader is planned by snapshot", async () => {
   runs(OLD, "stopped");
   runs(NEW, "stopped");
   const args = migration({ acceptDataLoss: true });
@@ -98,7 +98,7 @@ test("a rollback from a target that nobody leads is planned by snapshot", async 
   expect(planned.route).toMatchObject({ to: "source", strategy: "snapshot" });
 });
 
-test("after a move of a part, a rollback of the whole ensemble is refused, whatever is accepted", async () => {
+test("after a tree move, a whole-ensemble rollback is refused regardless of the accept flags", async () => {
   const accepted = { acceptDataLoss: true, acceptForeignClients: true };
   await expect(plan(accepted, { strategy: { kind: "tree", roots: ["/p"] } })).rejects.toMatchObject({
     code: "strategy-contradicts-move",

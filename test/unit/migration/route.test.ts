@@ -36,7 +36,7 @@ test("live needs a stopped source, and auto knows that", () => {
   expect(forward("auto").strategy).toBe("live");
 });
 
-test("only a target that must follow live waits for its data", () => {
+test("only the target of an explicitly live move stays stopped until it has the data", () => {
   const written = [undefined, null, "auto", "live", "snapshot", "lve", { kind: "none" }];
   expect(written.filter(targetStartsWithData)).toEqual(["live"]);
 });
@@ -55,10 +55,10 @@ test.each([
   ["snapshot", [], "snapshot"],
   ["live", ["no firewall"], "live"],
 ])("auto, reviewed as %s and with the problems %j, chooses %s", async (reviewed, found, strategy) => {
-  const problems = found.map((one) => ({
+  const problems = found.map((reason) => ({
     code: "no-firewall" as const,
     where: "zk-old2",
-    found: one,
+    found: reason,
     expected: "",
     fix: "",
   }));
@@ -79,7 +79,7 @@ test.each([
   }
 });
 
-test("a repointing allows for what the move did, whatever the arguments say by then", () => {
+test("a repointing respects the recorded move, even if the arguments have changed", () => {
   expect(routeAfterMove(asking("snapshot"), after("live"), "target").strategy).toBe("live");
   expect(routeAfterMove(asking("auto"), after("auto", SHARED), "target").fromKeepsServing).toBe(true);
 });
@@ -132,7 +132,7 @@ describe("auto after a failure", () => {
     expect(retry({ ending: moveUndone, kind: "zk.distribute", reason })).toBe(false);
   });
 
-  test("goes on with a rollback by snapshot only if following is impossible, before the fence", () => {
+  test("falls back to a snapshot rollback only if replication is refused before the fence", () => {
     expect(retry({})).toBe(true);
     const others = [{ asked: "live" }, { planned: "snapshot" }, { kind: "zk.stop" }, { hadFenced: true }];
     for (const other of [...others, { reason: lost }]) expect(retry(other)).toBe(false);

@@ -1,4 +1,6 @@
-/** Version and flags of a source that somebody else installed: as its servers show them, or did before they stopped. */
+/**
+ * The version and flags of an existing source come from its running servers, or from the journal once they are stopped.
+ */
 import type { Run } from "../../../core/engine/journal";
 import { withFlags, withTraitsThen } from "../../../core/migration/state/sides";
 import type { ServerFacts } from "../../../core/zookeeper/observation/observe";
@@ -20,7 +22,7 @@ const stopped: ServerFacts[] = running.map(({ server, seen }) => ({
   seen: { ...seen!, process: ABSENT, config: ABSENT },
 }));
 
-/** The source when the move left it. */
+/** The source as it was when the migration was planned. */
 const source = withFlags(plain, { servers: running, version: "3.5.9" });
 
 function forwardFrom(from: typeof source): Run {
@@ -45,11 +47,11 @@ function forwardFrom(from: typeof source): Run {
   return { plan } as Run;
 }
 
-test("while it runs, its version and flags are those that its servers show", () => {
+test("a running source has the version and flags that its servers report", () => {
   expect(source).toMatchObject({ version: "3.5.9", extendedTypes: true });
 });
 
-test("once it is stopped, they are those of when it was left, as the journal has them", () => {
+test("a stopped source has the version and flags that the journal recorded", () => {
   const facts = { servers: stopped };
   const now = withFlags(plain, facts);
   expect([now.version, now.extendedTypes]).toEqual([undefined, false]);
@@ -57,8 +59,10 @@ test("once it is stopped, they are those of when it was left, as the journal has
   expect(withTraitsThen(now, facts, undefined)).toEqual(now);
 });
 
-test("servers without a quorum do not say their version, but show their flags", () => {
-  const facts = { servers: running.map((one) => ({ ...one, seen: { ...one.seen!, config: configOf({}) } })) };
+test("servers without a quorum report their flags but not their version", () => {
+  const facts = {
+    servers: running.map((member) => ({ ...member, seen: { ...member.seen!, config: configOf({}) } })),
+  };
   const now = withTraitsThen(withFlags(plain, facts), facts, forwardFrom(source));
   expect(now).toMatchObject({ version: "3.5.9", extendedTypes: false });
 });

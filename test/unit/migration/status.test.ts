@@ -1,4 +1,4 @@
-/** What the last line of a run says, however it ends: whether writes are paused, and what to type. */
+/** Tests the last line of a run, which says whether writes are paused and which command to run. */
 import type { Outcome, Run } from "../../../core/engine/journal";
 import { FORMAT } from "../../../core/engine/stored-plan";
 import type { Operation } from "../../../core/engine/operation";
@@ -26,28 +26,28 @@ test.each<[string, readonly Run[]]>([
     "all is done",
     [run(moveTo("target"), "done"), run({ kind: "repoint", consumer: "ck", to: "target" }, "done")],
   ],
-])("writes go on where %s", (_, runs) => {
+])("writes are not paused if %s", (_, runs) => {
   expect(say(...runs)).toBe(WRITES_GO_ON);
 });
 
-test("behind the fence of a half done move both ways are said, the one that was begun first", () => {
+test("past the fence of an unfinished move, both options are shown, with finishing first", () => {
   expect(say(run(moveTo("target")))).toBe(
     "WRITES ARE PAUSED: ck cannot write, because the move to the target is half done.\n" +
-      "  Go on to the target: run the same command again.\n" +
-      "  Go to the source instead: pulumi config set active source && pulumi up",
+      "  Continue to target: run the same command again.\n" +
+      "  Or return to source: pulumi config set active source && pulumi up",
   );
   const back = readHistory([run(moveTo("target"), "done"), run(moveTo("source"))]);
-  expect(formatWrites(back, { ...ASKED, active: "source" })).toContain("Go on to the source: run the same");
+  expect(formatWrites(back, { ...ASKED, active: "source" })).toContain("Continue to source: run the same");
 });
 
-test("the same command is advised only for the side that it goes to", () => {
+test("repeating the command is advised only for the side that the command requests", () => {
   expect(say(run(moveTo("target"), "done"), run(moveTo("source")))).toContain(
-    "  Go on to the source: pulumi config set active source && pulumi up\n" +
-      "  Go to the target instead: run the same command again.",
+    "  Continue to source: pulumi config set active source && pulumi up\n" +
+      "  Or return to target: run the same command again.",
   );
 });
 
-test("writes go on where a move was undone except on a host that serves nobody", () => {
+test("writes are not paused if a move was undone except on an unused host", () => {
   const check = step("still leads", { undo: undefined });
   const plan: Plan = { ...planOf(), stages: [{ phase: "fence", steps: [check, stopping] }] };
   const left = (...begunSteps: readonly Step[]) => say(runWith({ plan, begunSteps, isUndoing: true }));
@@ -55,13 +55,13 @@ test("writes go on where a move was undone except on a host that serves nobody",
   expect(left(check, stopping)).toContain("WRITES ARE PAUSED");
 });
 
-test("a consumer that has not followed the data waits", () => {
+test("a consumer that has not been repointed is reported as paused", () => {
   expect(say(run(moveTo("target"), "done"))).toContain(
     "the data is on the target, and ck is not repointed to it yet",
   );
 });
 
-test("what is written into the journal counts from the moment on in which it is written", async () => {
+test("a journal entry affects the status as soon as its write begins", async () => {
   expect(formatStatus()).toBeUndefined();
   const store = new MemoryStore();
   const journal = remembered(store, { migration: "migration-1", ...ASKED });

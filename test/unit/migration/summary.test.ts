@@ -1,4 +1,4 @@
-/** What a reviewer reads in the terminal: short, in one order, and the same as on the page. */
+/** Tests the preview's terminal summary, which must be short, ordered, and consistent with the plan page. */
 import { rowsOfPlan } from "../../../core/engine/plan-text";
 import { formatFacts } from "../../../core/report/plan-text";
 import { offlineConsumers } from "../../../core/migration/state/consumers";
@@ -16,7 +16,7 @@ const consumers = {
   stats: { kind: "clickhouse", hosts: hosts(["ck3"], "10.0.0.33"), restart: "ck restart" },
 };
 
-test("a preview of two consumers fits on a screen, and tells who waits from which step to which", () => {
+test("a preview of two consumers fits on a screen, and shows the steps of the write pause", () => {
   const args = parseMigration({
     source: existing,
     target: ensembleInput(),
@@ -27,7 +27,7 @@ test("a preview of two consumers fits on a screen, and tells who waits from whic
   const unobserved = offlineConsumers(args);
   const chapters = [
     plan,
-    ...unobserved.map((one) => ({ stages: repointStages(args, one, askedRoute(args, "target")) })),
+    ...unobserved.map((state) => ({ stages: repointStages(args, state, askedRoute(args, "target")) })),
   ].map(({ stages }) => ({ title: "", rows: rowsOfPlan({ stages }) }));
   const text = formatFacts(
     previewFacts(
@@ -36,7 +36,7 @@ test("a preview of two consumers fits on a screen, and tells who waits from whic
     ),
   );
   expect(text).toMatchInlineSnapshot(`
-    "PREVIEW       can be carried out; nothing was changed
+    "PREVIEW       checks passed; no changes were made
     Plan          move zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3
     WRITES PAUSE  from step 18 to step 35
     clickhouse    SELECTs fail while the replicas restart, all at the same time
@@ -51,7 +51,7 @@ test("a preview of two consumers fits on a screen, and tells who waits from whic
   expect(text.split("\n").length).toBeLessThanOrEqual(20);
 });
 
-test("a change to running servers is shown once for all hosts that it is the same on", () => {
+test("a change that is identical on several hosts is shown once", () => {
   const change = ["--- a", "+++ b", "@@ -1,2 +1,2 @@", " tickTime=2000", "-syncLimit=5", "+syncLimit=8"];
   const facts = installFacts(
     ensemble({ version: "3.8.6", service: "systemd" }),
@@ -87,14 +87,14 @@ function summaryWith(consumer: object) {
   );
 }
 
-test("the preview shows a command whole, and a path", () => {
+test("the preview shows commands and paths in full", () => {
   const [restart, configPath] = ["ck-ctl restart --roles server, keeper", "/etc/a, b edit c.xml"];
   const summary = summaryWith({ ...consumers.stats, restart, configPath });
   expect(summary.get("Restarts")).toContain(restart);
   expect(summary.get("Edits")).toContain(configPath);
 });
 
-test("it shows the start of Pegasus's meta servers, whatever the command begins with", () => {
+test("the preview shows the start command of Pegasus's meta servers, whatever it begins with", () => {
   const commands = { start: "/bin/meta up a, b", stop: "stop", shell: "shell" };
   const metas = hosts(["meta1", "meta2"], "10.0.0.41");
   const summary = summaryWith({
@@ -122,11 +122,11 @@ test.each([
   ["3.9.4", ["3.9.4 has CVE-2026-24281: fixed in 3.8.6 and 3.9.5"]],
   ["3.8.6", []],
   ["3.9.5", []],
-])("what it says of %s", (version, warnings) => {
+])("the preview shows the known vulnerabilities of %s", (version, warnings) => {
   expect(warningsOf(ensemble({ version, service: "systemd" }))).toEqual(warnings);
 });
 
-test("servers that nothing starts after a reboot are a warning", () => {
+test("the preview warns if nothing restarts the servers after a reboot", () => {
   expect(warningsOf(ensemble({ version: "3.8.6" }))).toEqual([expect.stringContaining("after a reboot")]);
 });
 

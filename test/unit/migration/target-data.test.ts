@@ -1,4 +1,4 @@
-/** What earlier moves have left on the target is not in the way of the next one. What others wrote there is. */
+/** Data that earlier moves left on the target does not block the next move, but data written by other clients does. */
 import { caller, fake, migration, NEW, preview } from "./fake-migration";
 import { Readable } from "node:stream";
 import type { Entry, Event } from "../../../core/engine/journal";
@@ -106,7 +106,7 @@ describe("a whole move after a tree", () => {
       [...COPY, ["/apps/kv/theirs", "", "after the rollback"]],
       "/apps/kv/theirs",
     ],
-  ])("is refused for somebody else's data %s", async (_, writes, path) => {
+  ])("is refused for another client's data %s", async (_, writes, path) => {
     leaveOnTarget(createJournal(migration(TREE)), writes);
     expect(await preview(migration(WHOLE))).toContain(`did not put there: ${path}"`);
   });
@@ -143,14 +143,14 @@ describe("a tree", () => {
     return JSON.stringify(shown);
   }
 
-  test("sets aside the data of every server that a whole move has left, also of one that missed the rollback", async () => {
+  test("backs up the data that a whole move left on every server, including one that missed the rollback", async () => {
     leaveOnTarget(createJournal(migration(WHOLE)), COPY, { disabled: NEW.slice(0, 2) });
     expect(await listSteps()).toMatch(
       /zk-new1, zk-new2, zk-new3 +rename the outdated version-2.*zk-new1, zk-new2, zk-new3 +start.*wait for one leader/,
     );
   });
 
-  test("starts a target that waits for its data, and sets nothing aside", async () => {
+  test("starts a target that waits for its data, and backs nothing up", async () => {
     const steps = await listSteps({ target: ensembleInput({ startsWithData: true }) });
     expect(steps).toMatch(/zk-new1, zk-new2, zk-new3 +start.*wait for one leader/);
     expect(steps).not.toContain("outdated");

@@ -11,7 +11,7 @@ import { play } from "./toy-consumer";
 import { askedRoute } from "../../../core/migration/state/route";
 import { parseMigration } from "../inputs";
 
-// The toy takes the place of Pegasus in that list.
+// The toy consumer replaces Pegasus in the list of consumer kinds.
 jest.mock("../../../core/consumers/pegasus/driver", () => ({
   pegasus: jest.requireActual<{ toy: unknown }>("./toy-consumer").toy,
 }));
@@ -25,7 +25,7 @@ const toyStepsOf = (stages: readonly Stage[]) =>
     .map(({ id }) => id)
     .filter((id) => id.includes("toy"));
 
-test("it is tried and fenced by the move, repointed and released after it, and all that once more in a rollback", () => {
+test("the consumer is checked, fenced, repointed and released, in both a migration and a rollback", () => {
   expect(toyStepsOf(planMoveOffline(args, "target", [consumer]).stages)).toEqual(["try toy", "stop toy"]);
   expect(toyStepsOf(repointStages(args, consumer, askedRoute(args, "target")))).toEqual([
     "edit toy",
@@ -38,7 +38,7 @@ test("it is tried and fenced by the move, repointed and released after it, and a
   ]);
 });
 
-test("its hosts get the stack's SSH settings, whatever it calls them", () => {
+test("the consumer's hosts get the stack's SSH settings, whatever its host argument is called", () => {
   const { args } = readConfiguration(
     {
       ssh: JSON.stringify({ user: "sre", configFile: "none", insecureIgnoreHostKey: true }),
@@ -49,6 +49,6 @@ test("its hosts get the stack's SSH settings, whatever it calls them", () => {
   expect(args).toHaveProperty("consumers.toy.players.toy1.connection.user", "sre");
 });
 
-test("a run finds the code of its steps", () => {
+test("the consumer's step handlers are registered", () => {
   expect(handlers[play.kind]).toBe(play.handler);
 });

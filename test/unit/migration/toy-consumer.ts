@@ -1,4 +1,4 @@
-/** All that a new kind of consumer brings: its arguments, its steps, and when they run. Its steps do nothing. */
+/** A minimal consumer driver, with arguments, steps and a plan. Its steps do nothing. */
 import { z } from "zod";
 import { hostsSchema } from "../../../core/arguments/hosts";
 import { consumerStepDefiner } from "../../../core/consumers/define-step";
@@ -18,7 +18,7 @@ export const play = consumerStepDefiner(schema)({
   apply: async () => undefined,
 });
 
-/** @param game also the step's id */
+/** @param game the step's description and id */
 export function playing(
   move: Between<ToyArgs>,
   phase: Phase,

@@ -27,7 +27,7 @@ test("tree refuses a znode whose ACL it cannot read", async () => {
   expect(await preview(tree())).toMatch(/\/app\/locked.*strategy\.digests/);
 });
 
-test("it is accepted with the owner's digest, which is in no plan and no problem", async () => {
+test("the owner's digest is accepted, and appears in no plan or problem", async () => {
   expect(await preview(tree(OWNER))).toBe("accepted");
   expect(JSON.stringify(planMoveOffline(tree(OWNER), "target"))).not.toContain("hunter2");
   expect(collectMigrationSecrets(tree(OWNER))).toContain("hunter2");

@@ -12,7 +12,7 @@ test.each([
   [100_000, 200_000],
 ])("%i is under %i", (value, bound) => expect(upperBound(value)).toBe(bound));
 
-test("always above, never by more than two and a half times, and of 1, 2, 5 and zeros", () => {
+test("the bound exceeds the value by at most a factor of 2.5, and is 1, 2 or 5 followed by zeros", () => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 1e12 }), (value) => {
       const bound = upperBound(value);

@@ -38,7 +38,7 @@ function setState(name: string, state: State): void {
   fake.runtime.host(name).dial = async () => answering(state);
 }
 
-/** Only the operator loses the host. Its server still answers other hosts. */
+/** Makes the host unreachable for the operator only. Its server still answers other hosts. */
 function cutOff(name: string, state: State): void {
   const host = fake.runtime.host(name);
   host.down = "no route";

@@ -1,4 +1,4 @@
-/** The fake clients, and the way of their connections through the hosts' firewalls. */
+/** The fake clients, and the routing of their connections through the hosts' firewalls. */
 import type { ActiveSide } from "../../../core/engine/operation";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import { splitServer } from "../../../core/host/addresses";
@@ -39,7 +39,9 @@ export function findMachine(cluster: Cluster, from: Machine, address: string): M
   return cluster.servers.find((server) => server.address === address);
 }
 
-/** The server that a client on the consumer's host reaches at `address:port`, if that one accepts sessions. */
+/**
+ * Returns the server that a client on the consumer's host reaches at `address:port`, if that server accepts sessions.
+ */
 export function findServingServer(cluster: Cluster, dialled: string) {
   const [address, port] = splitServer(dialled);
   const route = routeToClientPort(cluster, cluster.consumer, address, Number(port));
@@ -73,7 +75,7 @@ export function stopConsumer(cluster: Cluster): void {
   cluster.consumer.process = undefined;
 }
 
-/** Keeps the consumer's connection while its server serves. Otherwise it tries each address that it knows. */
+/** Keeps the consumer's connection while its server serves, and otherwise tries each configured address. */
 export function reconnectConsumer(cluster: Cluster): void {
   const { consumer } = cluster;
   const { process } = consumer;
@@ -109,7 +111,7 @@ export function closeSession(cluster: Cluster, side: ActiveSide, session: bigint
   commit(cluster, side, { session, cxid: 1, type: OpCode.closeSession, body: Buffer.alloc(0) });
 }
 
-/** An ensemble without the counter answers "no such znode". */
+/** The write is skipped on an ensemble without the counter, which would answer "no such znode". */
 function incrementCounter(cluster: Cluster, { side, process }: ServerMachine, session: bigint): void {
   const { counter } = process!.tree;
   if (!counter) return;

@@ -1,6 +1,6 @@
 /**
- * A fake of two ensembles of three servers and one consumer's host, as plain data. A copy of it is what a kill of the
- * operator's process leaves behind. `zookeeper.ts` makes the servers act, and `clients.ts` their clients.
+ * A fake of two ensembles of three servers and one consumer's host, as plain data. A copy of the cluster represents the
+ * state after the operator's process is killed. `zookeeper.ts` models the servers, and `clients.ts` their clients.
  */
 import type { ActiveSide } from "../../../core/engine/operation";
 import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
@@ -27,7 +27,7 @@ export interface Machine {
   readonly address: string;
   readonly disk: Disk;
   journal: string;
-  /** `cut off`: only the operator cannot reach it. `powered off`: nobody can. */
+  /** `cut off`: unreachable for the operator only. `powered off`: unreachable for everyone. */
   outage?: "cut off" | "powered off";
 }
 
@@ -36,7 +36,7 @@ export interface ServerMachine extends Machine {
   process?: ServerProcess;
   /** Our firewall rule on the client port, which rejects clients or silently drops their packets. */
   portRule?: "reject" | "drop";
-  /** Whether the transaction log takes no more writes. The server goes on in memory. */
+  /** Whether writes to the transaction log are stalled. The server continues in memory. */
   isDiskStalled?: boolean;
   forwarding?: Forwarding;
 }
@@ -46,11 +46,11 @@ export interface ServerProcess {
   /** The transactions since {@link historyBase}, which a leader can send to a learner without a snapshot. */
   readonly history: readonly Txn[];
   readonly historyBase: bigint;
-  /** The epoch of the leader that it has synced with. Absent while it looks for a leader. */
+  /** The epoch of the leader that the server has synced with. Absent during an election. */
   readonly epoch?: bigint;
-  /** The path of the log that it appends to. */
+  /** The path of the log that the server appends to. */
   readonly openLog?: string;
-  /** What a stalled disk has not taken yet. */
+  /** The transactions that a stalled disk has not logged yet. */
   readonly unlogged: readonly Txn[];
 }
 
@@ -66,7 +66,7 @@ export interface Forwarding {
 export interface ConsumerMachine extends Machine {
   process?: ConsumerProcess;
   areWritersPaused: boolean;
-  /** Whether it exits without closing its session, as many programs do on SIGTERM. */
+  /** Whether the consumer exits without closing its session, as many programs do on SIGTERM. */
   leavesSessionOpen?: boolean;
 }
 
@@ -82,7 +82,7 @@ export interface Connection {
   readonly localPort: number;
   /** The `address:port` that the client has dialled. */
   readonly dialled: string;
-  /** The name of the server that it has reached. */
+  /** The name of the server that the connection has reached. */
   readonly server: string;
   /** The client's address as that server sees it, after masquerading. */
   readonly seenAs: string;
@@ -92,13 +92,16 @@ export interface Cluster {
   readonly servers: readonly ServerMachine[];
   readonly consumer: ConsumerMachine;
   readonly leaders: Partial<Record<ActiveSide, string>>;
-  /** How many writes a client was told have succeeded. */
+  /** The number of writes that were acknowledged to clients. */
   acknowledged: number;
   /** The source of unique session ids and local ports. */
   nextId: number;
   /** Every invariant that was broken at some moment. */
   readonly violations: Set<string>;
-  /** Called after each transaction and each election. They belong to the operator's connections, so a copy has none. */
+  /**
+   * Callbacks that run after each transaction and election. They belong to the operator's connections, so a copied
+   * cluster has none.
+   */
   readonly watchers: Set<() => void>;
 }
 

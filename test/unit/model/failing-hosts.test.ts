@@ -1,8 +1,8 @@
 /**
- * Lets hosts fail at each write to the journal, and keeps them failed while the command goes on.
+ * Makes hosts fail at each journal write, and keeps them down while the command continues.
  *
- * No write may be lost and never may two ensembles accept writes. A command that reports success must leave one
- * ensemble serving. Once the hosts are back, one command must finish everything, in either direction.
+ * No write may be lost, and two ensembles may never both accept writes. A command that reports success must leave one
+ * ensemble serving. Once the hosts are back, a single command must finish everything, in either direction.
  */
 import { prepareCluster, SCENARIOS, upAmidClients, type Scenario } from "./scenarios";
 import { otherSide } from "../../../core/engine/advice";
@@ -88,7 +88,8 @@ async function tryCase(before: Cluster, scenario: Scenario, { point, fault, reco
   let isHealed = false;
   const runUp = async (active: ActiveSide) => {
     let failure = await upAmidClients(cluster, scenario, { active, atCrashPoint });
-    // A resumed plan names a leader that may have changed since. This refusal undoes it, and says to run the command again.
+    // A resumed plan names a leader that may have changed since. The refusal undoes the run and advises repeating the
+    // command.
     if (failure?.includes("[leader-changed]")) failure = await upAmidClients(cluster, scenario, { active });
     const expected = { ...scenario, active };
     if (failure) return [...cluster.violations, ...(isHealed ? [failure] : [])];

@@ -7,11 +7,11 @@ import { flushLog, startServer } from "./zookeeper";
 
 export interface Fault {
   readonly title: string;
-  /** @param from the side that the command leaves */
+  /** @param from the side that the command moves away from */
   begin(cluster: Cluster, from: ActiveSide): void;
 }
 
-/** The operator loses SSH to these hosts. Their servers go on, and clients still reach them. */
+/** The operator loses SSH to these hosts. Their servers keep running, and clients still reach them. */
 export function cutOff(...names: string[]): Fault {
   return {
     title: `${names.join(", ")} cut off`,

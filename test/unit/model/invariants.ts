@@ -81,12 +81,18 @@ export function checkFinished(cluster: Cluster, expected: Expected, before: Clus
   ];
 }
 
-/** Whether some client can change the data there. A rule that only drops packets lets the host's own clients in. */
+/**
+ * Whether any client can change the server's data. A rule that only drops packets still admits clients on the same
+ * host.
+ */
 function isOpen(server: ServerMachine): boolean {
   return isServing(server) && server.portRule !== "reject" && server.process?.tree.counter !== undefined;
 }
 
-/** The writes that the server has, or would have after a start. Undefined if it does not have the data at all. */
+/**
+ * Counts the writes that the server has, or would have after a start. Returns undefined if the server has no migrated
+ * data.
+ */
 export function countWrites({ process, disk, side }: ServerMachine): number | undefined {
   return (process ?? loadData(disk, LAYOUTS[side])).tree.counter?.version;
 }

@@ -1,5 +1,5 @@
 /**
- * Kills `pulumi up` before and after each write to its journal. The next command goes on, or goes the other way.
+ * Kills `pulumi up` before and after each write to its journal. The next command either resumes or reverses the move.
  *
  * All of the product runs: the preflight, the planners, the engine, the journal, the relay and every step. Only the
  * hosts and their ZooKeeper servers are fakes.

@@ -33,13 +33,15 @@ import "./scripts/tail";
 
 const DIAL_TIMEOUT_MS = 10_000;
 
-/** Ports that a held program listens on or forwards for a trial, as `address:port`, each with where it leads. */
+/**
+ * The `address:port` pairs that a spawned script listens on or forwards for a trial, each mapped to its destination.
+ */
 export type TrialPorts = Map<string, string | undefined>;
 
 export class ModelHost implements Host {
   readonly name: string;
   readonly address: string;
-  /** Aborted when the SSH connection is lost, which ends its channels. */
+  /** Aborted when the SSH connection is lost, which closes all channels. */
   private connection = new AbortController();
   private readonly sockets = new Set<Duplex>();
 

@@ -1,6 +1,8 @@
 /** The product has asked a fake for something that the fake does not know. Guessing an answer could hide a bug. */
 export class NotModelled extends Error {
-  /** Every instance that nobody has reported yet. The product may catch one, and take it for a failure of the host. */
+  /**
+   * The instances that no test has reported yet. The product may catch this error and mistake it for a host failure.
+   */
   static readonly unreported: NotModelled[] = [];
 
   /** @param where the function or table in test/unit/model/ that needs an addition */

@@ -20,7 +20,7 @@ export interface Setup {
   readonly strategy: "live" | "snapshot";
   /** Whether a generic consumer with writers is declared. */
   readonly hasConsumer: boolean;
-  /** `forwardClientPort` */
+  /** The value of the `forwardClientPort` argument. */
   readonly forwards: boolean;
 }
 
@@ -49,7 +49,7 @@ jest.mock("../../../core/migration/session/crash-point", () => ({
     for (const host of hosts.values()) host.noticeOutage();
   },
 }));
-// Each command stands for a process of its own, so one that never ends must not block the queue of the next.
+// Each command represents a separate process, so a command that never ends must not block the next command's queue.
 jest.mock("../../../core/engine/in-order", () => {
   const { inOrder } = jest.requireActual<typeof InOrder>("../../../core/engine/in-order");
   return {
@@ -62,7 +62,8 @@ jest.mock("../../../core/engine/in-order", () => {
     },
   };
 });
-// A pause may always last longer than was asked. Here it grows while nothing happens, so a timeout takes few polls.
+// A sleep may always last longer than requested. Here sleeps grow while nothing happens, so that a timeout takes few
+// polls.
 jest.mock("node:timers/promises", () => ({
   ...jest.requireActual<object>("node:timers/promises"),
   setTimeout: (ms: number, value: unknown, { signal }: { signal?: AbortSignal } = {}) =>

@@ -1,4 +1,7 @@
-/** A step may be repeated after a kill or a lost answer. So applying or undoing it twice must equal doing so once. */
+/**
+ * A step may be repeated after a kill or a lost response, so applying or undoing it twice must have the same effect as
+ * once.
+ */
 import { prepareCluster, SCENARIOS, upAmidClients } from "./scenarios";
 import { otherSide } from "../../../core/engine/advice";
 import { handlers } from "../../../core/migration/session/handlers";

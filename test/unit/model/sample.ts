@@ -7,12 +7,15 @@
 /** `all`, or by how much the sample is to be multiplied. */
 const SIZE = process.env["PULUMI_ZOOKEEPER_MODEL_CASES"] ?? "1";
 
-/** For a busy machine. A command that never ends is noticed in virtual time. */
+/** A generous limit for a busy machine. A command that never ends is detected in virtual time instead. */
 export const TIME_LIMIT_MS = SIZE === "1" ? 300_000 : 3_600_000;
 
 const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2;
 
-/** The same `size` cases each time, spread over the list without a period that could match that of its variants. */
+/**
+ * Picks the same `size` cases each time, spaced by the golden ratio so that the sample cannot align with the list's
+ * repeating variants.
+ */
 export function sampleCases<Case>(cases: readonly Case[], size: number): readonly Case[] {
   const wanted = SIZE === "all" ? Infinity : size * Number(SIZE);
   if (wanted >= cases.length) return cases;

@@ -1,4 +1,4 @@
-/** The situations that the model tests start from, and what everybody but the operator does meanwhile. */
+/** The starting states of the model tests, and the behaviour of clients and supervisors during a command. */
 import { up, type Command, type Setup } from "./operator";
 import { otherSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
@@ -68,7 +68,7 @@ export async function prepareCluster(scenario: Scenario): Promise<Cluster> {
   return cluster;
 }
 
-/** `pulumi up` in the scenario's surroundings, which act at every crash point. */
+/** Runs `pulumi up` while the scenario's clients and supervisors act at every crash point. */
 export function upAmidClients(
   cluster: Cluster,
   scenario: Scenario,

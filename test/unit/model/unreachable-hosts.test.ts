@@ -62,7 +62,7 @@ describe("hosts of the target are cut off when their client ports are to be open
     await (await runWithFault("migration (live)", "open zk-new1", ALL)).healAndFinish("target");
   });
 
-  test("the sessions are handed over without the host that this step is listed under", async () => {
+  test("the sessions are detached even without the host that the step is listed under", async () => {
     const run = await runWithFault(
       "migration (live, with forwarding and a consumer)",
       "open zk-new1",
@@ -142,7 +142,7 @@ describe("work that an unreachable host has missed", () => {
 test("a rollback that starts over keeps a supervisor from restarting the servers that replicated", async () => {
   const run = await runWithFault("rollback (live)", "data guard", powerOff("zk-new2", "zk-new3"));
   heal(run.cluster);
-  // It gets as far as the fence, where it notices that the target has elected another leader.
+  // The run reaches the fence, where it notices that the target has elected another leader.
   expect(await run.up("source")).toContain("[leader-changed]");
   expect(run.cluster.servers[0]!.journal).toContain('"event":"restarted"');
   await run.healAndFinish("source");
@@ -166,7 +166,7 @@ describe("a server of the source was left replicating by a rollback that failed"
     await run.healAndFinish("source");
   });
 
-  test("the next rollback does without it if its host is down", async () => {
+  test("the next rollback proceeds without that server if its host is down", async () => {
     const run = await runWithFault("rollback (live)", "verify tree", powerOff("zk-old1"));
     expect((await run.up("source")) ?? run.checkServing("source")).toEqual([]);
     await run.healAndFinish("source");

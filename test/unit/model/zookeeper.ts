@@ -44,7 +44,7 @@ export function writeSnapshot(disk: Disk, dataDir: string, tree: Tree): void {
   disk.write(`${dataDir}/version-2/snapshot.${tree.zxid.toString(16)}`, encodeSnapshot(tree));
 }
 
-/** Does nothing if the server runs already, or would exit at once. Call {@link electLeaders} afterwards. */
+/** Does nothing if the server is already running or would exit at once. Call {@link electLeaders} afterwards. */
 export function startServer(server: ServerMachine): void {
   if (server.process || server.outage === "powered off" || isDisabled(server)) return;
   const { disk, side } = server;
@@ -96,12 +96,12 @@ export function createFailure({ session, cxid }: Pick<Request, "session" | "cxid
   return { session, cxid, type: OpCode.error, body: code };
 }
 
-/** A new epoch begins without a transaction. */
+/** Returns the zxid that `srvr` reports, which jumps to a new epoch before that epoch has any transaction. */
 export function getReportedZxid({ tree, epoch = 0n }: ServerProcess): bigint {
   return tree.zxid > epoch << 32n ? tree.zxid : epoch << 32n;
 }
 
-/** Writes what a stalled disk has held back. */
+/** Appends the transactions that a stalled disk has held back. */
 export function flushLog(server: ServerMachine, hasAcknowledged = false): void {
   const { disk, side, process } = server;
   const [first] = process?.unlogged ?? [];

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Waits up to 10 s until `count` copies of this script run at the same time, and prints `met=yes` if they do. Gives up
-# as soon as another copy has.
+# as soon as another copy has timed out.
 : "${directory?}" "${index?}" "${count?}"
 
 : >"$directory/met.$index"

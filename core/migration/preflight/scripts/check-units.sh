@@ -1,7 +1,7 @@
 #!/bin/sh
-# Prints `outside=yes` if the process certainly runs in none of the systemd units in the arguments. Neither a target nor
-# a unit that starts a container has the process in its cgroup, so they are not judged. A host without systemd is
-# refused by check-commands.sh.
+# Prints `outside=yes` if the process certainly runs in none of the systemd units in the arguments. Neither a target
+# nor a unit that starts a container has the process in its cgroup, so such units are not checked. A host without
+# systemd is refused by check-commands.sh.
 : "${pid?}"
 
 [ -d /run/systemd/system ] && [ "$(readlink "/proc/$pid/ns/pid")" = "$(readlink /proc/self/ns/pid)" ] || exit 0

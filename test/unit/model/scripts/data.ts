@@ -135,7 +135,7 @@ function readFileSizes(disk: Disk, folder: string): Record<string, number> {
   );
 }
 
-/** Takes `version-2` away, and keeps it under a new name only if there are logs. */
+/** Removes `version-2`, keeping it under a new name only if there are logs. */
 function retire(disk: Disk, folder: string, dataLogDir: string, backup: string): void {
   let number = 1;
   while (disk.exists(`${dataLogDir}/${backup}.${number}`)) number++;
