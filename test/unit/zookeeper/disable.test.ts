@@ -1,4 +1,4 @@
-/** What keeps a stopped server from starting, on real folders. The journeys test that ZooKeeper does not start then. */
+/** Tests disabling a server in real directories. The end-to-end tests verify that ZooKeeper then refuses to start. */
 import { execFileSync, spawnSync } from "node:child_process";
 import {
   mkdirSync,
