@@ -118,9 +118,12 @@ describe.each(Object.entries(doors))("%s", (_, { program, secret }) => {
     ]);
   });
 
-  test("reports a change only if there is drift", async () => {
+  test("reports a changed argument, and reviews the repair of drift on the hosts", async () => {
     expect(await diff({ ...written, drift: [] }, written)).toBe(false);
-    expect(await diff({ ...written, drift: ["zk1: another zoo.cfg"] }, written)).toBe(true);
+    expect(await diff({ ...written, drift: [] }, { ...written, zooCfg: { snapCount: "5000" } })).toBe(true);
+    await expect(diff({ ...written, drift: ["zk1: another zoo.cfg"] }, written)).rejects.toThrow(
+      "zk1: found no SSH connection",
+    );
   });
 
   test("keeps the state and secrets of a failed creation, so that it can be resumed", async () => {

@@ -73,9 +73,7 @@ it.each([
     // If only the first snapshot is whole, every log is needed.
     const older = [whole(0n), ...snaps.slice(1).map(broken)];
     const all = choose(older, logs, last);
-    expect(version === "3.7.1" ? names(all) : "same rule").toEqual(
-      version === "3.7.1" ? ["log.1", "log.3a"] : "same rule",
-    );
+    expect(names(all)).toEqual(logNames);
   },
 );
 
