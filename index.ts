@@ -1,11 +1,11 @@
 /** The Pulumi program of this repository: one migration, described by the stack's configuration. */
 import type { Output } from "@pulumi/pulumi";
-import { migrationFromConfig } from "./stacks/migration";
-import { refuseStale } from "./stacks/refuse-stale";
+import { createMigrationFromConfig } from "./stacks/migration";
+import { refuseStaleBuild } from "./stacks/refuse-stale";
 
-refuseStale();
+refuseStaleBuild();
 
-const { ensemble, migration, repoints, report: filed } = migrationFromConfig();
+const { ensemble, migration, repoints, report: reportPath } = createMigrationFromConfig();
 
 export const connectString = ensemble.connectString;
 export const activeSide = migration.activeSide;
@@ -15,7 +15,7 @@ export const writePauseSeconds = Object.fromEntries(
 );
 /** The paths of the plan page and the report, on the machines that ran the preview and `up`. */
 export const planPage = orNull(migration.planPage);
-export const report = orNull(filed);
+export const report = orNull(reportPath);
 
 /** Pulumi warns about undefined outputs, and a page's path is undefined until the page has been written. */
 function orNull<T>(output: Output<T | undefined>): Output<T | null> {

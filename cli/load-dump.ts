@@ -1,9 +1,9 @@
 /** Implements `npx pulumi-zookeeper load`. A separate file, because the ZooKeeper client is slow to import. */
 import { createReadStream, existsSync } from "node:fs";
 import { MigrationError } from "../core/engine/errors";
-import { directlyTo } from "../core/host/direct";
-import { serverAt } from "../core/zookeeper/protocol/client/connect";
-import { namespaceOn, loadTree } from "../core/zookeeper/tree";
+import { createDirectDialler } from "../core/host/direct";
+import { createConnector } from "../core/zookeeper/protocol/client/connect";
+import { createNamespace, loadTree } from "../core/zookeeper/tree";
 
 /**
  * @param server the address and port, such as `zk1:2181`
@@ -22,9 +22,9 @@ export async function loadDump(dump: string, server: string): Promise<string> {
       "dump-file-missing",
       `${dump}: found no such file. Copy the dump to this machine first.`,
     );
-  const target = namespaceOn({
+  const target = createNamespace({
     name: server,
-    servers: [serverAt({ host: directlyTo(address), port: Number(port) })],
+    servers: [createConnector({ host: createDirectDialler(address), port: Number(port) })],
   });
   const { znodes, roots } = await loadTree(dump, () => createReadStream(dump), target);
   return `${server}: loaded ${znodes} znodes at ${roots.join(", ")}`;

@@ -10,8 +10,8 @@ import { join } from "node:path";
 import { Command } from "commander";
 import { MigrationError } from "../core/engine/errors";
 import type { PlanReview } from "../core/report/page/plan-page";
-import { planText } from "../core/report/plan-text";
-import { reportsFolder } from "../core/migration/review/report-files";
+import { formatPlanReview } from "../core/report/plan-text";
+import { resolveReportsDirectory } from "../core/migration/review/report-files";
 import type { InitOptions } from "./init/init";
 
 const program = new Command("pulumi-zookeeper");
@@ -37,7 +37,7 @@ program
   .option("--accept-host-keys", "accept the keys that are not in known_hosts, without asking")
   .option("--set <key=value...>", "the answer to a question, such as source.stop=COMMAND")
   .action(async (options: InitOptions) => {
-    const { init } = await import("./init/init");
+    const { initStack: init } = await import("./init/init");
     await init(options);
   });
 program
@@ -57,14 +57,14 @@ program
   .description("print the plan of the last preview: every step, and every diff")
   .option("--reports <directory>", "the directory of plan pages, as in the stack's configuration", "reports")
   .action(({ reports }: { reports: string }) => {
-    const folder = reportsFolder(reports);
-    const newest = newestPlan(folder);
+    const directory = resolveReportsDirectory(reports);
+    const newest = findNewestPlan(directory);
     if (newest === undefined) {
       return program.error(
-        `${folder}: found no plan, expected one of a preview. Run pulumi preview first, or name the directory with --reports.`,
+        `${directory}: found no plan, expected one of a preview. Run pulumi preview first, or name the directory with --reports.`,
       );
     }
-    console.log(planText(JSON.parse(readFileSync(newest, "utf8")) as PlanReview));
+    console.log(formatPlanReview(JSON.parse(readFileSync(newest, "utf8")) as PlanReview));
   });
 program
   .command("load")
@@ -80,7 +80,7 @@ program
   .description("after a move: replicate to the old ensemble, so that rolling back takes seconds")
   .option("--stack <name>", "the stack of the migration; otherwise the selected one")
   .action(async (options: { stack?: string }) => {
-    const { standByForStack } = await import("./standby");
+    const { runStandbyCommand: standByForStack } = await import("./standby");
     await standByForStack(options);
   });
 program.parseAsync().catch((error: unknown) => {
@@ -88,9 +88,9 @@ program.parseAsync().catch((error: unknown) => {
   throw error;
 });
 
-function newestPlan(folder: string): string | undefined {
-  const names = readdirSync(folder, { withFileTypes: true })
+function findNewestPlan(directory: string): string | undefined {
+  const names = readdirSync(directory, { withFileTypes: true })
     .filter((entry) => entry.isFile() && /^plan-.*\.json$/.test(entry.name))
-    .map(({ name }) => join(folder, name));
+    .map(({ name }) => join(directory, name));
   return names.sort((a, b) => statSync(a).mtimeMs - statSync(b).mtimeMs).at(-1);
 }

@@ -5,7 +5,7 @@ import { MigrationError } from "../core/engine/errors";
 import type { MigrationArgs } from "../core/migration/state/args";
 import { migrationSchema } from "../core/migration/state/schema";
 import { discoverMigration } from "../core/migration/session/discover";
-import { readArgs } from "../core/resources/lifecycle";
+import { parseResourceArgs } from "../core/resources/lifecycle";
 import { discoverFinalized } from "../core/migration/session/finalized";
 import { applyCurrentSettings } from "../stacks/current-settings";
 import { runPulumi } from "../stacks/run-pulumi";
@@ -17,10 +17,10 @@ interface Resource {
 }
 
 /** @param stack the stack's name; defaults to the selected stack */
-export function migrationOfStack(stack: string | undefined): Promise<MigrationArgs> {
-  const written = readArgs(
+export function loadStackMigration(stack: string | undefined): Promise<MigrationArgs> {
+  const written = parseResourceArgs(
     migrationSchema,
-    applyCurrentSettings("migration", migrationIn(exportStack(stack))),
+    applyCurrentSettings("migration", findMigrationInputs(exportStack(stack))),
   );
   return written.finalized ? discoverFinalized(written) : discoverMigration(written);
 }
@@ -44,8 +44,8 @@ function exportStack(stack: string | undefined): string {
  * The inputs of the stack's migration.
  * @param state as `pulumi stack export --show-secrets` prints it
  */
-export function migrationIn(state: string): Readonly<Record<string, unknown>> {
-  const { deployment } = JSON.parse(state, revealed) as { deployment: { resources?: readonly Resource[] } };
+export function findMigrationInputs(state: string): Readonly<Record<string, unknown>> {
+  const { deployment } = JSON.parse(state, reviveSecret) as { deployment: { resources?: readonly Resource[] } };
   const found = (deployment.resources ?? []).filter(({ type }) => type.endsWith(":ZkDataMigration"));
   const [migration] = found;
   if (migration?.inputs && found.length === 1) return migration.inputs;
@@ -57,10 +57,10 @@ export function migrationIn(state: string): Readonly<Record<string, unknown>> {
 }
 
 /** Pulumi exports a secret as an object that has this key and holds the value as JSON. */
-const SECRET = "4dabf18193072939515e22adb298388d";
+const SECRET_SIGNATURE_KEY = "4dabf18193072939515e22adb298388d";
 
-function revealed(_key: string, value: unknown): unknown {
-  if (typeof value !== "object" || value === null || !(SECRET in value)) return value;
+function reviveSecret(_key: string, value: unknown): unknown {
+  if (typeof value !== "object" || value === null || !(SECRET_SIGNATURE_KEY in value)) return value;
   const { plaintext } = value as { readonly plaintext?: string };
-  return plaintext === undefined ? value : (JSON.parse(plaintext, revealed) as unknown);
+  return plaintext === undefined ? value : (JSON.parse(plaintext, reviveSecret) as unknown);
 }

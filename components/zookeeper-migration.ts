@@ -1,6 +1,6 @@
 /** `ZooKeeperMigration` is the whole migration as one component: the new ensemble, the data, and every consumer. */
 import * as pulumi from "@pulumi/pulumi";
-import { targetStartsWithData } from "../core/migration/state/args";
+import { mustTargetStartWithData } from "../core/migration/state/args";
 import { COMPONENT_TYPE } from "../core/migration/session/component-type";
 import type { ZooKeeperMonitoringArgs } from "../providers/zookeeper-monitoring";
 import { ZooKeeperMonitoring } from "../providers/zookeeper-monitoring";
@@ -62,9 +62,9 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
   constructor(name: string, args: ZooKeeperMigrationArgs, options?: pulumi.ComponentResourceOptions) {
     super(COMPONENT_TYPE, name, {}, options);
     const { target, consumers = {}, verify = {}, monitoring, ...move } = args;
-    const startsWithData = pulumi.output(move.strategy).apply(targetStartsWithData);
+    const startsWithData = pulumi.output(move.strategy).apply(mustTargetStartWithData);
     // If all new hosts are rebuilt after finalizing, the old ones must not be asked for their settings again.
-    const inheritFrom = move.finalized === true ? undefined : placeOf(move.source);
+    const inheritFrom = move.finalized === true ? undefined : getSourceLocation(move.source);
     this.ensemble = new ZooKeeperEnsemble(
       `${name}-ensemble`,
       { startsWithData, inheritFrom, ...target },
@@ -80,12 +80,12 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
         consumer,
         new ConsumerRepoint(
           `${name}-${consumer}`,
-          { consumer: named(consumer, args), migration: this.migration, verify: verify[consumer] },
+          { consumer: withDefaultName(consumer, args), migration: this.migration, verify: verify[consumer] },
           { parent: this },
         ),
       ]),
     );
-    this.monitoring = monitoring && this.watch(name, monitoring);
+    this.monitoring = monitoring && this.createMonitoring(name, monitoring);
     // Each resource may have written a report, and the latest report includes all earlier results.
     this.report = pulumi
       .all([this.migration.report, ...Object.values(this.repoints).map(({ report }) => report)])
@@ -108,10 +108,10 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
    * Depends on the repointings, because until they finish, clients legitimately use the source and must not raise an
    * alert.
    */
-  private watch(name: string, chosen: Omit<ZooKeeperMonitoringArgs, "migration">): ZooKeeperMonitoring {
+  private createMonitoring(name: string, monitoringArgs: Omit<ZooKeeperMonitoringArgs, "migration">): ZooKeeperMonitoring {
     return new ZooKeeperMonitoring(
       `${name}-monitoring`,
-      { ...chosen, migration: this.migration },
+      { ...monitoringArgs, migration: this.migration },
       { parent: this, dependsOn: Object.values(this.repoints) },
     );
   }
@@ -121,14 +121,14 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
  * Uses the consumer's key as its default name. A plain object is not converted to an output, because Pulumi would then
  * hide the whole object if it contained a secret.
  */
-function named(name: string, consumer: DeepInput<Consumer>): DeepInput<Consumer> {
+function withDefaultName(name: string, consumer: DeepInput<Consumer>): DeepInput<Consumer> {
   if (pulumi.Output.isInstance(consumer) || consumer instanceof Promise)
     return pulumi.output(consumer).apply((known) => ({ name, ...known }));
   return { name, ...(consumer as object) } as DeepInput<Consumer>;
 }
 
 /** The source's hosts and port. The schema refuses a source that is missing. */
-function placeOf(source: ZooKeeperMigrationArgs["source"]): ZooKeeperEnsembleArgs["inheritFrom"] {
+function getSourceLocation(source: ZooKeeperMigrationArgs["source"]): ZooKeeperEnsembleArgs["inheritFrom"] {
   const args = source instanceof ZooKeeperEnsemble ? source.args : source;
   return args && { hosts: args.hosts, clientPort: args.clientPort };
 }

@@ -3,8 +3,8 @@ import * as pulumi from "@pulumi/pulumi";
 import { repointSchema } from "../core/migration/state/schema";
 import type { ConsumerRepoint as Repoint, Migration } from "./arguments";
 import type { DeepInput } from "./inputs";
-import { propertiesOf } from "./inputs";
-import { moduleOf, OwnResource } from "./own-resource";
+import { buildResourceProperties } from "./inputs";
+import { getModuleName, OwnResource } from "./own-resource";
 import { thinProvider } from "./thin-provider";
 import type { TimelineSpan } from "./zk-data-migration";
 import type { ZkDataMigration } from "./zk-data-migration";
@@ -50,9 +50,9 @@ export class ConsumerRepoint extends OwnResource {
     super(
       thinProvider("repoint"),
       name,
-      propertiesOf<Repoint>(repointSchema, inputs, resource),
+      buildResourceProperties<Repoint>(repointSchema, inputs, resource),
       pulumi.mergeOptions({ dependsOn: [args.migration] }, options),
-      moduleOf(resource.type),
+      getModuleName(resource.type),
       resource.type,
     );
   }

@@ -7,40 +7,40 @@
  */
 import { appendFileSync } from "node:fs";
 import { isBusy } from "../core/migration/session/session";
-import { formatStatus, WRITES_GO_ON } from "../core/migration/session/status";
+import { formatStatus, WRITES_NOT_PAUSED } from "../core/migration/session/status";
 import type { EngineLog } from "./engine-log";
 
 /** The engine kills this process after five seconds. */
-const TOLD_WITHIN_MS = 2_000;
+const LOG_FLUSH_TIMEOUT_MS = 2_000;
 
 /** Called when the engine ends this process. */
-export async function endWithEngineTold(log: EngineLog, code: number): Promise<never> {
-  const words = lastWords();
-  if (words !== undefined) {
-    log.write({ text: words });
-    await Promise.race([log.flushed(), new Promise((resolve) => setTimeout(resolve, TOLD_WITHIN_MS))]);
+export async function logToEngineAndExit(log: EngineLog, code: number): Promise<never> {
+  const message = formatExitMessage();
+  if (message !== undefined) {
+    log.write({ text: message });
+    await Promise.race([log.flushed(), new Promise((resolve) => setTimeout(resolve, LOG_FLUSH_TIMEOUT_MS))]);
   }
   process.exit(code);
 }
 
 /** Called when the engine is gone. */
-export function endWithTerminalTold(code: number): never {
-  const words = lastWords();
-  if (words !== undefined) tellTerminal(`\n${words}\n`);
+export function logToTerminalAndExit(code: number): never {
+  const message = formatExitMessage();
+  if (message !== undefined) writeToTerminal(`\n${message}\n`);
   process.exit(code);
 }
 
-function lastWords(): string | undefined {
-  const standing = formatStatus();
-  if (isBusy()) return `Stopped before the end.\n${standing ?? "Nothing was changed."}`;
-  return standing === WRITES_GO_ON ? undefined : standing;
+function formatExitMessage(): string | undefined {
+  const status = formatStatus();
+  if (isBusy()) return `Stopped before the end.\n${status ?? "Nothing was changed."}`;
+  return status === WRITES_NOT_PAUSED ? undefined : status;
 }
 
-function tellTerminal(words: string): void {
+function writeToTerminal(message: string): void {
   try {
-    appendFileSync("/dev/tty", words);
+    appendFileSync("/dev/tty", message);
   } catch {
     // No terminal, as in a pipeline.
-    process.stderr.write(words);
+    process.stderr.write(message);
   }
 }

@@ -8,20 +8,20 @@
  */
 import { connect } from "node:net";
 
-const EVERY_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 
 /**
  * @param address the engine's address, for example `127.0.0.1:40123`
  * @param onExit called once the engine no longer accepts connections
  */
-export function endWithEngine(address: string, end: () => void): void {
+export function watchForEngineExit(address: string, onExit: () => void): void {
   const [host = "", port = ""] = address.split(/:(?=\d+$)/);
-  const observe = () => {
+  const probeEngine = () => {
     const socket = connect({ host, port: Number(port) }, () => socket.destroy());
     socket.once("error", (error: NodeJS.ErrnoException) => {
-      if (error.code === "ECONNREFUSED") end();
+      if (error.code === "ECONNREFUSED") onExit();
     });
     socket.unref();
   };
-  setInterval(observe, EVERY_MS).unref();
+  setInterval(probeEngine, POLL_INTERVAL_MS).unref();
 }

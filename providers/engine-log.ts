@@ -1,25 +1,25 @@
 /** Shows lines of progress in the resource's own row of Pulumi's display. */
 import * as grpc from "@grpc/grpc-js";
-import type { Line } from "../core/migration/session/progress";
+import type { ProgressLine } from "../core/migration/session/progress";
 
 interface EngineClient {
   log(request: unknown, callback: (error: Error | null) => void): void;
 }
 
 /** The engine's address. It is the first argument of the provider process. */
-export function engineAddress(): string | undefined {
+export function getEngineAddress(): string | undefined {
   const address = process.argv[2];
   return address !== undefined && /^[\w.-]+:\d+$/.test(address) ? address : undefined;
 }
 
 export interface EngineLog {
-  write(line: Line): void;
+  write(line: ProgressLine): void;
   /** Resolves when the engine has received all lines. */
   flushed(): Promise<void>;
 }
 
 /** Without an engine, lines go to standard error. */
-export function engineLog(address: string | undefined): EngineLog {
+export function createEngineLog(address: string | undefined): EngineLog {
   if (address === undefined)
     return {
       write: ({ text }) => void process.stderr.write(`${text}\n`),
@@ -33,7 +33,7 @@ export function engineLog(address: string | undefined): EngineLog {
   let last = Promise.resolve();
   return {
     write(line) {
-      const request = requestOf(line);
+      const request = toLogRequest(line);
       // Errors are ignored: the engine may be gone, and the run does not need its display.
       last = last.then(() => new Promise((resolve) => client.log(request, () => resolve())));
     },
@@ -41,7 +41,7 @@ export function engineLog(address: string | undefined): EngineLog {
   };
 }
 
-function requestOf({ text, urn, passing = false }: Line): LogRequestMessage {
+function toLogRequest({ text, urn, passing = false }: ProgressLine): LogRequestMessage {
   const { LogRequest, LogSeverity } = require("@pulumi/pulumi/proto/engine_pb") as {
     LogRequest: new () => LogRequestMessage;
     LogSeverity: { INFO: number };

@@ -1,9 +1,9 @@
 /** Turns the arguments of a resource into the properties of a dynamic resource. Every value may be an output. */
 import * as pulumi from "@pulumi/pulumi";
-import { REVIEWING } from "../core/resources/lifecycle";
+import { REVIEWING_PROPERTY } from "../core/resources/lifecycle";
 import type { ConsumerRepoint } from "./arguments";
-import { typeOf } from "./own-resource";
-import { hideSecrets } from "./secrets";
+import { getTypeToken } from "./own-resource";
+import { markSecrets } from "./secrets";
 
 /** `T`, but every part may also be an output. */
 export type DeepInput<T> = pulumi.Input<
@@ -33,16 +33,16 @@ export interface ResourceToCreate {
  * its URN as `selfUrn`. With the URN, lines of progress appear in its row.
  * @param schema the schema of the arguments
  */
-export function propertiesOf<T extends object>(
+export function buildResourceProperties<T extends object>(
   schema: unknown,
   args: Arguments<T>,
   resource: ResourceToCreate,
 ): pulumi.Inputs {
   return {
     ...Object.fromEntries(resource.outputs.map((key) => [key, undefined])),
-    ...(hideSecrets(schema, args) as object),
-    selfUrn: urnOf(resource),
-    ...(pulumi.runtime.isDryRun() ? { [REVIEWING]: true } : {}),
+    ...(markSecrets(schema, args) as object),
+    selfUrn: computeUrn(resource),
+    ...(pulumi.runtime.isDryRun() ? { [REVIEWING_PROPERTY]: true } : {}),
   };
 }
 
@@ -50,7 +50,7 @@ export function propertiesOf<T extends object>(
  * Returns a promise, because an output would make the child depend on its parent component, which waits for its
  * children.
  */
-function urnOf({ name, type, parent }: ResourceToCreate): Promise<string> {
-  const urn = pulumi.createUrn(name, typeOf(type), parent);
+function computeUrn({ name, type, parent }: ResourceToCreate): Promise<string> {
+  const urn = pulumi.createUrn(name, getTypeToken(type), parent);
   return new Promise((resolve) => void urn.apply(resolve));
 }

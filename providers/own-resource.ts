@@ -4,26 +4,26 @@
  * project.
  */
 import * as pulumi from "@pulumi/pulumi";
-import { PLUGIN } from "./plugin-mark";
+import { PLUGIN_MARKER } from "./plugin-mark";
 
 type Dynamic = typeof pulumi.dynamic.Resource;
 
-const isPlugin = PLUGIN in globalThis;
+const isPlugin = PLUGIN_MARKER in globalThis;
 
 class PluginResource extends pulumi.CustomResource {
   constructor(...[, name, props, options, , type = ""]: ConstructorParameters<Dynamic>) {
-    super(typeOf(type), name, props, options);
+    super(getTypeToken(type), name, props, options);
   }
 }
 
 export const OwnResource: Dynamic = isPlugin ? PluginResource : pulumi.dynamic.Resource;
 
 /** The type as written in URNs. */
-export function typeOf(name: string): string {
-  return isPlugin ? `zookeeper:index:${name}` : `pulumi-nodejs:dynamic/${moduleOf(name)}:${name}`;
+export function getTypeToken(name: string): string {
+  return isPlugin ? `zookeeper:index:${name}` : `pulumi-nodejs:dynamic/${getModuleName(name)}:${name}`;
 }
 
 /** If the module has the same name as the type, Pulumi does not show it. That leaves more room for the current step. */
-export function moduleOf(type: string): string {
+export function getModuleName(type: string): string {
   return type.charAt(0).toLowerCase() + type.slice(1);
 }

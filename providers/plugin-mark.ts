@@ -1,2 +1,2 @@
 /** Set in the global object of the plugin's process. */
-export const PLUGIN = Symbol.for("pulumi-zookeeper.plugin");
+export const PLUGIN_MARKER = Symbol.for("pulumi-zookeeper.plugin");

@@ -6,20 +6,20 @@
  * config set --secret --path` encrypts it only in the configuration file.)
  */
 import * as pulumi from "@pulumi/pulumi";
-import { aboutOf, isMap, schemaUnder } from "../core/arguments/place";
+import { getFieldMetadata, isMap, getChildSchema } from "../core/arguments/place";
 
 /**
  * Returns the value with every part that `schema` declares secret marked as a Pulumi secret, including inside outputs.
  */
-export function hideSecrets(schema: unknown, value: unknown): unknown {
+export function markSecrets(schema: unknown, value: unknown): unknown {
   if (value === undefined || value === null) return value;
-  if (aboutOf(schema).secret) return pulumi.secret(value);
-  if (value instanceof Promise) return value.then((known: unknown) => hideSecrets(schema, known));
-  if (pulumi.Output.isInstance<unknown>(value)) return value.apply((known) => hideSecrets(schema, known));
+  if (getFieldMetadata(schema).secret) return pulumi.secret(value);
+  if (value instanceof Promise) return value.then((known: unknown) => markSecrets(schema, known));
+  if (pulumi.Output.isInstance<unknown>(value)) return value.apply((known) => markSecrets(schema, known));
   if (Array.isArray(value))
-    return value.map((one, index) => hideSecrets(schemaUnder(schema, value, index), one));
+    return value.map((element, index) => markSecrets(getChildSchema(schema, value, index), element));
   if (!isMap(value)) return value;
   return Object.fromEntries(
-    Object.entries(value).map(([key, inner]) => [key, hideSecrets(schemaUnder(schema, value, key), inner)]),
+    Object.entries(value).map(([key, inner]) => [key, markSecrets(getChildSchema(schema, value, key), inner)]),
   );
 }

@@ -8,27 +8,27 @@ import * as migrations from "../core/resources/migration";
 import * as monitorings from "../core/resources/monitoring";
 import * as repointings from "../core/resources/repoint";
 import { setProgressSink } from "../core/migration/session/progress";
-import { endWithEngineTold, endWithTerminalTold } from "./ending";
-import { endWithEngine } from "./engine-gone";
-import { engineAddress, engineLog } from "./engine-log";
+import { logToEngineAndExit, logToTerminalAndExit } from "./ending";
+import { watchForEngineExit } from "./engine-gone";
+import { getEngineAddress, createEngineLog } from "./engine-log";
 import { withCurrentSettings } from "./with-current-settings";
-import { terminalColumns, wrap } from "./wrap";
+import { getTerminalColumns, wrapLines } from "./wrap";
 import { MigrationError } from "../core/engine/errors";
 
-const engine = engineAddress();
-const log = engineLog(engine);
-const columns = engine === undefined ? undefined : terminalColumns();
-setProgressSink((line) => log.write(line.passing ? line : { ...line, text: fitted(line.text) }));
+const engine = getEngineAddress();
+const log = createEngineLog(engine);
+const columns = engine === undefined ? undefined : getTerminalColumns();
+setProgressSink((line) => log.write(line.passing ? line : { ...line, text: wrapToTerminal(line.text) }));
 
-export const ensemble = toldWhole(withCurrentSettings("ensemble", ensembles.ensemble));
-export const migration = toldWhole(withCurrentSettings("migration", migrations.migration));
-export const monitoring = toldWhole(withCurrentSettings("monitoring", monitorings.monitoring));
-export const repoint = toldWhole(withCurrentSettings("repoint", repointings.repoint));
+export const ensemble = withLogFlush(withCurrentSettings("ensemble", ensembles.ensembleLifecycle));
+export const migration = withLogFlush(withCurrentSettings("migration", migrations.migrationLifecycle));
+export const monitoring = withLogFlush(withCurrentSettings("monitoring", monitorings.monitoringLifecycle));
+export const repoint = withLogFlush(withCurrentSettings("repoint", repointings.repointLifecycle));
 
 if (engine !== undefined) {
-  endWithEngine(engine, () => endWithTerminalTold(1));
+  watchForEngineExit(engine, () => logToTerminalAndExit(1));
   for (const signal of ["SIGINT", "SIGTERM"] as const)
-    process.once(signal, () => void endWithEngineTold(log, 130));
+    process.once(signal, () => void logToEngineAndExit(log, 130));
 }
 
 // Once the engine has exited, writes to stdout and stderr fail, and those errors must not stop the run.
@@ -38,39 +38,39 @@ process.stderr.on("error", () => undefined);
 /**
  * The engine exits after the last response, so each method responds only once the engine has received all log lines.
  */
-function toldWhole(lifecycle: Lifecycle): Lifecycle {
-  const told = <Args extends unknown[], Answer>(method: (...args: Args) => Promise<Answer>) => {
+function withLogFlush(lifecycle: Lifecycle): Lifecycle {
+  const wrapMethod = <Args extends unknown[], Answer>(method: (...args: Args) => Promise<Answer>) => {
     return (...args: Args) =>
       method(...args)
-        .catch(throwFitted)
+        .catch(rethrowWrapped)
         .finally(() => log.flushed());
   };
   const { check, diff, create, update, read, delete: remove } = lifecycle;
   return {
-    check: told(async (olds, news) => {
+    check: wrapMethod(async (olds, news) => {
       const { inputs, failures } = await check(olds, news);
-      return { inputs, failures: failures.map((one) => ({ ...one, reason: onOwnLines(one.reason) })) };
+      return { inputs, failures: failures.map((failure) => ({ ...failure, reason: wrapOnNewLine(failure.reason) })) };
     }),
-    diff: told(diff),
-    create: told(create),
-    update: told(update),
-    read: told(read),
-    delete: told(remove),
+    diff: wrapMethod(diff),
+    create: wrapMethod(create),
+    update: wrapMethod(update),
+    read: wrapMethod(read),
+    delete: wrapMethod(remove),
   };
 }
 
 /** Pulumi indents its diagnostics by four columns. */
-function fitted(text: string): string {
-  return columns === undefined ? text : wrap(text, columns - 5);
+function wrapToTerminal(text: string): string {
+  return columns === undefined ? text : wrapLines(text, columns - 5);
 }
 
 /** Starts the text on a new line, because Pulumi prints its own prefix before a problem or an error. */
-function onOwnLines(text: string): string {
-  return columns === undefined ? text : `\n${fitted(text)}`;
+function wrapOnNewLine(text: string): string {
+  return columns === undefined ? text : `\n${wrapToTerminal(text)}`;
 }
 
-function throwFitted(error: unknown): never {
-  if (error instanceof MigrationError) error.stack = error.message = onOwnLines(error.message);
-  else if (error instanceof Error && "reasons" in error) error.reasons = [onOwnLines(error.message)];
+function rethrowWrapped(error: unknown): never {
+  if (error instanceof MigrationError) error.stack = error.message = wrapOnNewLine(error.message);
+  else if (error instanceof Error && "reasons" in error) error.reasons = [wrapOnNewLine(error.message)];
   throw error;
 }

@@ -3,9 +3,9 @@ import { closeSync, constants, existsSync, openSync, readFileSync } from "node:f
 import { isatty, WriteStream } from "node:tty";
 
 /** The width of the terminal on which the engine prints. Undefined if it prints into a file or a pipe. */
-export function terminalColumns(): number | undefined {
+export function getTerminalColumns(): number | undefined {
   try {
-    const output = openSync(existsSync("/proc/self") ? `/proc/${enginePid()}/fd/1` : "/dev/tty", NO_WAIT);
+    const output = openSync(existsSync("/proc/self") ? `/proc/${findEnginePid()}/fd/1` : "/dev/tty", NONBLOCKING_WRITE_FLAGS);
     if (!isatty(output)) return void closeSync(output);
     const terminal = new WriteStream(output);
     terminal.destroy();
@@ -16,15 +16,15 @@ export function terminalColumns(): number | undefined {
 }
 
 /** A shell is between the engine and this process. @throws if no ancestor is the engine */
-function enginePid(pid = process.ppid): number {
+function findEnginePid(pid = process.ppid): number {
   const status = readFileSync(`/proc/${pid}/status`, "utf8");
-  return /^Name:\s+pulumi$/m.test(status) ? pid : enginePid(Number(/^PPid:\s+(\d+)/m.exec(status)?.[1]));
+  return /^Name:\s+pulumi$/m.test(status) ? pid : findEnginePid(Number(/^PPid:\s+(\d+)/m.exec(status)?.[1]));
 }
 
-const NO_WAIT = constants.O_WRONLY | constants.O_NOCTTY | constants.O_NONBLOCK;
+const NONBLOCKING_WRITE_FLAGS = constants.O_WRONLY | constants.O_NOCTTY | constants.O_NONBLOCK;
 
 /** In a row of two columns, such as `Warning  …`, further lines begin below the second. A long word stays whole. */
-export function wrap(text: string, width: number): string {
+export function wrapLines(text: string, width: number): string {
   return text.replace(/^.+$/gm, (line) => {
     const head = /^(?: +|\S+(?: \S+)? {2,})?/.exec(line)?.[0] ?? "";
     const indent = " ".repeat(head.length < width / 2 ? head.length : 0);

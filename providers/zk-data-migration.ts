@@ -3,8 +3,8 @@ import * as pulumi from "@pulumi/pulumi";
 import { migrationSchema } from "../core/migration/state/schema";
 import type { Ensemble, ExistingEnsemble, Migration } from "./arguments";
 import type { Arguments, Consumer, DeepInput } from "./inputs";
-import { propertiesOf } from "./inputs";
-import { moduleOf, OwnResource } from "./own-resource";
+import { buildResourceProperties } from "./inputs";
+import { getModuleName, OwnResource } from "./own-resource";
 import { thinProvider } from "./thin-provider";
 import { ZooKeeperEnsemble } from "./zookeeper-ensemble";
 
@@ -64,7 +64,7 @@ export class ZkDataMigration extends OwnResource {
   readonly args: Arguments<Migration>;
 
   constructor(name: string, args: ZkDataMigrationArgs, options?: pulumi.CustomResourceOptions) {
-    const ensembles = [args.source, args.target].filter((one) => one instanceof ZooKeeperEnsemble);
+    const ensembles = [args.source, args.target].filter((side) => side instanceof ZooKeeperEnsemble);
     const inputs = {
       ...args,
       source: args.source instanceof ZooKeeperEnsemble ? args.source.args : args.source,
@@ -76,9 +76,9 @@ export class ZkDataMigration extends OwnResource {
     super(
       thinProvider("migration"),
       name,
-      propertiesOf(migrationSchema, inputs, resource),
+      buildResourceProperties(migrationSchema, inputs, resource),
       pulumi.mergeOptions({ dependsOn: ensembles }, options),
-      moduleOf(resource.type),
+      getModuleName(resource.type),
       resource.type,
     );
     this.args = inputs;

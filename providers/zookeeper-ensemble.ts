@@ -3,8 +3,8 @@ import type * as pulumi from "@pulumi/pulumi";
 import { ensembleSchema } from "../core/zookeeper/config/args";
 import type { Ensemble } from "./arguments";
 import type { Arguments } from "./inputs";
-import { propertiesOf } from "./inputs";
-import { moduleOf, OwnResource } from "./own-resource";
+import { buildResourceProperties } from "./inputs";
+import { getModuleName, OwnResource } from "./own-resource";
 import { thinProvider } from "./thin-provider";
 
 /** What to install, and on which hosts. */
@@ -58,9 +58,9 @@ export class ZooKeeperEnsemble extends OwnResource {
     super(
       thinProvider("ensemble"),
       name,
-      { ...propertiesOf(ensembleSchema, args, resource), activeSide },
+      { ...buildResourceProperties(ensembleSchema, args, resource), activeSide },
       options,
-      moduleOf(resource.type),
+      getModuleName(resource.type),
       resource.type,
     );
     this.args = args;

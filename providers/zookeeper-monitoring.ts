@@ -5,8 +5,8 @@ import * as pulumi from "@pulumi/pulumi";
 import { monitoringSchema } from "../core/resources/monitoring-args";
 import type { Migration, Monitoring, ZooKeeperMonitoring as Watched } from "./arguments";
 import type { Arguments, DeepInput } from "./inputs";
-import { propertiesOf } from "./inputs";
-import { moduleOf, OwnResource } from "./own-resource";
+import { buildResourceProperties } from "./inputs";
+import { getModuleName, OwnResource } from "./own-resource";
 import { thinProvider } from "./thin-provider";
 import type { ZkDataMigration } from "./zk-data-migration";
 
@@ -40,9 +40,9 @@ export class ZooKeeperMonitoring extends OwnResource {
     super(
       thinProvider("monitoring"),
       name,
-      propertiesOf(monitoringSchema, inputs as Arguments<Watched>, resource),
+      buildResourceProperties(monitoringSchema, inputs as Arguments<Watched>, resource),
       pulumi.mergeOptions({ dependsOn: [migration] }, options),
-      moduleOf(resource.type),
+      getModuleName(resource.type),
       resource.type,
     );
   }

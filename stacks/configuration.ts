@@ -8,38 +8,38 @@
 import { z } from "zod";
 import { secretText } from "../core/arguments/fields";
 import { hostSchema, loginSchema } from "../core/arguments/hosts";
-import { isMap, schemaUnder } from "../core/arguments/place";
+import { isMap, getChildSchema } from "../core/arguments/place";
 import { readArguments } from "../core/arguments/read";
 import type { Problem } from "../core/engine/errors";
 import { consumerSecrets } from "../core/consumers/drivers";
 import { migrationSchema } from "../core/migration/state/schema";
 import { componentSchema } from "../core/resources/monitoring-args";
-import type { Plain } from "./connections";
-import { Connections } from "./connections";
-import type { Completed } from "./logins";
+import type { PlainObject } from "./connections";
+import { ConnectionResolver } from "./connections";
+import type { CompletedConnection } from "./logins";
 import { checkLogins } from "./logins";
-import type { AskSsh } from "./openssh";
-import { openSsh } from "./openssh";
+import type { SshConfigLookup } from "./openssh";
+import { createSshConfigLookup } from "./openssh";
 
 const { strategy, fence, onFailure, forwardClientPort, acceptForeignClients, acceptDataLoss, cleanUpSource } =
   migrationSchema.shape;
 
 /** Checked later with all other arguments, when the connections are complete. */
-const later = z.unknown().optional();
+const checkedLaterSchema = z.unknown().optional();
 
 /** The keys of the stack's configuration. Keys without a description here are those of `ZooKeeperMigration`. */
 export const stackSchema = z.strictObject({
   name: z.string().min(1).default("zookeeper").describe("the name of the migration in Pulumi"),
-  active: later,
-  finalized: later,
+  active: checkedLaterSchema,
+  finalized: checkedLaterSchema,
   ssh: loginSchema.prefault({}).describe("the settings for all connections, unless a connection has its own"),
-  source: later,
-  target: later,
-  consumers: later,
-  verify: later,
-  monitoring: later,
-  reports: later,
-  onCall: later,
+  source: checkedLaterSchema,
+  target: checkedLaterSchema,
+  consumers: checkedLaterSchema,
+  verify: checkedLaterSchema,
+  monitoring: checkedLaterSchema,
+  reports: checkedLaterSchema,
+  onCall: checkedLaterSchema,
   options: z
     .strictObject({
       strategy,
@@ -60,10 +60,10 @@ export const stackSchema = z.strictObject({
   ),
 });
 
-export interface Configured {
+export interface StackConfiguration {
   readonly name: string;
-  readonly args: Plain;
-  readonly connections: readonly Completed[];
+  readonly args: PlainObject;
+  readonly connections: readonly CompletedConnection[];
   readonly problems: readonly Problem[];
 }
 
@@ -73,29 +73,29 @@ export interface Configured {
  */
 export function readConfiguration(
   texts: Readonly<Record<string, string>>,
-  open: (configFile?: string) => AskSsh = openSsh,
-): Configured {
-  const written = Object.fromEntries(Object.entries(texts).map(([key, text]) => [key, valueOf(text)]));
+  open: (configFile?: string) => SshConfigLookup = createSshConfigLookup,
+): StackConfiguration {
+  const written = Object.fromEntries(Object.entries(texts).map(([key, text]) => [key, parseConfigValue(text)]));
   const read = readArguments(stackSchema, written);
   const wrong = "problems" in read ? read.problems : [];
   // Wrong values are reported and then left out, so that the rest can be checked too.
   const isWrong = (key: string) => wrong.some(({ where }) => where.split(".")[0] === key);
   const stack = Object.fromEntries(Object.entries(written).filter(([key]) => !isWrong(key)));
 
-  const { sudo, configFile, ...ssh } = (stack["ssh"] ?? {}) as Plain;
+  const { sudo, configFile, ...ssh } = (stack["ssh"] ?? {}) as PlainObject;
   const secrets = {
     privateKey: stack["sshPrivateKey"],
     privateKeyPassword: stack["sshPrivateKeyPassword"],
     password: stack["sshPassword"],
   };
-  const shared = { ...withoutUndefined(secrets), ...ssh };
-  const connections = new Connections(open(configFile as string | undefined), shared);
-  const completed: Completed[] = [];
-  const args = mapHosts(argumentsOf(stack), (where, host) => {
+  const shared = { ...omitUndefined(secrets), ...ssh };
+  const connections = new ConnectionResolver(open(configFile as string | undefined), shared);
+  const completed: CompletedConnection[] = [];
+  const args = mapHosts(toComponentArguments(stack), (where, host) => {
     const connection = connections.complete(`${where}.connection`, host["connection"]);
     if (isMap(host["connection"]))
       completed.push({ where: `${where}.connection`, written: host["connection"], connection });
-    return withoutUndefined({ sudo, ...host, connection });
+    return omitUndefined({ sudo, ...host, connection });
   });
   const checked = readArguments(componentSchema, args);
   return {
@@ -112,7 +112,7 @@ export function readConfiguration(
 }
 
 /** Pulumi stores `finalized: true` as text, and maps and lists as JSON. */
-function valueOf(text: string): unknown {
+function parseConfigValue(text: string): unknown {
   if (text === "true" || text === "false") return text === "true";
   try {
     return /^\s*[[{]/.test(text) ? (JSON.parse(text) as unknown) : text;
@@ -122,48 +122,48 @@ function valueOf(text: string): unknown {
 }
 
 /** Adds no defaults to what the user has written: the resources do that. */
-function argumentsOf(stack: Plain): Plain {
+function toComponentArguments(stack: PlainObject): PlainObject {
   const { active = "target", finalized = false, verify, reports, onCall, options, monitoring } = stack;
   const { source, target, consumers } = stack;
   const completeConsumer = (consumer: unknown, name: string) =>
     isMap(consumer) ? withSecrets({ name, ...consumer }, stack) : consumer;
-  return withoutUndefined({
-    ...(options as Plain | undefined),
+  return omitUndefined({
+    ...(options as PlainObject | undefined),
     ...{ active, finalized, verify, reports, onCall, source, target },
     consumers: isMap(consumers) ? mapValues(consumers, completeConsumer) : consumers,
     monitoring,
   });
 }
 
-function withSecrets(consumer: Plain, stack: Plain): Plain {
+function withSecrets(consumer: PlainObject, stack: PlainObject): PlainObject {
   return consumerSecrets
     .filter(({ kind, key }) => kind === consumer["kind"] && stack[key] !== undefined)
     .reduce((written, { key, path }) => withDefault(written, path, stack[key]), consumer);
 }
 
 /** Sets the value at the path unless the user has set it. The input has not been validated yet. */
-export function withDefault(written: Plain, [key = "", ...rest]: readonly string[], value: unknown): Plain {
+export function withDefault(written: PlainObject, [key = "", ...rest]: readonly string[], value: unknown): PlainObject {
   if (rest.length === 0) return { [key]: value, ...written };
-  return { ...written, [key]: withDefault({ ...(written[key] as Plain | undefined) }, rest, value) };
+  return { ...written, [key]: withDefault({ ...(written[key] as PlainObject | undefined) }, rest, value) };
 }
 
 /** Applies `change` to every host in the arguments. The schema says where hosts are, also for a new kind of consumer. */
-function mapHosts(args: Plain, change: (where: string, host: Plain) => Plain): Plain {
-  const below = (schema: unknown, map: Plain, path: readonly string[]): Plain =>
+function mapHosts(args: PlainObject, change: (where: string, host: PlainObject) => PlainObject): PlainObject {
+  const visit = (schema: unknown, map: PlainObject, path: readonly string[]): PlainObject =>
     mapValues(map, (value, key) => {
       if (!isMap(value)) return value;
-      const inner = schemaUnder(schema, map, key);
+      const inner = getChildSchema(schema, map, key);
       const place = [...path, key];
-      return inner === hostSchema ? change(place.join("."), value) : below(inner, value, place);
+      return inner === hostSchema ? change(place.join("."), value) : visit(inner, value, place);
     });
-  return below(componentSchema, args, []);
+  return visit(componentSchema, args, []);
 }
 
-function mapValues(map: Plain, change: (value: unknown, key: string) => unknown): Plain {
+function mapValues(map: PlainObject, change: (value: unknown, key: string) => unknown): PlainObject {
   return Object.fromEntries(Object.entries(map).map(([key, value]) => [key, change(value, key)]));
 }
 
 /** Drops undefined values, so that the resources apply their own defaults. */
-function withoutUndefined(values: Plain): Plain {
+function omitUndefined(values: PlainObject): PlainObject {
   return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined));
 }

@@ -8,14 +8,14 @@ import { existsSync } from "node:fs";
 import { userInfo } from "node:os";
 import { isMap } from "../core/arguments/place";
 import { defineProblem, type Problem } from "../core/engine/errors";
-import { localPath, toPortablePath } from "../core/host/local-path";
-import type { AskSsh, SshEntry } from "./openssh";
+import { resolveLocalPath, toPortablePath } from "../core/host/local-path";
+import type { SshConfigLookup, SshEntry } from "./openssh";
 
-export type Plain = Readonly<Record<string, unknown>>;
+export type PlainObject = Readonly<Record<string, unknown>>;
 
 /** Settings for a connection that does not have its own. */
 interface Login {
-  readonly shared: Plain;
+  readonly shared: PlainObject;
   /** The user, if neither an argument nor OpenSSH names one. */
   readonly otherwiseUser?: unknown;
   /** How many jump hosts were followed so far. */
@@ -25,15 +25,15 @@ interface Login {
 /**
  * Without a limit, a ProxyJump for all hosts would recurse forever, because it also applies to the jump host itself.
  */
-const MOST_JUMPS = 5;
+const MAX_JUMP_HOSTS = 5;
 
-export class Connections {
+export class ConnectionResolver {
   /** Problems with OpenSSH settings that are not supported. */
   readonly problems: Problem[] = [];
 
   constructor(
-    private readonly ask: AskSsh,
-    private readonly shared: Plain,
+    private readonly ask: SshConfigLookup,
+    private readonly shared: PlainObject,
   ) {}
 
   /**
@@ -42,31 +42,31 @@ export class Connections {
    * it later.
    */
   complete(where: string, written: unknown): unknown {
-    return this.completeBy({ shared: this.shared, jumps: 0 }, where, written);
+    return this.completeWithLogin({ shared: this.shared, jumps: 0 }, where, written);
   }
 
-  private completeBy(login: Login, where: string, written: unknown): unknown {
+  private completeWithLogin(login: Login, where: string, written: unknown): unknown {
     if (!isMap(written)) return written;
     // The shared settings also apply to a jump host, except for the jump host itself.
     const { proxy: sharedProxy, ...shared } = login.shared;
     const { proxy = sharedProxy, ...given } = { ...shared, ...written };
-    const entry = this.entryOf(given);
-    const connection = entry ? { ...given, ...fromEntry(given, entry, login.otherwiseUser) } : given;
+    const entry = this.lookUpSshEntry(given);
+    const connection = entry ? { ...given, ...toConnectionSettings(given, entry, login.otherwiseUser) } : given;
     const jumps = login.jumps + 1;
-    const through = (jump: unknown, by: Omit<Login, "jumps">) => ({
+    const connectThrough = (jump: unknown, by: Omit<Login, "jumps">) => ({
       ...connection,
-      proxy: this.completeBy({ ...by, jumps }, `${where}.proxy`, jump),
+      proxy: this.completeWithLogin({ ...by, jumps }, `${where}.proxy`, jump),
     });
-    if (proxy !== undefined) return through(proxy, { ...login, shared });
-    if (entry?.proxyCommand !== undefined) this.problems.push(checkCommand(where, entry.proxyCommand));
-    const jump = jumps <= MOST_JUMPS ? jumpOf(entry?.jumps ?? [], given["host"]) : undefined;
+    if (proxy !== undefined) return connectThrough(proxy, { ...login, shared });
+    if (entry?.proxyCommand !== undefined) this.problems.push(proxyCommandProblem(where, entry.proxyCommand));
+    const jump = jumps <= MAX_JUMP_HOSTS ? toProxyChain(entry?.jumps ?? [], given["host"]) : undefined;
     if (jump === undefined) return connection;
     // This jump host comes from OpenSSH's configuration, so its user does too.
     const { user = userInfo().username, ...others } = shared;
-    return through(jump, { shared: others, otherwiseUser: user });
+    return connectThrough(jump, { shared: others, otherwiseUser: user });
   }
 
-  private entryOf({ host, user, port }: Plain): SshEntry | undefined {
+  private lookUpSshEntry({ host, user, port }: PlainObject): SshEntry | undefined {
     // OpenSSH is not asked about a host that the schema refuses later.
     if (typeof host !== "string" || !/^[\w.:][\w.:%-]*$/.test(host) || /^[^:]+:\d+$/.test(host))
       return undefined;
@@ -79,7 +79,7 @@ export class Connections {
 }
 
 /** Leaves out the defaults, so that the stack's state does not depend on the user who runs Pulumi. */
-function fromEntry(given: Plain, entry: SshEntry, otherwiseUser: unknown): Plain {
+function toConnectionSettings(given: PlainObject, entry: SshEntry, otherwiseUser: unknown): PlainObject {
   const { host, port, hostKey } = entry;
   const user = given["user"] ?? entry.user ?? otherwiseUser;
   const hasKey = given["hostKey"] !== undefined || given["insecureIgnoreHostKey"] === true;
@@ -88,16 +88,16 @@ function fromEntry(given: Plain, entry: SshEntry, otherwiseUser: unknown): Plain
     ...(port === 22 ? {} : { port }),
     ...(user === undefined ? {} : { user }),
     ...(hasKey || hostKey === undefined ? {} : { hostKey }),
-    ...(LOGINS.some((key) => given[key] !== undefined) ? {} : loginBy(entry)),
+    ...(LOGIN_KEYS.some((key) => given[key] !== undefined) ? {} : toLoginSettings(entry)),
   };
 }
 
-const LOGINS = ["privateKey", "privateKeyFile", "password", "agentSocketPath"];
+const LOGIN_KEYS = ["privateKey", "privateKeyFile", "password", "agentSocketPath"];
 
 /** Omits the default key files, which are tried anyway. */
-function loginBy({ keyFiles, agent }: SshEntry): Plain {
+function toLoginSettings({ keyFiles, agent }: SshEntry): PlainObject {
   const own = keyFiles.filter((file) => !/^~\/\.ssh\/id_(\w+)$/.test(file));
-  const privateKeyFile = own.find((file) => existsSync(localPath(file)));
+  const privateKeyFile = own.find((file) => existsSync(resolveLocalPath(file)));
   return {
     ...(privateKeyFile === undefined ? {} : { privateKeyFile: toPortablePath(privateKeyFile) }),
     ...(agent === undefined ? {} : { agentSocketPath: toPortablePath(agent) }),
@@ -105,8 +105,8 @@ function loginBy({ keyFiles, agent }: SshEntry): Plain {
 }
 
 /** `ops@first:2222,second`: through the first jump host to the second one, and from there to the host. */
-function jumpOf(jumps: readonly string[], host: unknown): Plain | undefined {
-  return jumps.reduce<Plain | undefined>((proxy, jump) => {
+function toProxyChain(jumps: readonly string[], host: unknown): PlainObject | undefined {
+  return jumps.reduce<PlainObject | undefined>((proxy, jump) => {
     const [, user, name, port] = /^(?:ssh:\/\/)?(?:(.+)@)?\[?([^\]]+?)\]?(?::(\d+))?$/.exec(jump) ?? [];
     if (name === undefined || name === host) return proxy;
     return {
@@ -118,7 +118,7 @@ function jumpOf(jumps: readonly string[], host: unknown): Plain | undefined {
   }, undefined);
 }
 
-const checkCommand = defineProblem("proxy-command-unsupported", (where: string, command: string) => ({
+const proxyCommandProblem = defineProblem("proxy-command-unsupported", (where: string, command: string) => ({
   where: `${where}.proxy`,
   found: `a ProxyCommand in the configuration of SSH, which is not supported: ${command}`,
   expected: "a jump host",

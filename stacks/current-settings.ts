@@ -8,9 +8,9 @@
 import { existsSync, readFileSync } from "node:fs";
 import { parse } from "yaml";
 import { isMap } from "../core/arguments/place";
-import { urnOf, type Properties } from "../core/resources/lifecycle";
+import { getSelfUrn, type Properties } from "../core/resources/lifecycle";
 import { dropMissingKeyFiles, replaceOperatorSettings } from "../core/resources/operator-settings";
-import { localPath } from "../core/host/local-path";
+import { resolveLocalPath } from "../core/host/local-path";
 import { readConfiguration, stackSchema } from "./configuration";
 import { runPulumi } from "./run-pulumi";
 
@@ -24,9 +24,9 @@ export type ResourceKind = "ensemble" | "migration" | "monitoring" | "repoint";
  * @throws MigrationError if OpenSSH's configuration cannot be read
  */
 export function applyCurrentSettings(kind: ResourceKind, stored: Properties): Properties {
-  const [, stack, project] = /^urn:pulumi:(.+?)::(.+?)::/.exec(urnOf(stored) ?? "") ?? [];
+  const [, stack, project] = /^urn:pulumi:(.+?)::(.+?)::/.exec(getSelfUrn(stored) ?? "") ?? [];
   const config = stack && project ? readStackConfig(stack, project) : undefined;
-  const usable = dropMissingKeyFiles(stored, (path) => existsSync(localPath(path)));
+  const usable = dropMissingKeyFiles(stored, (path) => existsSync(resolveLocalPath(path)));
   if (!config) return usable;
   const current = selectArguments(kind, readConfiguration(config.texts).args, stored);
   return replaceOperatorSettings(usable, current, { keepsSecrets: config.lacksSecrets });
@@ -54,7 +54,7 @@ interface StackConfig {
 function readStackConfig(stack: string, project: string): StackConfig | undefined {
   const file = readStackFile(stack);
   // Decrypting needs the CLI, which fails without a terminal if the passphrase was typed at a prompt.
-  const decrypted = !file || file.lacksSecrets ? askCli(stack) : undefined;
+  const decrypted = !file || file.lacksSecrets ? readConfigFromCli(stack) : undefined;
   const { texts: all = {}, lacksSecrets = false } = decrypted ?? file ?? {};
   const entries = Object.entries(all).flatMap(([key, text]) => {
     const [namespace, name] = key.includes(":") ? key.split(":") : [project, key];
@@ -66,7 +66,7 @@ function readStackConfig(stack: string, project: string): StackConfig | undefine
 }
 
 function readStackFile(stack: string): StackConfig | undefined {
-  const path = localPath(`Pulumi.${stack}.yaml`);
+  const path = resolveLocalPath(`Pulumi.${stack}.yaml`);
   if (!existsSync(path)) return undefined;
   const { config, environment } = toMap(parse(readFileSync(path, "utf8")));
   let lacksSecrets = environment !== undefined;
@@ -82,9 +82,9 @@ function readStackFile(stack: string): StackConfig | undefined {
   return { texts: Object.fromEntries(texts), lacksSecrets };
 }
 
-function askCli(stack: string): StackConfig | undefined {
+function readConfigFromCli(stack: string): StackConfig | undefined {
   const args = ["config", "--json", "--show-secrets", "--non-interactive", "--stack", stack];
-  const { status, stdout } = runPulumi(args, { cwd: localPath(".") });
+  const { status, stdout } = runPulumi(args, { cwd: resolveLocalPath(".") });
   if (status !== 0) return undefined;
   const entries = Object.entries(JSON.parse(stdout) as Record<string, { readonly value: string }>);
   return { texts: Object.fromEntries(entries.map(([key, { value }]) => [key, value])), lacksSecrets: false };

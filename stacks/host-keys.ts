@@ -5,37 +5,37 @@
  */
 import { connectionSchema } from "../core/arguments/hosts";
 import type { Connection } from "../core/host/contract";
-import { fingerprint, parseHostKey } from "../core/host/ssh/host-key";
-import { shownKey } from "../core/host/ssh/shown-key";
+import { formatFingerprint, parseHostKey } from "../core/host/ssh/host-key";
+import { fetchPresentedHostKey } from "../core/host/ssh/shown-key";
 import { readConfiguration } from "./configuration";
-import type { Completed } from "./logins";
+import type { CompletedConnection } from "./logins";
 
-const HEAD = `# Compare each fingerprint with what the host's own console prints:
+const HEADER = `# Compare each fingerprint with what the host's own console prints:
 #   ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub
 # Then add the lines to ~/.ssh/known_hosts, or set each key as hostKey of its connection.
 `;
 
-interface Asked {
+interface HostAddress {
   /** Short names of the hosts at this address, or behind it. */
   readonly names: string[];
   readonly connection: Connection;
 }
 
 /** @returns false when a host did not answer, or has another key than the known one */
-export async function printHostKeys(texts: Readonly<Record<string, string>>, say: (line: string) => void) {
-  say(HEAD);
+export async function printHostKeys(texts: Readonly<Record<string, string>>, log: (line: string) => void) {
+  log(HEADER);
   const all: boolean[] = [];
-  for (const [place, asked] of placesIn(readConfiguration(texts).connections)) {
-    const { isRight, lines } = await ask(place, asked);
-    for (const line of lines) say(line);
+  for (const [place, asked] of groupByAddress(readConfiguration(texts).connections)) {
+    const { isRight, lines } = await describeHostKey(place, asked);
+    for (const line of lines) log(line);
     all.push(isRight);
   }
   return all.every(Boolean);
 }
 
-async function ask(place: string, { names, connection }: Asked) {
+async function describeHostKey(place: string, { names, connection }: HostAddress) {
   const title = `# ${names.join(", ")}:`;
-  const unknown = unknownJump(connection.proxy);
+  const unknown = findUnknownJumpHost(connection.proxy);
   if (unknown !== undefined)
     return {
       isRight: false,
@@ -44,15 +44,15 @@ async function ask(place: string, { names, connection }: Asked) {
       ],
     };
   try {
-    const key = await askForKey(place, connection);
+    const key = await fetchHostKey(place, connection);
     const known = connection.hostKey;
-    if (known !== undefined && printOf(known) !== printOf(key)) {
-      const found = `shows ${printOf(key)}, but ${printOf(known)} is known`;
+    if (known !== undefined && formatKeyFingerprint(known) !== formatKeyFingerprint(key)) {
+      const found = `shows ${formatKeyFingerprint(key)}, but ${formatKeyFingerprint(known)} is known`;
       return { isRight: false, lines: [`${title} ${found}. Find out why before you trust it.`] };
     }
     return {
       isRight: true,
-      lines: [`${title} ${printOf(key)}${known === undefined ? "" : ", as known"}`, `${place} ${key}`],
+      lines: [`${title} ${formatKeyFingerprint(key)}${known === undefined ? "" : ", as known"}`, `${place} ${key}`],
     };
   } catch (error) {
     return { isRight: false, lines: [`${title} ${error instanceof Error ? error.message : String(error)}`] };
@@ -60,8 +60,8 @@ async function ask(place: string, { names, connection }: Asked) {
 }
 
 /** Groups the connections by their name in known_hosts. Jump hosts come before the hosts behind them. */
-function placesIn(all: readonly Completed[]): Map<string, Asked> {
-  const places = new Map<string, Asked>();
+function groupByAddress(all: readonly CompletedConnection[]): Map<string, HostAddress> {
+  const places = new Map<string, HostAddress>();
   const add = (name: string, connection: Connection) => {
     if (connection.proxy) add(`jump host of ${name}`, connection.proxy);
     const { host, port = 22 } = connection;
@@ -82,18 +82,18 @@ function placesIn(all: readonly Completed[]): Map<string, Asked> {
 }
 
 /** The first jump host without a known key. */
-function unknownJump(proxy: Connection | undefined): string | undefined {
+function findUnknownJumpHost(proxy: Connection | undefined): string | undefined {
   if (!proxy) return undefined;
   const isKnown = proxy.hostKey !== undefined || proxy.insecureIgnoreHostKey === true;
-  return unknownJump(proxy.proxy) ?? (isKnown ? undefined : proxy.host);
+  return findUnknownJumpHost(proxy.proxy) ?? (isKnown ? undefined : proxy.host);
 }
 
 /**
  * Fetches the key that the host presents, without verifying it.
  * @param name the host's name in error messages
  */
-export function askForKey(name: string, connection: Connection): Promise<string> {
-  return shownKey(connection, {
+export function fetchHostKey(name: string, connection: Connection): Promise<string> {
+  return fetchPresentedHostKey(connection, {
     name,
     where: "connection",
     deadAfterMs: 10_000,
@@ -101,7 +101,7 @@ export function askForKey(name: string, connection: Connection): Promise<string>
   });
 }
 
-export function printOf(key: string): string {
+export function formatKeyFingerprint(key: string): string {
   const parsed = parseHostKey(key);
-  return parsed ? fingerprint(parsed.blob) : "no key";
+  return parsed ? formatFingerprint(parsed.blob) : "no key";
 }

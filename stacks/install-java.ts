@@ -4,11 +4,11 @@ import { remote, type types } from "@pulumi/command";
 import type { Output } from "@pulumi/pulumi";
 import type { Problem } from "../core/engine/errors";
 import type { Connection, Hosts } from "../core/host/contract";
-import { commandLine } from "../core/host/quote";
+import { buildCommandLine } from "../core/host/quote";
 import { readShellText } from "../core/host/script";
 import { checkConnection } from "../core/host/ssh/login";
-import { oneLogin } from "../core/host/ssh/ways-in";
-import { refuse } from "./stack-configuration";
+import { selectCredentials } from "../core/host/ssh/ways-in";
+import { throwIfProblems } from "./stack-configuration";
 
 /**
  * One `remote.Command` for each host. It runs again if the host's connection changes. Deleting it removes nothing.
@@ -17,14 +17,14 @@ import { refuse } from "./stack-configuration";
  */
 export function installJava(hosts: Hosts): Record<string, Output<string>> {
   const entries = Object.entries(hosts);
-  refuse(entries.flatMap(([name, host]) => checkRemote(host.connection, `target.hosts.${name}.connection`)));
+  throwIfProblems(entries.flatMap(([name, host]) => checkRemoteConnection(host.connection, `target.hosts.${name}.connection`)));
   return Object.fromEntries(
     entries.map(([name, { connection, sudo = false }]) => {
       // `remote.Command` makes the whole connection a secret.
       const { stdout } = new remote.Command(`java-${name}`, {
-        connection: { ...oneHop(connection), ...(connection.proxy && { proxy: oneHop(connection.proxy) }) },
+        connection: { ...toRemoteConnection(connection), ...(connection.proxy && { proxy: toRemoteConnection(connection.proxy) }) },
         // sudo need only allow sh, as for the migration. Errors quote the command, so the script is not in it.
-        create: commandLine(["sh", "-s"], sudo),
+        create: buildCommandLine(["sh", "-s"], sudo),
         stdin: `${readShellText(join(__dirname, "install-java.sh"))}\n`,
         // sshd would refuse the variables, and each update would warn of that.
         addPreviousOutputInEnv: false,
@@ -36,7 +36,7 @@ export function installJava(hosts: Hosts): Record<string, Output<string>> {
 }
 
 /** `@pulumi/command` accepts any host key if it is given none. So a missing one must be refused here. */
-function checkRemote(connection: Connection, where: string): Problem[] {
+function checkRemoteConnection(connection: Connection, where: string): Problem[] {
   const problems = checkConnection(connection, where);
   if (!connection.proxy?.proxy) return problems;
   return [
@@ -51,8 +51,8 @@ function checkRemote(connection: Connection, where: string): Problem[] {
   ];
 }
 
-function oneHop(connection: Connection): types.input.remote.ProxyConnectionArgs {
+function toRemoteConnection(connection: Connection): types.input.remote.ProxyConnectionArgs {
   const { host, port, user, dialErrorLimit, perDialTimeout, insecureIgnoreHostKey } = connection;
   const hostKey = insecureIgnoreHostKey ? undefined : connection.hostKey;
-  return { host, port, user, dialErrorLimit, perDialTimeout, hostKey, ...oneLogin(connection) };
+  return { host, port, user, dialErrorLimit, perDialTimeout, hostKey, ...selectCredentials(connection) };
 }

@@ -6,32 +6,32 @@ import { connectionSchema } from "../core/arguments/hosts";
 import { isMap } from "../core/arguments/place";
 import type { Problem } from "../core/engine/errors";
 import { checkConnection } from "../core/host/ssh/login";
-import type { Plain } from "./connections";
+import type { PlainObject } from "./connections";
 
-export interface Completed {
+export interface CompletedConnection {
   /** The connection's path in the arguments. */
   readonly where: string;
-  readonly written: Plain;
+  readonly written: PlainObject;
   readonly connection: unknown;
 }
 
 /** @param shared the settings for all connections, from the stack's `ssh` and its secrets */
-export function checkLogins(all: readonly Completed[], shared: Plain): Problem[] {
+export function checkLogins(all: readonly CompletedConnection[], shared: PlainObject): Problem[] {
   const problems = all.flatMap(({ where, written, connection }) => {
     // The schema reports other mistakes.
     const { data } = connectionSchema.safeParse(connection);
     const found = data ? checkConnection(data, where) : [];
     return found
-      .filter((one) => !(one.where.endsWith(".hostKey") && one.found === "nothing"))
-      .map((one) => ({ ...one, where: madeAt(one.where, written, shared) }));
+      .filter((problem) => !(problem.where.endsWith(".hostKey") && problem.found === "nothing"))
+      .map((problem) => ({ ...problem, where: locateMistake(problem.where, written, shared) }));
   });
-  return [...checkKeys(all.map(({ connection }) => connection)), ...once(problems)];
+  return [...checkHostKeys(all.map(({ connection }) => connection)), ...mergeDuplicateProblems(problems)];
 }
 
 /**
  * Returns the path of the faulty argument, which is either the host's own setting or the setting shared by all hosts.
  */
-function madeAt(where: string, written: Plain, shared: Plain): string {
+function locateMistake(where: string, written: PlainObject, shared: PlainObject): string {
   const field = where.split(".").at(-1) ?? "";
   // There is no login method at all.
   if (field === "connection" || field === "proxy") return "ssh";
@@ -39,8 +39,8 @@ function madeAt(where: string, written: Plain, shared: Plain): string {
   return field === "privateKey" ? "sshPrivateKey" : `ssh.${field}`;
 }
 
-function checkKeys(connections: readonly unknown[]): Problem[] {
-  const places = [...new Set(connections.flatMap(withoutKey))];
+function checkHostKeys(connections: readonly unknown[]): Problem[] {
+  const places = [...new Set(connections.flatMap(listHostsWithoutKey))];
   if (places.length === 0) return [];
   return [
     {
@@ -53,18 +53,18 @@ function checkKeys(connections: readonly unknown[]): Problem[] {
   ];
 }
 
-function withoutKey(connection: unknown): string[] {
+function listHostsWithoutKey(connection: unknown): string[] {
   if (!isMap(connection)) return [];
   const { host, port = 22, hostKey, insecureIgnoreHostKey, proxy } = connection;
   const isKnown = hostKey !== undefined || insecureIgnoreHostKey === true || typeof host !== "string";
-  return [...withoutKey(proxy), ...(isKnown ? [] : [port === 22 ? host : `${host}:${String(port)}`])];
+  return [...listHostsWithoutKey(proxy), ...(isKnown ? [] : [port === 22 ? host : `${host}:${String(port)}`])];
 }
 
-function once(problems: readonly Problem[]): Problem[] {
-  const said = (one: Problem) => `${one.found} ${one.fix}`;
-  return [...new Set(problems.map(said))].flatMap((text) => {
-    const same = problems.filter((one) => said(one) === text);
-    const where = [...new Set(same.map((one) => one.where))].join(", ");
-    return same.slice(0, 1).map((one) => ({ ...one, where }));
+function mergeDuplicateProblems(problems: readonly Problem[]): Problem[] {
+  const toMergeKey = (problem: Problem) => `${problem.found} ${problem.fix}`;
+  return [...new Set(problems.map(toMergeKey))].flatMap((text) => {
+    const same = problems.filter((problem) => toMergeKey(problem) === text);
+    const where = [...new Set(same.map((problem) => problem.where))].join(", ");
+    return same.slice(0, 1).map((problem) => ({ ...problem, where }));
   });
 }

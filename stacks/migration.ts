@@ -2,11 +2,11 @@
 import * as pulumi from "@pulumi/pulumi";
 import type { ZooKeeperMigrationArgs } from "../components/zookeeper-migration";
 import { ZooKeeperMigration } from "../components/zookeeper-migration";
-import { checkedConfiguration } from "./stack-configuration";
+import { loadValidConfiguration } from "./stack-configuration";
 
 /** @throws RunError with all mistakes in the configuration */
-export function migrationFromConfig(): ZooKeeperMigration {
-  const { name, args } = checkedConfiguration(pulumi.getProject());
+export function createMigrationFromConfig(): ZooKeeperMigration {
+  const { name, args } = loadValidConfiguration(pulumi.getProject());
   // The cast is safe because the schema has validated the arguments.
   return new ZooKeeperMigration(name, args as unknown as ZooKeeperMigrationArgs);
 }

@@ -9,9 +9,9 @@ import { isMap } from "../core/arguments/place";
 import type { Problem } from "../core/engine/errors";
 
 /** @param directory the directory of Pulumi.yaml. A stack file that is kept elsewhere is not checked. */
-export function checkMisplaced(folder: string, stack: string, project: string): Problem[] {
+export function checkMisplacedKeys(directory: string, stack: string, project: string): Problem[] {
   const file = `Pulumi.${stack}.yaml`;
-  const path = join(folder, file);
+  const path = join(directory, file);
   // Pulumi has already parsed the file, so it is valid YAML.
   const settings: unknown = existsSync(path) ? parse(readFileSync(path, "utf8")) : undefined;
   if (!isMap(settings)) return [];

@@ -9,7 +9,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import { MigrationError } from "../core/engine/errors";
-import { localPath } from "../core/host/local-path";
+import { resolveLocalPath } from "../core/host/local-path";
 
 export interface SshEntry {
   /** The address to connect to: HostName, or the host as it was written. */
@@ -29,28 +29,28 @@ export interface SshEntry {
   readonly hostKey?: string;
 }
 
-export interface AskedHost {
+export interface SshQuery {
   readonly host: string;
   readonly user?: string;
   readonly port?: number;
 }
 
 /** Asks OpenSSH; undefined when it is not installed. */
-export type AskSsh = (asked: AskedHost) => SshEntry | undefined;
+export type SshConfigLookup = (query: SshQuery) => SshEntry | undefined;
 
 /** @param configFile is read instead of ~/.ssh/config and the system's file. `none` reads no file, as with `ssh -F`. */
-export function openSsh(configFile?: string): AskSsh {
-  const files = configFile === undefined ? ["~/.ssh/config", "/etc/ssh/ssh_config"] : [localPath(configFile)];
-  if (configFile !== undefined && configFile !== "none" && !existsSync(localPath(configFile)))
+export function createSshConfigLookup(configFile?: string): SshConfigLookup {
+  const files = configFile === undefined ? ["~/.ssh/config", "/etc/ssh/ssh_config"] : [resolveLocalPath(configFile)];
+  if (configFile !== undefined && configFile !== "none" && !existsSync(resolveLocalPath(configFile)))
     throw new MigrationError(
       "ssh-config-missing",
-      `ssh.configFile: found no file ${localPath(configFile)}. Correct the path.`,
+      `ssh.configFile: found no file ${resolveLocalPath(configFile)}. Correct the path.`,
     );
   const includes = configFile === "none" ? "" : files.map((file) => `Include "${file}"\n`).join("");
   const entries = new Map<string, SshEntry | undefined>();
-  return (asked) => {
-    const id = JSON.stringify([asked.host, asked.user, asked.port]);
-    if (!entries.has(id)) entries.set(id, lookUp(asked, includes));
+  return (query) => {
+    const id = JSON.stringify([query.host, query.user, query.port]);
+    if (!entries.has(id)) entries.set(id, resolveSshEntry(query, includes));
     return entries.get(id);
   };
 }
@@ -61,48 +61,48 @@ export function openSsh(configFile?: string): AskSsh {
  */
 const NO_USER = "nobody-is-named";
 
-function lookUp(asked: AskedHost, includes: string): SshEntry | undefined {
+function resolveSshEntry(query: SshQuery, includes: string): SshEntry | undefined {
   // ssh uses the first value that it finds, so the sentinel applies only if no file sets a user.
-  const settings = settingsOf(asked, `${includes}Host *\n  User ${NO_USER}\n`);
+  const settings = readSshSettings(query, `${includes}Host *\n  User ${NO_USER}\n`);
   if (!settings) return undefined;
-  const value = (key: string) => settings(key).find((one) => one !== "none");
-  const found = { host: value("hostname") ?? asked.host, port: Number(value("port") ?? 22) };
-  const login = value("user") ?? NO_USER;
+  const getSetting = (key: string) => settings(key).find((setting) => setting !== "none");
+  const found = { host: getSetting("hostname") ?? query.host, port: Number(getSetting("port") ?? 22) };
+  const login = getSetting("user") ?? NO_USER;
   const tokens = {
     d: "~",
     h: found.host,
-    n: asked.host,
+    n: query.host,
     p: String(found.port),
     r: login,
     u: userInfo().username,
   };
-  const agent = value("identityagent");
+  const agent = getSetting("identityagent");
   const knownHosts = [...settings("userknownhostsfile"), ...settings("globalknownhostsfile")];
   return {
     ...found,
     user: login === NO_USER ? undefined : login,
-    keyFiles: settings("identityfile").map((file) => expand(file, tokens)),
+    keyFiles: settings("identityfile").map((file) => expandSshTokens(file, tokens)),
     agent: agent === "SSH_AUTH_SOCK" ? undefined : agent,
-    ...jumpsOf(value("proxyjump"), value("proxycommand")),
-    hostKey: keyOf(
+    ...parseJumpHosts(getSetting("proxyjump"), getSetting("proxycommand")),
+    hostKey: findKnownHostKey(
       found,
-      value("hostkeyalias"),
+      getSetting("hostkeyalias"),
       knownHosts
         .join(" ")
         .split(" ")
-        .map((file) => localPath(file)),
+        .map((file) => resolveLocalPath(file)),
     ),
   };
 }
 
 /** The values of each keyword, as `ssh -G` prints them. */
-function settingsOf(
-  { host, user, port }: AskedHost,
+function readSshSettings(
+  { host, user, port }: SshQuery,
   config: string,
 ): ((key: string) => string[]) | undefined {
-  const folder = mkdtempSync(join(tmpdir(), "ssh-config-"));
+  const directory = mkdtempSync(join(tmpdir(), "ssh-config-"));
   try {
-    const file = join(folder, "config");
+    const file = join(directory, "config");
     writeFileSync(file, config);
     const login = [
       ...(user === undefined ? [] : ["-l", user]),
@@ -121,33 +121,33 @@ function settingsOf(
     return (key) =>
       lines.filter((line) => line.startsWith(`${key} `)).map((line) => line.slice(key.length + 1));
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }
 
 /** Replaces the tokens of ssh_config in the path of a key. */
-function expand(path: string, tokens: Readonly<Record<string, string>>): string {
+function expandSshTokens(path: string, tokens: Readonly<Record<string, string>>): string {
   return path.replace(/%(.)/g, (all, token: string) => (token === "%" ? "%" : (tokens[token] ?? all)));
 }
 
 /** The old way to name a jump host, before there was ProxyJump: `ssh -W %h:%p bastion`. */
-const JUMP_BY_COMMAND =
+const JUMP_COMMAND_PATTERN =
   /^(?:\S*\/)?ssh (?:-q )?(?:-W \[?%h\]?:%p (?:-q )?([^\s-]\S*)|([^\s-]\S*) (?:-q )?-W \[?%h\]?:%p)$/;
 
-function jumpsOf(
+function parseJumpHosts(
   jump: string | undefined,
   command: string | undefined,
 ): Pick<SshEntry, "jumps" | "proxyCommand"> {
   if (jump !== undefined) return { jumps: jump.split(",") };
-  const [, behind, before] = JUMP_BY_COMMAND.exec(command ?? "") ?? [];
+  const [, behind, before] = JUMP_COMMAND_PATTERN.exec(command ?? "") ?? [];
   const host = behind ?? before;
   return host === undefined ? { jumps: [], proxyCommand: command } : { jumps: [host] };
 }
 
 /** A host may have several known keys. One is enough: when we connect, we ask the host for that type. */
-const PREFERRED = ["ssh-ed25519 ", "ecdsa-", "ssh-rsa "];
+const PREFERRED_KEY_TYPES = ["ssh-ed25519 ", "ecdsa-", "ssh-rsa "];
 
-function keyOf(
+function findKnownHostKey(
   { host, port }: Required<Pick<SshEntry, "host" | "port">>,
   alias: string | undefined,
   files: string[],
@@ -159,12 +159,12 @@ function keyOf(
     ...(port === 22 ? [] : [`[${host}]:${port}`]),
     host,
   ];
-  const lines = names.map((name) => present.flatMap((file) => knownLines(name, file)));
-  const keysBy = (mark?: string) =>
+  const lines = names.map((name) => present.flatMap((file) => findKnownHostLines(name, file)));
+  const listKeysWithMark = (mark?: string) =>
     lines.map((found) => found.filter((line) => line.mark === mark).map(({ key }) => key));
-  const revoked = new Set(keysBy("@revoked").flat());
-  const usable = keysBy().map((keys) => keys.filter((key) => !revoked.has(key)));
-  return usable.flatMap((keys) => PREFERRED.flatMap((type) => keys.filter((key) => key.startsWith(type))))[0];
+  const revoked = new Set(listKeysWithMark("@revoked").flat());
+  const usable = listKeysWithMark().map((keys) => keys.filter((key) => !revoked.has(key)));
+  return usable.flatMap((keys) => PREFERRED_KEY_TYPES.flatMap((type) => keys.filter((key) => key.startsWith(type))))[0];
 }
 
 interface KnownLine {
@@ -174,7 +174,7 @@ interface KnownLine {
   readonly key: string;
 }
 
-function knownLines(name: string, file: string): KnownLine[] {
+function findKnownHostLines(name: string, file: string): KnownLine[] {
   const { stdout } = spawnSync("ssh-keygen", ["-F", name, "-f", file], { encoding: "utf8" });
   return (stdout ?? "").split("\n").flatMap((line) => {
     const [, mark, key] = /^(?:(@\S+) )?[^#\s]\S* (\S+ \S+)/.exec(line) ?? [];

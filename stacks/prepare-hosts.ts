@@ -5,12 +5,12 @@
 import { z } from "zod";
 import { hostsSchema } from "../core/arguments/hosts";
 import { installJava } from "./install-java";
-import { refuseStale } from "./refuse-stale";
-import { checkedConfiguration } from "./stack-configuration";
+import { refuseStaleBuild } from "./refuse-stale";
+import { loadValidConfiguration } from "./stack-configuration";
 
-refuseStale();
+refuseStaleBuild();
 
-const { args } = checkedConfiguration("pulumi-zookeeper");
+const { args } = loadValidConfiguration("pulumi-zookeeper");
 const { target } = z.object({ target: z.object({ hosts: hostsSchema }) }).parse(args);
 
 /** The version of each host's Java, by its short name. */

@@ -4,7 +4,7 @@ import { RunError } from "@pulumi/pulumi";
 import { join } from "node:path";
 import { MigrationError } from "../core/engine/errors";
 
-export function refuseStale(): void {
+export function refuseStaleBuild(): void {
   const dist = join(__dirname, "..");
   const script = join(dist, "..", "scripts", "sources-hash.cjs");
   if (!existsSync(script)) return;

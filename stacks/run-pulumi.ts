@@ -4,10 +4,10 @@ import { delimiter } from "node:path";
 
 /** npx puts node_modules/.bin first on the PATH. The `pulumi` there would download a CLI of its own. */
 export function runPulumi(args: readonly string[], options: SpawnSyncOptions) {
-  const isNpms = (folder: string) => Number(/node_modules[\\/]\.bin$/.test(folder));
+  const rankNpmBinLast = (directory: string) => Number(/node_modules[\\/]\.bin$/.test(directory));
   const PATH = (process.env.PATH ?? "")
     .split(delimiter)
-    .sort((a, b) => isNpms(a) - isNpms(b))
+    .sort((a, b) => rankNpmBinLast(a) - rankNpmBinLast(b))
     .join(delimiter);
   return spawnSync("pulumi", args, { ...options, encoding: "utf8", env: { ...process.env, PATH } });
 }

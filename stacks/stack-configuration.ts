@@ -2,26 +2,26 @@
 import * as pulumi from "@pulumi/pulumi";
 import type { Problem } from "../core/engine/errors";
 import { formatProblem, MigrationError } from "../core/engine/errors";
-import type { Configured } from "./configuration";
+import type { StackConfiguration } from "./configuration";
 import { readConfiguration } from "./configuration";
-import { checkMisplaced } from "./misplaced-keys";
+import { checkMisplacedKeys } from "./misplaced-keys";
 
 /**
  * @param namespace what the keys begin with, before the colon
  * @throws RunError with all mistakes in the configuration
  */
-export function checkedConfiguration(namespace: string): Pick<Configured, "name" | "args"> {
-  const { name, args, problems } = configured(namespace);
-  refuse([...checkMisplaced(pulumi.getRootDirectory(), pulumi.getStack(), namespace), ...problems]);
+export function loadValidConfiguration(namespace: string): Pick<StackConfiguration, "name" | "args"> {
+  const { name, args, problems } = readStackConfiguration(namespace);
+  throwIfProblems([...checkMisplacedKeys(pulumi.getRootDirectory(), pulumi.getStack(), namespace), ...problems]);
   return { name, args };
 }
 
 /** @throws RunError, which Pulumi prints without a stack trace, unless the list is empty */
-export function refuse(problems: readonly Problem[]): void {
+export function throwIfProblems(problems: readonly Problem[]): void {
   if (problems.length > 0) throw new pulumi.RunError(problems.map(formatProblem).join("\n"));
 }
 
-function configured(namespace: string): Configured {
+function readStackConfiguration(namespace: string): StackConfiguration {
   // All keys, not only the known ones: otherwise a misspelt key would be ignored.
   const prefix = `${namespace}:`;
   const texts = Object.entries(pulumi.runtime.allConfig())

@@ -1,12 +1,12 @@
 /** Decides which of the recognized processes form one consumer. Pure. */
-import type { Recognized } from "../../core/consumers/driver";
+import type { RecognizedConsumer } from "../../core/consumers/driver";
 
 interface RecognizedProcess {
-  readonly recognized: Recognized;
+  readonly recognized: RecognizedConsumer;
 }
 
 /**
- * Groups processes that have the same arguments and belong to the same cluster (see {@link Recognized.cluster}).
+ * Groups processes that have the same arguments and belong to the same cluster (see {@link RecognizedConsumer.cluster}).
  * Groups and their members keep the order of `processes`.
  */
 export function groupConsumers<Process extends RecognizedProcess>(

@@ -1,16 +1,16 @@
 /** `npx pulumi-zookeeper init`: writes a stack's file from what runs on the hosts. No host is changed. */
 import { Refusal } from "../../core/engine/errors";
-import { closeSpares } from "../../core/migration/session/runtime";
+import { closeConnectionPool } from "../../core/migration/session/runtime";
 import { toPortablePath } from "../../core/host/local-path";
 import { defineScript } from "../../core/host/script";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
-import { kibibytesOf } from "../../core/zookeeper/steps/install/check-preflight";
+import { parseHeapKiB } from "../../core/zookeeper/steps/install/check-preflight";
 import { formatSupervisor } from "../../core/zookeeper/discovery/supervisor";
 import { withDefault } from "../../stacks/configuration";
-import type { Plain } from "../../stacks/connections";
+import type { PlainObject } from "../../stacks/connections";
 import { groupConsumers } from "./group-consumers";
-import { Machines, withHosts, type Machine } from "./machines";
-import { Operator } from "./operator";
+import { MachineRegistry, withHosts, type Machine } from "./machines";
+import { OperatorPrompt } from "./operator";
 import { findRelease } from "./release";
 import { findSource, type Source } from "./source";
 import { openStackFile, writeStackFile } from "./stack-file";
@@ -30,15 +30,15 @@ export interface InitOptions {
 }
 
 /** @throws MigrationError before any file is written */
-export async function init(options: InitOptions): Promise<void> {
-  const operator = new Operator(options.set ?? [], options.acceptHostKeys === true);
-  await writeStack(options, operator).finally(closeSpares);
+export async function initStack(options: InitOptions): Promise<void> {
+  const operator = new OperatorPrompt(options.set ?? [], options.acceptHostKeys === true);
+  await writeStack(options, operator).finally(closeConnectionPool);
   const select = ["stack", "select", "--create", options.stack];
   const isSelected = runPulumi(select, { stdio: "inherit" }).status === 0;
-  operator.say(`Next: ${isSelected ? "" : `pulumi ${select.join(" ")} && `}pulumi preview`);
+  operator.log(`Next: ${isSelected ? "" : `pulumi ${select.join(" ")} && `}pulumi preview`);
 }
 
-async function writeStack(options: InitOptions, operator: Operator): Promise<void> {
+async function writeStack(options: InitOptions, operator: OperatorPrompt): Promise<void> {
   const { sshUser: user, sshKey } = options;
   const file = openStackFile(options.stack);
   const ssh = {
@@ -46,46 +46,46 @@ async function writeStack(options: InitOptions, operator: Operator): Promise<voi
     ...(user && user !== "root" && { sudo: true }),
     ...(sshKey && { privateKeyFile: toPortablePath(sshKey) }),
   };
-  const machines = new Machines(ssh, operator);
+  const machines = new MachineRegistry(ssh, operator);
   const source = await findSource(options.source, machines);
-  const fresh: Machine[] = [];
-  for (const address of options.target.split(",")) fresh.push(await machines.add(address.trim()));
+  const targetMachines: Machine[] = [];
+  for (const address of options.target.split(",")) targetMachines.push(await machines.add(address.trim()));
   const values = {
     ...(Object.keys(ssh).length > 0 && { ssh }),
     source: {
-      hosts: written(source.machines),
+      hosts: toHostsConfig(source.machines),
       clientPort: source.found.clientPort,
-      ...(await commandsOf(source, operator)),
+      ...(await resolveServiceCommands(source, operator)),
     },
     target: {
-      hosts: written(fresh),
+      hosts: toHostsConfig(targetMachines),
       ...(await findRelease(options, source.version)),
-      ...(await heapFor(fresh)),
+      ...(await chooseHeapSettings(targetMachines)),
     },
-    consumers: await consumersOf(source, operator),
+    consumers: await buildConsumersConfig(source, operator),
   };
   if (operator.problems.length > 0) throw new Refusal(operator.problems);
-  const others = source.others.length === 0 ? [] : [OTHERS, ...source.others.map((client) => `- ${client}`)];
-  writeStackFile(file, values, { source: describe(source), consumers: others });
-  const names = (some: readonly Machine[]) => some.map(({ name }) => name).join(", ");
+  const others = source.others.length === 0 ? [] : [OTHER_CLIENTS_HEADING, ...source.others.map((client) => `- ${client}`)];
+  writeStackFile(file, values, { source: describeSource(source), consumers: others });
+  const formatNames = (group: readonly Machine[]) => group.map(({ name }) => name).join(", ");
   for (const line of [
-    `Source: ZooKeeper ${source.version ?? "without a leader"} on ${names(source.machines)}`,
-    `Target: ZooKeeper ${values.target.version} on ${names(fresh)}`,
+    `Source: ZooKeeper ${source.version ?? "without a leader"} on ${formatNames(source.machines)}`,
+    `Target: ZooKeeper ${values.target.version} on ${formatNames(targetMachines)}`,
     `Consumers: ${Object.keys(values.consumers).join(", ") || "none"}`,
     ...others,
     `Wrote ${file.path}. Read it: the commands in it will run as root, unless they begin with runuser.`,
   ])
-    operator.say(line);
+    operator.log(line);
 }
 
-const OTHERS =
+const OTHER_CLIENTS_HEADING =
   "Other clients. Set options.forwardClientPort: true for them, or add each as a consumer of kind: generic:";
 
-function written(machines: readonly Machine[]): Plain {
+function toHostsConfig(machines: readonly Machine[]): PlainObject {
   return Object.fromEntries(machines.map((machine) => [machine.name, machine.written]));
 }
 
-function describe({ version, found: { dataDir, dataLogDir, supervisors = {} } }: Source): string[] {
+function describeSource({ version, found: { dataDir, dataLogDir, supervisors = {} } }: Source): string[] {
   const by = [...new Set(Object.values(supervisors).map(formatSupervisor))];
   return [
     `ZooKeeper ${version ?? "without a leader"}. Every preview finds these again, so they need not be written:`,
@@ -93,11 +93,11 @@ function describe({ version, found: { dataDir, dataLogDir, supervisors = {} } }:
   ];
 }
 
-async function commandsOf({ machines, found, commands }: Source, operator: Operator): Promise<Plain> {
+async function resolveServiceCommands({ machines, found, commands }: Source, operator: OperatorPrompt): Promise<PlainObject> {
   if (machines.every(({ name }) => found.supervisors?.[name])) return {};
-  const ask = (verb: string) =>
+  const askForCommand = (verb: string) =>
     operator.ask(`source.${verb}`, `the command that ${verb}s an old server on its own host`);
-  return { ...(commands ?? { start: await ask("start"), stop: await ask("stop") }) };
+  return { ...(commands ?? { start: await askForCommand("start"), stop: await askForCommand("stop") }) };
 }
 
 const readMemoryKibibytes = defineScript(__dirname, "read-memory.sh").returning((output) =>
@@ -105,18 +105,18 @@ const readMemoryKibibytes = defineScript(__dirname, "read-memory.sh").returning(
 );
 
 /** If the smallest host has too little memory for the default heap, sets the heap to half of that host's memory. */
-async function heapFor(machines: readonly Machine[]): Promise<Plain> {
-  const each = await withHosts(machines, (host) =>
+async function chooseHeapSettings(machines: readonly Machine[]): Promise<PlainObject> {
+  const memorySizes = await withHosts(machines, (host) =>
     Promise.all(machines.map(({ name }) => host(name).query(readMemoryKibibytes, {}))),
   );
-  const kibibytes = Math.min(...each);
-  if (!(kibibytes < 1.2 * kibibytesOf(ensembleSchema.shape.jvm.parse(undefined).maxHeap))) return {};
+  const kibibytes = Math.min(...memorySizes);
+  if (!(kibibytes < 1.2 * parseHeapKiB(ensembleSchema.shape.jvm.parse(undefined).maxHeap))) return {};
   const heap = `${Math.floor(kibibytes / 2048)}m`;
   return { jvm: { initialHeap: heap, maxHeap: heap } };
 }
 
-async function consumersOf({ consumers }: Source, operator: Operator): Promise<Plain> {
-  const named: Record<string, Plain> = {};
+async function buildConsumersConfig({ consumers }: Source, operator: OperatorPrompt): Promise<PlainObject> {
+  const named: Record<string, PlainObject> = {};
   for (const group of groupConsumers(consumers)) {
     const [first] = group;
     if (!first) continue;
@@ -124,7 +124,7 @@ async function consumersOf({ consumers }: Source, operator: Operator): Promise<P
     const machines = group.map(({ machine }) => machine);
     const kind = args["kind"] as string;
     const name = kind in named ? `${kind}-${Object.keys(named).length + 1}` : kind;
-    let consumer: Plain = { ...args, [hostsKey]: written(machines) };
+    let consumer: PlainObject = { ...args, [hostsKey]: toHostsConfig(machines) };
     for (const [key, question] of Object.entries(questions)) {
       const answer = await operator.ask(`consumers.${name}.${key}`, question);
       consumer = withDefault(consumer, key.split("."), /^\d+$/.test(answer) ? Number(answer) : answer);

@@ -2,35 +2,35 @@
 import { isIP } from "node:net";
 import { hostSchema } from "../../core/arguments/hosts";
 import { readArguments } from "../../core/arguments/read";
-import { defineProblem, Refusal, textOf } from "../../core/engine/errors";
+import { defineProblem, Refusal, getErrorText } from "../../core/engine/errors";
 import { withRuntime } from "../../core/migration/session/runtime";
 import type { Connection, Host, Hosts } from "../../core/host/contract";
 import { isLoopback, readOwnAddresses } from "../../core/host/addresses";
-import { Connections, type Plain } from "../../stacks/connections";
-import { askForKey, printOf } from "../../stacks/host-keys";
-import { openSsh } from "../../stacks/openssh";
-import type { Operator } from "./operator";
+import { ConnectionResolver, type PlainObject } from "../../stacks/connections";
+import { fetchHostKey, formatKeyFingerprint } from "../../stacks/host-keys";
+import { createSshConfigLookup } from "../../stacks/openssh";
+import type { OperatorPrompt } from "./operator";
 
 export interface Machine {
   readonly name: string;
   /** The addresses of the machine's network interfaces. */
   readonly addresses: ReadonlySet<string>;
   /** The host's entry in the stack file. */
-  readonly written: Plain;
+  readonly written: PlainObject;
   readonly host: Hosts[string];
 }
 
-export class Machines {
+export class MachineRegistry {
   private readonly known: Machine[] = [];
-  private readonly connections: Connections;
+  private readonly connections: ConnectionResolver;
   private readonly sudo: unknown;
 
   /** @param ssh the `ssh` section of the stack file */
   constructor(
-    { sudo, ...login }: Plain,
-    private readonly operator: Operator,
+    { sudo, ...login }: PlainObject,
+    private readonly operator: OperatorPrompt,
   ) {
-    this.connections = new Connections(openSsh(), login);
+    this.connections = new ConnectionResolver(createSshConfigLookup(), login);
     this.sudo = sudo;
   }
 
@@ -44,16 +44,16 @@ export class Machines {
       (machine) => machine.addresses.has(address) || machine.host.connection.host === address,
     );
     if (earlier) return earlier;
-    const given = this.complete(address, {});
-    const key = given.connection.hostKey === undefined ? await this.offerKey(address, given.connection) : {};
-    const host = this.complete(address, key);
-    const [hostname, addresses] = await withHosts([{ name: address, host }], async (hostOf) => {
-      const opened = hostOf(address);
+    const given = this.buildHostArgs(address, {});
+    const key = given.connection.hostKey === undefined ? await this.confirmHostKey(address, given.connection) : {};
+    const host = this.buildHostArgs(address, key);
+    const [hostname, addresses] = await withHosts([{ name: address, host }], async (getHost) => {
+      const opened = getHost(address);
       return Promise.all([opened.run(["uname", "-n"]), readOwnAddresses(opened)]);
     });
     const own = new Set([...addresses].filter((ip) => !isLoopback(ip)));
     const machine = {
-      name: this.nameFor(hostname.stdout),
+      name: this.chooseShortName(hostname.stdout),
       addresses: own,
       host,
       written: { connection: { host: address, ...key } },
@@ -63,13 +63,13 @@ export class Machines {
   }
 
   /** Returns the machine with the address at which its peers and clients reach it. */
-  dialledAt(machine: Machine, address: string): Machine {
+  withDialAddress(machine: Machine, address: string): Machine {
     const { host } = machine.host.connection;
     if (isIP(host) === 0 || machine.addresses.has(host)) return machine;
     return { ...machine, written: { ...machine.written, address }, host: { ...machine.host, address } };
   }
 
-  private complete(address: string, key: Plain): Hosts[string] {
+  private buildHostArgs(address: string, key: PlainObject): Hosts[string] {
     const connection = this.connections.complete(address, { host: address, dialErrorLimit: 1, ...key });
     const read = readArguments(hostSchema, { connection, sudo: this.sudo });
     const problems = [...this.connections.problems.splice(0), ...("problems" in read ? read.problems : [])];
@@ -77,16 +77,16 @@ export class Machines {
     throw new Refusal(problems);
   }
 
-  private async offerKey(address: string, connection: Connection): Promise<Plain> {
-    const hostKey = await askForKey(address, connection).catch((error: unknown) => {
-      throw new Refusal([showsNoKey(address, textOf(error))]);
+  private async confirmHostKey(address: string, connection: Connection): Promise<PlainObject> {
+    const hostKey = await fetchHostKey(address, connection).catch((error: unknown) => {
+      throw new Refusal([noSshServerProblem(address, getErrorText(error))]);
     });
-    if (await this.operator.acceptsKey(`${address} shows the host key ${printOf(hostKey)}`))
+    if (await this.operator.confirmHostKey(`${address} shows the host key ${formatKeyFingerprint(hostKey)}`))
       return { hostKey };
-    throw new Refusal([notAccepted(address, printOf(hostKey))]);
+    throw new Refusal([hostKeyNotAcceptedProblem(address, formatKeyFingerprint(hostKey))]);
   }
 
-  private nameFor(hostname: string): string {
+  private chooseShortName(hostname: string): string {
     const short = /^[A-Za-z0-9][\w-]*/.exec(hostname)?.[0] ?? "host";
     return this.known.some(({ name }) => name === short) ? `${short}-${this.known.length + 1}` : short;
   }
@@ -95,27 +95,27 @@ export class Machines {
 /** Connects to the machines for the duration of `action`. */
 export function withHosts<T>(
   machines: readonly Pick<Machine, "name" | "host">[],
-  act: (hostOf: (name: string) => Host) => Promise<T>,
+  action: (getHost: (name: string) => Host) => Promise<T>,
 ): Promise<T> {
-  return withRuntime({ migration: "", hosts: [hostsOf(machines)] }, (runtime) =>
-    act((name) => runtime.host(name)),
+  return withRuntime({ migration: "", hosts: [toHostsArgument(machines)] }, (runtime) =>
+    action((name) => runtime.host(name)),
   );
 }
 
-export function hostsOf(machines: readonly Pick<Machine, "name" | "host">[]): Hosts {
+export function toHostsArgument(machines: readonly Pick<Machine, "name" | "host">[]): Hosts {
   return Object.fromEntries(machines.map(({ name, host }) => [name, host]));
 }
 
-const showsNoKey = defineProblem("init-host-unreachable", (where: string, why: string) => ({
+const noSshServerProblem = defineProblem("init-host-unreachable", (where: string, reason: string) => ({
   where,
-  found: `no SSH server: ${why}`,
+  found: `no SSH server: ${reason}`,
   expected: "a host that you can log in to",
   fix: "Check the address. For a port or a jump host, add the host to ~/.ssh/config.",
 }));
 
-const notAccepted = defineProblem("init-host-key-not-accepted", (where: string, print: string) => ({
+const hostKeyNotAcceptedProblem = defineProblem("init-host-key-not-accepted", (where: string, keyFingerprint: string) => ({
   where,
-  found: `the host key ${print}, which is not in known_hosts`,
+  found: `the host key ${keyFingerprint}, which is not in known_hosts`,
   expected: "a key that you have accepted",
   fix: "Compare it with ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub there. Then accept it in a terminal, or add --accept-host-keys.",
 }));

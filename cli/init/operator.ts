@@ -2,7 +2,7 @@
 import { createInterface } from "node:readline/promises";
 import { defineProblem, type Problem } from "../../core/engine/errors";
 
-export class Operator {
+export class OperatorPrompt {
   /** A problem for each question that got no answer. */
   private readonly unanswered: Problem[] = [];
   private readonly answers: Map<string, string>;
@@ -13,36 +13,36 @@ export class Operator {
     answers: readonly string[],
     private readonly acceptsKeys: boolean,
   ) {
-    this.answers = new Map(answers.map((one) => [one.split("=", 1).join(), one.slice(one.indexOf("=") + 1)]));
+    this.answers = new Map(answers.map((answer) => [answer.split("=", 1).join(), answer.slice(answer.indexOf("=") + 1)]));
   }
 
-  say(line: string): void {
+  log(line: string): void {
     console.log(line);
   }
 
   /** @param what the start of the question, such as `192.0.2.11 shows the host key SHA256:…` */
-  async acceptsKey(what: string): Promise<boolean> {
-    if (!this.acceptsKeys) return /^y(es)?$/i.test(await prompt(`${what}. Accept it? [y/N] `));
-    this.say(`${what}: accepted`);
+  async confirmHostKey(what: string): Promise<boolean> {
+    if (!this.acceptsKeys) return /^y(es)?$/i.test(await promptUser(`${what}. Accept it? [y/N] `));
+    this.log(`${what}: accepted`);
     return true;
   }
 
   /** @param key the argument, such as `source.stop` */
   async ask(key: string, question: string): Promise<string> {
     this.asked.add(key);
-    const answer = this.answers.get(key) ?? (await prompt(`${key}, ${question}: `));
-    if (answer === "") this.unanswered.push(unanswered(key, question));
+    const answer = this.answers.get(key) ?? (await promptUser(`${key}, ${question}: `));
+    if (answer === "") this.unanswered.push(answerMissingProblem(key, question));
     return answer;
   }
 
   get problems(): Problem[] {
     const unasked = [...this.answers.keys()].filter((key) => !this.asked.has(key));
-    return [...this.unanswered, ...unasked.map((key) => notAsked(key, [...this.asked]))];
+    return [...this.unanswered, ...unasked.map((key) => answerUnusedProblem(key, [...this.asked]))];
   }
 }
 
 /** Returns an empty string if stdin is not a terminal or is closed. */
-async function prompt(question: string): Promise<string> {
+async function promptUser(question: string): Promise<string> {
   if (!process.stdin.isTTY) return "";
   const lines = createInterface({ input: process.stdin, output: process.stdout });
   try {
@@ -53,14 +53,14 @@ async function prompt(question: string): Promise<string> {
   }
 }
 
-const unanswered = defineProblem("init-answer-missing", (where: string, question: string) => ({
+const answerMissingProblem = defineProblem("init-answer-missing", (where: string, question: string) => ({
   where,
   found: "no way to detect it on the hosts",
   expected: question,
   fix: `Run init again in a terminal, or with --set '${where}=…'.`,
 }));
 
-const notAsked = defineProblem("init-answer-unused", (key: string, asked: readonly string[]) => ({
+const answerUnusedProblem = defineProblem("init-answer-unused", (key: string, asked: readonly string[]) => ({
   where: `--set ${key}`,
   found: "an answer to a question that init did not ask",
   expected: asked.length > 0 ? `one of ${asked.join(", ")}` : "none: it has found everything",

@@ -4,11 +4,11 @@ import { createReadStream } from "node:fs";
 import { basename } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { gt, valid } from "semver";
-import { defineProblem, Refusal, textOf } from "../../core/engine/errors";
-import { localPath, toPortablePath } from "../../core/host/local-path";
+import { defineProblem, Refusal, getErrorText } from "../../core/engine/errors";
+import { resolveLocalPath, toPortablePath } from "../../core/host/local-path";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
 
-interface Asked {
+interface ReleaseOptions {
   readonly release?: string;
   /** The path of a release archive on this machine. */
   readonly distribution?: string;
@@ -19,18 +19,18 @@ interface Asked {
  * @returns the arguments `version` and `distribution`
  */
 export async function findRelease(
-  { release, distribution }: Asked,
+  { release, distribution }: ReleaseOptions,
   running: string | undefined,
   get = fetch,
 ) {
-  const usual = ensembleSchema.shape.version.parse(undefined);
-  const named = /\d+\.\d+\.\d+/.exec(basename(distribution ?? ""))?.[0];
-  const version = release ?? named ?? (valid(running) && running && gt(running, usual) ? running : usual);
+  const defaultVersion = ensembleSchema.shape.version.parse(undefined);
+  const versionInFileName = /\d+\.\d+\.\d+/.exec(basename(distribution ?? ""))?.[0];
+  const version = release ?? versionInFileName ?? (valid(running) && running && gt(running, defaultVersion) ? running : defaultVersion);
   if (distribution !== undefined) {
-    const path = localPath(distribution);
+    const path = resolveLocalPath(distribution);
     const hash = createHash("sha512");
     await pipeline(createReadStream(path), hash).catch((error: unknown) => {
-      throw new Refusal([withoutChecksum(path, textOf(error))]);
+      throw new Refusal([checksumUnavailableProblem(path, getErrorText(error))]);
     });
     return { version, distribution: { path: toPortablePath(distribution), sha512: hash.digest("hex") } };
   }
@@ -39,19 +39,19 @@ export async function findRelease(
 }
 
 async function fetchChecksum(url: string, get: typeof fetch): Promise<string> {
-  const fail = (found: string) => new Refusal([withoutChecksum(url, found)]);
+  const createRefusal = (found: string) => new Refusal([checksumUnavailableProblem(url, found)]);
   try {
     const answer = await get(url, { redirect: "error", signal: AbortSignal.timeout(30_000) });
     const sha512 = /\b[0-9a-f]{128}\b/i.exec(await answer.text())?.[0];
     if (answer.ok && sha512) return sha512;
-    throw fail(answer.ok ? "no checksum in the answer" : `the status ${answer.status}`);
+    throw createRefusal(answer.ok ? "no checksum in the answer" : `the status ${answer.status}`);
   } catch (error) {
     if (error instanceof Refusal) throw error;
-    throw fail(`no answer: ${textOf((error as Error).cause ?? error)}`);
+    throw createRefusal(`no answer: ${getErrorText((error as Error).cause ?? error)}`);
   }
 }
 
-const withoutChecksum = defineProblem("init-release-unknown", (where: string, found: string) => ({
+const checksumUnavailableProblem = defineProblem("init-release-unknown", (where: string, found: string) => ({
   where,
   found,
   expected: "the SHA-512 of a release",

@@ -2,74 +2,74 @@
 import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
 import { posix } from "node:path";
-import type { Recognized } from "../../core/consumers/driver";
+import type { RecognizedConsumer } from "../../core/consumers/driver";
 import { recognizeConsumer } from "../../core/consumers/drivers";
 import { defineProblem, MigrationError, Refusal } from "../../core/engine/errors";
-import { ifKnown } from "../../core/engine/fact";
+import { getKnownValue } from "../../core/engine/fact";
 import type { Host } from "../../core/host/contract";
 import { defineScript } from "../../core/host/script";
 import { formatClient, observeClients, type Client } from "../../core/zookeeper/observation/clients";
-import type { FoundExisting } from "../../core/zookeeper/discovery/complete";
+import type { DiscoveredExisting } from "../../core/zookeeper/discovery/complete";
 import {
   discoverExisting,
   findServer,
-  lookedAt,
+  buildReadOnlyEnsemble,
   type RunningServer,
 } from "../../core/zookeeper/observation/discover";
-import { membersIn, normalId } from "../../core/zookeeper/config/members";
+import { parseMembers, normalizeServerId } from "../../core/zookeeper/config/members";
 import { isLoopback, resolveNames } from "../../core/host/addresses";
 import { observeEnsemble } from "../../core/zookeeper/observation/observe";
-import { hostsOf, withHosts, type Machine, type Machines } from "./machines";
+import { toHostsArgument, withHosts, type Machine, type MachineRegistry } from "./machines";
 import { findProcessOwner, quoteCommandAs } from "../../core/zookeeper/discovery/process-owner";
 import type { Commands } from "../../core/zookeeper/config/supervisor-schema";
 
 export interface Source {
   readonly machines: readonly Machine[];
-  readonly found: FoundExisting;
+  readonly found: DiscoveredExisting;
   readonly version?: string;
   /** The zkServer.sh commands, if that script started the first server. */
   readonly commands?: Commands;
-  readonly consumers: readonly { readonly machine: Machine; readonly recognized: Recognized }[];
+  readonly consumers: readonly { readonly machine: Machine; readonly recognized: RecognizedConsumer }[];
   /** One line for each client that no consumer driver recognizes. */
   readonly others: readonly string[];
 }
 
 /** Further clients are only listed, so that the operator is not asked to confirm a thousand host keys. */
-const MOST_CLIENTS = 50;
+const MAX_CLIENT_LOGINS = 50;
 
 /** @param where `HOST` or `HOST:CLIENT_PORT` */
-export async function findSource(where: string, all: Machines): Promise<Source> {
+export async function findSource(where: string, registry: MachineRegistry): Promise<Source> {
   const [, address = where, port] = /^([^:]+):(\d+)$/.exec(where) ?? [];
-  const first = await all.add(address);
+  const first = await registry.add(address);
   const { server, peers, commands } = await withHosts([first], async (hostOf) => {
     const host = hostOf(first.name);
     const server = await findServer(host, { clientPort: port === undefined ? undefined : Number(port) });
-    if (!server) throw new Refusal([noServer(where)]);
-    return { server, peers: await peersOf(host, server), commands: await scriptOf(host, server) };
+    if (!server) throw new Refusal([serverNotFoundProblem(where)]);
+    return { server, peers: await resolvePeers(host, server), commands: await detectZkServerCommands(host, server) };
   });
   const machines: Machine[] = [];
   for (const { isOwn, dialled } of peers) {
-    const machine = isOwn ? first : await all.add(dialled);
-    machines.push(isLoopback(dialled) ? machine : all.dialledAt(machine, dialled));
+    const machine = isOwn ? first : await registry.add(dialled);
+    machines.push(isLoopback(dialled) ? machine : registry.withDialAddress(machine, dialled));
   }
   if (!peers.some(({ isOwn }) => isOwn)) machines.unshift(first);
-  const seen = await observe(machines, server.clientPort, []);
-  const logins = await logInTo(seen.named, all);
+  const seen = await observeSource(machines, server.clientPort, []);
+  const logins = await logInToClients(seen.named, registry);
   const reached = [...logins.values()].filter((login) => typeof login !== "string");
-  const { found, version, named, recognized, uncounted } = await observe(
+  const { found, version, named, recognized, uncounted } = await observeSource(
     machines,
     server.clientPort,
     reached,
   );
   const consumers = [...machines, ...reached].flatMap((machine) => {
     const own = named.flatMap(
-      (client, at) => (client.program?.host === machine.name && recognized[at]) || [],
+      (client, index) => (client.program?.host === machine.name && recognized[index]) || [],
     );
     return own.map((consumer) => ({ machine, recognized: consumer }));
   });
-  const others = named.flatMap((client, at) => {
+  const others = named.flatMap((client, index) => {
     const login = logins.get(client.peer.address);
-    return recognized[at] ? [] : `${formatClient(client)}${typeof login === "string" ? ` (${login})` : ""}`;
+    return recognized[index] ? [] : `${formatClient(client)}${typeof login === "string" ? ` (${login})` : ""}`;
   });
   return { machines, found, version, commands, consumers, others: [...new Set(others), ...uncounted].sort() };
 }
@@ -78,15 +78,15 @@ export async function findSource(where: string, all: Machines): Promise<Source> 
  * Lists the members by name if the name also resolves on this machine, otherwise by address. Empty for a standalone
  * server.
  */
-async function peersOf(host: Host, { config, myid }: RunningServer) {
-  const members = membersIn(config.entries).sort((a, b) => Number(a.id) - Number(b.id));
+async function resolvePeers(host: Host, { config, myid }: RunningServer) {
+  const members = parseMembers(config.entries).sort((a, b) => Number(a.id) - Number(b.id));
   const names = members.map(({ hosts: [name = ""] }) => name);
   const resolved = await resolveNames(host, names);
   return Promise.all(
-    names.map(async (name, at) => {
+    names.map(async (name, index) => {
       const isKnownHere = isIP(name) !== 0 || (await lookup(name).then(Boolean, () => false));
       const dialled = isKnownHere ? name : (resolved.get(name)?.at(-1) ?? name);
-      return { isOwn: members[at]?.id === normalId(myid ?? ""), dialled };
+      return { isOwn: members[index]?.id === normalizeServerId(myid ?? ""), dialled };
     }),
   );
 }
@@ -100,31 +100,31 @@ const checkStartedBy = defineScript<{ pid: number; script: string; dataDir: stri
  * Recognizes a server started by zkServer.sh, which puts its own directory on the class path and a pid file in
  * `dataDir`.
  */
-async function scriptOf(host: Host, { process, config }: RunningServer): Promise<Commands | undefined> {
+async function detectZkServerCommands(host: Host, { process, config }: RunningServer): Promise<Commands | undefined> {
   const bin = /(?:^|:)(\/[^:\n]+\/bin)\/\.\.\//m.exec(process.args.join("\n"))?.[1];
   if (bin === undefined || !config.path?.startsWith("/") || config.container) return undefined;
   const script = `${bin}/zkServer.sh`;
   const isStartedByScript = await host.query(checkStartedBy, {
     pid: process.pid,
     script,
-    dataDir: config.folders.dataDir,
+    dataDir: config.directories.dataDir,
   });
   const owner = isStartedByScript ? await findProcessOwner(host, process.pid) : undefined;
   if (owner === undefined) return undefined;
   const file = posix.normalize(config.path);
-  const command = (verb: string) =>
+  const buildCommand = (verb: string) =>
     quoteCommandAs(owner, [script, verb, ...(file === posix.join(bin, "../conf/zoo.cfg") ? [] : [file])]);
-  return { start: command("start"), stop: command("stop") };
+  return { start: buildCommand("start"), stop: buildCommand("stop") };
 }
 
-function observe(servers: readonly Machine[], clientPort: number, clients: readonly Machine[]) {
+function observeSource(servers: readonly Machine[], clientPort: number, clients: readonly Machine[]) {
   const all = [...clients, ...servers];
   return withHosts(all, async (host) => {
-    const hosts = hostsOf(servers);
+    const hosts = toHostsArgument(servers);
     const found = await discoverExisting(Object.keys(hosts).map(host), { clientPort });
-    const ensemble = lookedAt({ hosts, clientPort }, found).on({
+    const ensemble = buildReadOnlyEnsemble({ hosts, clientPort }, found).withHosts({
       host,
-      hostNames: Object.keys(hostsOf(all)),
+      hostNames: Object.keys(toHostsArgument(all)),
     });
     const facts = await observeEnsemble(ensemble);
     const { named, unnamed } = await observeClients(
@@ -134,26 +134,26 @@ function observe(servers: readonly Machine[], clientPort: number, clients: reado
     );
     const recognized = await Promise.all(
       named.map(async ({ program, own }) => {
-        const one = program && (await recognizeConsumer(program, host(program.host)));
+        const consumer = program && (await recognizeConsumer(program, host(program.host)));
         const isOnTls = own.port === ensemble.tls?.securePort;
-        return one && isOnTls ? { ...one, args: { ...one.args, secure: true } } : one;
+        return consumer && isOnTls ? { ...consumer, args: { ...consumer.args, secure: true } } : consumer;
       }),
     );
     const uncounted = [...unnamed].flatMap(([name, more]) =>
-      more.state === "absent" ? [] : `${ifKnown(more) ?? "perhaps"} more on ${name}, which cannot be seen`,
+      more.state === "absent" ? [] : `${getKnownValue(more) ?? "perhaps"} more on ${name}, which cannot be seen`,
     );
     return { found, version: facts.version, named, recognized, uncounted };
   });
 }
 
 /** @returns for each client address, the machine or the reason why the login failed */
-async function logInTo(clients: readonly Client[], all: Machines): Promise<Map<string, Machine | string>> {
+async function logInToClients(clients: readonly Client[], registry: MachineRegistry): Promise<Map<string, Machine | string>> {
   const addresses = clients.flatMap(({ program, peer: { address } }) =>
     program || isLoopback(address) ? [] : address,
   );
   const logins = new Map<string, Machine | string>();
-  for (const address of [...new Set(addresses)].sort().slice(0, MOST_CLIENTS)) {
-    const login = await all.add(address).catch((error: unknown) => {
+  for (const address of [...new Set(addresses)].sort().slice(0, MAX_CLIENT_LOGINS)) {
+    const login = await registry.add(address).catch((error: unknown) => {
       if (error instanceof MigrationError) return `not looked at: ${error.code}`;
       throw error;
     });
@@ -162,7 +162,7 @@ async function logInTo(clients: readonly Client[], all: Machines): Promise<Map<s
   return logins;
 }
 
-const noServer = defineProblem("init-server-not-found", (where: string) => ({
+const serverNotFoundProblem = defineProblem("init-server-not-found", (where: string) => ({
   where: `--source ${where}`,
   found: "no ZooKeeper server that can be seen, or several",
   expected: "a host on which a server of the old ensemble runs, and a login as root or with sudo",

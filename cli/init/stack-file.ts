@@ -2,32 +2,32 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { Document, isMap, isScalar, parse, visit } from "yaml";
 import { defineProblem, Refusal } from "../../core/engine/errors";
-import type { Plain } from "../../stacks/connections";
+import type { PlainObject } from "../../stacks/connections";
 
 export interface StackFile {
   readonly path: string;
   /** The name of the Pulumi project. */
   readonly project: string;
   /** The keys to preserve from `pulumi stack init`: the encryption salt or the secrets provider. */
-  readonly kept: Plain;
+  readonly kept: PlainObject;
 }
 
 /** @throws Refusal outside a project, and for a stack that is configured already */
 export function openStackFile(stack: string): StackFile {
-  const read = (file: string) =>
-    existsSync(file) ? (parse(readFileSync(file, "utf8")) as Plain | null) : null;
-  const project = read("Pulumi.yaml")?.["name"];
-  if (typeof project !== "string") throw new Refusal([noProject(process.cwd())]);
+  const readYaml = (file: string) =>
+    existsSync(file) ? (parse(readFileSync(file, "utf8")) as PlainObject | null) : null;
+  const project = readYaml("Pulumi.yaml")?.["name"];
+  if (typeof project !== "string") throw new Refusal([outsideProjectProblem(process.cwd())]);
   const path = `Pulumi.${stack.split("/").at(-1)}.yaml`;
-  const { config, ...kept } = read(path) ?? {};
-  if (Object.keys(config ?? {}).length > 0) throw new Refusal([configured(path)]);
+  const { config, ...kept } = readYaml(path) ?? {};
+  if (Object.keys(config ?? {}).length > 0) throw new Refusal([stackConfiguredProblem(path)]);
   return { path, project, kept };
 }
 
 /** @param comments the lines above each key */
 export function writeStackFile(
   { path, project, kept }: StackFile,
-  values: Plain,
+  values: PlainObject,
   comments: Readonly<Record<string, readonly string[]>>,
 ): void {
   const config = Object.fromEntries(
@@ -49,14 +49,14 @@ export function writeStackFile(
   writeFileSync(path, document.toString({ lineWidth: 0 }));
 }
 
-const noProject = defineProblem("init-outside-project", (where: string) => ({
+const outsideProjectProblem = defineProblem("init-outside-project", (where: string) => ({
   where,
   found: "no Pulumi.yaml",
   expected: "the directory of the Pulumi project",
   fix: "Run init in your clone of pulumi-zookeeper.",
 }));
 
-const configured = defineProblem("init-stack-configured", (where: string) => ({
+const stackConfiguredProblem = defineProblem("init-stack-configured", (where: string) => ({
   where,
   found: "a stack that has settings already",
   expected: "a new stack: init overwrites nothing",

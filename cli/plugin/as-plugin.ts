@@ -2,6 +2,6 @@
  * Marks this process as the plugin. Import this file first, so that the resource classes register as plugin resources
  * rather than dynamic resources (see providers/own-resource.ts).
  */
-import { PLUGIN } from "../../providers/plugin-mark";
+import { PLUGIN_MARKER } from "../../providers/plugin-mark";
 
-Reflect.set(globalThis, PLUGIN, true);
+Reflect.set(globalThis, PLUGIN_MARKER, true);

@@ -7,7 +7,7 @@ import { isMap } from "../../core/arguments/place";
 import { COMPONENT_TYPE } from "../../core/migration/session/component-type";
 
 /** The arguments whose keys the component must read, for example to create a resource for each consumer. */
-const LOOKED_INTO = ["target", "consumers", "monitoring", "verify"];
+const INSPECTED_ARGUMENTS = ["target", "consumers", "monitoring", "verify"];
 
 export async function construct(
   ...[name, type, inputs, options]: [string, string, pulumi.Inputs, pulumi.ComponentResourceOptions]
@@ -15,14 +15,14 @@ export async function construct(
   if (type !== COMPONENT_TYPE) throw new Error(`there is no component ${type}`);
   const args = Object.entries(inputs).map(async ([key, value]) => [
     key,
-    LOOKED_INTO.includes(key) ? await lookInto(key, value) : (value as unknown),
+    INSPECTED_ARGUMENTS.includes(key) ? await toMapOfOutputs(key, value) : (value as unknown),
   ]);
-  const made = new ZooKeeperMigration(
+  const component = new ZooKeeperMigration(
     name,
     Object.fromEntries(await Promise.all(args)) as ZooKeeperMigrationArgs,
     options,
   );
-  const { ensemble, migration, report, urn } = made;
+  const { ensemble, migration, report, urn } = component;
   const { activeSide, rollbackPlan, planPage } = migration;
   return {
     urn,
@@ -34,7 +34,7 @@ export async function construct(
  * Pulumi passes a map as one output if something in it is secret or comes from another resource. This function turns it
  * into a map of outputs.
  */
-async function lookInto(key: string, value: unknown): Promise<unknown> {
+async function toMapOfOutputs(key: string, value: unknown): Promise<unknown> {
   if (!pulumi.Output.isInstance<unknown>(value)) return value;
   // Unlike `apply`, this also returns if the value is not known yet.
   const all = await (value as unknown as { promise(): Promise<unknown> }).promise();
@@ -43,6 +43,6 @@ async function lookInto(key: string, value: unknown): Promise<unknown> {
       `${key}: not known before other resources are created; expected a map. Write it out.`,
     );
   return Object.fromEntries(
-    Object.keys(all).map((one) => [one, value.apply((known) => (known as typeof all)[one])]),
+    Object.keys(all).map((entryKey) => [entryKey, value.apply((known) => (known as typeof all)[entryKey])]),
   );
 }

@@ -5,11 +5,11 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { main } from "@pulumi/pulumi/provider";
 import * as lifecycles from "../../providers/server";
-import { providerOf } from "./provider";
+import { createPluginProvider } from "./provider";
 
 // This file runs in dist/cli/plugin of the package. The schema is in cli/plugin, beside the sources.
-const top = join(__dirname, "../../..");
-const { version } = JSON.parse(readFileSync(join(top, "package.json"), "utf8")) as { version: string };
-const schema = readFileSync(join(top, "cli/plugin/schema.json"), "utf8");
+const packageRoot = join(__dirname, "../../..");
+const { version } = JSON.parse(readFileSync(join(packageRoot, "package.json"), "utf8")) as { version: string };
+const schema = readFileSync(join(packageRoot, "cli/plugin/schema.json"), "utf8");
 
-void main(providerOf(lifecycles, { version, schema }), process.argv.slice(2));
+void main(createPluginProvider(lifecycles, { version, schema }), process.argv.slice(2));

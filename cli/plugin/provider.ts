@@ -5,19 +5,19 @@
 import type { Provider } from "@pulumi/pulumi/provider";
 import type { Lifecycle, Properties } from "../../core/resources/lifecycle";
 import { MigrationError } from "../../core/engine/errors";
-import { plainError, REVIEWING } from "../../core/resources/lifecycle";
+import { stripStackTrace, REVIEWING_PROPERTY } from "../../core/resources/lifecycle";
 import { migrationSchema, repointSchema } from "../../core/migration/state/schema";
 import { monitoringSchema } from "../../core/resources/monitoring-args";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
 import { construct } from "./construct";
-import type { Wrapped } from "./secrets";
-import { unwrap, wrap } from "./secrets";
+import type { SecretSources } from "./secrets";
+import { unwrapSecrets, wrapSecrets } from "./secrets";
 
-const NO_IMPORT =
+const IMPORT_UNSUPPORTED_MESSAGE =
   "import: found no arguments, and the SSH logins cannot be read from the hosts. Nothing was changed. Write the resource " +
   "into your program, with the arguments that it was made with, and run pulumi up: it takes over what is there.";
 
-interface Served {
+interface ResourceType {
   readonly lifecycle: Lifecycle;
   readonly schema: unknown;
 }
@@ -36,16 +36,16 @@ export interface Package {
 }
 
 /** @returns the provider that Pulumi's SDK serves to the engine */
-export function providerOf(lifecycles: Lifecycles, { version, schema }: Package): Provider {
-  const served: Readonly<Record<string, Served>> = {
+export function createPluginProvider(lifecycles: Lifecycles, { version, schema }: Package): Provider {
+  const resourceTypes: Readonly<Record<string, ResourceType>> = {
     ZooKeeperEnsemble: { lifecycle: lifecycles.ensemble, schema: ensembleSchema },
     ZkDataMigration: { lifecycle: lifecycles.migration, schema: migrationSchema },
     ConsumerRepoint: { lifecycle: lifecycles.repoint, schema: repointSchema },
     ZooKeeperMonitoring: { lifecycle: lifecycles.monitoring, schema: monitoringSchema },
   };
-  const find = (urn: string): Served => {
+  const findResourceType = (urn: string): ResourceType => {
     const [type = ""] = /[^:]+$/.exec(urn.split("::")[2] ?? "") ?? [];
-    const found = served[type];
+    const found = resourceTypes[type];
     if (!found) throw new Error(`${urn}: there is no such resource in pulumi-zookeeper ${version}`);
     return found;
   };
@@ -55,58 +55,58 @@ export function providerOf(lifecycles: Lifecycles, { version, schema }: Package)
     construct,
 
     async check(urn, olds: Properties, news: Properties) {
-      const { lifecycle, schema } = find(urn);
-      const { inputs, failures } = await lifecycle.check(plain(olds), { ...reviewed(news), selfUrn: urn });
-      return { inputs: wrap(inputs, { schema, came: news }), failures: [...failures] };
+      const { lifecycle, schema } = findResourceType(urn);
+      const { inputs, failures } = await lifecycle.check(unwrapProperties(olds), { ...withReviewFlag(news), selfUrn: urn });
+      return { inputs: wrapSecrets(inputs, { schema, came: news }), failures: [...failures] };
     },
 
     diff: (id, urn, olds: Properties, news: Properties) =>
-      find(urn).lifecycle.diff(id, plain(olds), plain(news)),
+      findResourceType(urn).lifecycle.diff(id, unwrapProperties(olds), unwrapProperties(news)),
 
     async create(urn, inputs: Properties) {
-      const { lifecycle, schema } = find(urn);
-      return answered(lifecycle.create(plain(inputs)), { schema, came: inputs });
+      const { lifecycle, schema } = findResourceType(urn);
+      return wrapResultSecrets(lifecycle.create(unwrapProperties(inputs)), { schema, came: inputs });
     },
 
     async update(id, urn, olds: Properties, news: Properties) {
-      const { lifecycle, schema } = find(urn);
-      return answered(lifecycle.update(id, plain(olds), plain(news)), { schema, came: news });
+      const { lifecycle, schema } = findResourceType(urn);
+      return wrapResultSecrets(lifecycle.update(id, unwrapProperties(olds), unwrapProperties(news)), { schema, came: news });
     },
 
-    async read(id, urn, kept: Properties = {}) {
-      const { lifecycle, schema } = find(urn);
-      if (Object.keys(kept).length === 0)
-        throw plainError(new MigrationError("import-unsupported", NO_IMPORT));
-      const { props } = await lifecycle.read(id, plain(kept));
-      return { id, props: wrap(props, { schema, came: kept }) };
+    async read(id, urn, state: Properties = {}) {
+      const { lifecycle, schema } = findResourceType(urn);
+      if (Object.keys(state).length === 0)
+        throw stripStackTrace(new MigrationError("import-unsupported", IMPORT_UNSUPPORTED_MESSAGE));
+      const { props } = await lifecycle.read(id, unwrapProperties(state));
+      return { id, props: wrapSecrets(props, { schema, came: state }) };
     },
 
-    delete: (id, urn, kept: Properties) => find(urn).lifecycle.delete(id, plain(kept)),
+    delete: (id, urn, state: Properties) => findResourceType(urn).lifecycle.delete(id, unwrapProperties(state)),
   };
 }
 
-function plain(properties: Properties): Properties {
-  return unwrap(properties) as Properties;
+function unwrapProperties(properties: Properties): Properties {
+  return unwrapSecrets(properties) as Properties;
 }
 
 /**
  * The component tells its resources whether this is a preview. A standalone resource cannot know, so it always shows
  * the review information.
  */
-function reviewed(news: Properties): Properties {
-  return "selfUrn" in news ? plain(news) : { ...plain(news), [REVIEWING]: true };
+function withReviewFlag(news: Properties): Properties {
+  return "selfUrn" in news ? unwrapProperties(news) : { ...unwrapProperties(news), [REVIEWING_PROPERTY]: true };
 }
 
 /** Wraps the secrets in the result of a create or update, or in the partial state that a failure carries. */
-async function answered<T extends { readonly outs: Properties }>(
+async function wrapResultSecrets<T extends { readonly outs: Properties }>(
   work: Promise<T>,
-  wrapped: Wrapped,
+  wrapped: SecretSources,
 ): Promise<T> {
   try {
     const answer = await work;
-    return { ...answer, outs: wrap(answer.outs, wrapped) };
+    return { ...answer, outs: wrapSecrets(answer.outs, wrapped) };
   } catch (error) {
-    if (error instanceof Error && "properties" in error) error.properties = wrap(error.properties, wrapped);
+    if (error instanceof Error && "properties" in error) error.properties = wrapSecrets(error.properties, wrapped);
     throw error;
   }
 }

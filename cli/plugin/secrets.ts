@@ -5,16 +5,16 @@
  * that it is one.
  */
 import { runtime } from "@pulumi/pulumi";
-import { aboutOf, isMap, schemaUnder } from "../../core/arguments/place";
+import { getFieldMetadata, isMap, getChildSchema } from "../../core/arguments/place";
 
-export function unwrap(value: unknown): unknown {
-  if (runtime.isRpcSecret(value)) return unwrap(runtime.unwrapRpcSecret(value));
-  if (Array.isArray(value)) return value.map(unwrap);
+export function unwrapSecrets(value: unknown): unknown {
+  if (runtime.isRpcSecret(value)) return unwrapSecrets(runtime.unwrapRpcSecret(value));
+  if (Array.isArray(value)) return value.map(unwrapSecrets);
   if (!isMap(value)) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, unwrap(inner)]));
+  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, unwrapSecrets(inner)]));
 }
 
-export interface Wrapped {
+export interface SecretSources {
   /** Schema of the arguments. */
   readonly schema: unknown;
   /** The properties as the engine sent them. */
@@ -22,15 +22,15 @@ export interface Wrapped {
 }
 
 /** Wraps every part of the value that arrived as a secret or that the schema marks as secret. */
-export function wrap(value: unknown, { schema, came }: Wrapped): unknown {
+export function wrapSecrets(value: unknown, { schema, came }: SecretSources): unknown {
   if (value === undefined || value === null) return value;
-  if (runtime.isRpcSecret(came) || aboutOf(schema).secret === true)
+  if (runtime.isRpcSecret(came) || getFieldMetadata(schema).secret === true)
     return { [runtime.specialSigKey]: runtime.specialSecretSig, value };
-  const under = (key: string | number): Wrapped => ({
-    schema: schemaUnder(schema, value, key),
+  const descend = (key: string | number): SecretSources => ({
+    schema: getChildSchema(schema, value, key),
     came: isMap(came) || Array.isArray(came) ? (came as Readonly<Record<string, unknown>>)[key] : undefined,
   });
-  if (Array.isArray(value)) return value.map((one, index) => wrap(one, under(index)));
+  if (Array.isArray(value)) return value.map((element, index) => wrapSecrets(element, descend(index)));
   if (!isMap(value)) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, wrap(inner, under(key))]));
+  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, wrapSecrets(inner, descend(key))]));
 }

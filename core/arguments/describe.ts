@@ -1,12 +1,12 @@
 /** Describes values and schemas briefly, for the `found` and `expected` parts of a problem. */
 import { z } from "zod";
-import type { About } from "./place";
+import type { FieldMetadata } from "./place";
 import { isMap } from "./place";
 
-const LONGEST_SHOWN = 80;
+const MAX_SHOWN_LENGTH = 80;
 
 /** Describes an argument's value without revealing secrets or quoting long strings. */
-export function formatFound(value: unknown, { secret = false }: About): string {
+export function formatFound(value: unknown, { secret = false }: FieldMetadata): string {
   if (value === undefined || value === null) return "nothing";
   if (Array.isArray(value)) return value.length === 0 ? "an empty list" : "a list";
   if (isMap(value)) return Object.keys(value).length === 0 ? "an empty map" : "a map";
@@ -14,7 +14,7 @@ export function formatFound(value: unknown, { secret = false }: About): string {
     return secret ? `a ${typeof value}` : `the ${typeof value} ${JSON.stringify(value)}`;
   if (value === "") return "an empty text";
   if (secret) return "an invalid text";
-  return value.length > LONGEST_SHOWN || value.includes("\n")
+  return value.length > MAX_SHOWN_LENGTH || value.includes("\n")
     ? `a text of ${value.length} characters`
     : JSON.stringify(value);
 }
@@ -23,34 +23,34 @@ export function formatFound(value: unknown, { secret = false }: About): string {
  * Describes the value that the schema expects, with an example if there is one.
  * @param rule the schema's own description, which says more than its type
  */
-export function formatExpected(schema: unknown, about: About, rule: string | undefined): string {
-  const expected = rule ?? [formatKind(schema), about.description].filter(Boolean).join(": ");
+export function formatExpected(schema: unknown, about: FieldMetadata, rule: string | undefined): string {
+  const expected = rule ?? [formatSchemaType(schema), about.description].filter(Boolean).join(": ");
   const example = about.examples?.[0];
   const hasExample = example === undefined || /such as|for example/.test(expected);
   return hasExample ? expected : `${expected}, for example ${example}`;
 }
 
 /** `a, b or c` */
-export function formatList(words: readonly string[]): string {
+export function formatAlternatives(words: readonly string[]): string {
   const last = words.at(-1) ?? "";
   return words.length < 2 ? last : `${words.slice(0, -1).join(", ")} or ${last}`;
 }
 
-function formatKind(schema: unknown): string {
+function formatSchemaType(schema: unknown): string {
   if (schema instanceof z.ZodString) return "text";
-  if (schema instanceof z.ZodNumber) return formatNumber(schema);
+  if (schema instanceof z.ZodNumber) return formatNumberRange(schema);
   if (schema instanceof z.ZodBoolean) return "true or false";
   if (schema instanceof z.ZodArray) return "a list";
   if (schema instanceof z.ZodObject || schema instanceof z.ZodRecord) return "a map";
   return "another value";
 }
 
-function formatNumber({ minValue, maxValue }: z.ZodNumber): string {
+function formatNumberRange({ minValue, maxValue }: z.ZodNumber): string {
   // For a whole number without limits, zod gives the largest safe numbers as its limits.
-  const bound = (value: number | null) =>
+  const toLimit = (value: number | null) =>
     value !== null && Math.abs(value) < Number.MAX_SAFE_INTEGER ? value : undefined;
-  const [least, most] = [bound(minValue), bound(maxValue)];
-  if (least !== undefined && most !== undefined) return `a number from ${least} to ${most}`;
-  if (least === 0) return "a number above 0";
-  return least === undefined ? "a number" : `a number, ${least} or more`;
+  const [min, max] = [toLimit(minValue), toLimit(maxValue)];
+  if (min !== undefined && max !== undefined) return `a number from ${min} to ${max}`;
+  if (min === 0) return "a number above 0";
+  return min === undefined ? "a number" : `a number, ${min} or more`;
 }

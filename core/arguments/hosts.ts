@@ -1,24 +1,24 @@
 /** Arguments that every resource has: hosts, their SSH connections, and the user's own commands. */
 import { z } from "zod";
-import type { OwnWords } from "./problems";
-import { problemIn } from "./problems";
+import type { CustomProblem } from "./problems";
+import { createCustomIssue } from "./problems";
 import { command, port, secretText, shortName } from "./fields";
 
 /** Only a name or an address. User and port have their own arguments. */
-const hostAddress = z
+const hostAddressSchema = z
   .string()
   .min(1)
   .superRefine((written, context) => {
-    const words = checkAddress(written);
-    if (words) context.addIssue(problemIn([], words));
+    const problem = checkAddress(written);
+    if (problem) context.addIssue(createCustomIssue([], problem));
   })
   .meta({ examples: ["192.0.2.11"] });
 
-export interface ConnectionArgs extends z.infer<typeof connectionBase> {
+export interface ConnectionArgs extends z.infer<typeof baseConnectionSchema> {
   readonly proxy?: ConnectionArgs;
 }
-const connectionBase = z.strictObject({
-  host: hostAddress.describe("the name or address that SSH dials"),
+const baseConnectionSchema = z.strictObject({
+  host: hostAddressSchema.describe("the name or address that SSH dials"),
   port: port.optional().describe("the SSH server's port (22 if it is left out)"),
   user: z.string().optional().describe("the user to log in as (root if it is left out)"),
   password: secretText.optional().describe("the user's password"),
@@ -52,7 +52,7 @@ const connectionBase = z.strictObject({
     .meta({ examples: ["ssh-ed25519 AAAA…"] }),
   insecureIgnoreHostKey: z.boolean().optional().describe("whether any host key is accepted"),
 });
-export const connectionSchema: z.ZodType<ConnectionArgs> = connectionBase
+export const connectionSchema: z.ZodType<ConnectionArgs> = baseConnectionSchema
   .extend({
     get proxy() {
       return connectionSchema.optional().describe("the jump host, as a connection of its own");
@@ -62,7 +62,7 @@ export const connectionSchema: z.ZodType<ConnectionArgs> = connectionBase
   .meta({ examples: ["{ host: 192.0.2.11 }"] });
 
 /** Settings that all connections of a stack share. Each connection may set them too. */
-export const loginSchema = connectionBase.omit({ host: true, hostKey: true }).extend({
+export const loginSchema = baseConnectionSchema.omit({ host: true, hostKey: true }).extend({
   configFile: z.string().min(1).optional().describe("the file to read instead of ~/.ssh/config, or none"),
   sudo: z.boolean().optional().describe("whether commands are run through sudo"),
   get proxy() {
@@ -73,7 +73,7 @@ export const loginSchema = connectionBase.omit({ host: true, hostKey: true }).ex
 export const hostSchema = z
   .strictObject({
     connection: connectionSchema,
-    address: hostAddress.optional().describe("what peers and clients dial, if it is not connection.host"),
+    address: hostAddressSchema.optional().describe("what peers and clients dial, if it is not connection.host"),
     sudo: z.boolean().optional().describe("whether commands are run through sudo"),
   })
   .describe("a host with its connection")
@@ -88,7 +88,7 @@ export const hostsSchema = z
 /**
  * Lists the hosts' short names in natural order (zk2 before zk10), because Pulumi does not preserve the order of a map.
  */
-export function namesOf(hosts: Readonly<Record<string, unknown>>): string[] {
+export function listHostNames(hosts: Readonly<Record<string, unknown>>): string[] {
   return Object.keys(hosts).sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
 }
 
@@ -112,11 +112,11 @@ export const userCommandSchema = z
   .meta({ examples: ["{ run: systemctl stop datax, on: ck1 }"] });
 
 /** Expands a shell command into one user command for each host. */
-export function onEach(hosts: Readonly<Record<string, unknown>>, run: string): { run: string; on: string }[] {
+export function toPerHostCommands(hosts: Readonly<Record<string, unknown>>, run: string): { run: string; on: string }[] {
   return Object.keys(hosts).map((on) => ({ run, on }));
 }
 
-function checkAddress(written: string): OwnWords | undefined {
+function checkAddress(written: string): CustomProblem | undefined {
   const expected = "a name or an address alone";
   const found = JSON.stringify(written);
   const [, user, afterUser = written] = /^([^@\s]+)@(.*)$/.exec(written) ?? [];

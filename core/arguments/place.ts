@@ -6,7 +6,7 @@
  */
 import { z } from "zod";
 
-export interface About {
+export interface FieldMetadata {
   /** A noun phrase, such as "the directory that holds the snapshots". */
   readonly description?: string;
   /** As the user would write it in the configuration. */
@@ -33,40 +33,40 @@ export interface About {
 }
 
 /** Returns a field's metadata. A wrapper's metadata overrides that of the schema that it wraps. */
-export function aboutOf(schema: unknown): About {
+export function getFieldMetadata(schema: unknown): FieldMetadata {
   if (!(schema instanceof z.ZodType)) return {};
-  const inner = unwrapped(schema);
-  return { ...(inner === schema ? {} : aboutOf(inner)), ...(z.globalRegistry.get(schema) as About) };
+  const inner = unwrapSchema(schema);
+  return { ...(inner === schema ? {} : getFieldMetadata(inner)), ...(z.globalRegistry.get(schema) as FieldMetadata) };
 }
 
 /** Strips the wrappers from a schema and, for a union, selects the option that best matches the value. */
-export function meantFor(schema: unknown, value: unknown): unknown {
-  const inner = unwrapped(schema);
-  if (inner instanceof z.ZodUnion) return meantFor(inner.options[nearestIn(inner, value)], value);
-  return inner === schema ? schema : meantFor(inner, value);
+export function resolveSchema(schema: unknown, value: unknown): unknown {
+  const inner = unwrapSchema(schema);
+  if (inner instanceof z.ZodUnion) return resolveSchema(inner.options[findClosestUnionOption(inner, value)], value);
+  return inner === schema ? schema : resolveSchema(inner, value);
 }
 
 /** The schema for `key`; undefined when there is no such key. */
-export function schemaUnder(schema: unknown, value: unknown, key: PropertyKey): unknown {
-  const at = meantFor(schema, value);
-  if (at instanceof z.ZodObject) return Object.hasOwn(at.shape, key) ? at.shape[String(key)] : undefined;
-  if (at instanceof z.ZodRecord) return at.valueType;
-  return at instanceof z.ZodArray ? at.element : undefined;
+export function getChildSchema(schema: unknown, value: unknown, key: PropertyKey): unknown {
+  const resolved = resolveSchema(schema, value);
+  if (resolved instanceof z.ZodObject) return Object.hasOwn(resolved.shape, key) ? resolved.shape[String(key)] : undefined;
+  if (resolved instanceof z.ZodRecord) return resolved.valueType;
+  return resolved instanceof z.ZodArray ? resolved.element : undefined;
 }
 
 /** Index of the option that the user most likely meant. */
-export function nearestOption(schema: unknown, value: unknown): number {
-  const inner = unwrapped(schema);
-  if (inner instanceof z.ZodUnion) return nearestIn(inner, value);
-  return inner === schema ? 0 : nearestOption(inner, value);
+export function findClosestOption(schema: unknown, value: unknown): number {
+  const inner = unwrapSchema(schema);
+  if (inner instanceof z.ZodUnion) return findClosestUnionOption(inner, value);
+  return inner === schema ? 0 : findClosestOption(inner, value);
 }
 
-function nearestIn(union: z.ZodUnion, value: unknown): number {
-  const scores = union.options.map((option) => likeness(option, value));
+function findClosestUnionOption(union: z.ZodUnion, value: unknown): number {
+  const scores = union.options.map((option) => scoreMatch(option, value));
   return scores.indexOf(Math.max(...scores));
 }
 
-function unwrapped(schema: unknown): unknown {
+function unwrapSchema(schema: unknown): unknown {
   if (schema instanceof z.ZodDefault || schema instanceof z.ZodOptional || schema instanceof z.ZodPrefault)
     return schema.unwrap();
   // When a value is converted before it is checked, the schema of the converted value counts.
@@ -74,21 +74,21 @@ function unwrapped(schema: unknown): unknown {
   return schema;
 }
 
-function likeness(option: unknown, value: unknown): number {
-  const at = meantFor(option, value);
-  if (at instanceof z.ZodObject) return isMap(value) ? likenessOfMap(at, value) : 0;
-  if (at instanceof z.ZodLiteral)
-    return at.values.has(value as z.core.util.Literal) ? 2 : sameType(at, value);
-  if (at instanceof z.ZodString) return typeof value === "string" ? 1 : 0;
-  return at instanceof z.ZodNumber && typeof value === "number" ? 1 : 0;
+function scoreMatch(option: unknown, value: unknown): number {
+  const resolved = resolveSchema(option, value);
+  if (resolved instanceof z.ZodObject) return isMap(value) ? scoreObjectMatch(resolved, value) : 0;
+  if (resolved instanceof z.ZodLiteral)
+    return resolved.values.has(value as z.core.util.Literal) ? 2 : scoreTypeMatch(resolved, value);
+  if (resolved instanceof z.ZodString) return typeof value === "string" ? 1 : 0;
+  return resolved instanceof z.ZodNumber && typeof value === "number" ? 1 : 0;
 }
 
-function sameType(literal: z.ZodLiteral, value: unknown): number {
-  return [...literal.values].some((one) => typeof one === typeof value) ? 1 : 0;
+function scoreTypeMatch(literal: z.ZodLiteral, value: unknown): number {
+  return [...literal.values].some((allowed) => typeof allowed === typeof value) ? 1 : 0;
 }
 
 /** Counts the known keys. A key that names the option (`kind`) counts more than all others together. */
-function likenessOfMap(object: z.ZodObject, value: Readonly<Record<string, unknown>>): number {
+function scoreObjectMatch(object: z.ZodObject, value: Readonly<Record<string, unknown>>): number {
   return Object.entries(object.shape).reduce((sum, [key, schema]) => {
     if (!Object.hasOwn(value, key)) return sum;
     if (!(schema instanceof z.ZodLiteral)) return sum + 1;

@@ -4,13 +4,13 @@
  */
 import { z } from "zod";
 import { defineProblem, type Problem } from "../engine/errors";
-import { formatExpected, formatFound, formatList } from "./describe";
-import { aboutOf, isMap, meantFor, nearestOption, schemaUnder } from "./place";
-import { nearestName } from "./suggest";
+import { formatExpected, formatFound, formatAlternatives } from "./describe";
+import { getFieldMetadata, isMap, resolveSchema, findClosestOption, getChildSchema } from "./place";
+import { findClosestName } from "./suggest";
 
 type Issue = z.core.$ZodIssue;
 
-interface Place {
+interface ArgumentLocation {
   readonly schema: unknown;
   readonly value: unknown;
   /** The path in the arguments, such as `source.hosts.zk1`. */
@@ -18,67 +18,67 @@ interface Place {
 }
 
 /** A problem reported by a custom refinement. See {@link createCustomIssue}. */
-export type OwnWords = Omit<Problem, "where">;
+export type CustomProblem = Omit<Problem, "where">;
 
 /** Builds the argument of zod's `addIssue` for a refinement that words its own problem. */
-export function problemIn(path: readonly PropertyKey[], words: OwnWords) {
-  return { code: "custom" as const, path: [...path], message: words.expected, params: { ...words } };
+export function createCustomIssue(path: readonly PropertyKey[], problem: CustomProblem) {
+  return { code: "custom" as const, path: [...path], message: problem.expected, params: { ...problem } };
 }
 
-export function checkIssue(schema: z.ZodType, value: unknown, issue: Issue): Problem[] {
-  const place = issue.path.reduce(under, { schema, value, where: "" });
+export function toArgumentProblems(schema: z.ZodType, value: unknown, issue: Issue): Problem[] {
+  const location = issue.path.reduce(descend, { schema, value, where: "" });
   switch (issue.code) {
     case "unrecognized_keys":
-      return issue.keys.map((key) => checkKey(place, key));
+      return issue.keys.map((key) => unknownArgumentProblem(location, key));
     case "invalid_union":
-      return checkChoice(place, issue, (deeper) => checkIssue(schema, value, deeper));
+      return describeUnionIssue(location, issue, (deeper) => toArgumentProblems(schema, value, deeper));
     case "invalid_value":
-      return [checkWord(place, wordsIn(issue))];
+      return [describeInvalidEnum(location, listAllowedValues(issue))];
     case "invalid_key":
-      return [checkName(place, issue)];
+      return [invalidNameProblem(location, issue)];
     case "custom":
-      return [isOwn(issue.params) ? { where: place.where, ...issue.params } : check(place, issue.message)];
+      return [isCustomProblem(issue.params) ? { where: location.where, ...issue.params } : describeInvalidValue(location, issue.message)];
     case "invalid_format":
-      return [check(place, issue.message)];
+      return [describeInvalidValue(location, issue.message)];
     default:
-      return [check(place)];
+      return [describeInvalidValue(location)];
   }
 }
 
-function under({ schema, value, where }: Place, key: PropertyKey): Place {
+function descend({ schema, value, where }: ArgumentLocation, key: PropertyKey): ArgumentLocation {
   // Some lists may be written as maps, in which case the path uses the key instead of the index.
   const isListed = typeof key === "number" && isMap(value);
   const name = isListed ? (Object.keys(value)[key] ?? String(key)) : String(key);
   return {
-    schema: schemaUnder(schema, value, key),
+    schema: getChildSchema(schema, value, key),
     value: isMap(value) || Array.isArray(value) ? (value as Record<string, unknown>)[name] : undefined,
     where: where === "" ? name : `${where}.${name}`,
   };
 }
 
 /** @param rule what the value must be, in the schema's own words */
-function check(place: Place, rule?: string): Problem {
-  const about = aboutOf(place.schema);
-  const at = meantFor(place.schema, place.value);
+function describeInvalidValue(location: ArgumentLocation, rule?: string): Problem {
+  const about = getFieldMetadata(location.schema);
+  const resolved = resolveSchema(location.schema, location.value);
   return {
-    code: isNothing(place.value) ? "argument-missing" : "argument-invalid",
-    where: place.where || "arguments",
-    found: formatFound(place.value, about),
-    expected: formatExpected(at, about, rule ?? (isNothing(place.value) ? about.description : undefined)),
-    fix: adviceFor(place, at),
+    code: isMissing(location.value) ? "argument-missing" : "argument-invalid",
+    where: location.where || "arguments",
+    found: formatFound(location.value, about),
+    expected: formatExpected(resolved, about, rule ?? (isMissing(location.value) ? about.description : undefined)),
+    fix: suggestFix(location, resolved),
   };
 }
 
 /** An empty value in YAML is null. */
-function isNothing(value: unknown): boolean {
+function isMissing(value: unknown): boolean {
   return value === undefined || value === null;
 }
 
 /** Suggests a fix for a value of the wrong type. Often YAML parsed the value differently than the user intended. */
-function adviceFor({ value, where }: Place, wanted: unknown): string {
+function suggestFix({ value, where }: ArgumentLocation, wanted: unknown): string {
   const key = where.split(".").at(-1) ?? "it";
   const wantsMap = wanted instanceof z.ZodRecord || wanted instanceof z.ZodObject;
-  if (isNothing(value)) return `Add ${where || "them"}.`;
+  if (isMissing(value)) return `Add ${where || "them"}.`;
   if (wanted instanceof z.ZodString && (typeof value === "number" || typeof value === "boolean"))
     return "Put it in quotes.";
   if (wanted instanceof z.ZodNumber && typeof value === "string" && /^\d+$/.test(value))
@@ -92,61 +92,61 @@ function adviceFor({ value, where }: Place, wanted: unknown): string {
   return `Correct ${where || "them"}.`;
 }
 
-const checkKey = defineProblem("argument-unknown", (place: Place, key: string) => {
-  const at = meantFor(place.schema, place.value);
-  const known = at instanceof z.ZodObject ? Object.keys(at.shape) : [];
+const unknownArgumentProblem = defineProblem("argument-unknown", (location: ArgumentLocation, key: string) => {
+  const resolved = resolveSchema(location.schema, location.value);
+  const known = resolved instanceof z.ZodObject ? Object.keys(resolved.shape) : [];
   // The most common mistake is a key that is one level too high: `host` belongs into `connection`.
-  const deeper = known.find((one) => {
-    const inner = at instanceof z.ZodObject ? meantFor(at.shape[one], undefined) : undefined;
+  const deeper = known.find((parentKey) => {
+    const inner = resolved instanceof z.ZodObject ? resolveSchema(resolved.shape[parentKey], undefined) : undefined;
     return inner instanceof z.ZodObject && Object.hasOwn(inner.shape, key);
   });
-  const meant = nearestName(key, known) ?? (deeper === undefined ? undefined : `${deeper}.${key}`);
+  const suggestion = findClosestName(key, known) ?? (deeper === undefined ? undefined : `${deeper}.${key}`);
   return {
-    where: place.where === "" ? key : `${place.where}.${key}`,
+    where: location.where === "" ? key : `${location.where}.${key}`,
     found: "an argument that does not exist",
     expected: known.length > 0 ? `one of ${known.join(", ")}` : "no such argument",
-    fix: meant === undefined ? "Remove it." : `Did you mean ${meant}?`,
+    fix: suggestion === undefined ? "Remove it." : `Did you mean ${suggestion}?`,
   };
 });
 
 /** Reports only the issues of the union option that the user most likely meant. */
-function checkChoice(
-  place: Place,
+function describeUnionIssue(
+  location: ArgumentLocation,
   issue: z.core.$ZodIssueInvalidUnion,
-  checkDeeper: (issue: Issue) => Problem[],
+  describeNestedIssue: (issue: Issue) => Problem[],
 ): Problem[] {
   // The discriminator `kind` is missing or has an unknown value.
-  if (issue.errors.length === 0) return [checkWord(place, wordsIn(issue))];
-  const errors = issue.errors[nearestOption(place.schema, place.value)] ?? [];
+  if (issue.errors.length === 0) return [describeInvalidEnum(location, listAllowedValues(issue))];
+  const errors = issue.errors[findClosestOption(location.schema, location.value)] ?? [];
   const isAllWrong = errors.some(({ path, code }) => path.length === 0 && code.startsWith("invalid"));
-  const words = issue.errors.flat().flatMap((one) => (one.path.length === 0 ? wordsIn(one) : []));
-  if (isAllWrong) return [checkWord(place, words, aboutOf(place.schema).description)];
-  return errors.flatMap((one) => checkDeeper({ ...one, path: [...issue.path, ...one.path] }));
+  const words = issue.errors.flat().flatMap((nested) => (nested.path.length === 0 ? listAllowedValues(nested) : []));
+  if (isAllWrong) return [describeInvalidEnum(location, words, getFieldMetadata(location.schema).description)];
+  return errors.flatMap((nested) => describeNestedIssue({ ...nested, path: [...issue.path, ...nested.path] }));
 }
 
-function wordsIn(issue: object): string[] {
+function listAllowedValues(issue: object): string[] {
   const words: unknown = "options" in issue ? issue.options : "values" in issue ? issue.values : [];
   return Array.isArray(words) ? words.map(String) : [];
 }
 
 /** Describes a value that is not among the allowed words, and suggests the closest word. */
-function checkWord(place: Place, words: readonly string[], rule = formatList(words)): Problem {
-  const meant = typeof place.value === "string" ? nearestName(place.value, words) : undefined;
-  const problem = check(place, rule);
-  return meant === undefined ? problem : { ...problem, fix: `Did you mean ${meant}?` };
+function describeInvalidEnum(location: ArgumentLocation, words: readonly string[], rule = formatAlternatives(words)): Problem {
+  const suggestion = typeof location.value === "string" ? findClosestName(location.value, words) : undefined;
+  const problem = describeInvalidValue(location, rule);
+  return suggestion === undefined ? problem : { ...problem, fix: `Did you mean ${suggestion}?` };
 }
 
 /** A key that the user chooses, such as a host's short name, contains forbidden characters. */
-const checkName = defineProblem(
+const invalidNameProblem = defineProblem(
   "argument-name-invalid",
-  (place: Place, issue: z.core.$ZodIssueInvalidKey) => ({
-    where: place.where,
+  (location: ArgumentLocation, issue: z.core.$ZodIssueInvalidKey) => ({
+    where: location.where,
     found: "a name that cannot be used",
     expected: issue.issues[0]?.message ?? "another name",
     fix: "Choose another name.",
   }),
 );
 
-function isOwn(params: unknown): params is OwnWords {
+function isCustomProblem(params: unknown): params is CustomProblem {
   return isMap(params) && typeof params["found"] === "string";
 }

@@ -1,7 +1,7 @@
 /** Checks the user's arguments against a schema. Returns a problem for every mistake, and never throws. */
 import type { z } from "zod";
 import type { Problem } from "../engine/errors";
-import { checkIssue } from "./problems";
+import { toArgumentProblems } from "./problems";
 
 export function readArguments<T extends z.ZodType>(
   schema: T,
@@ -9,5 +9,5 @@ export function readArguments<T extends z.ZodType>(
 ): { readonly args: z.output<T> } | { readonly problems: Problem[] } {
   const result = schema.safeParse(value);
   if (result.success) return { args: result.data };
-  return { problems: result.error.issues.flatMap((issue) => checkIssue(schema, value, issue)) };
+  return { problems: result.error.issues.flatMap((issue) => toArgumentProblems(schema, value, issue)) };
 }

@@ -2,9 +2,9 @@
 import { distance } from "fastest-levenshtein";
 
 /** @returns undefined if no name is similar enough */
-export function nearestName(written: string, known: readonly string[]): string | undefined {
-  const far = (name: string) => distance(written.toLowerCase(), name.toLowerCase());
-  const [nearest] = [...known].sort((a, b) => far(a) - far(b));
+export function findClosestName(written: string, known: readonly string[]): string | undefined {
+  const getDistance = (name: string) => distance(written.toLowerCase(), name.toLowerCase());
+  const [nearest] = [...known].sort((a, b) => getDistance(a) - getDistance(b));
   if (nearest === undefined) return undefined;
-  return far(nearest) <= Math.min(3, Math.ceil(written.length / 3)) ? nearest : undefined;
+  return getDistance(nearest) <= Math.min(3, Math.ceil(written.length / 3)) ? nearest : undefined;
 }

@@ -1,15 +1,15 @@
 /** Reads, edits, diffs and checks the files in which a consumer lists ZooKeeper servers. */
 import { createHash } from "node:crypto";
-import { unifiedDiff, type FindSecrets } from "../editors/edit";
+import { formatUnifiedDiff, type FindSecrets } from "../editors/edit";
 import { EditError } from "../editors/errors";
 import { decodeText } from "../editors/text";
 import { defineProblem, type Problem } from "../engine/errors";
-import { readCutOff } from "../journal/in-place";
-import { checkReplace } from "../journal/replaceable";
+import { readInterruptedWrite } from "../journal/in-place";
+import { checkReplaceable } from "../journal/replaceable";
 import type { Host } from "../host/contract";
 import type { RuntimeContext } from "../zookeeper/steps/definition/runtime";
-import type { Ensemble, FromTo } from "../zookeeper/server/ensemble";
-import { sidesOn } from "./connected";
+import type { Ensemble, EnsemblePair } from "../zookeeper/server/ensemble";
+import { createServerClassifier } from "./connected";
 
 /** Describes how to read and write one file. Servers are `host:port`, or just `host` if the file omits ports. */
 export interface ConfigFile {
@@ -35,22 +35,22 @@ export interface ConfigFile {
 }
 
 /** A file as read from a host. `content` is absent if the file does not exist. */
-export interface FoundFile extends ConfigFile {
+export interface LoadedConfigFile extends ConfigFile {
   readonly host: string;
 }
 
 /** The list of servers in each setting, keyed by setting name. */
-export type Servers = ReadonlyMap<string, readonly string[]>;
+export type ServerLists = ReadonlyMap<string, readonly string[]>;
 
-export interface OnHost {
+export interface HostScope {
   readonly runtime: RuntimeContext;
   readonly host: Host;
 }
 
-export function loadFiles({ runtime, host }: OnHost, files: readonly ConfigFile[]): Promise<FoundFile[]> {
+export function loadConfigFiles({ runtime, host }: HostScope, files: readonly ConfigFile[]): Promise<LoadedConfigFile[]> {
   const read = async (path: string) => {
     const [cutOff, file] = await Promise.all([
-      readCutOff({ host, migration: runtime.migration, path }),
+      readInterruptedWrite({ host, migration: runtime.migration, path }),
       host.readFile(path, { checkLinks: true }),
     ]);
     return cutOff ?? file;
@@ -65,53 +65,53 @@ export function loadFiles({ runtime, host }: OnHost, files: readonly ConfigFile[
 }
 
 /** For example, `ck1:/etc/metrika.xml`. */
-export function placeOf({ host, path }: Pick<FoundFile, "host" | "path">): string {
+export function formatFileLocation({ host, path }: Pick<LoadedConfigFile, "host" | "path">): string {
   return `${host}:${path}`;
 }
 
-export function readAll(file: ConfigFile, content: Buffer): Servers {
+export function readServerLists(file: ConfigFile, content: Buffer): ServerLists {
   return new Map(file.settings.map((setting) => [setting, file.read(content, setting)]));
 }
 
-export function writeAll(file: ConfigFile, content: Buffer, wanted: Servers): Buffer {
+export function writeServerLists(file: ConfigFile, content: Buffer, wanted: ServerLists): Buffer {
   return [...wanted].reduce((edited, [setting, servers]) => file.write(edited, setting, servers), content);
 }
 
-export function naming({ settings }: ConfigFile, { addresses }: Ensemble): Servers {
+export function toServerLists({ settings }: ConfigFile, { addresses }: Ensemble): ServerLists {
   return new Map(settings.map((setting) => [setting, addresses]));
 }
 
 /** A unified diff, with secrets masked. */
-export function diffOf(file: ConfigFile, before: Buffer, after: Buffer): string[] {
+export function diffConfigFile(file: ConfigFile, before: Buffer, after: Buffer): string[] {
   const change = { before: decodeText(before).text, after: decodeText(after).text, context: file.context };
-  return unifiedDiff(file.path, change, file.findSecrets);
+  return formatUnifiedDiff(file.path, change, file.findSecrets);
 }
 
 /**
  * Returns the planned diff of each file, keyed by `host:path`. Unchanged files are omitted, as are missing and
  * uneditable files, which the checks report.
  */
-export function diffsOf(files: readonly FoundFile[] = [], to: Ensemble): Record<string, string[]> {
+export function diffConfigFiles(files: readonly LoadedConfigFile[] = [], to: Ensemble): Record<string, string[]> {
   const diffs = files.map(({ content, ...file }) => {
-    const path = placeOf(file);
+    const path = formatFileLocation(file);
     const diff =
       content &&
-      unlessBroken(() => diffOf({ ...file, path }, content, writeAll(file, content, naming(file, to))));
+      tryEditing(() => diffConfigFile({ ...file, path }, content, writeServerLists(file, content, toServerLists(file, to))));
     return [path, diff ?? []] as const;
   });
   return Object.fromEntries(diffs.filter(([, diff]) => diff.length > 0));
 }
 
 /** Returns checksums keyed by `host:path`. A reviewed plan is refused if a file has changed since the review. */
-export function checksumsOf(files: readonly FoundFile[] = []): Record<string, string> {
-  const sum = (content: Buffer) => `sha256 ${createHash("sha256").update(content).digest("hex")}`;
+export function computeFileChecksums(files: readonly LoadedConfigFile[] = []): Record<string, string> {
+  const computeChecksum = (content: Buffer) => `sha256 ${createHash("sha256").update(content).digest("hex")}`;
   return Object.fromEntries(
-    files.flatMap((file) => (file.content ? [[placeOf(file), sum(file.content)]] : [])),
+    files.flatMap((file) => (file.content ? [[formatFileLocation(file), computeChecksum(file.content)]] : [])),
   );
 }
 
 /** Runs `edit`, and returns undefined if it throws an EditError. */
-export function unlessBroken<Value>(edit: () => Value): Value | undefined {
+export function tryEditing<Value>(edit: () => Value): Value | undefined {
   try {
     return edit();
   } catch (error) {
@@ -120,8 +120,8 @@ export function unlessBroken<Value>(edit: () => Value): Value | undefined {
   }
 }
 
-export const missingFile = defineProblem("config-file-missing", (file: FoundFile) => ({
-  where: placeOf(file),
+export const missingConfigFileProblem = defineProblem("config-file-missing", (file: LoadedConfigFile) => ({
+  where: formatFileLocation(file),
   found: "no such file",
   expected: "the file that names ZooKeeper's servers",
   fix: "Correct the path, or put the file back.",
@@ -135,30 +135,30 @@ export interface FileProblems {
 }
 
 /** Checks a file on its own, for drivers that cannot query which configuration their servers have loaded. */
-export async function checkFile(context: OnHost & FromTo, file: FoundFile): Promise<FileProblems> {
+export async function checkConfigFile(context: HostScope & EnsemblePair, file: LoadedConfigFile): Promise<FileProblems> {
   const { host, from, to } = context;
   const { content } = file;
-  const where = placeOf(file);
-  if (!content) return { unwritable: [missingFile(file)], foreign: [] };
+  const where = formatFileLocation(file);
+  if (!content) return { unwritable: [missingConfigFileProblem(file)], foreign: [] };
   try {
-    const servers = readAll(file, content);
-    const changes = !writeAll(file, content, naming(file, to)).equals(content);
-    const [sidesOf, unwritable] = await Promise.all([
-      sidesOn(host, context, [...servers.values()].flat()),
-      changes ? checkReplace(host, file.path) : [],
+    const servers = readServerLists(file, content);
+    const changes = !writeServerLists(file, content, toServerLists(file, to)).equals(content);
+    const [classifyServers, unwritable] = await Promise.all([
+      createServerClassifier(host, context, [...servers.values()].flat()),
+      changes ? checkReplaceable(host, file.path) : [],
     ]);
     const others = [...servers].flatMap(([setting, all]) => {
-      const some = all.filter((server) => !sidesOf([server]).isFrom);
-      return some.length > 0 ? [`${some.join(", ")} in ${setting}`] : [];
+      const foreignServers = all.filter((server) => !classifyServers([server]).isFrom);
+      return foreignServers.length > 0 ? [`${foreignServers.join(", ")} in ${setting}`] : [];
     });
-    return { unwritable, foreign: others.map((found) => namesOtherServers(where, found, from)) };
+    return { unwritable, foreign: others.map((found) => otherServersProblem(where, found, from)) };
   } catch (error) {
     if (error instanceof EditError) return { unwritable: [{ where, ...error.problem }], foreign: [] };
     throw error;
   }
 }
 
-const namesOtherServers = defineProblem(
+const otherServersProblem = defineProblem(
   "config-names-other-servers",
   (where: string, found: string, from: Ensemble) => ({
     where,

@@ -2,7 +2,7 @@
 import type { Observation } from "../engine/step";
 import type { NamedSides } from "../journal/originals";
 import type { Host } from "../host/contract";
-import { connectionsOf } from "../host/sockets";
+import { listTcpConnections } from "../host/sockets";
 import type { Ensemble } from "../zookeeper/server/ensemble";
 import { isLoopback, readOwnAddresses, resolveServers, splitServer } from "../host/addresses";
 
@@ -16,15 +16,15 @@ export const LOOPBACK = "127.0.0.1";
  * Returns a function that lists every `host:port` by which a program on `host` may know a server: the given name, its
  * resolved addresses, and {@link LOOPBACK} if the server runs on the same host.
  */
-export async function aliasesOn(
+export async function createAliasResolver(
   host: Host,
   servers: readonly string[],
 ): Promise<(server: string) => readonly string[]> {
   const [known, own] = await Promise.all([resolveServers(host, servers), readOwnAddresses(host)]);
   return (server) =>
-    (known.get(server) ?? [server]).flatMap((one) => {
-      const [address, port] = splitServer(one);
-      return own.has(address) || isLoopback(address) ? [one, `${LOOPBACK}:${port}`] : [one];
+    (known.get(server) ?? [server]).flatMap((resolved) => {
+      const [address, port] = splitServer(resolved);
+      return own.has(address) || isLoopback(address) ? [resolved, `${LOOPBACK}:${port}`] : [resolved];
     });
 }
 
@@ -33,18 +33,18 @@ export async function aliasesOn(
  * @param servers every server that will be passed to the returned function. A server without a port matches the ports
  * of both ensembles, because some programs keep the port in a separate setting.
  */
-export async function sidesOn(
+export async function createServerClassifier(
   host: Host,
   { from: { addresses: from }, to: { addresses: to } }: Sides,
   servers: readonly string[],
-): Promise<(some: readonly string[]) => NamedSides> {
+): Promise<(subset: readonly string[]) => NamedSides> {
   const ports = [...new Set([...from, ...to].map((server) => splitServer(server)[1]))];
-  const withPort = (server: string) =>
+  const addPorts = (server: string) =>
     /:\d+$/.test(server) ? [server] : ports.map((port) => `${server}:${port}`);
-  const aliasesOf = await aliasesOn(host, [...servers.flatMap(withPort), ...from, ...to]);
-  return (some) => {
-    const named = new Set(some.flatMap(withPort).flatMap(aliasesOf));
-    const isNamed = (side: readonly string[]) => side.flatMap(aliasesOf).some((alias) => named.has(alias));
+  const getAliases = await createAliasResolver(host, [...servers.flatMap(addPorts), ...from, ...to]);
+  return (subset) => {
+    const named = new Set(subset.flatMap(addPorts).flatMap(getAliases));
+    const isNamed = (side: readonly string[]) => side.flatMap(getAliases).some((alias) => named.has(alias));
     return { isTo: isNamed(to), isFrom: isNamed(from) };
   };
 }
@@ -55,21 +55,21 @@ export async function sidesOn(
  * @param uid considers only this user's connections
  * @returns the observation, with the local ports of the connections to `to`
  */
-export async function connected(
+export async function observeEnsembleConnections(
   host: Host,
   { from: { addresses: from }, to: { addresses: to } }: Sides,
   uid?: number,
 ): Promise<Observation<never> & NamedSides & { readonly ports: readonly number[] }> {
-  const [connections, aliasesOf] = await Promise.all([
-    connectionsOf(host),
-    aliasesOn(host, [...from, ...to]),
+  const [connections, getAliases] = await Promise.all([
+    listTcpConnections(host),
+    createAliasResolver(host, [...from, ...to]),
   ]);
-  const own = connections.filter((one) => uid === undefined || one.uid === uid);
-  const connectionsTo = (server: string) =>
+  const own = connections.filter((connection) => uid === undefined || connection.uid === uid);
+  const findConnections = (server: string) =>
     own.filter(({ peer }) =>
-      aliasesOf(server).includes(`${isLoopback(peer.address) ? LOOPBACK : peer.address}:${peer.port}`),
+      getAliases(server).includes(`${isLoopback(peer.address) ? LOOPBACK : peer.address}:${peer.port}`),
     );
-  const isConnected = (server: string) => connectionsTo(server).length > 0;
+  const isConnected = (server: string) => findConnections(server).length > 0;
   const onFrom = from.filter(isConnected);
   const onTo = to.filter(isConnected);
   return {
@@ -77,6 +77,6 @@ export async function connected(
     found: `connected to ${[...onTo, ...onFrom].join(", ") || "no ZooKeeper server"}`,
     isTo: onTo.length > 0,
     isFrom: onFrom.length > 0,
-    ports: onTo.flatMap(connectionsTo).map((one) => one.own.port),
+    ports: onTo.flatMap(findConnections).map((connection) => connection.own.port),
   };
 }

@@ -4,14 +4,14 @@ import { MigrationError, UnknownHost } from "../engine/errors";
 import {
   nameParam,
   sideParam,
-  stepDefiner,
+  createStepDefiner,
   type StepContext,
 } from "../zookeeper/steps/definition/define-step";
 import { readDeclared } from "./declared";
-import type { Between, ConsumerArgs, ConsumerSchema } from "./driver";
-import { dialledBy } from "./secure";
+import type { ConsumerEndpoints, ConsumerArgs, ConsumerSchema } from "./driver";
+import { selectDialledEnsembles } from "./secure";
 
-export interface Subject<Args> extends Between<Args> {
+export interface Subject<Args> extends ConsumerEndpoints<Args> {
   /**
    * An observed value, such as a path, that appears in the step's description but must not be stored in its params.
    * Available only while planning.
@@ -19,15 +19,15 @@ export interface Subject<Args> extends Between<Args> {
   readonly shown?: string;
 }
 
-export type ConsumerStepContext<Args, Params = unknown> = StepContext<Params> & Between<Args>;
+export type ConsumerStepContext<Args, Params = unknown> = StepContext<Params> & ConsumerEndpoints<Args>;
 
 /**
  * Returns a step definer that adds `consumer` and `to` to each step's params, and resolves them to the consumer's
  * current arguments and both ensembles when the step runs.
  * @example const defineToyStep = createConsumerStepDefiner(toySchema);
  */
-export function consumerStepDefiner<Args extends ConsumerArgs>(schema: ConsumerSchema<Args>) {
-  return stepDefiner({
+export function createConsumerStepDefiner<Args extends ConsumerArgs>(schema: ConsumerSchema<Args>) {
+  return createStepDefiner({
     names: z.object({ consumer: nameParam, to: sideParam }),
     name: ({ consumer, to }: Subject<Args>) => ({ consumer: consumer.name, to: to.side }),
     find({ consumer: name, to }, args): Subject<Args> {
@@ -38,7 +38,7 @@ export function consumerStepDefiner<Args extends ConsumerArgs>(schema: ConsumerS
         throw new MigrationError("consumer-kind-changed", text);
       }
       const from = args.ensemble(to === "target" ? "source" : "target");
-      return { consumer: consumer as Args, ...dialledBy(consumer, { from, to: args.ensemble(to) }) };
+      return { consumer: consumer as Args, ...selectDialledEnsembles(consumer, { from, to: args.ensemble(to) }) };
     },
     // A forged journal must not be able to run a consumer's command on an unrelated host.
     checkHost({ consumer }, host) {

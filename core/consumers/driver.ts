@@ -10,14 +10,14 @@ import type { Problem } from "../engine/errors";
 import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import type { Route } from "../engine/route";
-import { stepsOf, type JsonObject, type Stage, type Step } from "../engine/step";
+import { listSteps, type JsonObject, type Stage, type Step } from "../engine/step";
 import type { Host } from "../host/contract";
 import type { RuntimeContext } from "../zookeeper/steps/definition/runtime";
 import type { DefinedHandler } from "../zookeeper/steps/definition/define-step";
-import type { ConfigFile, FoundFile } from "./config-files";
+import type { ConfigFile, LoadedConfigFile } from "./config-files";
 import type { Writers } from "./writers";
 import type { Program } from "../host/programs";
-import type { FromTo } from "../zookeeper/server/ensemble";
+import type { EnsemblePair } from "../zookeeper/server/ensemble";
 
 /** The arguments that every consumer has. */
 export interface ConsumerArgs {
@@ -67,7 +67,7 @@ export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object>
    * @returns undefined if the process is not of this kind
    * @default no process is recognised
    */
-  recognize?(program: Program, host: Host): Promise<Recognized | undefined>;
+  recognize?(program: Program, host: Host): Promise<RecognizedConsumer | undefined>;
   /** Describes the consumer and the expected impact, for the preview. @default no description */
   describe?(move: ConsumerMove<Args, Facts>): ConsumerDescription;
   /** Whether the consumer keeps its session through a forwarded port until it is restarted. @default false */
@@ -79,7 +79,7 @@ export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object>
    * repointed.
    * @default false
    */
-  mayHaveWritten?(context: ConsumerContext<Args>): Promise<boolean>;
+  hasPossibleWrites?(context: ConsumerContext<Args>): Promise<boolean>;
   /** Whether an interrupted repointing must be planned again from the beginning. @default false */
   mustReplan?(interrupted: Run): boolean;
   /**
@@ -93,7 +93,7 @@ export type ConsumerSchema<Args> = z.ZodType<Args> & {
   readonly shape: { readonly kind: { readonly value: string } };
 };
 
-export interface Recognized {
+export interface RecognizedConsumer {
   /** The name of the argument that lists the consumer's hosts. */
   readonly hostsKey: string;
   /** Processes are grouped into one consumer if these arguments are equal, unless `cluster` tells them apart. */
@@ -119,26 +119,26 @@ interface Recovering {
 /** A consumer's arguments, history and observed state. An offline plan has only the arguments. */
 export interface ConsumerState<Args = ConsumerArgs, Facts = object> {
   readonly consumer: Args;
-  readonly past?: Past;
+  readonly past?: ConsumerHistory;
   readonly facts?: Facts & Recovering;
-  readonly files?: readonly FoundFile[];
+  readonly files?: readonly LoadedConfigFile[];
   /** The facts observed before the migration, used to plan the rollback offline. */
   readonly earlierFacts?: Facts;
 }
 
 /** A consumer, the ensemble that it leaves (`from`), and its destination (`to`). */
-export interface Between<Args> extends FromTo {
+export interface ConsumerEndpoints<Args> extends EnsemblePair {
   readonly consumer: Args;
 }
 
 export interface ConsumerMove<Args = ConsumerArgs, Facts = object>
-  extends ConsumerState<Args, Facts>, Between<Args> {
+  extends ConsumerState<Args, Facts>, ConsumerEndpoints<Args> {
   readonly route: Route;
 }
 
-export interface ConsumerContext<Args> extends Between<Args> {
+export interface ConsumerContext<Args> extends ConsumerEndpoints<Args> {
   readonly runtime: RuntimeContext;
-  readonly past: Past;
+  readonly past: ConsumerHistory;
   /**
    * The operation being planned. Writers are paused while a repointing is planned, so observe only what that plan
    * needs.
@@ -146,7 +146,7 @@ export interface ConsumerContext<Args> extends Between<Args> {
   readonly operation: "move" | "repoint";
 }
 
-export interface HostContext<Args, Facts = never> extends Between<Args> {
+export interface HostContext<Args, Facts = never> extends ConsumerEndpoints<Args> {
   readonly runtime: RuntimeContext;
   readonly host: Host;
   /** Set during planning, to avoid querying the host twice. Absent when a step runs. */
@@ -161,28 +161,28 @@ export interface ConsumerDescription {
 }
 
 /** What the journal records about one consumer. */
-export interface Past {
-  readonly worked: Worked;
+export interface ConsumerHistory {
+  readonly worked: ConsumerPlacement;
   /** The id of the last finished move, if that move fenced the consumer and no repointing has followed. */
   readonly fencedBy?: string;
   /** Returns the most recent result of a step, from any run. */
-  readonly lastDone: (step: string) => LastDone | undefined;
+  readonly findLastResult: (step: string) => LastStepResult | undefined;
 }
 
 /** The side that a consumer's servers last used. Their data on the other side is older. */
-export interface Worked {
+export interface ConsumerPlacement {
   readonly on: ActiveSide;
   /** The destination of an unfinished repointing, which the servers may have used since. */
   readonly perhapsOn?: ActiveSide;
 }
 
-export interface LastDone {
+export interface LastStepResult {
   readonly result: JsonObject;
   /** False if the step's run was undone or started over, so that the result may be stale. */
   readonly stands: boolean;
 }
 
-export function isRollback({ to }: Pick<FromTo, "to">): boolean {
+export function isRollback({ to }: Pick<EnsemblePair, "to">): boolean {
   return to.side === "source";
 }
 
@@ -190,12 +190,12 @@ export function isRollback({ to }: Pick<FromTo, "to">): boolean {
  * Whether a server might connect to `to` as soon as that ensemble serves, because a server keeps the addresses that it
  * started with.
  */
-export function mayJoin({ past, facts, to }: ConsumerMove<unknown>): boolean {
+export function canJoinDestinationEarly({ past, facts, to }: ConsumerMove<unknown>): boolean {
   return facts !== undefined && (past?.worked.on === to.side || past?.worked.perhapsOn === to.side);
 }
 
 /** Returns the last edit step of each host. */
-export function editsIn(stages: readonly Stage[]): Step[] {
-  const edits = stepsOf({ stages }).filter(({ role }) => role === "edit");
+export function findLastEdits(stages: readonly Stage[]): Step[] {
+  const edits = listSteps({ stages }).filter(({ role }) => role === "edit");
   return [...new Map(edits.map((step) => [step.host, step])).values()];
 }

@@ -1,9 +1,9 @@
 /** All kinds of consumers. To add one, create a directory that exports a `ConsumerDriver`, and add it to this list. */
 import { z } from "zod";
-import { handlersOf } from "../zookeeper/steps/definition/define-step";
+import { indexHandlersByKind } from "../zookeeper/steps/definition/define-step";
 import { clickhouse } from "./clickhouse/driver";
-import { readDeclared, stackSecretsOf, type Declared } from "./declared";
-import type { ConsumerArgs, ConsumerDriver, Recognized } from "./driver";
+import { readDeclared, listStackSecrets, type ConsumerDeclaration } from "./declared";
+import type { ConsumerArgs, ConsumerDriver, RecognizedConsumer } from "./driver";
 import { generic } from "./generic/driver";
 import { pegasus } from "./pegasus/driver";
 import { userCommand } from "./steps/command";
@@ -28,25 +28,25 @@ export type Consumer = z.output<typeof consumerSchema>;
  * Erasing the types is safe, because a driver only receives arguments of its own kind and facts that it observed
  * itself.
  */
-const ALL: readonly ConsumerDriver<ConsumerArgs, object>[] = DRIVERS;
+const UNTYPED_DRIVERS: readonly ConsumerDriver<ConsumerArgs, object>[] = DRIVERS;
 
-export function driverOf({ kind }: ConsumerArgs): ConsumerDriver<ConsumerArgs, object> {
-  const found = ALL.find(({ schema }) => schema.shape.kind.value === kind);
+export function getConsumerDriver({ kind }: ConsumerArgs): ConsumerDriver<ConsumerArgs, object> {
+  const found = UNTYPED_DRIVERS.find(({ schema }) => schema.shape.kind.value === kind);
   if (!found) throw new Error(`no consumer of the kind ${kind}`);
   return found;
 }
 
-export function declaredBy(consumer: ConsumerArgs): Declared {
-  return readDeclared(driverOf(consumer).schema, consumer);
+export function getConsumerDeclaration(consumer: ConsumerArgs): ConsumerDeclaration {
+  return readDeclared(getConsumerDriver(consumer).schema, consumer);
 }
 
 /** @returns undefined if no driver knows that process */
-export async function recognizeConsumer(program: Program, host: Host): Promise<Recognized | undefined> {
-  return (await Promise.all(ALL.map(async (driver) => driver.recognize?.(program, host)))).find(Boolean);
+export async function recognizeConsumer(program: Program, host: Host): Promise<RecognizedConsumer | undefined> {
+  return (await Promise.all(UNTYPED_DRIVERS.map(async (driver) => driver.recognize?.(program, host)))).find(Boolean);
 }
 
-export const consumerSecrets = ALL.flatMap(({ schema }) =>
-  stackSecretsOf(schema).map((secret) => ({ ...secret, kind: schema.shape.kind.value })),
+export const consumerSecrets = UNTYPED_DRIVERS.flatMap(({ schema }) =>
+  listStackSecrets(schema).map((secret) => ({ ...secret, kind: schema.shape.kind.value })),
 );
 
-export const consumerHandlers = handlersOf([userCommand, ...ALL.flatMap(({ steps }) => steps)]);
+export const consumerHandlers = indexHandlersByKind([userCommand, ...UNTYPED_DRIVERS.flatMap(({ steps }) => steps)]);

@@ -1,9 +1,9 @@
 /** A consumer dials the plain port of both ensembles, or the TLS port of both. Pure. */
 import { z } from "zod";
 import type { Problem } from "../engine/errors";
-import { formatPorts, usesTls, type ClientPorts } from "../zookeeper/config/client-ports";
-import type { Between, ConsumerArgs } from "./driver";
-import type { FromTo } from "../zookeeper/server/ensemble";
+import { formatClientPorts, usesTls, type ClientPorts } from "../zookeeper/config/client-ports";
+import type { ConsumerEndpoints, ConsumerArgs } from "./driver";
+import type { EnsemblePair } from "../zookeeper/server/ensemble";
 
 export const secureSchema = z
   .boolean()
@@ -11,8 +11,8 @@ export const secureSchema = z
   .describe("whether it dials the TLS port of the ensembles (it does if the source has no other)");
 
 /** Returns both ensembles with the ports, plain or TLS, that the consumer dials. */
-export function dialledBy(consumer: ConsumerArgs, { from, to }: FromTo): FromTo {
-  return isSecure(consumer, sourceOf({ from, to }))
+export function selectDialledEnsembles(consumer: ConsumerArgs, { from, to }: EnsemblePair): EnsemblePair {
+  return isSecure(consumer, getSource({ from, to }))
     ? { from: from.overTls(), to: to.overTls() }
     : { from, to };
 }
@@ -22,17 +22,17 @@ export function isSecure(consumer: ConsumerArgs, source: ClientPorts): boolean {
   return consumer.secure === true || usesTls(source);
 }
 
-const sourceOf = ({ from, to }: FromTo) => (from.side === "source" ? from : to);
+const getSource = ({ from, to }: EnsemblePair) => (from.side === "source" ? from : to);
 
-export function checkDialled(move: Between<ConsumerArgs>): Problem[] {
-  const needsTls = isSecure(move.consumer, sourceOf(move));
+export function checkDialledPorts(move: ConsumerEndpoints<ConsumerArgs>): Problem[] {
+  const needsTls = isSecure(move.consumer, getSource(move));
   const lacking = [move.from, move.to].find((side) => usesTls(side) !== needsTls);
   if (!lacking) return [];
   return [
     {
       code: "consumer-port-missing",
       where: `consumers.${move.consumer.name}`,
-      found: `a ${lacking.side} with client port ${formatPorts(lacking)}`,
+      found: `a ${lacking.side} with client port ${formatClientPorts(lacking)}`,
       expected: `${needsTls ? "a TLS port" : "a plain port that other hosts can dial"} on both sides: only its addresses are changed`,
       fix: "Give the target the same kinds of ports as the source, or correct the consumer's argument secure.",
     },

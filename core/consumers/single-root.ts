@@ -14,10 +14,10 @@ export function checkSingleRoot(
     const hosts = roots.filter((server) => server.root === root).map(({ host }) => host);
     return `${root} on ${hosts.join(", ")}`;
   });
-  return clusters.length > 1 ? [mixesClusters(consumer, setting, clusters)] : [];
+  return clusters.length > 1 ? [mixedClustersProblem(consumer, setting, clusters)] : [];
 }
 
-const mixesClusters = defineProblem(
+const mixedClustersProblem = defineProblem(
   "consumer-mixes-clusters",
   (consumer: string, setting: string, clusters: readonly string[]) => ({
     where: `consumers.${consumer}.hosts`,

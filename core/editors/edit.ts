@@ -5,7 +5,7 @@
  * Overlapping edits are refused, because the result would depend on their order.
  */
 import { structuredPatch } from "diff";
-import { editsCollide } from "./errors";
+import { editsCollideError } from "./errors";
 
 /** Replaces `length` characters at `offset` by `content`; a length of 0 inserts. */
 export interface Edit {
@@ -46,9 +46,9 @@ export function applyEdits(text: string, edits: readonly Edit[]): string {
   let done = 0;
   for (const { offset, length, content } of sorted) {
     if (!Number.isInteger(offset) || !Number.isInteger(length) || length < 0 || offset < 0)
-      throw editsCollide(offset, "an edit with an invalid position");
-    if (offset < done) throw editsCollide(offset, "two edits of the same text");
-    if (offset + length > text.length) throw editsCollide(offset, "an edit beyond the end");
+      throw editsCollideError(offset, "an edit with an invalid position");
+    if (offset < done) throw editsCollideError(offset, "two edits of the same text");
+    if (offset + length > text.length) throw editsCollideError(offset, "an edit beyond the end");
     parts.push(text.slice(done, offset), content);
     done = offset + length;
   }
@@ -63,7 +63,7 @@ export function applyEdits(text: string, edits: readonly Edit[]): string {
  * The real lines are compared and the masked lines are shown, so the reviewer sees that a secret changed but not its
  * value.
  */
-export function unifiedDiff(path: string, change: TextChange, findSecrets: FindSecrets): string[] {
+export function formatUnifiedDiff(path: string, change: TextChange, findSecrets: FindSecrets): string[] {
   const { before, after, context = 3 } = change;
   if (before === after) return [];
   const shownBefore = maskSecrets(before, findSecrets);
@@ -71,7 +71,7 @@ export function unifiedDiff(path: string, change: TextChange, findSecrets: FindS
   const { hunks } = structuredPatch(path, path, before, after, undefined, undefined, { context });
   const lines = [`--- ${path}`, `+++ ${path}`];
   for (const hunk of hunks) {
-    lines.push(`@@ -${range(hunk.oldStart, hunk.oldLines)} +${range(hunk.newStart, hunk.newLines)} @@`);
+    lines.push(`@@ -${formatHunkRange(hunk.oldStart, hunk.oldLines)} +${formatHunkRange(hunk.newStart, hunk.newLines)} @@`);
     let oldLine = hunk.oldStart - 1;
     let newLine = hunk.newStart - 1;
     for (const line of hunk.lines) {
@@ -88,7 +88,7 @@ export function unifiedDiff(path: string, change: TextChange, findSecrets: FindS
 }
 
 /** As in diff(1): for a side without lines, the number is that of the line before. */
-function range(start: number, lines: number): string {
+function formatHunkRange(start: number, lines: number): string {
   return `${lines === 0 ? start - 1 : start},${lines}`;
 }
 

@@ -9,7 +9,7 @@
 /** Duplicates the type in `engine/errors.ts`, because editors do not import the engine. */
 type ErrorCode = `${string}-${string}`;
 
-interface Words {
+interface ProblemText {
   readonly found: string;
   readonly expected: string;
   readonly fix: string;
@@ -18,11 +18,11 @@ interface Words {
 /** All errors that editors throw on purpose. Any other error is a bug in our code. */
 export class EditError extends Error {
   /** The problem without `where`, which the caller adds. */
-  readonly problem: Words & { readonly code: ErrorCode };
+  readonly problem: ProblemText & { readonly code: ErrorCode };
 
   constructor(
     readonly code: ErrorCode,
-    words: Words,
+    words: ProblemText,
   ) {
     super(`found ${words.found}; expected ${words.expected}. ${words.fix} [${code}]`);
     this.name = new.target.name;
@@ -31,7 +31,7 @@ export class EditError extends Error {
 }
 
 /** Two edits change the same characters, or an edit lies outside the text. */
-export function editsCollide(offset: number, found: string): EditError {
+export function editsCollideError(offset: number, found: string): EditError {
   return new EditError("edits-collide", {
     found: `${found} at offset ${offset}`,
     expected: "edits that do not overlap",
@@ -40,7 +40,7 @@ export function editsCollide(offset: number, found: string): EditError {
 }
 
 /** The text holds a character that the file's encoding cannot write. */
-export function notEncodable(codePoint: number): EditError {
+export function notEncodableError(codePoint: number): EditError {
   return new EditError("text-not-encodable", {
     found: `the character U+${codePoint.toString(16).toUpperCase().padStart(4, "0")}`,
     expected: "only characters of a single byte: the file is not UTF-8, and its encoding is not known",
@@ -49,12 +49,12 @@ export function notEncodable(codePoint: number): EditError {
 }
 
 /** The file format cannot represent this value, so the program would read a different value. */
-export function notExpressible(what: string, expected: string): EditError {
+export function notExpressibleError(what: string, expected: string): EditError {
   return new EditError("value-not-expressible", { found: what, expected, fix: "Correct the argument." });
 }
 
 /** Parsing the edited text did not give the requested result, so the text must not be written. */
-export function editNotVerified(reader: string, found: string): EditError {
+export function editNotVerifiedError(reader: string, found: string): EditError {
   return new EditError("edit-not-verified", {
     found: `${found}, when the edited text was read back by ${reader}`,
     expected: "only the change that was asked for",
@@ -62,7 +62,7 @@ export function editNotVerified(reader: string, found: string): EditError {
   });
 }
 
-export function malformedXml(line: number, found: string): EditError {
+export function malformedXmlError(line: number, found: string): EditError {
   return new EditError("xml-malformed", {
     found: `line ${line}: ${found}`,
     expected: "well-formed XML",
@@ -70,7 +70,7 @@ export function malformedXml(line: number, found: string): EditError {
   });
 }
 
-export function malformedYaml(line: number, found: string): EditError {
+export function malformedYamlError(line: number, found: string): EditError {
   return new EditError("yaml-malformed", {
     found: `line ${line}: ${found}`,
     expected: "well-formed YAML",
@@ -78,7 +78,7 @@ export function malformedYaml(line: number, found: string): EditError {
   });
 }
 
-export function elementNotFound(element: string, ensembles: readonly string[]): EditError {
+export function elementNotFoundError(element: string, ensembles: readonly string[]): EditError {
   return new EditError("element-not-found", {
     found: `no element <${element}>`,
     expected: "exactly one",
@@ -90,7 +90,7 @@ export function elementNotFound(element: string, ensembles: readonly string[]): 
 }
 
 /** With several elements of the same name, it is unclear which element ClickHouse uses. */
-export function elementFoundTwice(element: string, lines: readonly number[]): EditError {
+export function duplicateElementError(element: string, lines: readonly number[]): EditError {
   return new EditError("element-found-twice", {
     found: `<${element}> on lines ${lines.join(" and ")}`,
     expected: "exactly one",
@@ -98,7 +98,7 @@ export function elementFoundTwice(element: string, lines: readonly number[]): Ed
   });
 }
 
-export function noNodes(element: string, line: number): EditError {
+export function noNodesError(element: string, line: number): EditError {
   return new EditError("element-without-nodes", {
     found: `<${element}> on line ${line} without a <node>`,
     expected: "at least one <node>",
@@ -107,7 +107,7 @@ export function noNodes(element: string, line: number): EditError {
 }
 
 /** ClickHouse takes the element's content from another place. */
-export function nodesElsewhere(
+export function nodesElsewhereError(
   element: string,
   line: number,
   { name, value }: { readonly name: string; readonly value: string },
@@ -134,7 +134,7 @@ export class MalformedNode extends EditError {
 }
 
 /** Pegasus would refuse to load this file. */
-export function malformedIni(line: number, found: string): EditError {
+export function malformedIniError(line: number, found: string): EditError {
   return new EditError("ini-malformed", {
     found: `line ${line}: ${found}`,
     expected: "a file that Pegasus loads",
@@ -142,7 +142,7 @@ export function malformedIni(line: number, found: string): EditError {
   });
 }
 
-export function sectionNotFound(section: string): EditError {
+export function sectionNotFoundError(section: string): EditError {
   return new EditError("section-not-found", {
     found: `no section [${section}]`,
     expected: "the section",
@@ -151,7 +151,7 @@ export function sectionNotFound(section: string): EditError {
 }
 
 /** `java.util.Properties` would refuse to load this file. */
-export function malformedProperties(line: number, found: string): EditError {
+export function malformedPropertiesError(line: number, found: string): EditError {
   return new EditError("properties-malformed", {
     found: `line ${line}: ${found}`,
     expected: "a file that java.util.Properties loads",

@@ -6,12 +6,12 @@
  */
 import type { TextSpan } from "./edit";
 
-const SECRET_NAME =
+const SECRET_NAME_PATTERN =
   /identity|passw(?:or)?d|passphrase|pwd|secret|token|credential|digest|private_?key|access_?key|api_?key/i;
 
 /** The name in `name = value`, and what separates it from the value. */
-const SECRET_BEFORE = new RegExp(
-  `(?:${SECRET_NAME.source})[\\w.-]{0,64}["']?[ \\t]{0,64}[=: \\t][ \\t]{0,64}`,
+const SECRET_PREFIX_PATTERN = new RegExp(
+  `(?:${SECRET_NAME_PATTERN.source})[\\w.-]{0,64}["']?[ \\t]{0,64}[=: \\t][ \\t]{0,64}`,
   "i",
 );
 
@@ -19,18 +19,18 @@ const SECRET_BEFORE = new RegExp(
  * Content of elements such as `<identity>`, `<password>`, `<password_sha256_hex>` and `<secret_access_key>`, and of
  * attributes with such names. Also in comments.
  */
-export function xmlSecrets(text: string): TextSpan[] {
-  const spans: TextSpan[] = urlSecrets(text);
-  const endOf = findClosingTags(text);
+export function findXmlSecrets(text: string): TextSpan[] {
+  const spans: TextSpan[] = findUrlSecrets(text);
+  const findContentEnd = createClosingTagFinder(text);
   for (const match of text.matchAll(/<([\w.:-]+)(?=[\s>])[^<>]*>/g)) {
     const [tag, name = ""] = match;
-    if (tag.endsWith("/>") || !SECRET_NAME.test(name)) continue;
+    if (tag.endsWith("/>") || !SECRET_NAME_PATTERN.test(name)) continue;
     const start = match.index + tag.length;
-    spans.push({ offset: start, length: endOf(name, start) - start });
+    spans.push({ offset: start, length: findContentEnd(name, start) - start });
   }
   for (const match of text.matchAll(/\s([\w.:-]+)\s*=\s*("[^"<]*"|'[^'<]*')/g)) {
     const [whole, name = "", quoted = ""] = match;
-    if (!SECRET_NAME.test(name)) continue;
+    if (!SECRET_NAME_PATTERN.test(name)) continue;
     spans.push({ offset: match.index + whole.length - quoted.length + 1, length: quoted.length - 2 });
   }
   return spans;
@@ -40,12 +40,12 @@ export function xmlSecrets(text: string): TextSpan[] {
  * Everything after `password = `, `ssl.keyStore.password=` or `-Djavax.net.ssl.trustStorePassword=`, up to the end of
  * the line and of its continuation lines. For ini, properties and java.env. Also in comments.
  */
-export function lineSecrets(text: string): TextSpan[] {
-  const spans: TextSpan[] = urlSecrets(text);
+export function findLineSecrets(text: string): TextSpan[] {
+  const spans: TextSpan[] = findUrlSecrets(text);
   let offset = 0;
   let continues = false;
   for (const line of text.split("\n")) {
-    const match: RegExpExecArray | null = continues ? null : SECRET_BEFORE.exec(line);
+    const match: RegExpExecArray | null = continues ? null : SECRET_PREFIX_PATTERN.exec(line);
     const start: number | undefined = continues ? 0 : match ? match.index + match[0].length : undefined;
     if (start !== undefined) spans.push({ offset: offset + start, length: line.length - start });
     continues = start !== undefined && /\\\r?$/.test(line);
@@ -55,7 +55,7 @@ export function lineSecrets(text: string): TextSpan[] {
 }
 
 /** The password in `scheme://user:password@host`, whatever the name before it is. */
-function urlSecrets(text: string): TextSpan[] {
+function findUrlSecrets(text: string): TextSpan[] {
   return Array.from(
     text.matchAll(/(:\/\/[^/\s:@<>]{0,64}:)([^/\s@<>]{1,256})@/g),
     ({ index, 1: before = "", 2: secret = "" }) => ({
@@ -70,15 +70,15 @@ function urlSecrets(text: string): TextSpan[] {
  * the last closing tag of each name, so that a file with thousands of elements is not searched from each of them to its
  * end.
  */
-function findClosingTags(text: string): (name: string, from: number) => number {
+function createClosingTagFinder(text: string): (name: string, from: number) => number {
   const known = new Map<string, number>();
   return (name, from) => {
-    let at = known.get(name);
-    if (at === undefined || (at >= 0 && at < from)) {
-      at = text.indexOf(`</${name}`, from);
-      known.set(name, at);
+    let position = known.get(name);
+    if (position === undefined || (position >= 0 && position < from)) {
+      position = text.indexOf(`</${name}`, from);
+      known.set(name, position);
     }
-    if (at >= 0) return at;
+    if (position >= 0) return position;
     const next = text.indexOf("<", from);
     return next >= 0 ? next : text.length;
   };

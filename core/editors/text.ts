@@ -9,7 +9,7 @@
  * first character.
  */
 import { type Edit, applyEdits } from "./edit";
-import { notEncodable } from "./errors";
+import { notEncodableError } from "./errors";
 
 export type Encoding = "utf8" | "latin1";
 
@@ -30,7 +30,7 @@ export function encodeText({ text, encoding }: FileText): Buffer {
   if (encoding === "latin1") {
     for (const character of text) {
       const codePoint = character.codePointAt(0) ?? 0;
-      if (codePoint > 0xff) throw notEncodable(codePoint);
+      if (codePoint > 0xff) throw notEncodableError(codePoint);
     }
   }
   return Buffer.from(text, encoding);
@@ -44,14 +44,14 @@ export function editBytes(bytes: Buffer, edit: (text: string) => readonly Edit[]
 }
 
 /** The line ending of the first line; `\n` when there is none. */
-export function lineEnding(text: string): "\n" | "\r\n" {
+export function detectLineEnding(text: string): "\n" | "\r\n" {
   const first = text.indexOf("\n");
   return first > 0 && text[first - 1] === "\r" ? "\r\n" : "\n";
 }
 
 /** The line an offset lies on, counted from 1. */
-export function lineAt(text: string, offset: number): number {
+export function getLineNumber(text: string, offset: number): number {
   let line = 1;
-  for (let at = text.indexOf("\n"); at >= 0 && at < offset; at = text.indexOf("\n", at + 1)) line++;
+  for (let feed = text.indexOf("\n"); feed >= 0 && feed < offset; feed = text.indexOf("\n", feed + 1)) line++;
   return line;
 }

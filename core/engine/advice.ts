@@ -6,7 +6,7 @@ import { MigrationError, type ErrorCode } from "./errors";
 import type { ActiveSide } from "./operation";
 
 /** The outermost error of a failed run. Its message gives the cause, the current state and what to do next. */
-export class Ending extends MigrationError {
+export class RunFailedError extends MigrationError {
   /** The message without the advice, for use when this error is wrapped in another {@link RunFailedError}. */
   readonly facts: string;
 
@@ -19,29 +19,29 @@ export class Ending extends MigrationError {
 /**
  * An error after which a retry is not enough, or would lose something. Its own message lists the operator's options.
  */
-export class NeedsDecision extends MigrationError {}
+export class DecisionRequiredError extends MigrationError {}
 
 /**
  * Whether the error or any of its causes is a {@link DecisionRequiredError}, in which case no general advice may be
  * added.
  */
-export function needsDecision(error: unknown): boolean {
-  return error instanceof NeedsDecision || (error instanceof Error && needsDecision(error.cause));
+export function requiresDecision(error: unknown): boolean {
+  return error instanceof DecisionRequiredError || (error instanceof Error && requiresDecision(error.cause));
 }
 
-export function otherSide(side: ActiveSide): ActiveSide {
+export function getOppositeSide(side: ActiveSide): ActiveSide {
   return side === "target" ? "source" : "target";
 }
 
 /** Returns the shell command that makes `side` active, regardless of the current configuration. */
-export function commandFor(side: ActiveSide): string {
+export function formatActivateCommand(side: ActiveSide): string {
   return `pulumi config set active ${side} && pulumi up`;
 }
 
 /** Explains how to force the undo of a move to `to` when clients may already have written to that side. */
-export function adviseDataLoss(to: ActiveSide): string {
+export function formatDataLossAdvice(to: ActiveSide): string {
   return (
-    `set acceptDataLoss: true and active: ${otherSide(to)}, and run pulumi up. What clients have written on the ${to} ` +
+    `set acceptDataLoss: true and active: ${getOppositeSide(to)}, and run pulumi up. What clients have written on the ${to} ` +
     "then stays only in the files on its hosts. Remove acceptDataLoss afterwards."
   );
 }

@@ -36,7 +36,7 @@ export function defineProblem<Args extends unknown[]>(
 }
 
 // Not `ErrorOptions`, because programs that are compiled for ES2020 do not know it.
-interface Details {
+interface ErrorDetails {
   readonly cause?: unknown;
   readonly problems?: readonly Problem[];
   readonly step?: string;
@@ -55,9 +55,9 @@ export class MigrationError extends Error {
   constructor(
     readonly code: ErrorCode,
     text: string,
-    details?: Details,
+    details?: ErrorDetails,
   ) {
-    super(withCode(text, code), details);
+    super(appendCode(text, code), details);
     this.name = new.target.name;
     this.problems = details?.problems ?? [];
     this.step = details?.step;
@@ -70,12 +70,12 @@ export class MigrationError extends Error {
 }
 
 /** {@link MigrationError.text}, or the message of any other error. */
-export function textOf(error: unknown): string {
+export function getErrorText(error: unknown): string {
   if (error instanceof MigrationError) return error.text;
   return error instanceof Error ? error.message : String(error);
 }
 
-function withCode(text: string, code: ErrorCode): string {
+function appendCode(text: string, code: ErrorCode): string {
   if (text.endsWith(`[${code}]`)) return text;
   // An indented last line is a command for the user to copy, so the code goes on a new line.
   return `${text}${/\n .*$/.test(text) ? "\n" : " "}[${code}]`;
@@ -93,7 +93,7 @@ export class Refusal extends MigrationError {
   }
 }
 
-interface Unreachable {
+interface UnreachableDetails {
   readonly code: ErrorCode;
   readonly reason: string;
   readonly fix: string;
@@ -106,7 +106,7 @@ export class HostUnreachable extends MigrationError {
 
   constructor(
     readonly host: string,
-    { code, reason, fix }: Unreachable,
+    { code, reason, fix }: UnreachableDetails,
   ) {
     super(code, `${host}: ${reason}. ${fix}`);
     this.reason = reason;
@@ -152,39 +152,39 @@ export class CommandFailed extends MigrationError {
 }
 
 export function formatProblem({ code, where, found, expected, fix }: Problem): string {
-  return withCode(`${where}: found ${found}; expected ${expected}. ${fix}`, code);
+  return appendCode(`${where}: found ${found}; expected ${expected}. ${fix}`, code);
 }
 
 /** Lists at most `limit` items and counts the rest: `a, b and 3 more`. */
-export function formatSome(items: readonly string[], limit: number): string {
+export function formatTruncatedList(items: readonly string[], limit: number): string {
   const more = items.length > limit ? ` and ${items.length - limit} more` : "";
   return items.slice(0, limit).join(", ") + more;
 }
 
-const SHOWN_OUTPUT_LINES = 6;
+const MAX_OUTPUT_LINES = 6;
 
 /**
  * Returns the last lines of each stream separately, so that warnings on one stream cannot hide the cause on the other.
  */
 export function formatOutput(output: CommandOutput): string {
-  const ends = [output].flat().map((text) => text.trim().split("\n").slice(-SHOWN_OUTPUT_LINES).join("\n"));
+  const ends = [output].flat().map((text) => text.trim().split("\n").slice(-MAX_OUTPUT_LINES).join("\n"));
   return ends.filter(Boolean).join("\n") || "(no output)";
 }
 
 /** Like `Promise.all`, but waits for every promise and merges all refusals into a single {@link Refusal}. */
-export async function gather<T>(asked: readonly Promise<T>[]): Promise<T[]> {
-  const settled = await Promise.allSettled(asked);
-  const failures = settled.flatMap((one) => (one.status === "rejected" ? [one.reason as unknown] : []));
+export async function gatherOrRefuse<T>(promises: readonly Promise<T>[]): Promise<T[]> {
+  const settled = await Promise.allSettled(promises);
+  const failures = settled.flatMap((outcome) => (outcome.status === "rejected" ? [outcome.reason as unknown] : []));
   const refusals = failures.filter((failure) => failure instanceof Refusal);
   if (refusals.length > 0) throw new Refusal(refusals.flatMap(({ problems }) => problems));
   if (failures.length > 0) throw failures[0];
-  return settled.flatMap((one) => (one.status === "fulfilled" ? [one.value] : []));
+  return settled.flatMap((outcome) => (outcome.status === "fulfilled" ? [outcome.value] : []));
 }
 
 /** Resolves to the result of the request, or to undefined if the host is unreachable. */
-export async function ifReachable<T>(asked: Promise<T>): Promise<T | undefined> {
+export async function ifReachable<T>(request: Promise<T>): Promise<T | undefined> {
   try {
-    return await asked;
+    return await request;
   } catch (error) {
     if (error instanceof HostUnreachable) return undefined;
     throw error;
@@ -192,9 +192,9 @@ export async function ifReachable<T>(asked: Promise<T>): Promise<T | undefined> 
 }
 
 /** Resolves to the result of the request, or to undefined if the host is no longer declared in the arguments. */
-export async function ifDeclared<T>(ask: () => Promise<T>): Promise<T | undefined> {
+export async function ifDeclared<T>(request: () => Promise<T>): Promise<T | undefined> {
   try {
-    return await ask();
+    return await request();
   } catch (error) {
     if (error instanceof UnknownHost) return undefined;
     throw error;
@@ -206,7 +206,7 @@ export async function ifDeclared<T>(ask: () => Promise<T>): Promise<T | undefine
  * run continues without the host. ZooKeeper servers cannot be removed this way, because an ensemble with different
  * addresses belongs to a different migration.
  */
-export function isTakenOut(failure: Error, host: string): boolean {
+export function isRemovedHostError(failure: Error, host: string): boolean {
   return failure instanceof UnknownHost && failure.host === host;
 }
 
@@ -214,9 +214,9 @@ export function isTakenOut(failure: Error, host: string): boolean {
  * Like {@link ifReachable}, but also ignores a refused login. For queries that run before the check that reports both
  * failures.
  */
-export async function ifLoggedIn<T>(asked: Promise<T>): Promise<T | undefined> {
+export async function ifLoggedIn<T>(request: Promise<T>): Promise<T | undefined> {
   try {
-    return await ifReachable(asked);
+    return await ifReachable(request);
   } catch (error) {
     if (error instanceof Refusal) return undefined;
     throw error;

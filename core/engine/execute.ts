@@ -14,12 +14,12 @@
  */
 import { HostUnreachable, MigrationError } from "./errors";
 import type { Execution } from "./execution";
-import { asError, contextOf, handlerOf, secondsSince } from "./execution";
-import type { Event, Run } from "./journal";
-import { emit } from "./progress";
+import { toError, createHandlerContext, getHandler, getSecondsSince } from "./execution";
+import type { JournalEvent, Run } from "./journal";
+import { emitStepEvent } from "./progress";
 import type { JsonObject, Phase, Observation, Stage, StageQuorum, Step } from "./step";
-import { stepsOf } from "./step";
-import { passGuards } from "./undo";
+import { listSteps } from "./step";
+import { runUndoGuards } from "./undo";
 
 /** A step that failed, or that did not have the expected effect. The error takes the code of its cause. */
 export class StepFailed extends MigrationError {
@@ -33,7 +33,7 @@ export class StepFailed extends MigrationError {
 }
 
 /** One pass through the stages of a plan. */
-interface Pass<Runtime> extends Execution<Runtime> {
+interface PlanPass<Runtime> extends Execution<Runtime> {
   /** The results of the completed steps, by step id. Updated as the pass proceeds. */
   readonly results: Map<string, JsonObject>;
   /** The run has started over, so a step that appears done may be a leftover of the earlier attempt. */
@@ -52,11 +52,11 @@ interface Pass<Runtime> extends Execution<Runtime> {
 export async function execute<Runtime>(execution: Execution<Runtime>): Promise<Map<string, JsonObject>> {
   const { plan, journal, earlier } = execution;
   const { from, startedOver } = earlier
-    ? await whereToResume(execution, earlier)
+    ? await findResumePoint(execution, earlier)
     : { from: 0, startedOver: false };
   const passed = new Set(plan.stages.slice(0, from).flatMap((stage) => stage.steps.map((step) => step.id)));
   const results = new Map([...(earlier?.results ?? [])].filter(([step]) => passed.has(step)));
-  const deferred = stepsOf(plan).filter(({ id }) => passed.has(id) && earlier?.deferred.has(id));
+  const deferred = listSteps(plan).filter(({ id }) => passed.has(id) && earlier?.deferred.has(id));
   const pass = {
     ...execution,
     results,
@@ -78,22 +78,22 @@ export async function execute<Runtime>(execution: Execution<Runtime>): Promise<M
 }
 
 /** Whether the run can no longer be undone step by step, so that going back requires a rollback with its own plan. */
-export function isPastReturn(run: Run): boolean {
+export function isPastPointOfNoReturn(run: Run): boolean {
   return run.kept === true || run.begunSteps.some((step) => step.pointOfNoReturn === true);
 }
 
 /** Lists every step that may be observed or applied if the run is resumed. */
-export function stepsAhead(run: Run): Step[] {
-  return stepsOf({ stages: run.plan.stages.slice(repeatsNothing(run) ? stageReached(run) : 0) });
+export function listResumableSteps(run: Run): Step[] {
+  return listSteps({ stages: run.plan.stages.slice(mustNotRepeatSteps(run) ? findFirstUnfinishedStage(run) : 0) });
 }
 
 /** Past a move's point of no return, clients write to the destination, so no earlier step may be repeated. */
-function repeatsNothing(run: Run): boolean {
-  return run.plan.operation.kind === "move" && isPastReturn(run);
+function mustNotRepeatSteps(run: Run): boolean {
+  return run.plan.operation.kind === "move" && isPastPointOfNoReturn(run);
 }
 
 /** @returns the index of the stage, or the number of stages if all are done */
-function stageReached({ plan: { stages }, results, deferred }: Run): number {
+function findFirstUnfinishedStage({ plan: { stages }, results, deferred }: Run): number {
   const isPassed = ({ id }: Step) => results.has(id) || deferred.has(id);
   const unfinished = stages.findIndex((stage) => !stage.steps.every(isPassed));
   return unfinished === -1 ? stages.length : unfinished;
@@ -103,38 +103,38 @@ function stageReached({ plan: { stages }, results, deferred }: Run): number {
  * Finds the stage to resume at: normally the first unfinished stage, an earlier stage if a process that it started has
  * stopped, or stage 0 if a lasting step has been reverted.
  */
-async function whereToResume<Runtime>(
+async function findResumePoint<Runtime>(
   execution: Execution<Runtime>,
   earlier: Run,
 ): Promise<{ from: number; startedOver: boolean }> {
   const stages = execution.plan.stages;
-  const reached = stageReached(earlier);
-  if (repeatsNothing(earlier)) return { from: reached, startedOver: earlier.restarted };
+  const reached = findFirstUnfinishedStage(earlier);
+  if (mustNotRepeatSteps(earlier)) return { from: reached, startedOver: earlier.restarted };
   const begun = new Set(earlier.begunSteps.map(({ id }) => id));
-  const holds = (step: Step) =>
+  const mustStillHold = (step: Step) =>
     step.lasting ?? (step.holdsUntil !== undefined && !begun.has(step.holdsUntil));
   const passed = stages.slice(0, reached);
-  const lasting = passed.flatMap((stage) => stage.steps.filter(holds));
-  const checked = await observeAgain(execution, earlier, lasting);
-  const broken = checked.find(isBroken);
+  const lasting = passed.flatMap((stage) => stage.steps.filter(mustStillHold));
+  const checked = await recheckSteps(execution, earlier, lasting);
+  const broken = checked.find(isNoLongerInEffect);
   if (broken) {
     const { step, observation } = broken;
     const because = `${step.host}: "${step.description}" is no longer in effect: ${observation.found}`;
     const unreachable = checked.filter((check) => !check.observation);
-    if (unreachable.length > 0) throw cannotStartOver(because, unreachable);
-    await passGuards(earlier, execution);
-    execution.progress.say(`${because}; starting over`);
+    if (unreachable.length > 0) throw createCannotStartOverError(because, unreachable);
+    await runUndoGuards(earlier, execution);
+    execution.progress.log(`${because}; starting over`);
     await execution.journal.write([{ event: "restarted", because }]);
     return { from: 0, startedOver: true };
   }
   const started = passed.flatMap((stage) => stage.steps.filter((step) => step.startsAgain === true));
-  const ended = (await observeAgain(execution, earlier, started)).find(isBroken);
+  const ended = (await recheckSteps(execution, earlier, started)).find(isNoLongerInEffect);
   const from = ended ? stages.findIndex((stage) => stage.steps.includes(ended.step)) : reached;
   return { from, startedOver: earlier.restarted };
 }
 
 /** Starting over would delete the copied data, and the steps could then not be repeated on the unreachable host. */
-function cannotStartOver(because: string, unreachable: readonly CheckedStep[]): MigrationError {
+function createCannotStartOverError(because: string, unreachable: readonly CheckedStep[]): MigrationError {
   const hosts = unreachable.map(({ step }) => step.host).join(", ");
   return new MigrationError(
     "cannot-start-over",
@@ -150,14 +150,14 @@ interface CheckedStep {
 }
 
 /** Checks whether completed steps are still in effect. Deferred steps were never completed, and are left out. */
-function observeAgain<Runtime>(
+function recheckSteps<Runtime>(
   execution: Execution<Runtime>,
   { results, deferred }: Run,
   steps: readonly Step[],
 ): Promise<CheckedStep[]> {
-  const check = async (step: Step): Promise<CheckedStep> => {
-    const handler = handlerOf(execution, step);
-    const context = contextOf(execution, step, results);
+  const recheckStep = async (step: Step): Promise<CheckedStep> => {
+    const handler = getHandler(execution, step);
+    const context = createHandlerContext(execution, step, results);
     try {
       return { step, observation: await handler.observe(context) };
     } catch (error) {
@@ -166,14 +166,14 @@ function observeAgain<Runtime>(
       throw error;
     }
   };
-  return Promise.all(steps.filter(({ id }) => !deferred.has(id)).map(check));
+  return Promise.all(steps.filter(({ id }) => !deferred.has(id)).map(recheckStep));
 }
 
-function isBroken(check: CheckedStep): check is Required<CheckedStep> {
+function isNoLongerInEffect(check: CheckedStep): check is Required<CheckedStep> {
   return check.observation?.done === false;
 }
 
-async function runStage<Runtime>(pass: Pass<Runtime>, { steps, phase, quorum }: Stage): Promise<void> {
+async function runStage<Runtime>(pass: PlanPass<Runtime>, { steps, phase, quorum }: Stage): Promise<void> {
   const { journal, progress, deferredHosts } = pass;
   await journal.write(steps.map((step) => ({ event: "intent", step: step.id })));
   const reasonsToDefer = new Map<Step, string>();
@@ -187,11 +187,11 @@ async function runStage<Runtime>(pass: Pass<Runtime>, { steps, phase, quorum }: 
     const done = await runStep(pass, step).finally(() => running--);
     // While clients wait, the steps of a stage share one journal write.
     if (running > 0 && phase !== "fence" && phase !== "cutover") await journal.write([done]);
-    else journal.note([done]);
+    else journal.buffer([done]);
   };
   const settled = await Promise.allSettled(steps.map(runOrDefer));
   const failures = settled.flatMap((outcome) =>
-    outcome.status === "rejected" ? [asError(outcome.reason)] : [],
+    outcome.status === "rejected" ? [toError(outcome.reason)] : [],
   );
   const unreachable = failures.filter(isOnUnreachableHost);
   for (const { failed, cause } of unreachable) reasonsToDefer.set(failed, cause.reason);
@@ -205,9 +205,9 @@ async function runStage<Runtime>(pass: Pass<Runtime>, { steps, phase, quorum }: 
     throw failure;
   }
   for (const [step, reason] of reasonsToDefer) {
-    journal.note([{ event: "deferred", step: step.id, reason }]);
+    journal.buffer([{ event: "deferred", step: step.id, reason }]);
     if (!deferredHosts.has(step.host))
-      progress.say(`${step.host}  deferred "${step.description}": ${reason}`);
+      progress.log(`${step.host}  deferred "${step.description}": ${reason}`);
     deferredHosts.add(step.host);
   }
 }
@@ -243,15 +243,15 @@ function checkQuorum(
 }
 
 /** @returns the step's "done" event, for the caller to journal */
-async function runStep<Runtime>(pass: Pass<Runtime>, step: Step): Promise<Event> {
+async function runStep<Runtime>(pass: PlanPass<Runtime>, step: Step): Promise<JournalEvent> {
   const { journal, progress, results, startedOver } = pass;
-  const began = performance.now();
-  const handler = handlerOf(pass, step);
-  const context = contextOf(pass, step, results);
+  const startedAt = performance.now();
+  const handler = getHandler(pass, step);
+  const context = createHandlerContext(pass, step, results);
   try {
     // A lasting step observes live state, such as a stopped server, so leftover files cannot mislead it.
-    const looksAtPresent = step.lasting ?? step.holdsUntil !== undefined;
-    const before = startedOver && !looksAtPresent ? LEFT_OVER : await handler.observe(context);
+    const observesLiveState = step.lasting ?? step.holdsUntil !== undefined;
+    const before = startedOver && !observesLiveState ? STALE_OBSERVATION : await handler.observe(context);
     const applied = before.done ? undefined : await handler.apply(context);
     const after = before.done ? before : await handler.observe({ ...context, applied: true });
     if (!after.done)
@@ -262,10 +262,10 @@ async function runStep<Runtime>(pass: Pass<Runtime>, step: Step): Promise<Event>
     const result = applied ?? after.result ?? {};
     results.set(step.id, result);
     const state = before.done ? "already done" : "done";
-    emit(progress, { step, state, plan: pass.plan, seconds: secondsSince(began) });
+    emitStepEvent(progress, { step, state, plan: pass.plan, seconds: getSecondsSince(startedAt) });
     return { event: "done", step: step.id, found: after.found, result };
   } catch (error) {
-    const reason = asError(error);
+    const reason = toError(error);
     await journal.write([{ event: "failed", step: step.id, reason: reason.message }]);
     if (reason instanceof StepFailed) throw reason;
     throw reason instanceof MigrationError ? new StepFailed(step, reason) : reason;
@@ -273,4 +273,4 @@ async function runStep<Runtime>(pass: Pass<Runtime>, step: Step): Promise<Event>
 }
 
 /** Replaces the first observation after the run has started over, which forces the step to be applied again. */
-const LEFT_OVER: Observation = { done: false, found: "left from before the run started over" };
+const STALE_OBSERVATION: Observation = { done: false, found: "left from before the run started over" };

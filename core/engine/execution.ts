@@ -1,7 +1,7 @@
 /** The state and helpers shared by executing a plan (`execute.ts`) and undoing a run (`undo.ts`). */
 import type { Journal, Run } from "./journal";
 import type { Progress } from "./progress";
-import { show } from "./progress";
+import { showProgress } from "./progress";
 import type { Handlers, JsonObject, Phase, Plan, Step, HandlerContext } from "./step";
 
 export interface Execution<Runtime> {
@@ -20,7 +20,7 @@ export interface Execution<Runtime> {
   readonly acceptDataLoss?: boolean;
 }
 
-export function contextOf<Runtime>(
+export function createHandlerContext<Runtime>(
   execution: Pick<Execution<Runtime>, "runtime" | "journal" | "progress">,
   step: Step,
   results: ReadonlyMap<string, JsonObject>,
@@ -36,20 +36,20 @@ export function contextOf<Runtime>(
       return result;
     },
     has: (stepId) => results.has(stepId),
-    say: (line) => show(execution.progress, `${step.host}  ${line}`),
+    log: (line) => showProgress(execution.progress, `${step.host}  ${line}`),
   };
 }
 
-export function handlerOf<Runtime>(execution: Pick<Execution<Runtime>, "handlers">, step: Step) {
+export function getHandler<Runtime>(execution: Pick<Execution<Runtime>, "handlers">, step: Step) {
   const handler = execution.handlers[step.kind];
   if (!handler) throw new Error(`no handler for steps of kind "${step.kind}"`);
   return handler;
 }
 
-export function secondsSince(began: number): number {
-  return (performance.now() - began) / 1000;
+export function getSecondsSince(startedAt: number): number {
+  return (performance.now() - startedAt) / 1000;
 }
 
-export function asError(error: unknown): Error {
+export function toError(error: unknown): Error {
   return error instanceof Error ? error : new Error(String(error));
 }

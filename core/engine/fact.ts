@@ -12,11 +12,11 @@ export type Fact<T> =
 
 export const ABSENT: Fact<never> = { state: "absent" };
 
-export function known<T>(value: T): Fact<T> {
+export function knownFact<T>(value: T): Fact<T> {
   return { state: "known", value };
 }
 
-export function unknown(reason: string): Fact<never> {
+export function unknownFact(reason: string): Fact<never> {
   return { state: "unknown", reason };
 }
 
@@ -24,11 +24,11 @@ export function unknown(reason: string): Fact<never> {
  * Returns undefined for both absent and unknown facts. Use only where the difference is irrelevant or checked
  * elsewhere.
  */
-export function ifKnown<T>(fact: Fact<T> | undefined): T | undefined {
+export function getKnownValue<T>(fact: Fact<T> | undefined): T | undefined {
   return fact?.state === "known" ? fact.value : undefined;
 }
 
-export function whyUnknown(fact: Fact<unknown> | undefined): string | undefined {
+export function getUnknownReason(fact: Fact<unknown> | undefined): string | undefined {
   return fact?.state === "unknown" ? fact.reason : undefined;
 }
 
@@ -37,11 +37,11 @@ export function whyUnknown(fact: Fact<unknown> | undefined): string | undefined 
  * @param subject what is being observed, such as `the supervisor of pid 7`
  * @throws HostUnreachable
  */
-export async function attempt<T>(what: string, observed: Promise<Fact<T>>): Promise<Fact<T>> {
+export async function tryObserve<T>(subject: string, observed: Promise<Fact<T>>): Promise<Fact<T>> {
   try {
     return await observed;
   } catch (error) {
     if (!(error instanceof MigrationError) || error instanceof HostUnreachable) throw error;
-    return unknown(`that ${what} cannot be read: ${error.text.split("\n").at(-1)}`);
+    return unknownFact(`that ${subject} cannot be read: ${error.text.split("\n").at(-1)}`);
   }
 }

@@ -6,6 +6,6 @@ export interface Interval {
   readonly seconds: number;
 }
 
-export function interval(from: string, to: string): Interval {
+export function createInterval(from: string, to: string): Interval {
   return { from, to, seconds: (Date.parse(to) - Date.parse(from)) / 1000 };
 }

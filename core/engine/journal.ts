@@ -7,12 +7,12 @@
  *
  * This file defines the entries and reconstructs runs from them. A {@link JournalStore} persists them.
  */
-import { inOrder } from "./in-order";
+import { createSerialQueue } from "./in-order";
 import { formatOperation } from "./operation";
 import type { JsonObject, Plan, Step } from "./step";
-import { stepsOf } from "./step";
-import type { Describe, StoredPlan } from "./stored-plan";
-import { FORMAT, fromStored, toStored } from "./stored-plan";
+import { listSteps } from "./step";
+import type { StepDescriber, StoredPlan } from "./stored-plan";
+import { JOURNAL_FORMAT, fromStoredPlan, toStoredPlan } from "./stored-plan";
 
 export type Entry = {
   /** The id of the run that the entry belongs to. Every run starts with a `begin` entry. */
@@ -24,7 +24,7 @@ export type Entry = {
 } & (
   | {
       readonly event: "begin";
-      readonly format: typeof FORMAT;
+      readonly format: typeof JOURNAL_FORMAT;
       readonly owner: string;
       readonly plan: StoredPlan;
       /** The number of earlier runs. Runs are ordered by this number because clocks may be wrong. */
@@ -49,17 +49,17 @@ export type Entry = {
   | { readonly event: "owned"; readonly what: string; readonly by: readonly string[] }
 );
 
-export type Begin = Extract<Entry, { readonly event: "begin" }>;
+export type BeginEntry = Extract<Entry, { readonly event: "begin" }>;
 
 /** The placeholder run id of ownership entries, which belong to no run. */
-const OWNERS = "owners";
+const OWNERSHIP_RUN_ID = "owners";
 
 /** How a run ended: all steps done, or all undone. */
 export type Outcome = "done" | "undone";
 
-type WithoutPlace<T> = T extends unknown ? Omit<T, "run" | "seq" | "at"> : never;
+type WithoutPosition<T> = T extends unknown ? Omit<T, "run" | "seq" | "at"> : never;
 /** An entry without its run id, sequence number and timestamp, which the {@link Journal} adds. */
-export type Event = WithoutPlace<Entry>;
+export type JournalEvent = WithoutPosition<Entry>;
 
 export interface JournalStore {
   /** Returns once the entries are synced on a majority of the journal's hosts. */
@@ -97,37 +97,37 @@ export interface Run {
 }
 
 /** Returns a copy of the run in which `replace` has been applied to every step. */
-export function withSteps(run: Run, replace: (step: Step) => Step): Run {
-  const steps = new Map(stepsOf(run.plan).map((step) => [step, replace(step)]));
-  const now = (step: Step) => steps.get(step) ?? replace(step);
-  const stages = run.plan.stages.map((stage) => ({ ...stage, steps: stage.steps.map(now) }));
-  return { ...run, plan: { ...run.plan, stages }, begunSteps: run.begunSteps.map(now) };
+export function mapRunSteps(run: Run, replace: (step: Step) => Step): Run {
+  const steps = new Map(listSteps(run.plan).map((step) => [step, replace(step)]));
+  const getReplacement = (step: Step) => steps.get(step) ?? replace(step);
+  const stages = run.plan.stages.map((stage) => ({ ...stage, steps: stage.steps.map(getReplacement) }));
+  return { ...run, plan: { ...run.plan, stages }, begunSteps: run.begunSteps.map(getReplacement) };
 }
 
 /** Extracts the operator, such as `ops@laptop`, from a run's owner, which also identifies the process. */
-export function personOf(owner: string): string {
+export function getOperatorName(owner: string): string {
   return owner.split(",")[0] ?? owner;
 }
 
 /** `move to the target, begun 2026-12-22T02:01:02Z by ops@laptop` */
 export function formatRun({ plan, begun, owner }: Pick<Run, "plan" | "begun" | "owner">): string {
-  return `${formatOperation(plan.operation)}, begun ${begun.replace(/\.\d+/, "")} by ${personOf(owner)}`;
+  return `${formatOperation(plan.operation)}, begun ${begun.replace(/\.\d+/, "")} by ${getOperatorName(owner)}`;
 }
 
 /** Returns the names of the resource that manages `what`, according to the latest ownership entry. */
-export function ownerOf(entries: readonly Entry[], what: string): readonly string[] | undefined {
-  return ownings(entries).findLast((entry) => entry.what === what)?.by;
+export function findOwningResource(entries: readonly Entry[], what: string): readonly string[] | undefined {
+  return listOwnershipEntries(entries).findLast((entry) => entry.what === what)?.by;
 }
 
-export function ownedBy(
+export function createOwnershipEntry(
   entries: readonly Entry[],
-  owning: { readonly what: string; readonly by: readonly string[]; readonly at: string },
+  ownership: { readonly what: string; readonly by: readonly string[]; readonly at: string },
 ): Entry {
-  const seq = (ownings(entries).at(-1)?.seq ?? -1) + 1;
-  return { run: OWNERS, seq, event: "owned", ...owning };
+  const seq = (listOwnershipEntries(entries).at(-1)?.seq ?? -1) + 1;
+  return { run: OWNERSHIP_RUN_ID, seq, event: "owned", ...ownership };
 }
 
-function ownings(entries: readonly Entry[]) {
+function listOwnershipEntries(entries: readonly Entry[]) {
   return entries.filter((entry) => entry.event === "owned").sort((a, b) => a.seq - b.seq);
 }
 
@@ -136,7 +136,7 @@ function ownings(entries: readonly Entry[]) {
  * number.
  * @param describe supplies the steps' texts; needed only if the steps will be displayed
  */
-export function runsOf(entries: readonly Entry[], describe?: Describe): Run[] {
+export function reconstructRuns(entries: readonly Entry[], describe?: StepDescriber): Run[] {
   const byRun = new Map<string, Entry[]>();
   for (const entry of entries) {
     const list = byRun.get(entry.run) ?? [];
@@ -154,11 +154,11 @@ export function runsOf(entries: readonly Entry[], describe?: Describe): Run[] {
     .sort((a, b) => (a.number ?? -1) - (b.number ?? -1) || (a.begun < b.begun ? -1 : 1));
 }
 
-function readRun(entries: readonly Entry[], describe?: Describe): Run | undefined {
+function readRun(entries: readonly Entry[], describe?: StepDescriber): Run | undefined {
   const first = entries[0];
   if (first?.event !== "begin") return undefined;
-  const plan = fromStored(first.plan, describe);
-  const steps = new Map(stepsOf(plan).map((step) => [step.id, step]));
+  const plan = fromStoredPlan(first.plan, describe);
+  const steps = new Map(listSteps(plan).map((step) => [step.id, step]));
   const begun = new Map<string, Step>();
   const results = new Map<string, JsonObject>();
   const found = new Map<string, JsonObject>();
@@ -168,7 +168,7 @@ function readRun(entries: readonly Entry[], describe?: Describe): Run | undefine
   let restarted = false;
   let isUndoing = false;
   let kept = false;
-  for (const entry of withoutUndosGivenUp(entries)) {
+  for (const entry of dropCancelledUndos(entries)) {
     if (entry.event === "kept" || entry.event === "undoing") kept = entry.event === "kept";
     if (entry.event === "end") {
       outcome = entry.outcome;
@@ -225,7 +225,7 @@ function readRun(entries: readonly Entry[], describe?: Describe): Run | undefine
  * Drops the `undoing` entries of cancelled undos. Only guards have run by then, so these entries directly precede
  * `kept`.
  */
-function withoutUndosGivenUp(entries: readonly Entry[]): Entry[] {
+function dropCancelledUndos(entries: readonly Entry[]): Entry[] {
   const valid: Entry[] = [];
   for (const entry of entries) {
     while (entry.event === "kept" && valid.at(-1)?.event === "undoing") valid.pop();
@@ -236,8 +236,8 @@ function withoutUndosGivenUp(entries: readonly Entry[]): Entry[] {
 
 /** Writes the entries of one run. Appends are serialized, so entries reach the disks in sequence order. */
 export class Journal {
-  private readonly queue = inOrder();
-  private waiting: Entry[] = [];
+  private readonly queue = createSerialQueue();
+  private buffered: Entry[] = [];
   /** The sequence number of the next entry. */
   private seq = 0;
 
@@ -254,7 +254,7 @@ export class Journal {
   ): Promise<Journal> {
     const journal = new Journal(begin.run, store, clock);
     const { owner, plan, number } = begin;
-    await journal.write([{ event: "begin", format: FORMAT, owner, plan: toStored(plan), number }]);
+    await journal.write([{ event: "begin", format: JOURNAL_FORMAT, owner, plan: toStoredPlan(plan), number }]);
     return journal;
   }
 
@@ -268,15 +268,15 @@ export class Journal {
    * Buffers events until the next {@link write}. This is safe for "done" events, because the next step begins only
    * after its intent has been written.
    */
-  note(events: readonly Event[]): void {
+  buffer(events: readonly JournalEvent[]): void {
     const at = this.clock().toISOString();
-    for (const event of events) this.waiting.push({ ...event, run: this.run, seq: this.seq++, at });
+    for (const event of events) this.buffered.push({ ...event, run: this.run, seq: this.seq++, at });
   }
 
   /** Resolves once these events and all buffered events are synced to disk. */
-  write(events: readonly Event[]): Promise<void> {
-    this.note(events);
-    const entries = this.waiting.splice(0);
+  write(events: readonly JournalEvent[]): Promise<void> {
+    this.buffer(events);
+    const entries = this.buffered.splice(0);
     return this.queue(async () => {
       if (entries.length > 0) await this.store.append(entries);
     });

@@ -25,7 +25,7 @@ export type Operation =
   | { readonly kind: "install" }
   | { readonly kind: "remove" };
 
-export function moveTo(to: ActiveSide): Move {
+export function createMoveOperation(to: ActiveSide): Move {
   return { kind: "move", to };
 }
 

@@ -10,8 +10,8 @@ import type { Json, Phase, Plan, Stage } from "./step";
  * Formats the steps as numbered lines, such as `02 zk-old1, zk-old3   stop (follower)   undo: start`.
  * @param noReturn a line that is put before the first step that cannot be undone
  */
-export function describeSteps(plan: Plan, noReturn = NO_RETURN): string[] {
-  const rows = plan.stages.flatMap(rowsOf);
+export function describeSteps(plan: Plan, noReturn = POINT_OF_NO_RETURN_LINE): string[] {
+  const rows = plan.stages.flatMap(toStageRows);
   const hostWidth = Math.max(0, ...rows.map((row) => row.hosts.length));
   const digits = Math.max(2, String(rows.length).length);
   const last = rows.findIndex((row) => row.pointOfNoReturn);
@@ -34,15 +34,15 @@ export function describeUndo({ plan, begunSteps }: Pick<Run, "plan" | "begunStep
   });
   const { title, operation } = plan;
   stages.reverse();
-  const only = (guards: boolean) =>
+  const selectStages = (guards: boolean) =>
     stages.map((stage) => ({
       ...stage,
       steps: stage.steps.filter(({ guardsUndo = false }) => guardsUndo === guards),
     }));
-  return describeSteps({ title, operation, stages: [...only(true), ...only(false)] });
+  return describeSteps({ title, operation, stages: [...selectStages(true), ...selectStages(false)] });
 }
 
-const NO_RETURN = "-- from here on, rolling back means copying the data back --";
+const POINT_OF_NO_RETURN_LINE = "-- from here on, rolling back means copying the data back --";
 
 /** A step on one host, or the same step on several hosts at the same time. */
 export interface PlanRow {
@@ -53,11 +53,11 @@ export interface PlanRow {
   readonly pointOfNoReturn: boolean;
 }
 
-export function rowsOfPlan(plan: Pick<Plan, "stages">): PlanRow[] {
-  return plan.stages.flatMap(rowsOf);
+export function toPlanRows(plan: Pick<Plan, "stages">): PlanRow[] {
+  return plan.stages.flatMap(toStageRows);
 }
 
-function rowsOf(stage: Stage): PlanRow[] {
+function toStageRows(stage: Stage): PlanRow[] {
   const rows = new Map<string, { hosts: string[]; undo?: string; pointOfNoReturn: boolean }>();
   for (const step of stage.steps) {
     const row = rows.get(step.description);
@@ -79,19 +79,19 @@ function rowsOf(stage: Stage): PlanRow[] {
 }
 
 /** Returns the hex SHA-256 of the value's canonical JSON, in which keys are sorted. */
-export function fingerprint(value: unknown): string {
+export function computeFingerprint(value: unknown): string {
   return createHash("sha256")
-    .update(JSON.stringify(canonical(value as Json)))
+    .update(JSON.stringify(canonicalize(value as Json)))
     .digest("hex");
 }
 
-function canonical(value: Json): Json {
-  if (Array.isArray(value)) return value.map(canonical);
+function canonicalize(value: Json): Json {
+  if (Array.isArray(value)) return value.map(canonicalize);
   if (value === null || typeof value !== "object") return value;
   const object = value as { readonly [key: string]: Json | undefined };
   return Object.fromEntries(
     Object.keys(object)
       .sort()
-      .flatMap((key) => (object[key] === undefined ? [] : [[key, canonical(object[key])]])),
+      .flatMap((key) => (object[key] === undefined ? [] : [[key, canonicalize(object[key])]])),
   );
 }

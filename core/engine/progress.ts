@@ -13,7 +13,7 @@ export interface StepEvent {
 /** Reports progress to the user. Each line is either a sentence or `host  action  1.2 s`. */
 export interface Progress {
   /** Logs a permanent line, which is shown again at the end of the run. */
-  say(line: string): void;
+  log(line: string): void;
   /** Shows a transient status line that the next line replaces. Defaults to `log`. */
   show?(line: string): void;
   /** Called when a new phase begins. */
@@ -22,45 +22,45 @@ export interface Progress {
   step?(event: StepEvent): void;
 }
 
-export function show(progress: Progress, line: string): void {
-  (progress.show ?? progress.say)(line);
+export function showProgress(progress: Progress, line: string): void {
+  (progress.show ?? progress.log)(line);
 }
 
-export function emit(progress: Progress, event: StepEvent): void {
+export function emitStepEvent(progress: Progress, event: StepEvent): void {
   const { step, state, seconds } = event;
-  const took = state === "already done" ? state : `${seconds.toFixed(1)} s`;
-  show(progress, `${step.host}  ${state === "undone" ? step.undo : step.description}  ${took}`);
+  const duration = state === "already done" ? state : `${seconds.toFixed(1)} s`;
+  showProgress(progress, `${step.host}  ${state === "undone" ? step.undo : step.description}  ${duration}`);
   progress.step?.(event);
 }
 
-const SAY_EVERY_MS = 1_000;
+const PROGRESS_INTERVAL_MS = 1_000;
 
 /**
  * Passes the bytes through and logs progress once a second: `snapshot.1a: 120 of 480 MB, 40 MB/s, about 9 s left`.
  * @param total the expected number of bytes, if known
  */
-export async function* metered(
+export async function* reportThroughput(
   bytes: AsyncIterable<Buffer>,
   { name, total }: { readonly name: string; readonly total?: number },
-  say: (line: string) => void,
+  log: (line: string) => void,
 ): AsyncGenerator<Buffer, void, void> {
-  const began = performance.now();
-  let [done, said] = [0, began];
+  const startedAt = performance.now();
+  let [done, loggedAt] = [0, startedAt];
   for await (const chunk of bytes) {
     yield chunk;
     done += chunk.length;
     const now = performance.now();
-    if (now < said + SAY_EVERY_MS) continue;
-    said = now;
-    const rate = (1000 * done) / (now - began);
+    if (now < loggedAt + PROGRESS_INTERVAL_MS) continue;
+    loggedAt = now;
+    const rate = (1000 * done) / (now - startedAt);
     const [of, left] =
       total !== undefined && total >= done
-        ? [` of ${megabytes(total)}`, `, about ${Math.ceil((total - done) / rate)} s left`]
+        ? [` of ${formatMegabytes(total)}`, `, about ${Math.ceil((total - done) / rate)} s left`]
         : ["", ""];
-    say(`${name}: ${megabytes(done)}${of} MB, ${megabytes(rate)} MB/s${left}`);
+    log(`${name}: ${formatMegabytes(done)}${of} MB, ${formatMegabytes(rate)} MB/s${left}`);
   }
 }
 
-export function megabytes(bytes: number): string {
+export function formatMegabytes(bytes: number): string {
   return (bytes / 1e6).toFixed(bytes < 1e7 ? 1 : 0);
 }

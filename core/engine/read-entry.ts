@@ -8,82 +8,82 @@ import type { Entry } from "./journal";
 import { STRATEGY_NAMES } from "./route";
 import { PHASE_NAMES } from "./step";
 import type { StoredStep } from "./stored-plan";
-import { FORMAT } from "./stored-plan";
-import { unsupportedFormat } from "./unsupported-format";
+import { JOURNAL_FORMAT } from "./stored-plan";
+import { unsupportedFormatProblem } from "./unsupported-format";
 
 /** Names become part of file names on the hosts, so their characters are restricted. */
-const name = z.string().regex(/^[A-Za-z0-9][\w.-]*$/);
+const nameSchema = z.string().regex(/^[A-Za-z0-9][\w.-]*$/);
 /** Excludes control characters, which could hide the text that follows them in a terminal. */
-const line = z.string().regex(/^\P{Cc}*$/u);
-const side = z.enum(["source", "target"]);
-const object = z.record(z.string(), z.json());
-const flag = z.literal(true).optional();
+const lineSchema = z.string().regex(/^\P{Cc}*$/u);
+const sideSchema = z.enum(["source", "target"]);
+const jsonObjectSchema = z.record(z.string(), z.json());
+const flagSchema = z.literal(true).optional();
 
-const operation = z.discriminatedUnion("kind", [
-  z.object({ kind: z.literal("move"), to: side, standby: flag }),
-  z.object({ kind: z.literal("repoint"), consumer: name, to: side }),
+const operationSchema = z.discriminatedUnion("kind", [
+  z.object({ kind: z.literal("move"), to: sideSchema, standby: flagSchema }),
+  z.object({ kind: z.literal("repoint"), consumer: nameSchema, to: sideSchema }),
   z.object({ kind: z.enum(["maintenance", "finalize", "install", "remove"]) }),
 ]);
 
-const step = z.object({
+const stepSchema = z.object({
   id: z.string(),
-  host: name,
-  kind: name,
-  params: object,
-  hasUndo: flag,
-  lasting: flag,
+  host: nameSchema,
+  kind: nameSchema,
+  params: jsonObjectSchema,
+  hasUndo: flagSchema,
+  lasting: flagSchema,
   holdsUntil: z.string().optional(),
-  startsAgain: flag,
-  pointOfNoReturn: flag,
-  guardsUndo: flag,
+  startsAgain: flagSchema,
+  pointOfNoReturn: flagSchema,
+  guardsUndo: flagSchema,
 } satisfies Record<keyof StoredStep, z.ZodType>);
 
-const route = z.object({
-  to: side,
+const routeSchema = z.object({
+  to: sideSchema,
   strategy: z.enum(STRATEGY_NAMES),
   roots: z.array(z.string()).optional(),
   fromKeepsServing: z.boolean(),
   toServesOthers: z.boolean(),
-  forwards: flag,
+  forwards: flagSchema,
 });
 
-const quorum = z.object({ hosts: z.array(name), needs: z.int().min(0) });
+const quorumSchema = z.object({ hosts: z.array(nameSchema), needs: z.int().min(0) });
 
-const plan = z.object({
+const planSchema = z.object({
   title: z.string(),
-  operation,
-  route: route.optional(),
+  operation: operationSchema,
+  route: routeSchema.optional(),
   choices: z.string().optional(),
   places: z.record(z.string(), z.string()).optional(),
   found: z.record(z.string(), z.string()).optional(),
-  stages: z.array(z.object({ phase: z.enum(PHASE_NAMES), steps: z.array(step), quorum: quorum.optional() })),
+  stages: z.array(z.object({ phase: z.enum(PHASE_NAMES), steps: z.array(stepSchema), quorum: quorumSchema.optional() })),
 });
 
-const place = z.object({ run: name, seq: z.int().min(0), at: z.iso.datetime() });
+const positionSchema = z.object({ run: nameSchema, seq: z.int().min(0), at: z.iso.datetime() });
 
 /** Identifies a run in any format, so these names must never change. Format 1 had no `format` field. */
-const beginInAnyFormat = z.object({ event: z.literal("begin"), run: name, format: z.int().default(1) });
+const anyFormatBeginSchema = z.object({ event: z.literal("begin"), run: nameSchema, format: z.int().default(1) });
 
-const entry = z.discriminatedUnion("event", [
-  place.extend({
+const entrySchema = z.discriminatedUnion("event", [
+  positionSchema.extend({
     event: z.literal("begin"),
-    format: z.literal(FORMAT),
-    owner: line,
+    format: z.literal(JOURNAL_FORMAT),
+    owner: lineSchema,
     number: z.int().min(0).optional(),
-    plan,
+    plan: planSchema,
   }),
-  place.extend({ event: z.enum(["intent", "undoing"]), step: z.string() }),
-  place.extend({ event: z.literal("undone"), step: z.string(), lossAccepted: flag }),
-  place.extend({
+  positionSchema.extend({ event: z.enum(["intent", "undoing"]), step: z.string() }),
+  positionSchema.extend({ event: z.literal("undone"), step: z.string(), lossAccepted: flagSchema }),
+  positionSchema.extend({
     event: z.literal("done"),
     step: z.string(),
-    result: object.optional(),
+    result: jsonObjectSchema.optional(),
     found: z.string(),
   }),
-  place.extend({ event: z.enum(["failed", "deferred"]), step: z.string(), reason: z.string() }),
-  place.extend({ event: z.enum(["restarted", "kept"]), because: z.string() }),
-  place.extend({ event: z.literal("end"), outcome: z.enum(["done", "undone"]) }),
-  place.extend({ event: z.literal("owned"), what: z.string(), by: z.array(line) }),
+  positionSchema.extend({ event: z.enum(["failed", "deferred"]), step: z.string(), reason: z.string() }),
+  positionSchema.extend({ event: z.enum(["restarted", "kept"]), because: z.string() }),
+  positionSchema.extend({ event: z.literal("end"), outcome: z.enum(["done", "undone"]) }),
+  positionSchema.extend({ event: z.literal("owned"), what: z.string(), by: z.array(lineSchema) }),
 ]) satisfies z.ZodType<Entry>;
 
 /**
@@ -92,21 +92,21 @@ const entry = z.discriminatedUnion("event", [
  * @returns undefined for a line to ignore, because a power failure truncated it or this tool did not write it
  * @throws Refusal for a run in another format. Skipping the run would make a migration look as if it had never begun.
  */
-export function readEntry(text: string, journalDirectory: string): Entry | undefined {
-  const read = parse(entry, text);
-  const begin = read ? undefined : parse(beginInAnyFormat, text);
-  if (!begin || begin.format === FORMAT) return read;
+export function parseJournalEntry(text: string, journalDirectory: string): Entry | undefined {
+  const read = tryParseJson(entrySchema, text);
+  const begin = read ? undefined : tryParseJson(anyFormatBeginSchema, text);
+  if (!begin || begin.format === JOURNAL_FORMAT) return read;
   throw new Refusal([
-    unsupportedFormat({
+    unsupportedFormatProblem({
       where: `${journalDirectory}/journal.jsonl`,
       found: `the run ${begin.run} in journal format ${begin.format}`,
-      expected: `format ${FORMAT}`,
+      expected: `format ${JOURNAL_FORMAT}`,
       journalDirectory,
     }),
   ]);
 }
 
-function parse<Value>(schema: z.ZodType<Value>, text: string): Value | undefined {
+function tryParseJson<Value>(schema: z.ZodType<Value>, text: string): Value | undefined {
   try {
     return schema.safeParse(JSON.parse(text)).data;
   } catch {

@@ -25,12 +25,12 @@ export interface Route {
  * Whether the whole ensemble is copied, in which case the destination is seeded before it starts. With the other
  * strategies, both ensembles serve throughout.
  */
-export function movesAll({ strategy }: Pick<Route, "strategy">): boolean {
+export function movesWholeEnsemble({ strategy }: Pick<Route, "strategy">): boolean {
   return strategy === "live" || strategy === "snapshot";
 }
 
 /** Whether other clients use either ensemble, in which case a consumer cannot be fenced by stopping `from`. */
-export function isShared({ fromKeepsServing, toServesOthers }: Route): boolean {
+export function hasSharedEnsemble({ fromKeepsServing, toServesOthers }: Route): boolean {
   return fromKeepsServing || toServesOthers;
 }
 

@@ -30,7 +30,7 @@ export const PHASE_NAMES = [
 ] as const;
 
 /** Whether the phase comes after all the work has been verified, when writers are resuming or have resumed. */
-export function isClosing(phase: Phase): boolean {
+export function isClosingPhase(phase: Phase): boolean {
   return PHASE_NAMES.indexOf(phase) >= PHASE_NAMES.indexOf("release");
 }
 
@@ -93,7 +93,7 @@ export interface Step {
 }
 
 /** The fields that are derived from a step's kind, params and the arguments, and are therefore not journaled. */
-export type Texts = Pick<Step, "role" | "description" | "undo" | "brief" | "verifies">;
+export type StepTexts = Pick<Step, "role" | "description" | "undo" | "brief" | "verifies">;
 
 export interface Stage {
   readonly phase: Phase;
@@ -163,7 +163,7 @@ export interface HandlerContext<Runtime> {
   /** Whether that step has a result. */
   has(stepId: string): boolean;
   /** Shows a transient progress line to the user. */
-  say(line: string): void;
+  log(line: string): void;
 }
 
 /** Implements one kind of step. */
@@ -190,12 +190,12 @@ export interface Handler<Runtime> {
 export type Handlers<Runtime> = Readonly<Record<string, Handler<Runtime>>>;
 
 /** Builds one stage from each non-empty list of steps. */
-export function stagesOf(phase: Phase, ...lists: readonly (readonly Step[])[]): Stage[] {
+export function buildStages(phase: Phase, ...lists: readonly (readonly Step[])[]): Stage[] {
   return lists.filter((steps) => steps.length > 0).map((steps) => ({ phase, steps }));
 }
 
-export function stepsOf<One = Step>(plan: {
-  readonly stages: readonly { readonly steps: readonly One[] }[];
-}): One[] {
+export function listSteps<StepType = Step>(plan: {
+  readonly stages: readonly { readonly steps: readonly StepType[] }[];
+}): StepType[] {
   return plan.stages.flatMap((stage) => stage.steps);
 }

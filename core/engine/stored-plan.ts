@@ -3,12 +3,12 @@
  * the current arguments. A journal therefore holds no commands and cannot disguise one step as another.
  */
 import type { Operation } from "./operation";
-import type { Plan, Stage, Step, Texts } from "./step";
+import type { Plan, Stage, Step, StepTexts } from "./step";
 
 /** Raise this when a release changes a stored name or shape. Journals in any other format are refused. */
-export const FORMAT = 3;
+export const JOURNAL_FORMAT = 3;
 
-export interface StoredStep extends Omit<Step, keyof Texts> {
+export interface StoredStep extends Omit<Step, keyof StepTexts> {
   /** Whether the step was planned with an undo. */
   readonly hasUndo?: true;
 }
@@ -18,10 +18,10 @@ export interface StoredPlan extends Omit<Plan, "stages"> {
 }
 
 /** @returns undefined for a step that does not fit its kind or the arguments */
-export type Describe = (step: StoredStep, operation: Operation) => Texts | undefined;
+export type StepDescriber = (step: StoredStep, operation: Operation) => StepTexts | undefined;
 
-export function toStored(plan: Plan): StoredPlan {
-  const store = ({
+export function toStoredPlan(plan: Plan): StoredPlan {
+  const toStoredStep = ({
     role: _role,
     description: _description,
     brief: _brief,
@@ -29,24 +29,24 @@ export function toStored(plan: Plan): StoredPlan {
     undo,
     ...step
   }: Step) => (undo === undefined ? step : { ...step, hasUndo: true as const });
-  return { ...plan, stages: plan.stages.map((stage) => ({ ...stage, steps: stage.steps.map(store) })) };
+  return { ...plan, stages: plan.stages.map((stage) => ({ ...stage, steps: stage.steps.map(toStoredStep) })) };
 }
 
 /** Sanitizes text from a journal, because a control character could hide what follows it in a terminal. */
-export function printable(text: string): string {
+export function replaceControlCharacters(text: string): string {
   return text.replace(/\p{C}/gu, " ");
 }
 
 /** A step that cannot be described is shown by its id and its kind. */
-export function fromStored(plan: StoredPlan, describe?: Describe): Plan {
-  const read = ({ hasUndo, ...step }: StoredStep): Step => {
-    const named = printable(`${step.id} [${step.kind}]`);
-    const { undo = `undo ${named}`, ...texts } = describe?.(step, plan.operation) ?? { description: named };
+export function fromStoredPlan(plan: StoredPlan, describe?: StepDescriber): Plan {
+  const restoreStep = ({ hasUndo, ...step }: StoredStep): Step => {
+    const fallbackText = replaceControlCharacters(`${step.id} [${step.kind}]`);
+    const { undo = `undo ${fallbackText}`, ...texts } = describe?.(step, plan.operation) ?? { description: fallbackText };
     return { ...step, ...texts, ...(hasUndo && { undo }) };
   };
   return {
     ...plan,
-    title: printable(plan.title),
-    stages: plan.stages.map((stage) => ({ ...stage, steps: stage.steps.map(read) })),
+    title: replaceControlCharacters(plan.title),
+    stages: plan.stages.map((stage) => ({ ...stage, steps: stage.steps.map(restoreStep) })),
   };
 }

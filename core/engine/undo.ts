@@ -1,9 +1,9 @@
 /** Undoes a run: first its guards, then every other step that it has begun. */
 import { HostUnreachable, MigrationError } from "./errors";
 import type { Execution } from "./execution";
-import { asError, contextOf, handlerOf, secondsSince } from "./execution";
-import type { Event, Run } from "./journal";
-import { emit } from "./progress";
+import { toError, createHandlerContext, getHandler, getSecondsSince } from "./execution";
+import type { JournalEvent, Run } from "./journal";
+import { emitStepEvent } from "./progress";
 import type { Stage, Step } from "./step";
 
 /**
@@ -25,94 +25,94 @@ export async function undoRun<Runtime>(
   run: Run,
   execution: Omit<Execution<Runtime>, "plan" | "earlier">,
 ): Promise<void> {
-  await passGuards(run, execution);
-  const failures: Failure[] = [];
+  await runUndoGuards(run, execution);
+  const failures: UndoFailure[] = [];
   const hasUndo = (step: Step) =>
-    step.undo !== undefined && !step.guardsUndo && handlerOf(execution, step).undo !== undefined;
-  for (const steps of begunTogether(run).reverse()) {
-    const todo = steps.filter(hasUndo);
-    if (todo.length === 0) continue;
-    const undoing = execution.journal.write(todo.map(({ id }) => ({ event: "undoing", step: id })));
-    const one = async (step: Step) => {
-      const began = performance.now();
+    step.undo !== undefined && !step.guardsUndo && getHandler(execution, step).undo !== undefined;
+  for (const steps of groupBegunStepsByStage(run).reverse()) {
+    const stepsToUndo = steps.filter(hasUndo);
+    if (stepsToUndo.length === 0) continue;
+    const undoing = execution.journal.write(stepsToUndo.map(({ id }) => ({ event: "undoing", step: id })));
+    const undoStep = async (step: Step) => {
+      const startedAt = performance.now();
       try {
         await undoing;
-        await handlerOf(execution, step).undo?.(contextOf(execution, step, run.found));
+        await getHandler(execution, step).undo?.(createHandlerContext(execution, step, run.found));
         await execution.journal.write([{ event: "undone", step: step.id }]);
-        emit(execution.progress, { step, state: "undone", plan: run.plan, seconds: secondsSince(began) });
+        emitStepEvent(execution.progress, { step, state: "undone", plan: run.plan, seconds: getSecondsSince(startedAt) });
       } catch (error) {
-        failures.push({ step, error: asError(error) });
+        failures.push({ step, error: toError(error) });
       }
     };
-    await Promise.all(todo.map(one));
+    await Promise.all(stepsToUndo.map(undoStep));
   }
-  const serious = await withoutSkippable(run, execution, failures);
-  if (serious.length > 0) throw new UndoFailed(serious);
+  const fatalFailures = await dropSkippableFailures(run, execution, failures);
+  if (fatalFailures.length > 0) throw new UndoFailed(fatalFailures);
   await execution.journal.write([{ event: "end", outcome: "undone" }]);
 }
 
 /**
  * Runs the undo of every guard step ({@link Step.guardsUndo}), and throws if one objects, unless data loss is accepted.
  */
-export async function passGuards<Runtime>(
+export async function runUndoGuards<Runtime>(
   run: Run,
   execution: Omit<Execution<Runtime>, "plan">,
 ): Promise<void> {
   const { journal, progress } = execution;
   // Journaled only once every guard has passed, because a later guard may still cancel the undo.
-  const passed: Event[] = [];
+  const passed: JournalEvent[] = [];
   for (const step of run.begunSteps.filter(({ guardsUndo, undo }) => guardsUndo && undo !== undefined)) {
-    const began = performance.now();
+    const startedAt = performance.now();
     await journal.write([{ event: "undoing", step: step.id }]);
     try {
-      await handlerOf(execution, step).undo?.(contextOf(execution, step, run.found));
-      emit(progress, { step, state: "undone", plan: run.plan, seconds: secondsSince(began) });
+      await getHandler(execution, step).undo?.(createHandlerContext(execution, step, run.found));
+      emitStepEvent(progress, { step, state: "undone", plan: run.plan, seconds: getSecondsSince(startedAt) });
       passed.push({ event: "undone", step: step.id });
     } catch (error) {
       if (!execution.acceptDataLoss || !(error instanceof MigrationError)) {
         if (error instanceof CannotUndo) await journal.write([{ event: "kept", because: error.message }]);
         throw error;
       }
-      progress.say(`${step.host}  continuing because acceptDataLoss is set, despite: ${error.message}`);
+      progress.log(`${step.host}  continuing because acceptDataLoss is set, despite: ${error.message}`);
       passed.push({ event: "undone", step: step.id, lossAccepted: true });
     }
   }
   await journal.write(passed);
 }
 
-interface Failure {
+interface UndoFailure {
   readonly step: Step;
   readonly error: Error;
 }
 
-async function withoutSkippable<Runtime>(
+async function dropSkippableFailures<Runtime>(
   run: Run,
   execution: Omit<Execution<Runtime>, "plan" | "earlier">,
-  failures: readonly Failure[],
-): Promise<readonly Failure[]> {
-  const judged = await Promise.all(
+  failures: readonly UndoFailure[],
+): Promise<readonly UndoFailure[]> {
+  const classified = await Promise.all(
     failures.map(async (failure) => ({ ...failure, stays: await canSkipUndo(run, execution, failure) })),
   );
-  const staying = judged.filter(({ stays }) => stays);
-  for (const { step, error } of staying)
+  const skipped = classified.filter(({ stays }) => stays);
+  for (const { step, error } of skipped)
     if (error instanceof HostUnreachable)
-      execution.journal.note([{ event: "deferred", step: step.id, reason: error.reason }]);
-  if (staying.length > 0)
-    await execution.journal.write(staying.map(({ step }) => ({ event: "undone", step: step.id })));
-  for (const { step, error } of staying)
-    execution.progress.say(`${step.host}  could not ${step.undo}; continuing without it: ${error.message}`);
-  return judged.filter(({ stays }) => !stays);
+      execution.journal.buffer([{ event: "deferred", step: step.id, reason: error.reason }]);
+  if (skipped.length > 0)
+    await execution.journal.write(skipped.map(({ step }) => ({ event: "undone", step: step.id })));
+  for (const { step, error } of skipped)
+    execution.progress.log(`${step.host}  could not ${step.undo}; continuing without it: ${error.message}`);
+  return classified.filter(({ stays }) => !stays);
 }
 
 /** Asks the handler whether its failed undo may be skipped. Returns false if that check fails too. */
 async function canSkipUndo<Runtime>(
   run: Run,
   execution: Omit<Execution<Runtime>, "plan" | "earlier">,
-  { step, error }: Failure,
+  { step, error }: UndoFailure,
 ): Promise<boolean> {
   try {
-    const context = contextOf(execution, step, run.found);
-    return (await handlerOf(execution, step).canSkipUndo?.(context, error)) ?? false;
+    const context = createHandlerContext(execution, step, run.found);
+    return (await getHandler(execution, step).canSkipUndo?.(context, error)) ?? false;
   } catch (reason) {
     if (!(reason instanceof MigrationError)) throw reason;
     return false;
@@ -120,23 +120,23 @@ async function canSkipUndo<Runtime>(
 }
 
 /** The steps that were begun, by stage, in the order in which the stages began. */
-function begunTogether({ plan, begunSteps }: Run): Step[][] {
-  const together = new Map<Stage | undefined, Step[]>();
+function groupBegunStepsByStage({ plan, begunSteps }: Run): Step[][] {
+  const stepsByStage = new Map<Stage | undefined, Step[]>();
   for (const step of begunSteps) {
     const stage = plan.stages.find(({ steps }) => steps.includes(step));
-    together.set(stage, [...(together.get(stage) ?? []), step]);
+    stepsByStage.set(stage, [...(stepsByStage.get(stage) ?? []), step]);
   }
-  return [...together.values()];
+  return [...stepsByStage.values()];
 }
 
-const WITHOUT_IT =
+const UNREACHABLE_HOST_ADVICE =
   "Bring the host back and run the same command again. If it is a consumer's host that is gone for good, remove it from the consumer's arguments first.";
 
 /** Thrown when some steps could not be undone, after all other steps have been undone. */
 export class UndoFailed extends MigrationError {
-  constructor(readonly failures: readonly Failure[]) {
-    const each = failures.map(({ step, error }) => `${step.undo ?? step.description}: ${error.message}`);
-    const isLost = failures.some(({ error }) => error instanceof HostUnreachable);
-    super("undo-failed", [...each, ...(isLost ? [WITHOUT_IT] : [])].join("\n"));
+  constructor(readonly failures: readonly UndoFailure[]) {
+    const lines = failures.map(({ step, error }) => `${step.undo ?? step.description}: ${error.message}`);
+    const hasUnreachableHost = failures.some(({ error }) => error instanceof HostUnreachable);
+    super("undo-failed", [...lines, ...(hasUnreachableHost ? [UNREACHABLE_HOST_ADVICE] : [])].join("\n"));
   }
 }

@@ -9,7 +9,7 @@ interface StoredFormat {
   readonly journalDirectory?: string;
 }
 
-export const unsupportedFormat = defineProblem(
+export const unsupportedFormatProblem = defineProblem(
   "stored-format-unsupported",
   ({
     where,

@@ -1,6 +1,6 @@
 /** Polls a condition on a host until it holds or the timeout expires. */
 import { setTimeout as pause } from "node:timers/promises";
-import { MigrationError, textOf } from "./errors";
+import { MigrationError, getErrorText } from "./errors";
 import type { Observation } from "./step";
 
 export interface WaitOptions {
@@ -26,14 +26,14 @@ export async function waitFor<S extends Observation>(
  * Runs an observation that may fail temporarily. An error of the `expected` class means "not done yet"; others are
  * thrown.
  */
-export async function orNotYet(
+export async function observeToleratingErrors(
   observe: () => Promise<Observation<never>>,
   expected: abstract new (...args: never[]) => Error = MigrationError,
 ): Promise<Observation<never>> {
   try {
     return await observe();
   } catch (error) {
-    if (error instanceof expected) return { done: false, found: textOf(error) };
+    if (error instanceof expected) return { done: false, found: getErrorText(error) };
     throw error;
   }
 }

@@ -108,13 +108,13 @@ export interface ReadOptions {
 }
 
 /** A part of a file, in bytes. */
-export interface Range {
+export interface ByteRange {
   readonly start: number;
   readonly length: number;
 }
 
 /** Identifies the host lock, which lets only one run at a time change a host. See `ssh/host-lock.ts`. */
-export interface TurnOptions {
+export interface HostLockOptions {
   /** A file on the host that names the owner. Its directory is created if it is missing. */
   readonly file: string;
   /** A one-line name that is unique to the run. */
@@ -122,7 +122,7 @@ export interface TurnOptions {
   /** How long to wait for commands of earlier runs. @default 120 */
   readonly lockTimeoutSeconds?: number;
   /** Reports what the run is waiting for. */
-  say?(line: string): void;
+  log?(line: string): void;
 }
 
 /** The part of a {@link Host} that protocol clients need. */
@@ -150,7 +150,7 @@ export function formatEndpoint({ host, port, address = host.address }: Endpoint)
 }
 
 /** The size and checksum of a written file. */
-export interface Written {
+export interface WrittenFile {
   readonly bytes: number;
   /** SHA-256 of the bytes in hex, computed by the host from its disk. */
   readonly sha256: string;
@@ -192,7 +192,7 @@ export interface Host {
    * dot on standard input every five seconds. Resolves when it prints its first line.
    * @param input what the script reads first. Unlike arguments, this is hidden from `ps` and `pkill -f`.
    */
-  spawn<Params>(script: Script<Params, unknown>, params: NoInfer<Params>, input?: string): Promise<Held>;
+  spawn<Params>(script: Script<Params, unknown>, params: NoInfer<Params>, input?: string): Promise<HeldProcess>;
   /** Starts a persistent shell on the host, which makes later scripts faster. Call this before the write pause. */
   warmUp(): Promise<void>;
   /**
@@ -207,14 +207,14 @@ export interface Host {
    * A part of a file, in one round trip. It is shorter at the end of the file, and undefined when there is no such
    * file. This does not wait for the host lock.
    */
-  readRange(path: string, range: Range): Promise<Buffer | undefined>;
+  readRange(path: string, range: ByteRange): Promise<Buffer | undefined>;
   /**
    * Writes a temporary file, syncs it and renames it. If the path is a link, its target is replaced.
    * @throws Refusal if the path leads through another user's link to something that is not theirs (`safe-paths.ts`)
    */
-  writeFile(path: string, content: string | Buffer, options?: FileOptions): Promise<Written>;
+  writeFile(path: string, content: string | Buffer, options?: FileOptions): Promise<WrittenFile>;
   /** Like {@link writeFile}, but for content of any size. */
-  writeStream(path: string, content: AsyncIterable<Buffer>, options?: FileOptions): Promise<Written>;
+  writeStream(path: string, content: AsyncIterable<Buffer>, options?: FileOptions): Promise<WrittenFile>;
   /**
    * Appends to a file, and resolves when it is synced. A missing directory is created, with access for its owner only.
    * This does not wait for the host lock.
@@ -229,7 +229,7 @@ export interface Host {
    * Returns a view of this host whose commands run under the host lock: they wait for the commands of earlier runs to
    * end, and fail once a later run has taken the lock. Both views share one connection, so closing either closes both.
    */
-  inTurn(options: TurnOptions): Host;
+  withHostLock(options: HostLockOptions): Host;
   /** @param options.keepInPool keeps the connection in the connection pool for a few seconds, for the next operation */
   close(options?: { readonly keepInPool?: boolean }): Promise<void>;
 }
@@ -260,8 +260,8 @@ export class DialFailed extends HostUnreachable {
   }
 }
 
-/** A program on a host that runs until {@link Held.release} is called or our process dies. */
-export interface Held {
+/** A program on a host that runs until {@link HeldProcess.release} is called or our process dies. */
+export interface HeldProcess {
   readonly firstLine: string;
   /**
    * Aborted, with the error as its reason, if the program ends or the connection is lost before

@@ -17,10 +17,10 @@ export class Deadline {
   /**
    * Waits for `work`, or rejects with `createTimeoutError()` at the deadline. Cancelling `work` is up to the caller.
    */
-  async race<T>(work: Promise<T>, late: () => Error): Promise<T> {
+  async race<T>(work: Promise<T>, createTimeoutError: () => Error): Promise<T> {
     let timer: NodeJS.Timeout | undefined;
     const expiry = new Promise<never>((_, reject) => {
-      timer = setTimeout(() => reject(late()), this.remaining());
+      timer = setTimeout(() => reject(createTimeoutError()), this.remaining());
     });
     try {
       return await Promise.race([work, expiry]);

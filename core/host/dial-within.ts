@@ -7,10 +7,10 @@ import type { Deadline } from "./deadline";
  * Rejects as `host.dial` does, or with `createTimeoutError()` at the deadline. A connection that opens after the
  * deadline is closed.
  */
-export async function dialWithin(endpoint: Endpoint, deadline: Deadline, late: () => Error): Promise<Duplex> {
+export async function dialWithDeadline(endpoint: Endpoint, deadline: Deadline, createTimeoutError: () => Error): Promise<Duplex> {
   const dialling = dial(endpoint);
   try {
-    return await deadline.race(dialling, late);
+    return await deadline.race(dialling, createTimeoutError);
   } catch (error) {
     dialling.then(
       (dialled) => dialled.destroy(),

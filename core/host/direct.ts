@@ -3,12 +3,12 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { DialFailed, type Dialler } from "./contract";
 
-export function directlyTo(address: string, name = address): Dialler {
+export function createDirectDialler(address: string, name = address): Dialler {
   return {
     name,
     address,
-    dial: async (port, elsewhere = address) => {
-      const socket = connect(port, elsewhere);
+    dial: async (port, targetAddress = address) => {
+      const socket = connect(port, targetAddress);
       try {
         await once(socket, "connect");
         return socket.setNoDelay(true);

@@ -1,7 +1,7 @@
 /** Whether a file or a directory exists at that path. */
 import type { Host } from "./contract";
 
-export async function exists(host: Host, path: string): Promise<boolean> {
+export async function pathExists(host: Host, path: string): Promise<boolean> {
   const { code } = await host.run(["test", "-e", path], { accept: [0, 1] });
   return code === 0;
 }

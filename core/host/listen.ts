@@ -7,12 +7,12 @@ import { ifReachable } from "../engine/errors";
 import type { Host } from "./contract";
 import { defineScript, readShellText } from "./script";
 
-export const listenOnPorts = defineScript<{ perl: string; python: string; args: readonly number[] }>(
+export const listenOnPortsScript = defineScript<{ perl: string; python: string; args: readonly number[] }>(
   __dirname,
   "scripts/listen.sh",
 );
 
-export interface Listening {
+export interface TemporaryListeners {
   /**
    * The ports that were free and are now bound. Undefined if the host has neither Perl nor Python, or cannot be
    * reached.
@@ -22,10 +22,10 @@ export interface Listening {
 }
 
 /** The listeners close each connection at once, without reading or sending anything. */
-export async function listen(host: Host, ports: readonly number[]): Promise<Listening> {
+export async function openTemporaryListeners(host: Host, ports: readonly number[]): Promise<TemporaryListeners> {
   const perl = readShellText(join(__dirname, "scripts/listen.pl"));
   const python = readShellText(join(__dirname, "scripts/listen.py"));
-  const held = await ifReachable(host.spawn(listenOnPorts, { perl, python, args: ports }));
+  const held = await ifReachable(host.spawn(listenOnPortsScript, { perl, python, args: ports }));
   const [word, ...bound] = held?.firstLine.trim().split(" ") ?? [];
   return {
     ports: word === "listening" ? bound.map(Number) : undefined,

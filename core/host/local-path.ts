@@ -4,8 +4,8 @@ import { homedir } from "node:os";
 import { dirname, isAbsolute, join, relative, resolve } from "node:path";
 
 /** `~` is the home of the user who runs Pulumi. A relative path starts in the directory that has Pulumi.yaml. */
-export function localPath(written: string, from = process.cwd()): string {
-  return resolve(findProjectFolder(from) ?? ".", written.replace(/^~(?=\/|$)/, homedir()));
+export function resolveLocalPath(userPath: string, from = process.cwd()): string {
+  return resolve(findProjectDirectory(from) ?? ".", userPath.replace(/^~(?=\/|$)/, homedir()));
 }
 
 /**
@@ -13,21 +13,21 @@ export function localPath(written: string, from = process.cwd()): string {
  * `~` if it is inside the user's home. A shell has usually expanded `~` before we see it. Other paths stay as they are
  * written.
  */
-export function toPortablePath(written: string): string {
-  if (!isAbsolute(written)) return written;
-  const below = (folder: string | undefined) => {
-    const path = folder === undefined || folder === dirname(folder) ? ".." : relative(folder, written);
+export function toPortablePath(userPath: string): string {
+  if (!isAbsolute(userPath)) return userPath;
+  const toRelativePath = (directory: string | undefined) => {
+    const path = directory === undefined || directory === dirname(directory) ? ".." : relative(directory, userPath);
     return path.split("/")[0] === ".." ? undefined : path;
   };
-  const inHome = below(homedir());
-  return below(findProjectFolder(process.cwd())) ?? (inHome === undefined ? written : `~/${inHome}`);
+  const inHome = toRelativePath(homedir());
+  return toRelativePath(findProjectDirectory(process.cwd())) ?? (inHome === undefined ? userPath : `~/${inHome}`);
 }
 
 /**
  * The working directory cannot serve as the base: Pulumi runs the program and the provider in the build output, which
  * every build empties.
  */
-function findProjectFolder(from: string): string | undefined {
+function findProjectDirectory(from: string): string | undefined {
   if (existsSync(join(from, "Pulumi.yaml"))) return from;
-  return from === dirname(from) ? undefined : findProjectFolder(dirname(from));
+  return from === dirname(from) ? undefined : findProjectDirectory(dirname(from));
 }

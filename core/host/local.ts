@@ -2,32 +2,32 @@
 import { spawn } from "node:child_process";
 import type { Readable } from "node:stream";
 import type { RunResult } from "./contract";
-import { MarkedStream, newMark } from "./output";
-import { READS_COMMAND, userCommand } from "./user-command";
+import { MarkedStream, createMark } from "./output";
+import { STDIN_SHELL_ARGV, renderUserCommand } from "./user-command";
 
 /** Resolves with any exit code. 124 means that the command took too long. */
 export function runLocally(text: string, seconds: number, args: readonly string[] = []): Promise<RunResult> {
-  const mark = newMark();
-  const [program, ...shellArgs] = READS_COMMAND;
+  const mark = createMark();
+  const [program, ...shellArgs] = STDIN_SHELL_ARGV;
   // The command gets its own session, so that a timeout can stop all of its children.
   const child = spawn(program, shellArgs, { stdio: "pipe", detached: true });
   child.stdin.on("error", () => {});
-  child.stdin.end(userCommand(text, { mark, seconds, args }));
+  child.stdin.end(renderUserCommand(text, { mark, seconds, args }));
   return new Promise((resolve, reject) => {
     let code: number | undefined;
-    const stdout = new Output(child.stdout, mark, observe);
-    const stderr = new Output(child.stderr, mark, observe);
+    const stdout = new OutputCollector(child.stdout, mark, finishIfEnded);
+    const stderr = new OutputCollector(child.stderr, mark, finishIfEnded);
     child.on("error", reject);
     child.on("exit", (exit) => {
       code = exit ?? 1;
       // A shell that was killed prints no end mark.
       if (exit === null) finish();
-      else observe();
+      else finishIfEnded();
     });
     child.on("close", finish);
 
     // A server that the command started may keep the output open. So we only wait for the command itself to end.
-    function observe(): void {
+    function finishIfEnded(): void {
       if (code !== undefined && stdout.ended && stderr.ended) finish();
     }
     function finish(): void {
@@ -38,13 +38,13 @@ export function runLocally(text: string, seconds: number, args: readonly string[
   });
 }
 
-class Output {
+class OutputCollector {
   private readonly chunks: Buffer[] = [];
   private readonly marked: MarkedStream;
 
-  constructor(stream: Readable, mark: string, atEnd: () => void) {
+  constructor(stream: Readable, mark: string, onEnd: () => void) {
     this.marked = new MarkedStream(mark, (chunk) => this.chunks.push(chunk));
-    this.marked.atEnd = atEnd;
+    this.marked.atEnd = onEnd;
     stream.on("data", (chunk: Buffer) => this.marked.push(chunk));
   }
 

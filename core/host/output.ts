@@ -9,12 +9,12 @@
  */
 import { randomBytes } from "node:crypto";
 
-export function newMark(): string {
+export function createMark(): string {
   return randomBytes(8).toString("hex");
 }
 
 /** How much of the text before the begin mark is kept, because it may explain why the command did not run. */
-const NOISE_LIMIT = 64 * 1024;
+const MAX_NOISE_BYTES = 64 * 1024;
 
 /** Filters stdout or stderr, and passes on only the bytes between the marks. */
 export class MarkedStream {
@@ -30,7 +30,7 @@ export class MarkedStream {
 
   constructor(
     mark: string,
-    private readonly handOn: (chunk: Buffer) => void,
+    private readonly onOutput: (chunk: Buffer) => void,
   ) {
     this.begin = Buffer.from(`\x01${mark}\x01`);
     this.end = Buffer.from(`\x02${mark}\x02`);
@@ -40,19 +40,19 @@ export class MarkedStream {
     if (this.ended) return;
     let rest = this.held.length > 0 ? Buffer.concat([this.held, chunk]) : chunk;
     if (!this.begun) {
-      const at = rest.indexOf(this.begin);
-      this.begun = at >= 0;
+      const index = rest.indexOf(this.begin);
+      this.begun = index >= 0;
       if (!this.begun) {
-        this.held = rest.subarray(-NOISE_LIMIT);
+        this.held = rest.subarray(-MAX_NOISE_BYTES);
         return;
       }
-      rest = rest.subarray(at + this.begin.length);
+      rest = rest.subarray(index + this.begin.length);
     }
-    const at = rest.indexOf(this.end);
-    this.ended = at >= 0;
-    const length = this.ended ? at : rest.length - this.begunMark(rest);
+    const index = rest.indexOf(this.end);
+    this.ended = index >= 0;
+    const length = this.ended ? index : rest.length - this.measurePartialEndMark(rest);
     this.held = this.ended ? Buffer.alloc(0) : rest.subarray(length);
-    if (length > 0) this.handOn(rest.subarray(0, length));
+    if (length > 0) this.onOutput(rest.subarray(0, length));
     if (this.ended) this.atEnd?.();
   }
 
@@ -60,21 +60,21 @@ export class MarkedStream {
   finish(): void {
     if (!this.begun || this.ended) return;
     this.ended = true;
-    if (this.held.length > 0) this.handOn(this.held);
+    if (this.held.length > 0) this.onOutput(this.held);
   }
 
   /** What was printed before the begin mark, if the command has not begun. */
-  noise(): string {
+  getNoise(): string {
     return this.begun ? "" : this.held.toString("utf8");
   }
 
   /** How many bytes at the end of `chunk` may be the first part of the end mark. */
-  private begunMark(chunk: Buffer): number {
+  private measurePartialEndMark(chunk: Buffer): number {
     const [first = 0] = this.end;
-    let at = chunk.indexOf(first, Math.max(0, chunk.length - this.end.length + 1));
-    while (at >= 0 && !this.end.subarray(0, chunk.length - at).equals(chunk.subarray(at))) {
-      at = chunk.indexOf(first, at + 1);
+    let index = chunk.indexOf(first, Math.max(0, chunk.length - this.end.length + 1));
+    while (index >= 0 && !this.end.subarray(0, chunk.length - index).equals(chunk.subarray(index))) {
+      index = chunk.indexOf(first, index + 1);
     }
-    return at < 0 ? 0 : chunk.length - at;
+    return index < 0 ? 0 : chunk.length - index;
   }
 }

@@ -1,7 +1,7 @@
 /** Finds the processes of a host that are connected to some ports, also those in containers. */
 import { posix } from "node:path";
 import type { Host } from "./contract";
-import { readSockets, type End } from "./sockets";
+import { readSockets, type SocketAddress } from "./sockets";
 
 export interface Program {
   readonly pid: number;
@@ -12,11 +12,11 @@ export interface Program {
   readonly args: readonly string[];
   /** The TCP ports that it listens on. */
   readonly listens: readonly number[];
-  readonly connections: readonly { readonly own: End; readonly peer: End }[];
+  readonly connections: readonly { readonly own: SocketAddress; readonly peer: SocketAddress }[];
 }
 
 /** The processes with an established connection to one of these ports, at any address. */
-export async function programsConnectedTo(host: Host, ports: readonly number[]): Promise<Program[]> {
+export async function findConnectedPrograms(host: Host, ports: readonly number[]): Promise<Program[]> {
   const { sockets, processes } = await readSockets(host, {
     states: ["established", "listening"],
     peerPorts: [0, ...ports],
@@ -30,17 +30,17 @@ export async function programsConnectedTo(host: Host, ports: readonly number[]):
       .map(({ own, peer }) => ({ own, peer }));
     const listening = sockets.filter(({ isListening, pids }) => isListening && pids.includes(pid));
     const listens = [...new Set(listening.map(({ own }) => own.port))];
-    return connections.length > 0 ? { pid, name: nameOf(args), user, args, listens, connections } : [];
+    return connections.length > 0 ? { pid, name: getProgramName(args), user, args, listens, connections } : [];
   });
 }
 
 /** Options of the JVM whose value is the next argument. */
-const TAKES_VALUE = /^(-cp|-classpath|-p|--[a-z-]+)$/;
+const JVM_OPTION_WITH_VALUE = /^(-cp|-classpath|-p|--[a-z-]+)$/;
 
-function nameOf([program = "", ...args]: readonly string[]): string {
+function getProgramName([program = "", ...args]: readonly string[]): string {
   // sshd and others overwrite their arguments with a process title.
   const name = posix.basename(program.split(/:? /)[0] ?? "");
-  const isMain = (arg: string, at: number) => !/^[-@]/.test(arg) && !TAKES_VALUE.test(args[at - 1] ?? "");
+  const isMain = (arg: string, index: number) => !/^[-@]/.test(arg) && !JVM_OPTION_WITH_VALUE.test(args[index - 1] ?? "");
   const main = name === "java" ? args.find(isMain) : undefined;
   return posix.basename(main ?? name).replace(/[^\w.+$-]/g, "?") || "?";
 }

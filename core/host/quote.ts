@@ -7,7 +7,7 @@
  */
 
 /** `argv` as one command line. `exec` runs the program itself, not a built-in, function or alias of that name. */
-export function commandLine(argv: readonly string[], sudo: boolean): string {
+export function buildCommandLine(argv: readonly string[], sudo: boolean): string {
   const words = argv.map(quote).join(" ");
   // Our errors quote what programs print. SSH does not pass on a character set, so other languages than English would
   // show as "????". LANGUAGE only changes messages.

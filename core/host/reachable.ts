@@ -3,10 +3,10 @@ import { ifReachable } from "../engine/errors";
 import type { Host } from "./contract";
 import { defineScript } from "./script";
 
-export const ping = defineScript(__dirname, "scripts/ping.sh").returning(() => true);
+export const pingScript = defineScript(__dirname, "scripts/ping.sh").returning(() => true);
 
 /** @returns the names of the hosts that ran a trivial command, in the given order */
 export async function findReachable(hosts: readonly Host[]): Promise<ReadonlySet<string>> {
-  const answers = await Promise.all(hosts.map((host) => ifReachable(host.exec(ping, {}))));
+  const answers = await Promise.all(hosts.map((host) => ifReachable(host.exec(pingScript, {}))));
   return new Set(hosts.filter((_, index) => answers[index]).map(({ name }) => name));
 }

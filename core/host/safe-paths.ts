@@ -21,7 +21,7 @@ export const makeDirectoriesScript = defineScript<{ args: readonly string[] }>(
   "scripts/make-directories.sh",
 );
 export const removePathScript = defineScript<{ path: string }>(__dirname, "scripts/remove-path.sh");
-export const findUnsafeLinks = defineScript<{ args: readonly string[] }>(
+export const findUnsafeLinksScript = defineScript<{ args: readonly string[] }>(
   __dirname,
   "scripts/find-unsafe-links.sh",
 ).returning((output) => output.all("unsafe"));
@@ -38,12 +38,12 @@ export async function removePath(host: Host, path: string): Promise<void> {
 
 /** Reports the links on the way to these files or directories that `safe-paths.sh` would refuse to follow. */
 export async function checkLinks(host: Host, paths: readonly string[]): Promise<Problem[]> {
-  const descriptions = await host.query(findUnsafeLinks, { args: paths });
-  return [...new Set(descriptions)].map((description) => unsafeLink(host.name, description));
+  const descriptions = await host.query(findUnsafeLinksScript, { args: paths });
+  return [...new Set(descriptions)].map((description) => unsafeLinkProblem(host.name, description));
 }
 
 /** @param stderr of a script that ended with {@link UNSAFE_LINK_EXIT_CODE} */
-export const unsafeLink = defineProblem("link-not-trusted", (host: string, stderr: string) => ({
+export const unsafeLinkProblem = defineProblem("link-not-trusted", (host: string, stderr: string) => ({
   where: host,
   found: `that ${stderr.trim().split("\n").at(-1)}`,
   expected: "a link that belongs to root or to the owner of its target, because root writes through it",

@@ -5,7 +5,7 @@
 import { HostUnreachable } from "../engine/errors";
 import type { Endpoint, Host } from "./contract";
 import { Deadline } from "./deadline";
-import { dialWithin } from "./dial-within";
+import { dialWithDeadline } from "./dial-within";
 import { defineScript, type ScriptOutput } from "./script";
 
 /** A process that listens on a port. */
@@ -16,15 +16,15 @@ export interface Listener {
 }
 
 /** One end of a connection. */
-export interface End {
+export interface SocketAddress {
   readonly address: string;
   readonly port: number;
 }
 
 export interface TcpConnection {
   /** The end on the host that was queried. */
-  readonly own: End;
-  readonly peer: End;
+  readonly own: SocketAddress;
+  readonly peer: SocketAddress;
   /** The user that the socket belongs to. */
   readonly uid: number;
 }
@@ -84,18 +84,18 @@ export function readSockets(host: Host, filter: SocketFilter): Promise<SocketTab
 }
 
 /** The users that own the listening sockets on the port, on any address. */
-export async function listeningUids({ host, port }: Endpoint<Host>): Promise<number[]> {
+export async function findListeningUids({ host, port }: Endpoint<Host>): Promise<number[]> {
   const { sockets } = await readSockets(host, { states: ["listening"], ownPorts: [port] });
   return [...new Set(sockets.map(({ uid }) => uid))];
 }
 
 /** Whether a process listens on the port, on any address. */
 export async function isListening(endpoint: Endpoint<Host>): Promise<boolean> {
-  return (await listeningUids(endpoint)).length > 0;
+  return (await findListeningUids(endpoint)).length > 0;
 }
 
 /** Finds the lowest port, starting at `first`, that no process listens on. */
-export async function freePort(host: Host, first: number): Promise<number> {
+export async function findFreePort(host: Host, first: number): Promise<number> {
   let port = first;
   while (await isListening({ host, port })) port++;
   return port;
@@ -105,7 +105,7 @@ export async function freePort(host: Host, first: number): Promise<number> {
  * Lists the established connections, optionally filtered by local or peer port.
  * @param pid selects the network namespace of this process, which may be a container's. @default the host's
  */
-export async function connectionsOf(
+export async function listTcpConnections(
   host: Host,
   ports: { readonly own?: number | readonly number[]; readonly peer?: number } = {},
   pid?: number,
@@ -116,7 +116,7 @@ export async function connectionsOf(
 }
 
 /** Established connections of these processes. A process that has ended has none. */
-export async function connectionsOfProcesses(
+export async function listProcessConnections(
   host: Host,
   pids: readonly number[],
 ): Promise<readonly TcpConnection[]> {
@@ -125,12 +125,12 @@ export async function connectionsOfProcesses(
 }
 
 /** Every process that listens on the port, on any address. */
-export function listenersOn({ host, port }: Endpoint<Host>): Promise<Listener[]> {
-  return listenersOnPorts(host, [port]);
+export function findListeners({ host, port }: Endpoint<Host>): Promise<Listener[]> {
+  return findPortListeners(host, [port]);
 }
 
 /** Every process that listens on one of the ports, with that port. Omits killed processes that are still exiting. */
-export function listenersOnPorts(
+export function findPortListeners(
   host: Host,
   ports: readonly number[],
 ): Promise<(Listener & { readonly port: number })[]> {
@@ -138,11 +138,11 @@ export function listenersOnPorts(
 }
 
 /** Whether the port accepts a connection within that many milliseconds. Nothing is sent. */
-export async function accepts(server: Endpoint, timeoutMs: number): Promise<boolean> {
+export async function isAcceptingConnections(server: Endpoint, timeoutMs: number): Promise<boolean> {
   try {
-    const late = () =>
+    const createTimeoutError = () =>
       new HostUnreachable(server.host.name, { code: "port-accepts-too-late", reason: "no answer", fix: "" });
-    (await dialWithin(server, new Deadline(timeoutMs), late)).on("error", () => {}).destroy();
+    (await dialWithDeadline(server, new Deadline(timeoutMs), createTimeoutError)).on("error", () => {}).destroy();
     return true;
   } catch (error) {
     if (error instanceof HostUnreachable) return false;
@@ -165,8 +165,8 @@ function parseSocketTable(output: ScriptOutput): SocketTable {
     // The inode alone is not unique: it is 0 until a connection has been accepted.
     const key = `${own} ${peer} ${inode}`;
     sockets.set(key, {
-      own: readEnd(own),
-      peer: readEnd(peer),
+      own: parseSocketAddress(own),
+      peer: parseSocketAddress(peer),
       uid: Number(uid),
       isListening: state === SOCKET_STATES.listening,
       pids: [...new Set([...(sockets.get(key)?.pids ?? []), ...(pid ? [Number(pid)] : [])])],
@@ -180,21 +180,21 @@ function parseSocketTable(output: ScriptOutput): SocketTable {
 }
 
 /** `0100007F:0885` → 127.0.0.1, 2181. The kernel prints every four bytes of an address as one number. */
-function readEnd(end: string): End {
+function parseSocketAddress(end: string): SocketAddress {
   const colon = end.indexOf(":");
   const words = end.slice(0, colon).match(/.{8}/g) ?? [];
   const bytes = words.flatMap((word) => [...Buffer.from(word, "hex")].reverse());
-  return { address: readAddress(bytes), port: parseInt(end.slice(colon + 1), 16) };
+  return { address: formatIpAddress(bytes), port: parseInt(end.slice(colon + 1), 16) };
 }
 
 /** An IPv4 client of a server that listens on IPv6 is shown as `::ffff:10.0.0.1`. */
-function readAddress(bytes: readonly number[]): string {
-  if (bytes.length === 4 || bytes.slice(0, 12).join() === MAPPED) return bytes.slice(-4).join(".");
-  const groups = bytes.flatMap((byte, at) =>
-    at % 2 === 0 ? [(byte * 256 + (bytes[at + 1] ?? 0)).toString(16)] : [],
+function formatIpAddress(bytes: readonly number[]): string {
+  if (bytes.length === 4 || bytes.slice(0, 12).join() === IPV4_MAPPED_PREFIX) return bytes.slice(-4).join(".");
+  const groups = bytes.flatMap((byte, index) =>
+    index % 2 === 0 ? [(byte * 256 + (bytes[index + 1] ?? 0)).toString(16)] : [],
   );
   // The URL parser shortens an address in the same way as getent.
   return new URL(`http://[${groups.join(":")}]`).hostname.slice(1, -1);
 }
 
-const MAPPED = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 255, 255].join();
+const IPV4_MAPPED_PREFIX = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 255, 255].join();

@@ -14,10 +14,10 @@ import { quote } from "./quote";
 import { readShellText } from "./script";
 
 /** Starts the shell that reads {@link renderUserCommand} from its standard input. */
-export const READS_COMMAND = ["sh", "-c", 'eval "$(cat)"'] as const;
+export const STDIN_SHELL_ARGV = ["sh", "-c", 'eval "$(cat)"'] as const;
 
 /** How long it may take to stop a command after its time is over. */
-export const ENDS_WITHIN_SECONDS = 10;
+export const KILL_GRACE_SECONDS = 10;
 
 export interface UserCommandOptions {
   /** Identifies the marks around its output. */
@@ -29,7 +29,7 @@ export interface UserCommandOptions {
   readonly enter?: string;
 }
 
-export function userCommand(text: string, { mark, seconds, args, enter = "" }: UserCommandOptions): string {
+export function renderUserCommand(text: string, { mark, seconds, args, enter = "" }: UserCommandOptions): string {
   const words = [mark, String(seconds), enter, text, ...args].map(quote).join(" ");
   return `set -- ${words}\n${readShellText(join(__dirname, "scripts/user-command.sh"))}`;
 }

@@ -2,9 +2,9 @@
  * Decides which journal lines are copied to hosts that lack them. A line that root has forged on one host must not
  * spread, so that it disappears with that host and shows up when the hosts' journals are compared.
  */
-import type { Begin, Entry } from "../engine/journal";
+import type { BeginEntry, Entry } from "../engine/journal";
 
-export interface Line {
+export interface JournalLine {
   readonly text: string;
   readonly entry: Entry;
   /** Whether a quorum of the hosts has this line. */
@@ -15,7 +15,7 @@ export interface Line {
  * Whether the entry fits the current arguments. @param begins the `begin` entries of the entry's run; more than one
  * indicates forgery
  */
-export type IsTrusted = (entry: Entry, begins: readonly Begin[]) => boolean;
+export type IsTrusted = (entry: Entry, begins: readonly BeginEntry[]) => boolean;
 
 /** Without arguments to compare with, no plan is trusted. */
 export const TRUSTS_NO_PLAN: IsTrusted = ({ event }) => event !== "begin";
@@ -26,13 +26,13 @@ export const TRUSTS_NO_PLAN: IsTrusted = ({ event }) => event !== "begin";
  * is copied once the run has ended.
  * @param all the lines of all hosts
  */
-export function mayBeCopied({ entry, counts }: Line, all: readonly Line[], isTrusted: IsTrusted): boolean {
+export function canCopyLine({ entry, counts }: JournalLine, all: readonly JournalLine[], isTrusted: IsTrusted): boolean {
   if (entry.event === "owned") return true;
-  const ofRun = (event: Entry["event"]) =>
+  const findRunLines = (event: Entry["event"]) =>
     all.filter((line) => line.entry.run === entry.run && line.entry.event === event);
-  const begins = ofRun("begin").flatMap((line) => (line.entry.event === "begin" ? [line.entry] : []));
-  if (entry.event === "begin") return isTrusted(entry, begins) || (counts && ofRun("end").length > 0);
+  const begins = findRunLines("begin").flatMap((line) => (line.entry.event === "begin" ? [line.entry] : []));
+  if (entry.event === "begin") return isTrusted(entry, begins) || (counts && findRunLines("end").length > 0);
   return (
-    isTrusted(entry, begins) && ofRun("begin").some((begin) => begin.counts || isTrusted(begin.entry, begins))
+    isTrusted(entry, begins) && findRunLines("begin").some((begin) => begin.counts || isTrusted(begin.entry, begins))
   );
 }

@@ -8,21 +8,21 @@
 import type { z } from "zod";
 import { ifLoggedIn, ifReachable } from "../engine/errors";
 import type { Host } from "../host/contract";
-import { folderOf, makeFolder } from "./folder";
+import { getMigrationDirectory, createMigrationDirectory } from "./folder";
 
-const pathOf = (id: string) => `${folderOf(id)}/discovered.json`;
+const getDiscoveredPath = (id: string) => `${getMigrationDirectory(id)}/discovered.json`;
 
 /** Skips unreachable hosts. */
 export async function writeDiscovered(hosts: readonly Host[], id: string, value: object): Promise<void> {
-  const write = async (host: Host) => {
-    await makeFolder(host, id);
-    await host.writeFile(pathOf(id), `${JSON.stringify(value)}\n`, { mode: "0600" });
+  const writeToHost = async (host: Host) => {
+    await createMigrationDirectory(host, id);
+    await host.writeFile(getDiscoveredPath(id), `${JSON.stringify(value)}\n`, { mode: "0600" });
   };
-  await Promise.all(hosts.map((host) => ifReachable(write(host))));
+  await Promise.all(hosts.map((host) => ifReachable(writeToHost(host))));
 }
 
 export async function removeDiscovered(hosts: readonly Host[], id: string): Promise<void> {
-  await Promise.all(hosts.map((host) => ifReachable(host.run(["rm", "-f", "--", pathOf(id)]))));
+  await Promise.all(hosts.map((host) => ifReachable(host.run(["rm", "-f", "--", getDiscoveredPath(id)]))));
 }
 
 /**
@@ -39,16 +39,16 @@ export async function readDiscovered<T>(
   const text = await new Promise<string | undefined>((resolve, reject) => {
     const answers = groups.map(async (hosts) => {
       const texts: string[] = [];
-      const ask = async (host: Host) => {
-        const answer = await ifLoggedIn(host.readFile(pathOf(id)).then((file) => String(file ?? "")));
+      const readFromHost = async (host: Host) => {
+        const answer = await ifLoggedIn(host.readFile(getDiscoveredPath(id)).then((file) => String(file ?? "")));
         if (answer !== undefined) texts.push(answer);
-        if (answer && answer === majorityOf(texts, hosts.length)) resolve(answer);
+        if (answer && answer === findMajorityText(texts, hosts.length)) resolve(answer);
       };
-      const failed = (await Promise.allSettled(hosts.map(ask))).find((one) => one.status === "rejected");
+      const failed = (await Promise.allSettled(hosts.map(readFromHost))).find((result) => result.status === "rejected");
       if (failed && texts.length <= hosts.length / 2) throw failed.reason;
-      return majorityOf(texts, texts.length);
+      return findMajorityText(texts, texts.length);
     });
-    Promise.all(answers).then((each) => resolve(each.find(Boolean)), reject);
+    Promise.all(answers).then((majorities) => resolve(majorities.find(Boolean)), reject);
   });
   try {
     return schema.safeParse(JSON.parse(text ?? "")).data;
@@ -57,6 +57,6 @@ export async function readDiscovered<T>(
   }
 }
 
-function majorityOf(texts: readonly string[], voters: number): string | undefined {
+function findMajorityText(texts: readonly string[], voters: number): string | undefined {
   return texts.find((text) => texts.filter((other) => other === text).length > voters / 2);
 }

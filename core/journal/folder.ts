@@ -3,27 +3,27 @@ import type { Host } from "../host/contract";
 import { defineScript } from "../host/script";
 
 /** Holds everything that this package leaves on a host, except for what it installs. */
-export const STATE_FOLDER = "/var/lib/pulumi-zookeeper";
+export const STATE_DIRECTORY = "/var/lib/pulumi-zookeeper";
 
 /** The file of the host lock, which names the run that may change the host. See `ssh/host-lock.ts`. */
-export const TURN_FILE = `${STATE_FOLDER}/turn`;
+export const HOST_LOCK_FILE = `${STATE_DIRECTORY}/turn`;
 
 /** The directory of one migration. It holds the journal and the originals of the edited files. */
-export function folderOf(migration: string): string {
-  return `${STATE_FOLDER}/${migration}`;
+export function getMigrationDirectory(migration: string): string {
+  return `${STATE_DIRECTORY}/${migration}`;
 }
 
-export const makePrivateDirectory = defineScript<{ path: string }>(
+export const makePrivateDirectoryScript = defineScript<{ path: string }>(
   __dirname,
   "scripts/make-private-directory.sh",
 );
 
 /** Creates the migration's directory, which a host without a journal may not have yet. */
-export async function makeFolder(host: Host, migration: string): Promise<string> {
-  const folder = folderOf(migration);
-  await host.exec(makePrivateDirectory, { path: folder });
-  return folder;
+export async function createMigrationDirectory(host: Host, migration: string): Promise<string> {
+  const directory = getMigrationDirectory(migration);
+  await host.exec(makePrivateDirectoryScript, { path: directory });
+  return directory;
 }
 
 /** Written to every server of the target when a migration is finalized. Such an ensemble is never removed. */
-export const FINALIZED_MARK = `${STATE_FOLDER}/finalized.json`;
+export const FINALIZED_MARKER_FILE = `${STATE_DIRECTORY}/finalized.json`;

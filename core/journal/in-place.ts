@@ -7,14 +7,14 @@
  */
 import { posix } from "node:path";
 import type { Host } from "../host/contract";
-import { folderOf, makePrivateDirectory } from "./folder";
+import { getMigrationDirectory, makePrivateDirectoryScript } from "./folder";
 import { defineScript } from "../host/script";
 
-export const checkMountPoint = defineScript<{ path: string }>(
+export const checkMountPointScript = defineScript<{ path: string }>(
   __dirname,
   "scripts/check-mount-point.sh",
 ).returning((output) => output.has("mounted"));
-export const copyInPlace = defineScript<{ path: string; savedContent: string }>(
+export const copyInPlaceScript = defineScript<{ path: string; savedContent: string }>(
   __dirname,
   "scripts/copy-in-place.sh",
 );
@@ -28,23 +28,23 @@ export interface EditedFile {
 }
 
 export async function isMountPoint({ host, path }: EditedFile): Promise<boolean> {
-  return host.query(checkMountPoint, { path });
+  return host.query(checkMountPointScript, { path });
 }
 
 export async function writeInPlace(file: EditedFile, content: Buffer): Promise<void> {
   const { host, path } = file;
-  const whole = wholeOf(file);
-  await host.exec(makePrivateDirectory, { path: posix.dirname(whole) });
-  await host.writeFile(whole, content, { mode: "0600" });
-  await host.exec(copyInPlace, { path, savedContent: whole });
+  const savedPath = getSavedContentPath(file);
+  await host.exec(makePrivateDirectoryScript, { path: posix.dirname(savedPath) });
+  await host.writeFile(savedPath, content, { mode: "0600" });
+  await host.exec(copyInPlaceScript, { path, savedContent: savedPath });
 }
 
 /** The new content, if a write in place has stopped half way; otherwise undefined. */
-export function readCutOff(file: EditedFile): Promise<Buffer | undefined> {
-  return file.host.readFile(wholeOf(file));
+export function readInterruptedWrite(file: EditedFile): Promise<Buffer | undefined> {
+  return file.host.readFile(getSavedContentPath(file));
 }
 
 /** Where the new content is saved until the write in place is finished. */
-export function wholeOf({ migration, path }: EditedFile): string {
-  return `${folderOf(migration)}/in-place${path}`;
+export function getSavedContentPath({ migration, path }: EditedFile): string {
+  return `${getMigrationDirectory(migration)}/in-place${path}`;
 }

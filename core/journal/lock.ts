@@ -12,12 +12,12 @@
  * A run that may last for weeks gives the lock to every other run that asks for it.
  */
 import { MigrationError } from "../engine/errors";
-import type { Held, Host } from "../host/contract";
+import type { HeldProcess, Host } from "../host/contract";
 import { defineScript } from "../host/script";
-import { STATE_FOLDER } from "./folder";
+import { STATE_DIRECTORY } from "./folder";
 import { isQuorum } from "./quorum";
 
-export const holdLock = defineScript(__dirname, "scripts/hold-lock.sh");
+export const holdLockScript = defineScript(__dirname, "scripts/hold-lock.sh");
 
 /** Another run has the lock. */
 export class LockHeld extends MigrationError {
@@ -44,18 +44,18 @@ export interface LockOptions {
   readonly yields?: boolean;
 }
 
-interface Locking extends LockOptions {
+interface QuorumLockOptions extends LockOptions {
   /** How many of the hosts belong to the source, see `quorum.ts`. @default all */
   readonly sourceHosts?: number;
 }
 
 /** @param owner is shown to others who want the lock: `ana@ops1, pid 4711, since 2026-01-02T03:04:05Z` */
-export async function lockHosts(hosts: readonly Host[], owner: string, options: Locking = {}): Promise<Lock> {
+export async function lockHosts(hosts: readonly Host[], owner: string, options: QuorumLockOptions = {}): Promise<Lock> {
   const { sourceHosts = hosts.length } = options;
   const settled = await Promise.allSettled(hosts.map((host) => lockHost(host, owner, options)));
   const holders = settled.map((result) => (result.status === "fulfilled" ? result.value : undefined));
   const release = async () => {
-    await Promise.allSettled(holders.flatMap((one) => one?.release() ?? []));
+    await Promise.allSettled(holders.flatMap((holder) => holder?.release() ?? []));
   };
   const failures = settled.flatMap((result) =>
     result.status === "rejected" ? [result.reason as Error] : [],
@@ -64,11 +64,11 @@ export async function lockHosts(hosts: readonly Host[], owner: string, options: 
   // Another run may still hold the lock on a few hosts, if it got no majority either or has lost its network.
   if (
     isQuorum(
-      holders.map((one) => one !== undefined),
+      holders.map((holder) => holder !== undefined),
       sourceHosts,
     )
   )
-    return { lost: lossOf(holders, sourceHosts), release };
+    return { lost: watchForLockLoss(holders, sourceHosts), release };
   await release();
   if (refused) throw refused;
   throw new MigrationError(
@@ -78,18 +78,18 @@ export async function lockHosts(hosts: readonly Host[], owner: string, options: 
   );
 }
 
-function lossOf(holders: readonly (Held | undefined)[], sourceHosts: number): AbortSignal {
+function watchForLockLoss(holders: readonly (HeldProcess | undefined)[], sourceHosts: number): AbortSignal {
   const losing = new AbortController();
-  const observe = () => {
-    const held = holders.map((one) => one !== undefined && one.lost?.aborted !== true);
-    if (!isQuorum(held, sourceHosts)) losing.abort(lockLost());
+  const abortIfQuorumLost = () => {
+    const held = holders.map((holder) => holder !== undefined && holder.lost?.aborted !== true);
+    if (!isQuorum(held, sourceHosts)) losing.abort(createLockLostError());
   };
-  for (const holder of holders) holder?.lost?.addEventListener("abort", observe, { once: true });
-  observe();
+  for (const holder of holders) holder?.lost?.addEventListener("abort", abortIfQuorumLost, { once: true });
+  abortIfQuorumLost();
   return losing.signal;
 }
 
-function lockLost(): MigrationError {
+function createLockLostError(): MigrationError {
   return new MigrationError(
     "lock-lost",
     "the lock was lost on a majority of the hosts. This run stops, because another one may have begun. " +
@@ -97,9 +97,9 @@ function lockLost(): MigrationError {
   );
 }
 
-async function lockHost(host: Host, owner: string, { yields }: LockOptions): Promise<Held> {
-  const input = [STATE_FOLDER, owner, yields ? "yields" : ""];
-  const held = await host.spawn(holdLock, {}, `${input.join("\n")}\n`);
+async function lockHost(host: Host, owner: string, { yields }: LockOptions): Promise<HeldProcess> {
+  const input = [STATE_DIRECTORY, owner, yields ? "yields" : ""];
+  const held = await host.spawn(holdLockScript, {}, `${input.join("\n")}\n`);
   if (held.firstLine === "locked") return held;
   await held.release();
   throw new LockHeld(host.name, held.firstLine.replace(/^held by /, ""));

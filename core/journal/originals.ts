@@ -5,18 +5,18 @@
  * bytes that the user had. A file that already names the target is not copied.
  */
 import { Refusal } from "../engine/errors";
-import { folderOf } from "./folder";
-import { isMountPoint, readCutOff, wholeOf, writeInPlace, type EditedFile } from "./in-place";
+import { getMigrationDirectory } from "./folder";
+import { isMountPoint, readInterruptedWrite, getSavedContentPath, writeInPlace, type EditedFile } from "./in-place";
 import { defineScript } from "../host/script";
 import type { FileOptions, Host } from "../host/contract";
 import { resolveServers } from "../host/addresses";
 
-export const copyOriginal = defineScript<{ path: string; original: string; savedContent: string }>(
+export const copyOriginalScript = defineScript<{ path: string; original: string; savedContent: string }>(
   __dirname,
   "scripts/copy-original.sh",
 );
 
-export const readModeAndOwner = defineScript<{ path: string }>(
+export const readModeAndOwnerScript = defineScript<{ path: string }>(
   __dirname,
   "scripts/read-mode-and-owner.sh",
 ).returning(({ stdout }): FileOptions => {
@@ -35,22 +35,22 @@ export interface NamedSides {
  * target is not saved, because the edit merely corrects a manual change made after the move. A file that names both
  * ensembles or neither is saved only if no original exists yet.
  */
-export async function isToBeKept(file: EditedFile, { isTo, isFrom }: NamedSides): Promise<boolean> {
+export async function shouldSaveOriginal(file: EditedFile, { isTo, isFrom }: NamedSides): Promise<boolean> {
   return isTo === isFrom ? (await readOriginal(file)) === undefined : isFrom;
 }
 
 /** Copies the file as it is now, and replaces an earlier original. */
-export async function keepOriginal(file: EditedFile): Promise<void> {
-  await file.host.exec(copyOriginal, {
+export async function saveOriginal(file: EditedFile): Promise<void> {
+  await file.host.exec(copyOriginalScript, {
     path: file.path,
-    original: originalOf(file),
-    savedContent: wholeOf(file),
+    original: getOriginalPath(file),
+    savedContent: getSavedContentPath(file),
   });
 }
 
 /** The original's bytes; undefined when there is none. */
 export async function readOriginal(file: EditedFile): Promise<Buffer | undefined> {
-  return file.host.readFile(originalOf(file));
+  return file.host.readFile(getOriginalPath(file));
 }
 
 /**
@@ -58,9 +58,9 @@ export async function readOriginal(file: EditedFile): Promise<Buffer | undefined
  * @param what describes the file in the refusal
  * @throws Refusal when there is no such file
  */
-export async function readEdited(file: EditedFile, what: string): Promise<Buffer> {
+export async function readEditedFile(file: EditedFile, what: string): Promise<Buffer> {
   const { host, path } = file;
-  const content = (await readCutOff(file)) ?? (await host.readFile(path, { checkLinks: true }));
+  const content = (await readInterruptedWrite(file)) ?? (await host.readFile(path, { checkLinks: true }));
   if (content) return content;
   const where = `${host.name}:${path}`;
   throw new Refusal([
@@ -70,33 +70,33 @@ export async function readEdited(file: EditedFile, what: string): Promise<Buffer
 
 /** Replaces the content of a file. Mode and owner stay. Does nothing when the file has that content already. */
 export async function replaceContent(file: EditedFile, content: Buffer): Promise<void> {
-  const isWhole = (await readCutOff(file)) === undefined;
-  if (isWhole && (await file.host.readFile(file.path))?.equals(content)) return;
-  await rewrite(file, content);
+  const isIntact = (await readInterruptedWrite(file)) === undefined;
+  if (isIntact && (await file.host.readFile(file.path))?.equals(content)) return;
+  await rewriteFile(file, content);
 }
 
 /**
  * Like {@link replaceContent}, but also writes when nothing changes. That verifies early that the file can be replaced.
  */
-export async function rewrite(file: EditedFile, content: Buffer): Promise<void> {
+export async function rewriteFile(file: EditedFile, content: Buffer): Promise<void> {
   if (await isMountPoint(file)) return writeInPlace(file, content);
   const { host, path } = file;
-  await host.writeFile(path, content, await host.query(readModeAndOwner, { path }));
+  await host.writeFile(path, content, await host.query(readModeAndOwnerScript, { path }));
 }
 
-function originalOf({ migration, path }: EditedFile): string {
-  return `${folderOf(migration)}/originals${path}`;
+function getOriginalPath({ migration, path }: EditedFile): string {
+  return `${getMigrationDirectory(migration)}/originals${path}`;
 }
 
 /** Which ensembles a list of servers names, with names resolved on that host. */
-export async function sidesNamed(
+export async function findNamedSides(
   host: Host,
   listed: readonly string[],
   { to, from }: { readonly to: readonly string[]; readonly from: readonly string[] },
 ): Promise<NamedSides> {
   const known = await resolveServers(host, [...listed, ...to, ...from]);
-  const addresses = (list: readonly string[]) => list.flatMap((server) => known.get(server) ?? []);
-  const named = new Set(addresses(listed));
-  const isNamed = (side: readonly string[]) => addresses(side).some((address) => named.has(address));
+  const listAddresses = (list: readonly string[]) => list.flatMap((server) => known.get(server) ?? []);
+  const named = new Set(listAddresses(listed));
+  const isNamed = (side: readonly string[]) => listAddresses(side).some((address) => named.has(address));
   return { isTo: isNamed(to), isFrom: isNamed(from) };
 }

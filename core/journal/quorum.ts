@@ -16,12 +16,12 @@
  * @param present whether each host has answered, in the order of the hosts
  * @param sourceHosts how many of the hosts belong to the source; all hosts for an ensemble's own journal
  */
-export function isQuorum(present: readonly boolean[], sourceHosts = USUAL_SIZE): boolean {
+export function isQuorum(present: readonly boolean[], sourceHosts = DEFAULT_SOURCE_HOST_COUNT): boolean {
   const others = present.length - sourceHosts;
   const isWeighted = sourceHosts > 1 && sourceHosts < others;
-  const votesOf = (at: number) => (!isWeighted ? 1 : at < sourceHosts ? others : sourceHosts);
-  const lead = present.reduce((sum, answered, at) => sum + (answered ? votesOf(at) : -votesOf(at)), 0);
+  const getVoteWeight = (index: number) => (!isWeighted ? 1 : index < sourceHosts ? others : sourceHosts);
+  const lead = present.reduce((sum, answered, index) => sum + (answered ? getVoteWeight(index) : -getVoteWeight(index)), 0);
   return lead > 0 || (lead === 0 && present[0] === true);
 }
 
-const USUAL_SIZE = 3;
+const DEFAULT_SOURCE_HOST_COUNT = 3;

@@ -1,23 +1,23 @@
 /** Caches the journal after the first read. This is safe because only the run that holds the lock can write. */
-import { inOrder } from "../engine/in-order";
+import { createSerialQueue } from "../engine/in-order";
 import type { Entry, JournalStore } from "../engine/journal";
 
 /** Drops undefined fields, so that cached entries equal entries that were read from the hosts. */
-const asRead = (entries: readonly Entry[]) => JSON.parse(JSON.stringify(entries)) as Entry[];
+const normalizeEntries = (entries: readonly Entry[]) => JSON.parse(JSON.stringify(entries)) as Entry[];
 
 /** @param store must from now on be accessed only through the returned cache */
-export function readOnce(store: JournalStore): JournalStore {
-  let known: readonly Entry[] | undefined;
-  const queue = inOrder();
+export function cacheJournal(store: JournalStore): JournalStore {
+  let cached: readonly Entry[] | undefined;
+  const queue = createSerialQueue();
   return {
     append: (entries) =>
       queue(async () => {
-        const before = known;
+        const before = cached;
         // If this fails, some hosts may have the entries. Then the next read asks the hosts.
-        known = undefined;
+        cached = undefined;
         await store.append(entries);
-        known = before && [...before, ...asRead(entries)];
+        cached = before && [...before, ...normalizeEntries(entries)];
       }),
-    read: () => queue(async () => (known ??= await store.read())),
+    read: () => queue(async () => (cached ??= await store.read())),
   };
 }

@@ -13,16 +13,16 @@
  */
 import { MigrationError } from "../engine/errors";
 import type { Entry, JournalStore } from "../engine/journal";
-import { readEntry } from "../engine/read-entry";
+import { parseJournalEntry } from "../engine/read-entry";
 import type { Host } from "../host/contract";
-import { ping } from "../host/reachable";
-import type { IsTrusted, Line } from "./copied";
-import { mayBeCopied, TRUSTS_NO_PLAN } from "./copied";
-import { folderOf } from "./folder";
+import { pingScript } from "../host/reachable";
+import type { IsTrusted, JournalLine } from "./copied";
+import { canCopyLine, TRUSTS_NO_PLAN } from "./copied";
+import { getMigrationDirectory } from "./folder";
 import { isQuorum } from "./quorum";
 
 export class RemoteJournal implements JournalStore {
-  private readonly folder: string;
+  private readonly directory: string;
   private readonly file: string;
 
   /** @param sourceHosts how many of the hosts belong to the source, see `quorum.ts` */
@@ -31,39 +31,39 @@ export class RemoteJournal implements JournalStore {
     private readonly hosts: readonly Host[],
     private readonly sourceHosts = hosts.length,
   ) {
-    this.folder = folderOf(migration);
-    this.file = `${this.folder}/journal.jsonl`;
+    this.directory = getMigrationDirectory(migration);
+    this.file = `${this.directory}/journal.jsonl`;
   }
 
   async append(entries: readonly Entry[]): Promise<void> {
     const lines = entries.map((entry) => JSON.stringify(entry));
-    await this.onMajority("write", (host) => this.appendTo(host, lines));
+    await this.runOnQuorum("write", (host) => this.appendLines(host, lines));
   }
 
-  private async appendTo(host: Host, lines: readonly string[]): Promise<void> {
+  private async appendLines(host: Host, lines: readonly string[]): Promise<void> {
     await host.append(this.file, lines.map((line) => `\n${line}\n`).join(""));
   }
 
   async read(): Promise<readonly Entry[]> {
-    return parseJournals(await this.texts(), this.folder);
+    return parseJournals(await this.readCopies(), this.directory);
   }
 
   /**
    * Reads the entries, and the lines that each host lacks. Every host that answers is listed, even if it has all lines.
    */
-  async readCounted(
+  async readWithMissingLines(
     isTrusted: IsTrusted = TRUSTS_NO_PLAN,
-  ): Promise<{ readonly entries: readonly Entry[]; readonly missed: MissedLines }> {
-    const copies = await this.texts();
+  ): Promise<{ readonly entries: readonly Entry[]; readonly missed: MissingLines }> {
+    const copies = await this.readCopies();
     const held = copies.map((text) => (text === undefined ? undefined : new Set(text.split("\n"))));
-    const lines = linesOf(copies).flatMap((text): Line[] => {
-      const entry = readEntry(text, this.folder);
+    const lines = listUniqueLines(copies).flatMap((text): JournalLine[] => {
+      const entry = parseJournalEntry(text, this.directory);
       const holders = held.map((own) => own?.has(text) === true);
       return entry ? [{ text, entry, counts: isQuorum(holders, this.sourceHosts) }] : [];
     });
     const copied = lines
       .filter(({ text }) => held.some((own) => own?.has(text) === false))
-      .filter((line) => mayBeCopied(line, lines, isTrusted))
+      .filter((line) => canCopyLine(line, lines, isTrusted))
       .map(({ text }) => text);
     const missed = this.hosts.flatMap(({ name }, index) => {
       const own = held[index];
@@ -73,8 +73,8 @@ export class RemoteJournal implements JournalStore {
   }
 
   /** Writes the missing lines to each host. @throws MigrationError when it cannot write to a majority of the hosts */
-  async spread(missed: MissedLines): Promise<void> {
-    await this.onMajority("write", async (host) => {
+  async writeMissingLines(missed: MissingLines): Promise<void> {
+    await this.runOnQuorum("write", async (host) => {
       const lines = missed.get(host.name);
       if (!lines)
         throw new MigrationError(
@@ -82,53 +82,53 @@ export class RemoteJournal implements JournalStore {
           `${host.name}: did not answer when the journal was read`,
         );
       // A host that has all lines only has to answer.
-      if (lines.length > 0) await this.appendTo(host, lines);
-      else await host.exec(ping, {});
+      if (lines.length > 0) await this.appendLines(host, lines);
+      else await host.exec(pingScript, {});
     });
   }
 
   /** The journal's text on each host, in the order of the hosts; undefined for a host that does not answer. */
-  private async texts(): Promise<(string | undefined)[]> {
-    return this.onMajority("read", async (host) => {
+  private async readCopies(): Promise<(string | undefined)[]> {
+    return this.runOnQuorum("read", async (host) => {
       const file = await host.readFile(this.file);
       return file?.toString("utf8") ?? "";
     });
   }
 
   /** @returns the result on each host, in the order of the hosts; undefined for a host where it has failed */
-  private async onMajority<T>(what: string, act: (host: Host) => Promise<T>): Promise<(T | undefined)[]> {
-    const settled = await Promise.allSettled(this.hosts.map(act));
+  private async runOnQuorum<T>(verb: string, operation: (host: Host) => Promise<T>): Promise<(T | undefined)[]> {
+    const settled = await Promise.allSettled(this.hosts.map(operation));
     if (
       isQuorum(
-        settled.map((one) => one.status === "fulfilled"),
+        settled.map((result) => result.status === "fulfilled"),
         this.sourceHosts,
       )
     ) {
-      return settled.map((one) => (one.status === "fulfilled" ? one.value : undefined));
+      return settled.map((result) => (result.status === "fulfilled" ? result.value : undefined));
     }
-    const reasons = settled.flatMap((one) =>
-      one.status === "rejected" ? [(one.reason as Error).message] : [],
+    const reasons = settled.flatMap((result) =>
+      result.status === "rejected" ? [(result.reason as Error).message] : [],
     );
     throw new MigrationError(
       "journal-without-majority",
-      `cannot ${what} the journal on a majority of ${this.hosts.map((host) => host.name).join(", ")}: ` +
+      `cannot ${verb} the journal on a majority of ${this.hosts.map((host) => host.name).join(", ")}: ` +
         `${reasons.join("; ")}. Bring the hosts back and run the same command again.`,
     );
   }
 }
 
 /** The lines that each host lacks, by host name. */
-type MissedLines = ReadonlyMap<string, readonly string[]>;
+type MissingLines = ReadonlyMap<string, readonly string[]>;
 
 /** Reads the entries from the copies of several hosts, each entry once. */
 export function parseJournals(texts: readonly (string | undefined)[], folder: string): Entry[] {
-  return linesOf(texts).flatMap((line) => readEntry(line, folder) ?? []);
+  return listUniqueLines(texts).flatMap((line) => parseJournalEntry(line, folder) ?? []);
 }
 
 /**
  * Two entries are the same only if the whole line is the same. Their number is not enough: a killed writer may have
  * left an entry on a few hosts, and the next writer has used the same number on the others.
  */
-function linesOf(texts: readonly (string | undefined)[]): string[] {
+function listUniqueLines(texts: readonly (string | undefined)[]): string[] {
   return [...new Set(texts.flatMap((text) => text?.split("\n") ?? []))];
 }

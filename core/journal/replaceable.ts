@@ -9,14 +9,14 @@ import { checkLinks } from "../host/safe-paths";
 
 const EXPECTED = "a file that can be replaced";
 
-export const findObstacles = defineScript<{ path: string }>(__dirname, "scripts/find-obstacles.sh").returning(
+export const findObstaclesScript = defineScript<{ path: string }>(__dirname, "scripts/find-obstacles.sh").returning(
   (output) => Object.entries(OBSTACLES).flatMap(([kind, describe]) => output.all(kind).map(describe)),
 );
 
-export async function checkReplace(host: Host, path: string): Promise<Problem[]> {
+export async function checkReplaceable(host: Host, path: string): Promise<Problem[]> {
   const unsafeLinks = await checkLinks(host, [path]);
   if (unsafeLinks.length > 0) return unsafeLinks;
-  const obstacles = await host.query(findObstacles, { path });
+  const obstacles = await host.query(findObstaclesScript, { path });
   return obstacles.map((obstacle) => ({ where: `${host.name}:${path}`, expected: EXPECTED, ...obstacle }));
 }
 

@@ -8,9 +8,9 @@
  */
 import { z } from "zod";
 import type { Connections } from "../host/contract";
-import { folderOf, makeFolder } from "./folder";
+import { getMigrationDirectory, createMigrationDirectory } from "./folder";
 
-const schema = z.object({
+const unexpectedStartsSchema = z.object({
   /** The move that first stopped the server. A record from an earlier move is no longer valid. */
   since: z.string(),
   /** The ensembles that it ran on, in words or as addresses, oldest first. */
@@ -19,7 +19,7 @@ const schema = z.object({
   settled: z.boolean(),
 });
 
-export type UnexpectedStarts = z.infer<typeof schema>;
+export type UnexpectedStarts = z.infer<typeof unexpectedStartsSchema>;
 
 /** A consumer's server that has to stay stopped. */
 export interface StoppedConsumerServer {
@@ -35,9 +35,9 @@ export async function readUnexpectedStarts(
   connections: Connections,
   server: StoppedConsumerServer,
 ): Promise<UnexpectedStarts | undefined> {
-  const file = await connections.host(server.host).readFile(fileOf(connections, server));
-  const starts = file && schema.parse(JSON.parse(file.toString("utf8")));
-  return starts?.since === sinceOf(server) ? starts : undefined;
+  const file = await connections.host(server.host).readFile(getRecordPath(connections, server));
+  const starts = file && unexpectedStartsSchema.parse(JSON.parse(file.toString("utf8")));
+  return starts?.since === getStoppingMoveId(server) ? starts : undefined;
 }
 
 /** Call this before you stop the server. @param on the ensemble that it runs on */
@@ -48,8 +48,8 @@ export async function recordUnexpectedStart(
 ): Promise<void> {
   const before = await readUnexpectedStarts(connections, server);
   const unsettled = before && !before.settled ? before.on : [];
-  await write(connections, server, {
-    since: sinceOf(server),
+  await writeUnexpectedStarts(connections, server, {
+    since: getStoppingMoveId(server),
     on: [...new Set([...unsettled, on])],
     settled: false,
   });
@@ -64,27 +64,27 @@ export async function settleUnexpectedStarts(
   const starts = await readUnexpectedStarts(connections, server);
   if (!starts) return;
   const open = starts.on.filter((on) => !isSettled(on));
-  await write(
+  await writeUnexpectedStarts(
     connections,
     server,
     open.length === 0 ? { ...starts, settled: true } : { ...starts, on: open },
   );
 }
 
-async function write(
+async function writeUnexpectedStarts(
   connections: Connections,
   server: StoppedConsumerServer,
   starts: UnexpectedStarts,
 ): Promise<void> {
   const host = connections.host(server.host);
-  await makeFolder(host, connections.migration);
-  await host.writeFile(fileOf(connections, server), `${JSON.stringify(starts)}\n`, { mode: "0600" });
+  await createMigrationDirectory(host, connections.migration);
+  await host.writeFile(getRecordPath(connections, server), `${JSON.stringify(starts)}\n`, { mode: "0600" });
 }
 
-function fileOf(connections: Connections, { consumer }: StoppedConsumerServer): string {
-  return `${folderOf(connections.migration)}/${consumer}-unexpected-starts.json`;
+function getRecordPath(connections: Connections, { consumer }: StoppedConsumerServer): string {
+  return `${getMigrationDirectory(connections.migration)}/${consumer}-unexpected-starts.json`;
 }
 
-function sinceOf({ since }: StoppedConsumerServer): string {
+function getStoppingMoveId({ since }: StoppedConsumerServer): string {
   return since ?? "";
 }

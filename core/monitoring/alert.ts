@@ -33,9 +33,9 @@ export interface AlertRule {
 }
 
 /** Selects the servers that should run, not those that were stopped on purpose. */
-export const RUNNING = 'role=~"serving|idle"';
+export const RUNNING_SELECTOR = 'role=~"serving|idle"';
 
-export function alertRule(alert: Alert, monitoring: Monitoring): AlertRule {
+export function toAlertRule(alert: Alert, monitoring: Monitoring): AlertRule {
   const { onCall, runbook } = monitoring;
   const names = onCall.map(({ name }) => name).join(", ");
   const contacts = onCall.map(({ name, contact }) => (contact ? `${name}: ${contact}` : name)).join("; ");

@@ -116,8 +116,8 @@ export const DEFAULT_THRESHOLDS: Thresholds = {
 };
 
 /** Fills in the defaults. @throws {@link Refusal} for arguments with which a rule would not work. */
-export function completeMonitoring(args: MonitoringArgs): Monitoring {
-  const problems = [...sideProblems(args), ...contactProblems(args.onCall)];
+export function applyMonitoringDefaults(args: MonitoringArgs): Monitoring {
+  const problems = [...checkSides(args), ...checkContacts(args.onCall)];
   if (problems.length > 0) throw new Refusal(problems);
   return {
     runbook: "docs/runbook.md",
@@ -126,27 +126,27 @@ export function completeMonitoring(args: MonitoringArgs): Monitoring {
     maxClientCnxns: 60,
     clientHosts: 1,
     bothServe: false,
-    ...defined(args),
-    thresholds: { ...DEFAULT_THRESHOLDS, ...defined(args.thresholds ?? {}) },
+    ...omitUndefined(args),
+    thresholds: { ...DEFAULT_THRESHOLDS, ...omitUndefined(args.thresholds ?? {}) },
   };
 }
 
 /** Drops undefined properties, so that they do not override a default. */
-function defined<T extends object>(value: T): T {
-  return Object.fromEntries(Object.entries(value).filter(([, one]) => one !== undefined)) as T;
+function omitUndefined<T extends object>(value: T): T {
+  return Object.fromEntries(Object.entries(value).filter(([, field]) => field !== undefined)) as T;
 }
 
 /** The sides that exist, with the value of their label `side`. */
-export function sidesOf(
+export function listMonitoredSides(
   monitoring: Pick<Monitoring, "old" | "new">,
 ): readonly (MonitoredSide & { side: "old" | "new" })[] {
-  const fresh = { ...monitoring.new, side: "new" as const };
-  return monitoring.old ? [{ ...monitoring.old, side: "old" as const }, fresh] : [fresh];
+  const newSide = { ...monitoring.new, side: "new" as const };
+  return monitoring.old ? [{ ...monitoring.old, side: "old" as const }, newSide] : [newSide];
 }
 
 /** What the alerts cannot see with these arguments, as sentences for the preview and the report. */
-export function unwatched(args: MonitoringArgs): string[] {
-  return sidesOf(args).flatMap((side) => [
+export function listMonitoringGaps(args: MonitoringArgs): string[] {
+  return listMonitoredSides(args).flatMap((side) => [
     ...(side.metrics.kind === "none"
       ? [
           `${side.ensemble}: has no metrics, so no alert sees its clients and writes. Set metrics to { kind: "textfile" }, or check with srvr and cons.`,
@@ -158,8 +158,8 @@ export function unwatched(args: MonitoringArgs): string[] {
   ]);
 }
 
-function sideProblems(args: MonitoringArgs): Problem[] {
-  const sides = sidesOf(args);
+function checkSides(args: MonitoringArgs): Problem[] {
+  const sides = listMonitoredSides(args);
   const problems: Problem[] = [];
   for (const side of sides) {
     const where = `monitoring.${side.side}`;
@@ -209,7 +209,7 @@ function sideProblems(args: MonitoringArgs): Problem[] {
 }
 
 /** Prometheus reads `{{` in a label as a template, so the alert would not show the contact. */
-function contactProblems(onCall: readonly OnCall[]): Problem[] {
+function checkContacts(onCall: readonly OnCall[]): Problem[] {
   return onCall.flatMap(({ name, contact = "" }, index) =>
     name.trim() === "" || /\{\{|[\r\n]/.test(name + contact)
       ? [

@@ -7,9 +7,9 @@
  * stopped before it checked its files. The previous files are kept in memory during this call.
  */
 import { posix } from "node:path";
-import { textOf, Refusal, MigrationError } from "../engine/errors";
+import { getErrorText, Refusal, MigrationError } from "../engine/errors";
 import type { Host, RunResult } from "../host/contract";
-import { type MonitoringFile, RULES } from "./files";
+import { type MonitoringFile, RULES_PATH } from "./files";
 import { makeDirectories, removePath } from "../host/safe-paths";
 
 export interface PrometheusHost {
@@ -38,15 +38,15 @@ export interface Delivery {
  * The previous files could not be restored. The host has a mix of old and new files.
  * @param failures.reason why the new files could not stay; `cause` why the previous ones could not be restored
  */
-function deliveryLeftBehind(
+function createMixedFilesError(
   host: string,
   paths: readonly string[],
   { reason, cause }: { readonly reason: unknown; readonly cause: unknown },
 ): MigrationError {
   return new MigrationError(
     "monitoring-files-mixed",
-    `${host}: the new monitoring files failed: ${textOf(reason)}. ` +
-      `The previous files could not be restored: ${textOf(cause)}. ` +
+    `${host}: the new monitoring files failed: ${getErrorText(reason)}. ` +
+      `The previous files could not be restored: ${getErrorText(cause)}. ` +
       `Check ${paths.join(", ")} before you restart Prometheus.`,
     { cause },
   );
@@ -71,14 +71,14 @@ export async function deliverMonitoring(
     .map(({ path, content }) => ({ path: `${target.directory}/${path}`, content }));
   const main = `${host.name}:${target.config}`;
   const checkCommand = `${target.promtool} check config ${target.config}`;
-  if (await exists(host, target.config))
-    refuseIfBroken(
+  if (await fileExists(host, target.config))
+    refuseIfConfigInvalid(
       main,
-      await check(host, target),
+      await runPromtoolCheck(host, target),
       `It was like this before. Nothing was changed. Fix it until '${checkCommand}' succeeds.`,
     );
 
-  const previous: Previous[] = [];
+  const previous: PreviousFile[] = [];
   try {
     for (const { path, content } of wanted) {
       const original = await host.readFile(path, { checkLinks: true });
@@ -87,23 +87,23 @@ export async function deliverMonitoring(
       await makeDirectories(host, [posix.dirname(path)]);
       await host.writeFile(path, content, { mode: "0644" });
     }
-    const checked = await check(host, target);
-    refuseIfBroken(main, checked, "The previous files are restored. Prometheus was not reloaded.");
-    refuseIfUnnamed(host, target, checked);
+    const checked = await runPromtoolCheck(host, target);
+    refuseIfConfigInvalid(main, checked, "The previous files are restored. Prometheus was not reloaded.");
+    refuseIfRulesNotLoaded(host, target, checked);
   } catch (reason) {
-    await restore(host, previous, { reason });
+    await restorePreviousFiles(host, previous, { reason });
     throw reason;
   }
   try {
     await host.run(target.reload);
   } catch (reason) {
-    await restore(host, previous, { reason, reload: target.reload });
+    await restorePreviousFiles(host, previous, { reason, reload: target.reload });
     throw reason;
   }
   return { changed: previous.map(({ path }) => path) };
 }
 
-interface Previous {
+interface PreviousFile {
   readonly path: string;
   readonly original: Buffer | undefined;
 }
@@ -117,16 +117,16 @@ function withDefaults(prometheus: PrometheusHost): Required<PrometheusHost> {
   };
 }
 
-async function exists(host: Host, path: string): Promise<boolean> {
+async function fileExists(host: Host, path: string): Promise<boolean> {
   return (await host.readFile(path)) !== undefined;
 }
 
 /** With exit code 1, promtool refuses the files. Any other code (127: not installed) is an error and is thrown. */
-function check(host: Host, { promtool, config }: Required<PrometheusHost>): Promise<RunResult> {
+function runPromtoolCheck(host: Host, { promtool, config }: Required<PrometheusHost>): Promise<RunResult> {
   return host.run([promtool, "check", "config", config], { accept: [0, 1] });
 }
 
-function refuseIfBroken(where: string, { code, stdout, stderr }: RunResult, fix: string): void {
+function refuseIfConfigInvalid(where: string, { code, stdout, stderr }: RunResult, fix: string): void {
   if (code === 0) return;
   const found = `promtool refuses it: ${`${stdout}\n${stderr}`.trim()}`;
   throw new Refusal([
@@ -135,12 +135,12 @@ function refuseIfBroken(where: string, { code, stdout, stderr }: RunResult, fix:
 }
 
 /** promtool names every rule file that it finds through the configuration. */
-function refuseIfUnnamed(
+function refuseIfRulesNotLoaded(
   host: Host,
   { config, directory }: Required<PrometheusHost>,
   checked: RunResult,
 ): void {
-  const rules = `${directory}/${RULES}`;
+  const rules = `${directory}/${RULES_PATH}`;
   if (`${checked.stdout}\n${checked.stderr}`.includes(rules)) return;
   throw new Refusal([
     {
@@ -155,9 +155,9 @@ function refuseIfUnnamed(
   ]);
 }
 
-async function restore(
+async function restorePreviousFiles(
   host: Host,
-  previous: readonly Previous[],
+  previous: readonly PreviousFile[],
   { reason, reload }: { readonly reason: unknown; readonly reload?: readonly string[] },
 ): Promise<void> {
   try {
@@ -167,7 +167,7 @@ async function restore(
     }
     if (reload) await host.run(reload, { accept: "any" });
   } catch (cause) {
-    throw deliveryLeftBehind(
+    throw createMixedFilesError(
       host.name,
       previous.map(({ path }) => path),
       { reason, cause },

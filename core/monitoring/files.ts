@@ -6,16 +6,16 @@
  * `rules/zookeeper.yml`, and does not need `prometheus.yml`.
  */
 import { stringify } from "yaml";
-import { alertRule, type Alert } from "./alert";
-import { availabilityAlerts } from "./alerts/availability";
-import { hostAlerts } from "./alerts/host";
-import { jvmAlerts, loadAlerts } from "./alerts/load";
-import { migrationAlerts } from "./alerts/migration";
-import { dashboardJson, dashboardProvider } from "./dashboard/dashboard";
-import { completeMonitoring, sidesOf, type Monitoring, type MonitoringArgs } from "./args";
-import { RECORDINGS } from "./recording";
-import { HOST_TARGETS, hostTargets, scrapeJobs, SERVER_TARGETS, serverTargets } from "./scrape";
-import { textfileCron, textfileScript } from "./textfile";
+import { toAlertRule, type Alert } from "./alert";
+import { buildAvailabilityAlerts } from "./alerts/availability";
+import { buildHostAlerts } from "./alerts/host";
+import { buildJvmAlerts, buildLoadAlerts } from "./alerts/load";
+import { buildMigrationAlerts } from "./alerts/migration";
+import { renderDashboardJson, buildDashboardProvider } from "./dashboard/dashboard";
+import { applyMonitoringDefaults, listMonitoredSides, type Monitoring, type MonitoringArgs } from "./args";
+import { RECORDING_RULES } from "./recording";
+import { HOST_TARGETS, buildHostTargets, buildScrapeJobs, SERVER_TARGETS, buildServerTargets } from "./scrape";
+import { renderTextfileCronLine, renderTextfileScript } from "./textfile";
 
 export interface MonitoringFile {
   /** Relative to {@link MonitoringArgs.directory}. */
@@ -23,62 +23,62 @@ export interface MonitoringFile {
   readonly content: string;
 }
 
-export const RULES = "rules/zookeeper.yml";
+export const RULES_PATH = "rules/zookeeper.yml";
 
 /** @throws {@link Refusal} for arguments with which a rule would not work. */
-export function monitoringFiles(args: MonitoringArgs): MonitoringFile[] {
-  const monitoring = completeMonitoring(args);
-  const jobs = scrapeJobs(monitoring);
+export function buildMonitoringFiles(args: MonitoringArgs): MonitoringFile[] {
+  const monitoring = applyMonitoringDefaults(args);
+  const jobs = buildScrapeJobs(monitoring);
   return [
-    yamlFile("prometheus.yml", {
+    toYamlFile("prometheus.yml", {
       global: { scrape_interval: monitoring.scrapeInterval, evaluation_interval: monitoring.scrapeInterval },
-      rule_files: [`${monitoring.directory}/${RULES}`],
+      rule_files: [`${monitoring.directory}/${RULES_PATH}`],
       scrape_configs: jobs,
     }),
-    yamlFile("scrape/zookeeper.yml", { scrape_configs: jobs }),
-    yamlFile(SERVER_TARGETS, serverTargets(monitoring)),
-    yamlFile(HOST_TARGETS, hostTargets(monitoring)),
-    yamlFile(RULES, { groups: ruleGroups(monitoring) }),
-    { path: "grafana/zookeeper.json", content: dashboardJson() },
-    yamlFile("grafana/provider.yml", dashboardProvider(`${monitoring.directory}/grafana`)),
-    ...textfiles(monitoring),
+    toYamlFile("scrape/zookeeper.yml", { scrape_configs: jobs }),
+    toYamlFile(SERVER_TARGETS, buildServerTargets(monitoring)),
+    toYamlFile(HOST_TARGETS, buildHostTargets(monitoring)),
+    toYamlFile(RULES_PATH, { groups: buildRuleGroups(monitoring) }),
+    { path: "grafana/zookeeper.json", content: renderDashboardJson() },
+    toYamlFile("grafana/provider.yml", buildDashboardProvider(`${monitoring.directory}/grafana`)),
+    ...buildTextfileCollectorFiles(monitoring),
   ];
 }
 
 /** Returns the alerts by rule group, omitting alerts that could never fire with these arguments. */
-export function alertGroups(monitoring: Monitoring): Readonly<Record<string, readonly Alert[]>> {
-  const sources = sidesOf(monitoring).map((side) => side.metrics);
+export function buildAlertGroups(monitoring: Monitoring): Readonly<Record<string, readonly Alert[]>> {
+  const sources = listMonitoredSides(monitoring).map((side) => side.metrics);
   const hasPort = sources.some(({ kind }) => kind === "prometheus");
   const hasJvm = sources.some((source) => source.kind === "prometheus" && source.exportJvmInfo !== false);
-  const hasHosts = sidesOf(monitoring).some((side) => side.nodeExporter !== false);
+  const hasHosts = listMonitoredSides(monitoring).some((side) => side.nodeExporter !== false);
   return {
-    "zookeeper-hosts": hasHosts ? hostAlerts(monitoring) : [],
-    "zookeeper-availability": hasPort ? availabilityAlerts() : [],
-    "zookeeper-load": [...(hasPort ? loadAlerts(monitoring) : []), ...(hasJvm ? jvmAlerts(monitoring) : [])],
-    "zookeeper-migration": migrationAlerts(monitoring),
+    "zookeeper-hosts": hasHosts ? buildHostAlerts(monitoring) : [],
+    "zookeeper-availability": hasPort ? buildAvailabilityAlerts() : [],
+    "zookeeper-load": [...(hasPort ? buildLoadAlerts(monitoring) : []), ...(hasJvm ? buildJvmAlerts(monitoring) : [])],
+    "zookeeper-migration": buildMigrationAlerts(monitoring),
   };
 }
 
-function ruleGroups(monitoring: Monitoring): unknown[] {
-  const alerts = Object.entries(alertGroups(monitoring))
+function buildRuleGroups(monitoring: Monitoring): unknown[] {
+  const alerts = Object.entries(buildAlertGroups(monitoring))
     .filter(([, group]) => group.length > 0)
-    .map(([name, group]) => ({ name, rules: group.map((alert) => alertRule(alert, monitoring)) }));
-  return [{ name: "zookeeper-recordings", rules: RECORDINGS }, ...alerts];
+    .map(([name, group]) => ({ name, rules: group.map((alert) => toAlertRule(alert, monitoring)) }));
+  return [{ name: "zookeeper-recordings", rules: RECORDING_RULES }, ...alerts];
 }
 
 /** These files are installed on the ZooKeeper hosts rather than on the Prometheus host. See textfile.ts. */
-function textfiles(monitoring: Monitoring): MonitoringFile[] {
-  const sides = sidesOf(monitoring).filter((side) => side.metrics.kind === "textfile");
+function buildTextfileCollectorFiles(monitoring: Monitoring): MonitoringFile[] {
+  const sides = listMonitoredSides(monitoring).filter((side) => side.metrics.kind === "textfile");
   if (sides.length === 0) return [];
   const crons = sides.flatMap((side) =>
     Object.entries(side.servers).map(([host, address]) => ({
       path: `textfile/${host}.cron`,
-      content: textfileCron(address, side.clientPort ?? 2181),
+      content: renderTextfileCronLine(address, side.clientPort ?? 2181),
     })),
   );
-  return [{ path: "textfile/zookeeper-srvr.sh", content: textfileScript() }, ...crons];
+  return [{ path: "textfile/zookeeper-srvr.sh", content: renderTextfileScript() }, ...crons];
 }
 
-function yamlFile(path: string, value: unknown): MonitoringFile {
+function toYamlFile(path: string, value: unknown): MonitoringFile {
   return { path, content: stringify(value, { lineWidth: 0, aliasDuplicateObjects: false }) };
 }

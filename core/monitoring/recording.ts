@@ -12,24 +12,24 @@ export interface RecordingRule {
   readonly expr: string;
 }
 
-const BY = "by (ensemble, side, role)";
-const NONE = `(0 * count ${BY} (up{job="zookeeper"}))`;
+const GROUP_BY = "by (ensemble, side, role)";
+const ZERO_PER_ENSEMBLE = `(0 * count ${GROUP_BY} (up{job="zookeeper"}))`;
 
-export const RECORDINGS: readonly RecordingRule[] = [
-  { record: "zookeeper:servers:count", expr: `count ${BY} (up{job="zookeeper"})` },
-  { record: "zookeeper:serving:count", expr: `count ${BY} (quorum_size) or ${NONE}` },
-  { record: "zookeeper:leaders:count", expr: `count ${BY} (leader_uptime) or ${NONE}` },
+export const RECORDING_RULES: readonly RecordingRule[] = [
+  { record: "zookeeper:servers:count", expr: `count ${GROUP_BY} (up{job="zookeeper"})` },
+  { record: "zookeeper:serving:count", expr: `count ${GROUP_BY} (quorum_size) or ${ZERO_PER_ENSEMBLE}` },
+  { record: "zookeeper:leaders:count", expr: `count ${GROUP_BY} (leader_uptime) or ${ZERO_PER_ENSEMBLE}` },
   {
     record: "zookeeper:clients:sum",
-    expr: `sum ${BY} (num_alive_connections) or sum ${BY} (zookeeper_srvr_clients)`,
+    expr: `sum ${GROUP_BY} (num_alive_connections) or sum ${GROUP_BY} (zookeeper_srvr_clients)`,
   },
   {
     // Only the leader counts proposals. With `srvr` alone, the lower half of the zxid is used: it grows by one with
     // each write.
     record: "zookeeper:writes:rate2m",
-    expr: `sum ${BY} (rate(proposal_count[2m])) or max ${BY} (rate(zookeeper_srvr_zxid_counter[2m]))`,
+    expr: `sum ${GROUP_BY} (rate(proposal_count[2m])) or max ${GROUP_BY} (rate(zookeeper_srvr_zxid_counter[2m]))`,
   },
-  { record: "zookeeper:znodes:max", expr: `max ${BY} (znode_count) or max ${BY} (zookeeper_srvr_znodes)` },
-  { record: "zookeeper:data_bytes:max", expr: `max ${BY} (approximate_data_size)` },
+  { record: "zookeeper:znodes:max", expr: `max ${GROUP_BY} (znode_count) or max ${GROUP_BY} (zookeeper_srvr_znodes)` },
+  { record: "zookeeper:data_bytes:max", expr: `max ${GROUP_BY} (approximate_data_size)` },
   { record: "zookeeper:fsync_ms:mean5m", expr: "rate(fsynctime_sum[5m]) / rate(fsynctime_count[5m])" },
 ];

@@ -4,7 +4,7 @@
  * A cutover changes only the roles, which are in the target files. Prometheus reads these again by itself, so its
  * configuration does not change.
  */
-import { sidesOf, type Monitoring } from "./args";
+import { listMonitoredSides, type Monitoring } from "./args";
 
 export interface ScrapeJob {
   readonly job_name: string;
@@ -21,30 +21,30 @@ export interface TargetGroup {
 export const SERVER_TARGETS = "targets/zookeeper-servers.yml";
 export const HOST_TARGETS = "targets/zookeeper-hosts.yml";
 
-export function scrapeJobs({ directory, scrapeInterval }: Monitoring): ScrapeJob[] {
-  const job = (job_name: string, targets: string) => ({
+export function buildScrapeJobs({ directory, scrapeInterval }: Monitoring): ScrapeJob[] {
+  const buildJob = (job_name: string, targets: string) => ({
     job_name,
     scrape_interval: scrapeInterval,
     file_sd_configs: [{ files: [`${directory}/${targets}`] }],
   });
-  return [job("zookeeper", SERVER_TARGETS), job("zookeeper-hosts", HOST_TARGETS)];
+  return [buildJob("zookeeper", SERVER_TARGETS), buildJob("zookeeper-hosts", HOST_TARGETS)];
 }
 
 /** One group per server with a metrics port. */
-export function serverTargets(monitoring: Monitoring): TargetGroup[] {
-  return sidesOf(monitoring).flatMap((side) =>
+export function buildServerTargets(monitoring: Monitoring): TargetGroup[] {
+  return listMonitoredSides(monitoring).flatMap((side) =>
     side.metrics.kind === "prometheus" ? buildTargetGroups(side, side.metrics.port ?? 7000) : [],
   );
 }
 
 /** One group per host with a node exporter. */
-export function hostTargets(monitoring: Monitoring): TargetGroup[] {
-  return sidesOf(monitoring).flatMap((side) =>
+export function buildHostTargets(monitoring: Monitoring): TargetGroup[] {
+  return listMonitoredSides(monitoring).flatMap((side) =>
     side.nodeExporter === false ? [] : buildTargetGroups(side, side.nodeExporter ?? 9100),
   );
 }
 
-function buildTargetGroups(side: ReturnType<typeof sidesOf>[number], port: number): TargetGroup[] {
+function buildTargetGroups(side: ReturnType<typeof listMonitoredSides>[number], port: number): TargetGroup[] {
   return Object.entries(side.servers).map(([host, address]) => ({
     targets: [`${address.includes(":") ? `[${address}]` : address}:${port}`],
     labels: { ensemble: side.ensemble, host, side: side.side, role: side.role },

@@ -13,19 +13,19 @@ import { join } from "node:path";
 import { readShellText } from "../host/script";
 
 /** The directory that Debian's node exporter reads. */
-export const TEXTFILE_FOLDER = "/var/lib/prometheus/node-exporter";
+export const TEXTFILE_DIRECTORY = "/var/lib/prometheus/node-exporter";
 
 /**
  * The script uses Bash, which can open a TCP connection without extra packages. It takes an address, a port and a
  * directory.
  */
-export function textfileScript(): string {
+export function renderTextfileScript(): string {
   // Users read and install this script, so its own comments are kept.
   const text = readFileSync(join(__dirname, "zookeeper-srvr.sh"), "utf8");
   return text.replace(/^\. (\S+)$/m, (_, library: string) => readShellText(join(__dirname, library)));
 }
 
 /** A line for /etc/cron.d. It runs once a minute, the shortest interval that cron has. The alerts allow for that. */
-export function textfileCron(address: string, clientPort: number): string {
-  return `* * * * * root /usr/local/bin/zookeeper-srvr.sh ${address} ${clientPort} ${TEXTFILE_FOLDER}\n`;
+export function renderTextfileCronLine(address: string, clientPort: number): string {
+  return `* * * * * root /usr/local/bin/zookeeper-srvr.sh ${address} ${clientPort} ${TEXTFILE_DIRECTORY}\n`;
 }

@@ -2,20 +2,20 @@
  * Replaces the values of all secret arguments wherever they appear, also in the output of the user's own commands. Reports
  * and plan pages use it, and `migration/session/concealed.ts` does for the journal, the progress and errors.
  */
-import { aboutOf, schemaUnder } from "../arguments/place";
+import { getFieldMetadata, getChildSchema } from "../arguments/place";
 
-const STRUCK = "•••";
+const REDACTED = "•••";
 
 /** Shorter texts are not concealed, because they would match all over the output. */
 const MIN_SECRET_CHARS = 4;
 
 /** Returns every text in `value` that `schema` marks as secret, in all the forms in which it may be printed. */
 export function collectSecrets(schema: unknown, value: unknown): string[] {
-  if (typeof value === "string") return aboutOf(schema).secret ? listPrintedForms(value) : [];
+  if (typeof value === "string") return getFieldMetadata(schema).secret ? listPrintedForms(value) : [];
   if (typeof value !== "object" || value === null) return [];
   // Everything inside a secret list or map is secret too.
-  const schemaOf = (key: string) => (aboutOf(schema).secret ? schema : schemaUnder(schema, value, key));
-  return Object.entries(value).flatMap(([key, inner]) => collectSecrets(schemaOf(key), inner));
+  const getSchema = (key: string) => (getFieldMetadata(schema).secret ? schema : getChildSchema(schema, value, key));
+  return Object.entries(value).flatMap(([key, inner]) => collectSecrets(getSchema(key), inner));
 }
 
 /** An error may quote a single line of a private key. Errors quote as JSON, and `set -x` quotes as a shell does. */
@@ -26,16 +26,16 @@ export function listPrintedForms(secret: string): string[] {
 }
 
 /** Returns a deep copy of the value in which every secret is replaced. */
-export function conceal<T>(value: T, secrets: readonly string[]): T {
+export function concealSecrets<T>(value: T, secrets: readonly string[]): T {
   const longestFirst = [...new Set(secrets)].sort((a, b) => b.length - a.length);
-  return concealWith(value, longestFirst) as T;
+  return replaceSecrets(value, longestFirst) as T;
 }
 
-function concealWith(value: unknown, secrets: readonly string[]): unknown {
+function replaceSecrets(value: unknown, secrets: readonly string[]): unknown {
   if (typeof value === "string") {
-    return secrets.reduce((text, secret) => text.replaceAll(secret, STRUCK), value);
+    return secrets.reduce((text, secret) => text.replaceAll(secret, REDACTED), value);
   }
-  if (Array.isArray(value)) return value.map((one) => concealWith(one, secrets));
+  if (Array.isArray(value)) return value.map((element) => replaceSecrets(element, secrets));
   if (typeof value !== "object" || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, concealWith(inner, secrets)]));
+  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, replaceSecrets(inner, secrets)]));
 }

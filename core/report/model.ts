@@ -4,15 +4,15 @@
  * The texts of steps, hosts and results are taken from the plan. So a new strategy needs no change here. {@link Report}
  * is also written as JSON next to the page.
  */
-import { editsOf } from "../engine/file-edit";
+import { getFileEdits } from "../engine/file-edit";
 import type { Interval } from "../engine/interval";
-import { interval } from "../engine/interval";
-import { personOf, type Entry, type Run } from "../engine/journal";
+import { createInterval } from "../engine/interval";
+import { getOperatorName, type Entry, type Run } from "../engine/journal";
 import { formatOperation } from "../engine/operation";
 import type { Json, JsonObject, Phase } from "../engine/step";
-import { stepsOf } from "../engine/step";
-import { isForwardedBy, timelineOf, writesResumedAt } from "../engine/timeline";
-import { moveOf } from "./switchovers";
+import { listSteps } from "../engine/step";
+import { isConsumerForwarded, buildTimeline, findWritesResumedTime } from "../engine/timeline";
+import { findMoveRun } from "./switchovers";
 
 export interface NamedInterval extends Interval {
   readonly name: string;
@@ -58,7 +58,7 @@ export interface ReportedRun {
 export type Row = readonly [name: string, value: string];
 
 /** The label of the row that says how long writes pause, and during which steps. */
-export const WRITES_PAUSE = "WRITES PAUSE";
+export const WRITE_PAUSE_LABEL = "WRITES PAUSE";
 
 export interface Diff {
   readonly where: string;
@@ -102,64 +102,64 @@ export interface Report extends ReportContext {
  * @param runGroup the runs to report on
  * @param earlier the runs that preceded them
  */
-export function reportOf(
-  switchover: readonly Run[],
+export function buildReport(
+  runGroup: readonly Run[],
   earlier: readonly Run[],
   context: ReportContext,
 ): Report {
-  const runs = switchover.map(reportRun);
+  const runs = runGroup.map(toReportedRun);
   const outcome = runs.find((run) => run.outcome !== "done")?.outcome ?? "done";
-  const entries = switchover.flatMap((run) => run.entries);
+  const entries = runGroup.flatMap((run) => run.entries);
   return {
     ...context,
-    title: moveOf(switchover).plan.title,
+    title: findMoveRun(runGroup).plan.title,
     outcome: context.error !== undefined && outcome === "done" ? "not finished" : outcome,
-    whole: spanning(entries.map(({ at }) => at)),
-    writePause: pauseOf(switchover),
-    found: switchover.flatMap(({ plan }) => Object.entries(plan.found ?? {})),
+    whole: toEnclosingInterval(entries.map(({ at }) => at)),
+    writePause: computeWritePause(runGroup),
+    found: runGroup.flatMap(({ plan }) => Object.entries(plan.found ?? {})),
     runs,
-    verifications: switchover.flatMap(verificationsOf),
-    diffs: switchover.flatMap(diffsOf),
+    verifications: runGroup.flatMap(collectVerifications),
+    diffs: runGroup.flatMap(collectDiffs),
     before: earlier.map(
-      (run) => `${run.begun}  ${run.plan.title}: ${outcomeOf(run)} (${personOf(run.owner)})`,
+      (run) => `${run.begun}  ${run.plan.title}: ${getOutcome(run)} (${getOperatorName(run.owner)})`,
     ),
   };
 }
 
-function reportRun(run: Run): ReportedRun {
+function toReportedRun(run: Run): ReportedRun {
   return {
     title: run.plan.title,
     operation: formatOperation(run.plan.operation),
-    owner: personOf(run.owner),
+    owner: getOperatorName(run.owner),
     begun: run.begun,
-    outcome: outcomeOf(run),
-    phases: [...timelineOf(run).map(({ phase, ...span }) => ({ ...span, name: phase })), ...undoOf(run)],
+    outcome: getOutcome(run),
+    phases: [...buildTimeline(run).map(({ phase, ...span }) => ({ ...span, name: phase })), ...findUndoInterval(run)],
     steps: run.plan.stages.flatMap(({ phase, steps }) =>
       steps.map((step) => ({
         phase,
         host: step.host,
         description: step.description,
-        ...lastOf(run, step.id),
+        ...summarizeStep(run, step.id),
       })),
     ),
     restarted: run.entries.flatMap((entry) => (entry.event === "restarted" ? [entry.because] : [])),
   };
 }
 
-function undoOf(run: Run): NamedInterval[] {
+function findUndoInterval(run: Run): NamedInterval[] {
   const times = run.entries.flatMap(({ event, at }) =>
     event === "undoing" || event === "undone" ? [at] : [],
   );
-  return times.length === 0 ? [] : [{ ...spanning(times), name: "undo" }];
+  return times.length === 0 ? [] : [{ ...toEnclosingInterval(times), name: "undo" }];
 }
 
 /** Derives a step's final state from its journal entries. If the step ran twice, the last attempt counts. */
-function lastOf(run: Run, id: string): Pick<ReportedStep, "state" | "found" | "took"> {
+function summarizeStep(run: Run, id: string): Pick<ReportedStep, "state" | "found" | "took"> {
   let begun: string | undefined;
   let last: Pick<ReportedStep, "state" | "found" | "took"> = { state: "not begun" };
   for (const entry of run.entries) {
     if (!("step" in entry) || entry.step !== id) continue;
-    const took = begun === undefined ? undefined : interval(begun, entry.at);
+    const took = begun === undefined ? undefined : createInterval(begun, entry.at);
     if (entry.event === "intent") {
       begun = entry.at;
       last = { state: "not finished" };
@@ -173,9 +173,9 @@ function lastOf(run: Run, id: string): Pick<ReportedStep, "state" | "found" | "t
 }
 
 /** The steps that verify something, with what they have compared. */
-function verificationsOf(run: Run): Verification[] {
-  return stepsOf(run.plan).flatMap((step) => {
-    const done = lastDone(run, step.id);
+function collectVerifications(run: Run): Verification[] {
+  return listSteps(run.plan).flatMap((step) => {
+    const done = findLastDoneEntry(run, step.id);
     if (step.verifies === undefined || !done || run.results.get(step.id) === undefined) return [];
     return [
       {
@@ -190,13 +190,13 @@ function verificationsOf(run: Run): Verification[] {
   });
 }
 
-function diffsOf(run: Run): Diff[] {
-  return stepsOf(run.plan).flatMap((step) =>
-    editsOf(run, step).map(({ where, diff }) => ({ where, lines: diff })),
+function collectDiffs(run: Run): Diff[] {
+  return listSteps(run.plan).flatMap((step) =>
+    getFileEdits(run, step).map(({ where, diff }) => ({ where, lines: diff })),
   );
 }
 
-function lastDone(run: Run, id: string): Extract<Entry, { event: "done" }> | undefined {
+function findLastDoneEntry(run: Run, id: string): Extract<Entry, { event: "done" }> | undefined {
   return run.entries.findLast(
     (entry): entry is Extract<Entry, { event: "done" }> => entry.event === "done" && entry.step === id,
   );
@@ -206,33 +206,33 @@ function lastDone(run: Run, id: string): Extract<Entry, { event: "done" }> | und
  * Writes are paused from the first fence until the last writer is resumed. If the move was undone, the pause lasts
  * until it is completely undone. Undoing a move that had already finished is a pause of its own.
  */
-function pauseOf(switchover: readonly Run[]): Interval | undefined {
-  const { entries } = moveOf(switchover);
+function computeWritePause(runGroup: readonly Run[]): Interval | undefined {
+  const { entries } = findMoveRun(runGroup);
   const end = entries.findIndex((entry) => entry.event === "end" && entry.outcome === "done");
   const laterUndo = end === -1 || entries.at(-1)?.event === "kept" ? [] : entries.slice(end + 1);
-  if (laterUndo.length > 0) return spanning(laterUndo.map(({ at }) => at));
-  const fences = switchover.flatMap((run) => timelineOf(run).filter(({ phase }) => phase === "fence"));
+  if (laterUndo.length > 0) return toEnclosingInterval(laterUndo.map(({ at }) => at));
+  const fences = runGroup.flatMap((run) => buildTimeline(run).filter(({ phase }) => phase === "fence"));
   const [first] = fences.map(({ from }) => from).sort();
   if (first === undefined) return undefined;
-  const ends = switchover
-    .filter((run) => mayEndPause(run, switchover))
+  const ends = runGroup
+    .filter((run) => canEndWritePause(run, runGroup))
     .flatMap((run) =>
-      run.outcome === "done" ? (writesResumedAt(run) ?? []) : run.entries.map(({ at }) => at),
+      run.outcome === "done" ? (findWritesResumedTime(run) ?? []) : run.entries.map(({ at }) => at),
     );
-  return spanning([first, ...ends.filter((at) => at >= first)]);
+  return toEnclosingInterval([first, ...ends.filter((at) => at >= first)]);
 }
 
 /** The write pause excludes the repointing of a forwarded consumer and any later repair of a consumer's files. */
-function mayEndPause(run: Run, switchover: readonly Run[]): boolean {
+function canEndWritePause(run: Run, runGroup: readonly Run[]): boolean {
   const { operation } = run.plan;
   if (operation.kind !== "repoint") return true;
-  const isRepair = switchover
-    .slice(0, switchover.indexOf(run))
+  const isRepair = runGroup
+    .slice(0, runGroup.indexOf(run))
     .some(
       ({ plan: { operation: earlier }, outcome }) =>
         outcome === "done" && earlier.kind === "repoint" && earlier.consumer === operation.consumer,
     );
-  return !isRepair && !isForwardedBy(moveOf(switchover), operation.consumer);
+  return !isRepair && !isConsumerForwarded(findMoveRun(runGroup), operation.consumer);
 }
 
 function formatResult(result: JsonObject): Record<string, string> {
@@ -248,11 +248,11 @@ function formatJson(value: Json): string {
   return typeof value === "object" ? JSON.stringify(value) : String(value);
 }
 
-function spanning(times: readonly string[]): Interval {
+function toEnclosingInterval(times: readonly string[]): Interval {
   const sorted = [...times].sort();
-  return interval(sorted[0] ?? "", sorted[sorted.length - 1] ?? "");
+  return createInterval(sorted[0] ?? "", sorted[sorted.length - 1] ?? "");
 }
 
-function outcomeOf({ outcome }: Run): Report["outcome"] {
+function getOutcome({ outcome }: Run): Report["outcome"] {
   return outcome ?? "not finished";
 }

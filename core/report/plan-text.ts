@@ -3,7 +3,7 @@ import { formatProblem } from "../engine/errors";
 import type { PlanReview } from "./page/plan-page";
 import type { Row } from "./model";
 
-export function planText(review: PlanReview): string {
+export function formatPlanReview(review: PlanReview): string {
   let number = 0;
   const chapters = review.chapters.map(({ title, rows }) => {
     const width = Math.max(...rows.map(({ hosts }) => hosts.length));
@@ -12,7 +12,7 @@ export function planText(review: PlanReview): string {
       const mark = pointOfNoReturn ? "!" : " ";
       return `${String(++number).padStart(4)}${mark} ${hosts.padEnd(width)}  ${description}${end}`;
     });
-    return section(title, lines);
+    return formatSection(title, lines);
   });
   const { pause } = review;
   const notes = [
@@ -20,22 +20,22 @@ export function planText(review: PlanReview): string {
     ...(number > 0 ? ["! after this step, rolling back means copying the data back"] : []),
   ];
   return [
-    section(review.title, formatFacts(review.summary).split("\n")),
-    section("Refused", review.refused.map(formatProblem)),
-    section("Warnings", review.warnings),
-    section("Accepted", review.accepted),
-    section("Details", formatFacts(review.facts).split("\n")),
+    formatSection(review.title, formatFacts(review.summary).split("\n")),
+    formatSection("Refused", review.refused.map(formatProblem)),
+    formatSection("Warnings", review.warnings),
+    formatSection("Accepted", review.accepted),
+    formatSection("Details", formatFacts(review.facts).split("\n")),
     ...chapters,
-    section("About these steps", notes),
-    ...review.diffs.map(({ where, lines }) => section(where, lines)),
-    section("The rollback", [review.rollbackUntil, ...review.rollback]),
+    formatSection("About these steps", notes),
+    ...review.diffs.map(({ where, lines }) => formatSection(where, lines)),
+    formatSection("The rollback", [review.rollbackUntil, ...review.rollback]),
   ]
     .filter((text) => text !== "")
     .join("\n");
 }
 
 /** Returns an empty string if there are no lines. */
-function section(title: string, lines: readonly string[]): string {
+function formatSection(title: string, lines: readonly string[]): string {
   return lines.length === 0 ? "" : `${title}\n${lines.map((line) => `  ${line}\n`).join("")}`;
 }
 

@@ -4,19 +4,19 @@
 import type { Run } from "../engine/journal";
 
 /** The runs of a migration by report, the oldest first. Every run is in exactly one report. */
-export function switchoversOf(runs: readonly Run[]): Run[][] {
-  const switchovers: Run[][] = [];
+export function groupRunsByReport(runs: readonly Run[]): Run[][] {
+  const groups: Run[][] = [];
   for (const run of runs) {
-    const current = switchovers[switchovers.length - 1];
+    const current = groups[groups.length - 1];
     if (current && ["repoint", "maintenance"].includes(run.plan.operation.kind)) current.push(run);
-    else switchovers.push([run]);
+    else groups.push([run]);
   }
-  return switchovers;
+  return groups;
 }
 
 /** The run that moves the data. If there is none (only a repointing, or finalizing), the first run. */
-export function moveOf(switchover: readonly Run[]): Run {
-  const move = switchover.find(({ plan }) => plan.operation.kind === "move") ?? switchover[0];
+export function findMoveRun(runGroup: readonly Run[]): Run {
+  const move = runGroup.find(({ plan }) => plan.operation.kind === "move") ?? runGroup[0];
   if (!move) throw new Error("a switchover without a run");
   return move;
 }

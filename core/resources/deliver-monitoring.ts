@@ -6,28 +6,28 @@
  */
 import { mkdir, writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import { namesOf } from "../arguments/hosts";
+import { listHostNames } from "../arguments/hosts";
 import { MigrationError } from "../engine/errors";
 import type { Progress } from "../engine/progress";
 import type { ActiveSide } from "../engine/operation";
 import { deliverMonitoring } from "../monitoring/deliver";
 import type { MetricsSource, MonitoredSide, MonitoringArgs, Role } from "../monitoring/args";
-import { unwatched } from "../monitoring/args";
+import { listMonitoringGaps } from "../monitoring/args";
 import type { MonitoringFile } from "../monitoring/files";
-import { monitoringFiles } from "../monitoring/files";
-import { addressOf, DEFAULT_CLIENT_PORT } from "../zookeeper/config/args";
+import { buildMonitoringFiles } from "../monitoring/files";
+import { getHostAddress, DEFAULT_CLIENT_PORT } from "../zookeeper/config/args";
 import type { WrittenMigration } from "../migration/state/args";
-import { isManaged, migrationId } from "../migration/state/args";
+import { isManaged, getMigrationId } from "../migration/state/args";
 import type { MonitoringArguments } from "./monitoring-args";
-import { readEntries, withMigrationSession, withMigrationRuntime } from "../migration/session/open";
-import { otherOwner, formatTakenOver } from "../migration/session/owner";
-import { askedRoute } from "../migration/state/route";
+import { readMigrationEntries, withMigrationSession, withMigrationRuntime } from "../migration/session/open";
+import { findOtherOwner, formatTakenOver } from "../migration/session/owner";
+import { getRequestedRoute } from "../migration/state/route";
 import type { Caller } from "../migration/session/progress";
 import { withRuntime } from "../migration/session/runtime";
 import { discoverMigration } from "../migration/session/discover";
 
-export function monitoringId({ migration }: MonitoringArguments): string {
-  return `${migrationId(migration)}-monitoring`;
+export function getMonitoringId({ migration }: MonitoringArguments): string {
+  return `${getMigrationId(migration)}-monitoring`;
 }
 
 /** The files, and what the alerts cannot see. @throws Refusal if a rule would not work with these arguments */
@@ -35,8 +35,8 @@ export function reviewMonitoring(args: MonitoringArguments): {
   readonly files: readonly MonitoringFile[];
   readonly unwatched: readonly string[];
 } {
-  const watched = argsOf(args, args.migration.active);
-  return { files: monitoringFiles(watched), unwatched: unwatched(watched) };
+  const watched = toMonitoringArgs(args, args.migration.active);
+  return { files: buildMonitoringFiles(watched), unwatched: listMonitoringGaps(watched) };
 }
 
 /** Writes the files for the active side, and makes the calling resource their owner, see {@link removeMonitoring}. */
@@ -47,15 +47,15 @@ export async function ensureMonitoring(
   // Monitoring must also work while the hosts of the migration cannot be reached.
   const migration = args.migration.finalized
     ? undefined
-    : await discoverMigration(args.migration).catch(unlessUserError);
-  const delivery = await putMonitoring(
+    : await discoverMigration(args.migration).catch(ignoreUserError);
+  const delivery = await publishMonitoringFiles(
     { ...args, ...(migration && { migration }) },
     args.migration.active,
     caller,
   );
   if (migration)
     await withMigrationSession(migration, caller, (session) => session.own("monitoring")).catch(
-      unlessUserError,
+      ignoreUserError,
     );
   return delivery;
 }
@@ -66,16 +66,16 @@ export async function ensureMonitoring(
  */
 export async function removeMonitoring(args: MonitoringArguments, caller: Caller): Promise<void> {
   if (args.migration.finalized)
-    return caller.say("the migration is finalized: its monitoring stays as it is");
-  const migration = await discoverMigration(args.migration).catch(unlessUserError);
-  const entries = migration && withMigrationRuntime(migration, (runtime) => readEntries(runtime, migration));
-  const owner = otherOwner((await entries?.catch(unlessUserError)) ?? [], "monitoring", caller);
+    return caller.log("the migration is finalized: its monitoring stays as it is");
+  const migration = await discoverMigration(args.migration).catch(ignoreUserError);
+  const entries = migration && withMigrationRuntime(migration, (runtime) => readMigrationEntries(runtime, migration));
+  const owner = findOtherOwner((await entries?.catch(ignoreUserError)) ?? [], "monitoring", caller);
   if (owner === undefined)
-    await putMonitoring({ ...args, ...(migration && { migration }) }, "source", caller);
-  else caller.say(formatTakenOver("monitoring", owner));
+    await publishMonitoringFiles({ ...args, ...(migration && { migration }) }, "source", caller);
+  else caller.log(formatTakenOver("monitoring", owner));
 }
 
-function unlessUserError(error: unknown): undefined {
+function ignoreUserError(error: unknown): undefined {
   if (!(error instanceof MigrationError)) throw error;
 }
 
@@ -83,24 +83,24 @@ function unlessUserError(error: unknown): undefined {
  * Writes and delivers the files for the time in which `active` serves.
  * @throws Refusal when promtool refuses them. The previous files are then restored.
  */
-async function putMonitoring(
+async function publishMonitoringFiles(
   args: MonitoringArguments,
   active: ActiveSide,
   progress: Progress,
 ): Promise<{ readonly changed: readonly string[] }> {
-  const files = monitoringFiles(argsOf(args, active));
-  await writeHere(args, files);
+  const files = buildMonitoringFiles(toMonitoringArgs(args, active));
+  await writeLocalFiles(args, files);
   const { host: hosts, directory, config, promtool, reload } = args;
-  const [name] = hosts ? namesOf(hosts) : [];
+  const [name] = hosts ? listHostNames(hosts) : [];
   if (!hosts || name === undefined) return { changed: [] };
-  return withRuntime({ migration: monitoringId(args), hosts: [hosts] }, async (runtime) => {
+  return withRuntime({ migration: getMonitoringId(args), hosts: [hosts] }, async (runtime) => {
     const delivery = await deliverMonitoring(runtime.host(name), files, {
       directory,
       config,
       promtool,
       reload,
     });
-    progress.say(
+    progress.log(
       delivery.changed.length === 0
         ? `${name}  monitoring files unchanged, checked and reloaded`
         : `${name}  ${delivery.changed.join(", ")}: delivered, checked and reloaded`,
@@ -109,7 +109,7 @@ async function putMonitoring(
   });
 }
 
-async function writeHere(
+async function writeLocalFiles(
   { files: folder }: MonitoringArguments,
   files: readonly MonitoringFile[],
 ): Promise<void> {
@@ -120,46 +120,46 @@ async function writeHere(
   }
 }
 
-function argsOf(args: MonitoringArguments, active: ActiveSide): MonitoringArgs {
+function toMonitoringArgs(args: MonitoringArguments, active: ActiveSide): MonitoringArgs {
   const { migration, source, target, host: _host, config: _config, promtool: _promtool, ...rest } = args;
   const { reload: _reload, files: _files, ...chosen } = rest;
-  const roles = rolesOf(args, active);
+  const roles = getMonitoringRoles(args, active);
   return {
     ...chosen,
     onCall: migration.onCall,
-    ...(migration.finalized ? {} : { old: monitoredSide(migration.source, source, roles.source) }),
-    new: monitoredSide(migration.target, target, roles.target),
+    ...(migration.finalized ? {} : { old: toMonitoredSide(migration.source, source, roles.source) }),
+    new: toMonitoredSide(migration.target, target, roles.target),
     bothServe: roles.source === roles.target,
   };
 }
 
 /** After the move, the source still serves if other clients use it. */
-function rolesOf({ migration }: MonitoringArguments, active: ActiveSide): Record<ActiveSide, Role> {
+function getMonitoringRoles({ migration }: MonitoringArguments, active: ActiveSide): Record<ActiveSide, Role> {
   if (active === "source") return { source: "serving", target: "idle" };
   return {
-    source: askedRoute(migration, active).fromKeepsServing ? "serving" : "stopped",
+    source: getRequestedRoute(migration, active).fromKeepsServing ? "serving" : "stopped",
     target: "serving",
   };
 }
 
-function monitoredSide(
+function toMonitoredSide(
   ensemble: WrittenMigration["source"],
   chosen: { ensemble: string; metrics?: MetricsSource; nodeExporter: number | false },
   role: Role,
 ): MonitoredSide {
   const { hosts, clientPort = DEFAULT_CLIENT_PORT } = ensemble;
-  const servers = Object.fromEntries(namesOf(hosts).map((name) => [name, addressOf(hosts, name)]));
+  const servers = Object.fromEntries(listHostNames(hosts).map((name) => [name, getHostAddress(hosts, name)]));
   return {
     ensemble: chosen.ensemble,
     servers,
     role,
-    metrics: chosen.metrics ?? metricsOf(ensemble),
+    metrics: chosen.metrics ?? getMetricsSource(ensemble),
     clientPort,
     nodeExporter: chosen.nodeExporter,
   };
 }
 
-function metricsOf(ensemble: WrittenMigration["source"]): MetricsSource {
+function getMetricsSource(ensemble: WrittenMigration["source"]): MetricsSource {
   if (!isManaged(ensemble) || ensemble.metrics === false) return { kind: "none" };
   return { kind: "prometheus", ...ensemble.metrics };
 }

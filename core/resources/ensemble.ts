@@ -1,87 +1,87 @@
 /** The Pulumi lifecycle of `ZooKeeperEnsemble`, which delegates to `operations/install.ts`. */
-import { namesOf } from "../arguments/hosts";
+import { listHostNames } from "../arguments/hosts";
 import type { Problem } from "../engine/errors";
 import { Refusal } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
 import { readArguments } from "../arguments/read";
-import { ensembleId } from "../migration/state/args";
+import { getEnsembleId } from "../migration/state/args";
 import {
   ensureEnsemble,
-  isUnsettled,
-  readDrift,
+  hasPendingEnsembleWork,
+  readEnsembleDrift,
   removeEnsemble,
   reviewEnsemble,
 } from "../migration/operations/install";
 import type { KnownInstallation } from "../migration/operations/lost-data";
-import { installFacts } from "../migration/review/summary";
+import { formatInstallRows } from "../migration/review/summary";
 import { formatFacts } from "../report/plan-text";
-import { callerOf } from "../migration/session/progress";
+import { createCaller } from "../migration/session/progress";
 import type { EnsembleArgs, WrittenEnsemble } from "../zookeeper/config/args";
-import { addressOf, ensembleSchema, serverIds } from "../zookeeper/config/args";
+import { getHostAddress, ensembleSchema, assignServerIds } from "../zookeeper/config/args";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
-  accepted,
-  areSame,
-  argumentsOf,
-  isReview,
-  initError,
-  outputs,
-  partsOf,
-  plainError,
-  readArgs,
-  readForCheck,
-  refused,
+  acceptInputs,
+  areArgumentsEqual,
+  extractArguments,
+  isPreviewCheck,
+  toPartialFailure,
+  toResourceOutputs,
+  fingerprintPlanParts,
+  stripStackTrace,
+  parseResourceArgs,
+  parseArgsForCheck,
+  refuseInputs,
   logDrift,
-  urnOf,
+  getSelfUrn,
   withSchemaCheck,
 } from "./lifecycle";
 import { discoverEnsemble } from "../migration/session/discover";
 import { replaceOperatorSettings } from "./operator-settings";
 import { completeEnsemble } from "../zookeeper/discovery/complete";
-import { ensembleOf } from "../zookeeper/server/ensemble-of";
+import { toEnsemble } from "../zookeeper/server/ensemble-of";
 
-export const ensemble: Lifecycle = withSchemaCheck({
+export const ensembleLifecycle: Lifecycle = withSchemaCheck({
   async check(olds, news) {
-    const read = readForCheck(ensembleSchema, news);
+    const read = parseArgsForCheck(ensembleSchema, news);
     if ("answer" in read) return read.answer;
     const before =
-      Object.keys(olds).length > 0 ? readArguments(ensembleSchema, argumentsOf(olds)) : undefined;
+      Object.keys(olds).length > 0 ? readArguments(ensembleSchema, extractArguments(olds)) : undefined;
     const old = before && "args" in before ? before.args : undefined;
     const same = old !== undefined && isSameOnHosts(olds, news);
     // After a removal that was killed, Pulumi's state is not up to date. The journal is.
-    if (same && !(await isUnsettled(read.args, callerOf(urnOf(news), urnOf(olds)))))
-      return accepted(news, { plan: olds["plan"] });
-    const args = await discoverEnsemble(read.args).catch(rethrowPlain);
+    if (same && !(await hasPendingEnsembleWork(read.args, createCaller(getSelfUrn(news), getSelfUrn(olds)))))
+      return acceptInputs(news, { plan: olds["plan"] });
+    const args = await discoverEnsemble(read.args).catch(rethrowWithoutStack);
     // If the first installation has failed, all arguments may still be corrected.
     const fixed =
-      old && olds["neverRan"] !== true ? checkFixed(await completeInstalled(old, read.args), args) : [];
-    if (fixed.length > 0) return refused(news, fixed);
+      old && olds["neverRan"] !== true ? checkImmutableArguments(await completeInstalledArgs(old, read.args), args) : [];
+    if (fixed.length > 0) return refuseInputs(news, fixed);
     const review = await reviewEnsemble(args, readInstallation(olds));
     if (review.problems.length > 0) {
       // A rollback must be possible with a broken ensemble.
-      return same ? accepted(news, { plan: olds["plan"] }) : refused(news, review.problems);
+      return same ? acceptInputs(news, { plan: olds["plan"] }) : refuseInputs(news, review.problems);
     }
-    if (!review.plan) return accepted(news, { unsettled: same || undefined });
+    if (!review.plan) return acceptInputs(news, { unsettled: same || undefined });
     const { plan, diffs } = review;
-    if (isReview(news)) callerOf(urnOf(news)).say(formatFacts(installFacts(args, plan, review)));
-    const parts = partsOf({ installs: plan.title, steps: describeSteps(plan), ...diffs });
-    return accepted(news, { plan: parts, unsettled: same || undefined });
+    if (isPreviewCheck(news)) createCaller(getSelfUrn(news)).log(formatFacts(formatInstallRows(args, plan, review)));
+    const parts = fingerprintPlanParts({ installs: plan.title, steps: describeSteps(plan), ...diffs });
+    return acceptInputs(news, { plan: parts, unsettled: same || undefined });
   },
 
   async diff(_id, olds, news) {
-    return { changes: (await hasWork(olds, news)) || !areSame(argumentsOf(olds), argumentsOf(news)) };
+    return { changes: (await hasWorkOnHosts(olds, news)) || !areArgumentsEqual(extractArguments(olds), extractArguments(news)) };
   },
 
   async create(inputs) {
-    const args = await argsOf(inputs);
-    const id = ensembleId(args);
+    const args = await resolveEnsembleArgs(inputs);
+    const id = getEnsembleId(args);
     try {
-      return { id, outs: await ensure(args, inputs) };
+      return { id, outs: await applyEnsemble(args, inputs) };
     } catch (error) {
       // After a refusal nothing was changed, so the resource does not exist.
       throw error instanceof Refusal
-        ? plainError(error)
-        : initError(error, id, { ...inputs, neverRan: true });
+        ? stripStackTrace(error)
+        : toPartialFailure(error, id, { ...inputs, neverRan: true });
     }
   },
 
@@ -90,36 +90,36 @@ export const ensemble: Lifecycle = withSchemaCheck({
     try {
       // Only the login changed, so only the state is updated. This must work with a broken ensemble, as a rollback may
       // follow.
-      if (!areSame(argumentsOf(olds), argumentsOf(news)) && !(await hasWork(olds, news))) {
+      if (!areArgumentsEqual(extractArguments(olds), extractArguments(news)) && !(await hasWorkOnHosts(olds, news))) {
         const { connectString, servers, rollbackPlan, timeline, drift } = olds;
-        return { outs: outputs({ ...news, connectString, servers, rollbackPlan, timeline, drift }) };
+        return { outs: toResourceOutputs({ ...news, connectString, servers, rollbackPlan, timeline, drift }) };
       }
-      if (neverRan === true) await removeFailed(replaceOperatorSettings(olds, news), await argsOf(news));
+      if (neverRan === true) await removeFailedInstallation(replaceOperatorSettings(olds, news), await resolveEnsembleArgs(news));
       return {
-        outs: await ensure(await argsOf(news), news, olds),
+        outs: await applyEnsemble(await resolveEnsembleArgs(news), news, olds),
       };
     } catch (error) {
-      throw error instanceof Refusal ? plainError(error) : initError(error, id, { ...news, neverRan });
+      throw error instanceof Refusal ? stripStackTrace(error) : toPartialFailure(error, id, { ...news, neverRan });
     }
   },
 
   async read(id, props) {
-    const drift = await readDrift(await argsOf(props), readInstallation(props));
+    const drift = await readEnsembleDrift(await resolveEnsembleArgs(props), readInstallation(props));
     logDrift(props, drift);
     return { id, props: { ...props, drift } };
   },
 
   async delete(_id, props) {
     try {
-      await removeEnsemble(await argsOf(props), callerOf(urnOf(props)));
+      await removeEnsemble(await resolveEnsembleArgs(props), createCaller(getSelfUrn(props)));
     } catch (error) {
-      throw plainError(error);
+      throw stripStackTrace(error);
     }
   },
 });
 
-function argsOf(properties: Properties): Promise<EnsembleArgs> {
-  return discoverEnsemble(readArgs(ensembleSchema, properties)).catch(rethrowPlain);
+function resolveEnsembleArgs(properties: Properties): Promise<EnsembleArgs> {
+  return discoverEnsemble(parseResourceArgs(ensembleSchema, properties)).catch(rethrowWithoutStack);
 }
 
 /**
@@ -127,25 +127,25 @@ function argsOf(properties: Properties): Promise<EnsembleArgs> {
  */
 function isSameOnHosts(olds: Properties, news: Properties): boolean {
   const [old, wanted] = [{ ...replaceOperatorSettings(olds, news), files: olds["files"] }, news].map(
-    (properties) => readArguments(ensembleSchema, argumentsOf(properties)),
+    (properties) => readArguments(ensembleSchema, extractArguments(properties)),
   );
   return (
     old !== undefined &&
     wanted !== undefined &&
     "args" in old &&
     "args" in wanted &&
-    areSame(old.args, wanted.args)
+    areArgumentsEqual(old.args, wanted.args)
   );
 }
 
 /** Returns whether an update has anything to do on the hosts. */
-async function hasWork(olds: Properties, news: Properties): Promise<boolean> {
+async function hasWorkOnHosts(olds: Properties, news: Properties): Promise<boolean> {
   if (!isSameOnHosts(olds, news) || olds["incomplete"] === true || news["unsettled"] === true) return true;
   return hasDrifted(olds) && reviewRepair(olds, news);
 }
 
 /** Completes the stored arguments through the current login, since the stored one may be another operator's. */
-async function completeInstalled(old: WrittenEnsemble, wanted: WrittenEnsemble): Promise<EnsembleArgs> {
+async function completeInstalledArgs(old: WrittenEnsemble, wanted: WrittenEnsemble): Promise<EnsembleArgs> {
   return completeEnsemble(old, await discoverEnsemble({ ...wanted, service: undefined }));
 }
 
@@ -163,39 +163,39 @@ function hasDrifted({ drift }: Properties): boolean {
  * @throws Refusal if the repair is impossible otherwise
  */
 async function reviewRepair(olds: Properties, news: Properties): Promise<boolean> {
-  const args = await argsOf(news);
-  const review = await reviewEnsemble(args, readInstallation(olds)).catch(rethrowPlain);
+  const args = await resolveEnsembleArgs(news);
+  const review = await reviewEnsemble(args, readInstallation(olds)).catch(rethrowWithoutStack);
   const { plan, problems } = review;
-  const { say } = callerOf(urnOf(news));
-  if (plan) say(formatFacts(installFacts(args, plan, review)));
-  else if (news["activeSide"] !== "source") throw plainError(new Refusal(problems));
+  const { log: say } = createCaller(getSelfUrn(news));
+  if (plan) say(formatFacts(formatInstallRows(args, plan, review)));
+  else if (news["activeSide"] !== "source") throw stripStackTrace(new Refusal(problems));
   else
     for (const { where, found } of problems)
       say(`not repaired, since the source is to be active: ${where}: ${found}`);
   return plan !== undefined;
 }
 
-function rethrowPlain(error: unknown): never {
-  throw plainError(error);
+function rethrowWithoutStack(error: unknown): never {
+  throw stripStackTrace(error);
 }
 
 /** Removes a first installation that has failed, if the corrected arguments put the ensemble somewhere else. */
-async function removeFailed(olds: Properties, wanted: EnsembleArgs): Promise<void> {
-  const failed = await argsOf(olds);
-  if (checkFixed(failed, wanted).length > 0) await removeEnsemble(failed, callerOf(urnOf(olds)));
+async function removeFailedInstallation(olds: Properties, wanted: EnsembleArgs): Promise<void> {
+  const failed = await resolveEnsembleArgs(olds);
+  if (checkImmutableArguments(failed, wanted).length > 0) await removeEnsemble(failed, createCaller(getSelfUrn(olds)));
 }
 
-async function ensure(args: EnsembleArgs, inputs: Properties, olds: Properties = {}): Promise<Properties> {
-  const timeline = await ensureEnsemble(args, callerOf(urnOf(inputs), urnOf(olds)), readInstallation(olds));
-  const ids = serverIds(args);
-  const { connectString, clientPort } = ensembleOf("target", args);
-  return outputs({
+async function applyEnsemble(args: EnsembleArgs, inputs: Properties, olds: Properties = {}): Promise<Properties> {
+  const timeline = await ensureEnsemble(args, createCaller(getSelfUrn(inputs), getSelfUrn(olds)), readInstallation(olds));
+  const ids = assignServerIds(args);
+  const { connectString, clientPort } = toEnsemble("target", args);
+  return toResourceOutputs({
     ...inputs,
     connectString,
     servers: Object.fromEntries(
-      namesOf(args.hosts).map((name) => [
+      listHostNames(args.hosts).map((name) => [
         name,
-        { id: ids.get(name), address: addressOf(args.hosts, name), clientPort },
+        { id: ids.get(name), address: getHostAddress(args.hosts, name), clientPort },
       ]),
     ),
     rollbackPlan: `stop the servers, remove the release from ${args.installDir}; the data ${args.removeData ? "is removed too" : "stays"}`,
@@ -205,29 +205,29 @@ async function ensure(args: EnsembleArgs, inputs: Properties, olds: Properties =
 }
 
 /** Refuses changes to arguments that cannot change once the ensemble is installed. */
-function checkFixed(old: EnsembleArgs, wanted: EnsembleArgs): Problem[] {
+function checkImmutableArguments(old: EnsembleArgs, wanted: EnsembleArgs): Problem[] {
   const problems: Problem[] = [];
-  const hosts = (args: EnsembleArgs) =>
-    namesOf(args.hosts)
-      .map((name) => `${name}=${addressOf(args.hosts, name)}`)
+  const formatHosts = (args: EnsembleArgs) =>
+    listHostNames(args.hosts)
+      .map((name) => `${name}=${getHostAddress(args.hosts, name)}`)
       .join(", ");
-  const ids = (args: EnsembleArgs) => [...serverIds(args)].map(([name, id]) => `${name}=${id}`).join(", ");
+  const formatIds = (args: EnsembleArgs) => [...assignServerIds(args)].map(([name, id]) => `${name}=${id}`).join(", ");
   const fix =
     "Create a second ZooKeeperEnsemble on the new hosts, move the data to it with a ZkDataMigration, then remove this one.";
-  if (hosts(old) !== hosts(wanted)) {
+  if (formatHosts(old) !== formatHosts(wanted)) {
     problems.push({
       code: "installed-hosts-changed",
       where: "hosts",
-      found: hosts(wanted),
-      expected: `${hosts(old)}, as installed`,
+      found: formatHosts(wanted),
+      expected: `${formatHosts(old)}, as installed`,
       fix,
     });
-  } else if (ids(old) !== ids(wanted)) {
+  } else if (formatIds(old) !== formatIds(wanted)) {
     problems.push({
       code: "installed-ids-changed",
       where: "myIds",
-      found: ids(wanted),
-      expected: `${ids(old)}, as installed`,
+      found: formatIds(wanted),
+      expected: `${formatIds(old)}, as installed`,
       fix,
     });
   }

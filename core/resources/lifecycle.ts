@@ -5,13 +5,13 @@
  * This code does not import Pulumi. The providers in `providers/` call it with plain JSON.
  */
 import type { z } from "zod";
-import { needsDecision } from "../engine/advice";
+import { requiresDecision } from "../engine/advice";
 import type { Problem } from "../engine/errors";
 import { MigrationError, Refusal, formatProblem } from "../engine/errors";
-import { fingerprint } from "../engine/plan-text";
-import { unsupportedFormat } from "../engine/unsupported-format";
+import { computeFingerprint } from "../engine/plan-text";
+import { unsupportedFormatProblem } from "../engine/unsupported-format";
 import { readArguments } from "../arguments/read";
-import { callerOf } from "../migration/session/progress";
+import { createCaller } from "../migration/session/progress";
 import { formatStatus } from "../migration/session/status";
 import { isDeepStrictEqual } from "node:util";
 
@@ -36,11 +36,11 @@ export interface Lifecycle {
 }
 
 /** The program sets this in a preview. Every `check` removes it, so no state and no saved plan has it. */
-export const REVIEWING = "reviewing";
+export const REVIEWING_PROPERTY = "reviewing";
 
 /** Properties that the engine or we keep beside the user's arguments. */
-const NOT_ARGUMENTS = new Set([
-  REVIEWING,
+const NON_ARGUMENT_PROPERTIES = new Set([
+  REVIEWING_PROPERTY,
   "__provider",
   "__defaults",
   "selfUrn",
@@ -61,25 +61,25 @@ const NOT_ARGUMENTS = new Set([
   "changed",
 ]);
 
-export function argumentsOf(properties: Properties): Properties {
-  return Object.fromEntries(Object.entries(properties).filter(([key]) => !NOT_ARGUMENTS.has(key)));
+export function extractArguments(properties: Properties): Properties {
+  return Object.fromEntries(Object.entries(properties).filter(([key]) => !NON_ARGUMENT_PROPERTIES.has(key)));
 }
 
 /** Compares two sets of arguments, ignoring `inheritFrom`, which matters only during installation. */
-export function areSame(old: object, wanted: object): boolean {
-  const counts = (key: string, value: unknown) => (key === "inheritFrom" && value ? undefined : value);
-  const [before, after] = [old, wanted].map((args): unknown => JSON.parse(JSON.stringify(args, counts)));
+export function areArgumentsEqual(old: object, wanted: object): boolean {
+  const omitInheritFrom = (key: string, value: unknown) => (key === "inheritFrom" && value ? undefined : value);
+  const [before, after] = [old, wanted].map((args): unknown => JSON.parse(JSON.stringify(args, omitInheritFrom)));
   return isDeepStrictEqual(before, after);
 }
 
-export function urnOf(properties: Properties): string | undefined {
+export function getSelfUrn(properties: Properties): string | undefined {
   const urn = properties["selfUrn"];
   return typeof urn === "string" ? urn : undefined;
 }
 
 /** @throws MigrationError with all problems. That should not happen, since `check` has accepted these properties. */
-export function readArgs<T extends z.ZodType>(schema: T, properties: Properties): z.output<T> {
-  const result = readArguments(schema, argumentsOf(properties));
+export function parseResourceArgs<T extends z.ZodType>(schema: T, properties: Properties): z.output<T> {
+  const result = readArguments(schema, extractArguments(properties));
   if ("args" in result) return result.args;
   throw new Refusal(result.problems);
 }
@@ -88,65 +88,65 @@ export function readArgs<T extends z.ZodType>(schema: T, properties: Properties)
  * Parses the arguments at the start of `check`. If they are invalid or still unknown, returns the result for `check`
  * instead.
  */
-export function readForCheck<T extends z.ZodType>(
+export function parseArgsForCheck<T extends z.ZodType>(
   schema: T,
   news: Properties,
 ): { readonly args: z.output<T> } | { readonly answer: CheckResult } {
-  if (hasUnknown(news)) {
+  if (hasUnknownValue(news)) {
     const plan = "not known yet: it needs values that are known only after other resources are created";
-    return { answer: accepted(news, { plan }) };
+    return { answer: acceptInputs(news, { plan }) };
   }
-  const read = readArguments(schema, argumentsOf(news));
+  const read = readArguments(schema, extractArguments(news));
   if ("args" in read) return read;
-  return { answer: refused(news, read.problems) };
+  return { answer: refuseInputs(news, read.problems) };
 }
 
 /** Accepts the arguments and adds what was found. Leaves out `undefined`, since the engine has no such value. */
-export function accepted(news: Properties, shown: Readonly<Record<string, unknown>>): CheckResult {
-  return { inputs: withoutUndefined({ ...news, ...shown, [REVIEWING]: undefined }), failures: [] };
+export function acceptInputs(news: Properties, shown: Readonly<Record<string, unknown>>): CheckResult {
+  return { inputs: omitUndefined({ ...news, ...shown, [REVIEWING_PROPERTY]: undefined }), failures: [] };
 }
 
 /** Whether this is the `check` of a preview. `up` checks the same arguments again. */
-export function isReview(news: Properties): boolean {
-  return news[REVIEWING] === true;
+export function isPreviewCheck(news: Properties): boolean {
+  return news[REVIEWING_PROPERTY] === true;
 }
 
 /**
  * Makes a fingerprint of each part of a plan. If one differs from the reviewed plan, `pulumi up --plan` refuses and
  * names that part. The plan itself is on its page.
  */
-export function partsOf(plan: object): Readonly<Record<string, string>> {
+export function fingerprintPlanParts(plan: object): Readonly<Record<string, string>> {
   return Object.fromEntries(
-    Object.entries(plan).map(([part, value]) => [part, fingerprint(value ?? null).slice(0, 12)]),
+    Object.entries(plan).map(([part, value]) => [part, computeFingerprint(value ?? null).slice(0, 12)]),
   );
 }
 
-export function refused(news: Properties, problems: readonly Problem[]): CheckResult {
+export function refuseInputs(news: Properties, problems: readonly Problem[]): CheckResult {
   const failures = problems.map((problem) => ({ property: "", reason: formatProblem(problem) }));
   return { inputs: news, failures };
 }
 
 /** Pulumi passes this text to `check` for a value that is not known yet. */
-const UNKNOWN = "04da6b54-80e4-46f7-96ec-b56ff0331ba9";
+const UNKNOWN_VALUE_SENTINEL = "04da6b54-80e4-46f7-96ec-b56ff0331ba9";
 
-function hasUnknown(value: unknown): boolean {
-  if (typeof value === "string") return value === UNKNOWN;
+function hasUnknownValue(value: unknown): boolean {
+  if (typeof value === "string") return value === UNKNOWN_VALUE_SENTINEL;
   if (typeof value !== "object" || value === null) return false;
-  return Object.entries(value).some(([key, inner]) => key !== "__provider" && hasUnknown(inner));
+  return Object.entries(value).some(([key, inner]) => key !== "__provider" && hasUnknownValue(inner));
 }
 
 /** Logs the drift found on the hosts, because not every version of the Pulumi CLI shows changed outputs. */
 export function logDrift(props: Properties, drift: readonly string[]): void {
-  const { say } = callerOf(urnOf(props));
+  const { log: say } = createCaller(getSelfUrn(props));
   for (const line of drift) say(line);
 }
 
 /** Adds the schema version and drops undefined values, which would make Pulumi fail and lose the finished resource. */
-export function outputs(values: Record<string, unknown>): Properties {
-  return withoutUndefined({ ...values, schemaVersion: SCHEMA_VERSION });
+export function toResourceOutputs(values: Record<string, unknown>): Properties {
+  return omitUndefined({ ...values, schemaVersion: SCHEMA_VERSION });
 }
 
-function withoutUndefined(values: Record<string, unknown>): Properties {
+function omitUndefined(values: Record<string, unknown>): Properties {
   return JSON.parse(JSON.stringify(values)) as Properties;
 }
 
@@ -154,7 +154,7 @@ function withoutUndefined(values: Record<string, unknown>): Properties {
  * Makes Pulumi print an error without a stack trace, which would not help the user. In some cases Pulumi prints
  * `${error}: ${error.stack}`.
  */
-export function plainError(error: unknown): unknown {
+export function stripStackTrace(error: unknown): unknown {
   if (!(error instanceof MigrationError)) return error;
   error.stack = error.message;
   error.toString = () => "pulumi-zookeeper";
@@ -162,10 +162,10 @@ export function plainError(error: unknown): unknown {
 }
 
 /** Appends to the error whether writes are paused. The suggested commands are omitted if the error suggests its own. */
-export function formatEnding(error: unknown): unknown {
-  const standing = error instanceof MigrationError ? formatStatus() : undefined;
-  if (!(error instanceof MigrationError) || standing === undefined) return error;
-  error.message += `\n${needsDecision(error) ? standing.replace(/\n {2}.*/g, "") : standing}`;
+export function appendWriteStatus(error: unknown): unknown {
+  const status = error instanceof MigrationError ? formatStatus() : undefined;
+  if (!(error instanceof MigrationError) || status === undefined) return error;
+  error.message += `\n${requiresDecision(error) ? status.replace(/\n {2}.*/g, "") : status}`;
   return error;
 }
 
@@ -173,9 +173,9 @@ export function formatEnding(error: unknown): unknown {
  * Builds an error that makes Pulumi record the resource as incomplete: the next `up` updates it, and `destroy` deletes
  * it.
  */
-export function initError(error: unknown, id: string, inputs: Properties): unknown {
+export function toPartialFailure(error: unknown, id: string, inputs: Properties): unknown {
   if (!(error instanceof MigrationError)) return error;
-  const properties = outputs({ ...inputs, incomplete: true });
+  const properties = toResourceOutputs({ ...inputs, incomplete: true });
   return Object.assign(new Error(error.message), { id, properties, reasons: [error.message] });
 }
 
@@ -196,10 +196,10 @@ export function withSchemaCheck(lifecycle: Lifecycle): Lifecycle {
 function checkSchemaVersion(state: Properties): Properties {
   const version = state["schemaVersion"];
   if (version === undefined || version === SCHEMA_VERSION) return state;
-  const problem = unsupportedFormat({
+  const problem = unsupportedFormatProblem({
     where: "the stack's state",
     found: `schema version ${JSON.stringify(version)}`,
     expected: `version ${SCHEMA_VERSION}`,
   });
-  throw plainError(new Refusal([problem]));
+  throw stripStackTrace(new Refusal([problem]));
 }

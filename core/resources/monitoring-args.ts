@@ -5,12 +5,12 @@ import { hostsSchema } from "../arguments/hosts";
 import { DEFAULT_THRESHOLDS } from "../monitoring/args";
 import { migrationSchema } from "../migration/state/schema";
 
-const nodeExporter = z
+const nodeExporterSchema = z
   .union([port, z.literal(false)])
   .default(9100)
   .describe("the port of the node exporter on every host, or false if there is none");
 /** What each threshold is compared with. */
-const THRESHOLDS: Readonly<Record<keyof typeof DEFAULT_THRESHOLDS, string>> = {
+const THRESHOLD_DESCRIPTIONS: Readonly<Record<keyof typeof DEFAULT_THRESHOLDS, string>> = {
   cpuBusy: "the busy share of a host's CPU time",
   memoryAvailable: "the share of a host's memory that is still available",
   diskAvailable: "the share of a file system that is still available",
@@ -24,21 +24,21 @@ const THRESHOLDS: Readonly<Record<keyof typeof DEFAULT_THRESHOLDS, string>> = {
   gcTime: "the share of the time that garbage collection takes",
   expiredSessions: "the sessions that expire within five minutes",
 };
-const thresholdOf = (name: keyof typeof DEFAULT_THRESHOLDS) =>
+const createThresholdSchema = (name: keyof typeof DEFAULT_THRESHOLDS) =>
   z
     .number()
     .positive()
     .optional()
-    .describe(`${THRESHOLDS[name]} (${DEFAULT_THRESHOLDS[name]} if it is left out)`);
+    .describe(`${THRESHOLD_DESCRIPTIONS[name]} (${DEFAULT_THRESHOLDS[name]} if it is left out)`);
 const thresholds = Object.fromEntries(
   (Object.keys(DEFAULT_THRESHOLDS) as (keyof typeof DEFAULT_THRESHOLDS)[]).map((name) => [
     name,
-    thresholdOf(name),
+    createThresholdSchema(name),
   ]),
-) as Record<keyof typeof DEFAULT_THRESHOLDS, ReturnType<typeof thresholdOf>>;
+) as Record<keyof typeof DEFAULT_THRESHOLDS, ReturnType<typeof createThresholdSchema>>;
 
 /** The settings of monitoring that do not follow from the migration. */
-const choices = {
+const optionFields = {
   source: z
     .strictObject({
       ensemble: z.string().min(1).default("zk-old").describe("the name of the old ensemble in labels"),
@@ -60,14 +60,14 @@ const choices = {
         .optional()
         .describe("where the metrics of the old ensemble come from")
         .meta({ examples: ["{ kind: textfile }"] }),
-      nodeExporter,
+      nodeExporter: nodeExporterSchema,
     })
     .prefault({})
     .describe("how the old ensemble is watched"),
   target: z
     .strictObject({
       ensemble: z.string().min(1).default("zk-new").describe("the name of the new ensemble in labels"),
-      nodeExporter,
+      nodeExporter: nodeExporterSchema,
     })
     .prefault({})
     .describe("how the new ensemble is watched"),
@@ -104,14 +104,14 @@ const choices = {
     .meta({ examples: ["[systemctl, reload, prometheus]"] }),
 };
 
-export const choicesSchema = z.strictObject(choices).describe("how both sides are watched");
-export const monitoringSchema = choicesSchema.extend({
+export const monitoringOptionsSchema = z.strictObject(optionFields).describe("how both sides are watched");
+export const monitoringSchema = monitoringOptionsSchema.extend({
   migration: migrationSchema.describe("the migration whose sides are watched"),
 });
 
 /** The arguments of the component `ZooKeeperMigration`: those of a migration, and of its monitoring. */
 export const componentSchema = migrationSchema.safeExtend({
-  monitoring: choicesSchema.optional().describe("how both sides are watched"),
+  monitoring: monitoringOptionsSchema.optional().describe("how both sides are watched"),
 });
 
 export type MonitoringArguments = z.output<typeof monitoringSchema>;

@@ -2,53 +2,53 @@
 import { Refusal } from "../engine/errors";
 import { monitoringSchema } from "./monitoring-args";
 import type { Caller } from "../migration/session/progress";
-import { callerOf } from "../migration/session/progress";
+import { createCaller } from "../migration/session/progress";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
-  accepted,
-  areSame,
-  argumentsOf,
-  outputs,
-  plainError,
-  readArgs,
-  readForCheck,
-  refused,
-  urnOf,
+  acceptInputs,
+  areArgumentsEqual,
+  extractArguments,
+  toResourceOutputs,
+  stripStackTrace,
+  parseResourceArgs,
+  parseArgsForCheck,
+  refuseInputs,
+  getSelfUrn,
   withSchemaCheck,
 } from "./lifecycle";
 
 /** Imported lazily, because Grafana's SDK is a fifth of the provider's files and most programs have no monitoring. */
-const run = () => import("./deliver-monitoring");
+const importDelivery = () => import("./deliver-monitoring");
 
-export const monitoring: Lifecycle = withSchemaCheck({
+export const monitoringLifecycle: Lifecycle = withSchemaCheck({
   async check(_olds, news) {
-    const read = readForCheck(monitoringSchema, news);
+    const read = parseArgsForCheck(monitoringSchema, news);
     if ("answer" in read) return read.answer;
     try {
-      const { reviewMonitoring } = await run();
+      const { reviewMonitoring } = await importDelivery();
       const { files, unwatched } = reviewMonitoring(read.args);
       const plan = { files: files.map(({ path }) => path), unwatched };
-      return accepted(news, { plan });
+      return acceptInputs(news, { plan });
     } catch (error) {
-      if (error instanceof Refusal) return refused(news, error.problems);
+      if (error instanceof Refusal) return refuseInputs(news, error.problems);
       throw error;
     }
   },
 
   async diff(_id, olds, news) {
-    return { changes: !areSame(argumentsOf(olds), argumentsOf(news)) };
+    return { changes: !areArgumentsEqual(extractArguments(olds), extractArguments(news)) };
   },
 
   async create(inputs) {
-    const { monitoringId } = await run();
+    const { getMonitoringId: monitoringId } = await importDelivery();
     return {
-      id: monitoringId(readArgs(monitoringSchema, inputs)),
-      outs: await put(inputs, callerOf(urnOf(inputs))),
+      id: monitoringId(parseResourceArgs(monitoringSchema, inputs)),
+      outs: await applyMonitoring(inputs, createCaller(getSelfUrn(inputs))),
     };
   },
 
   async update(_id, olds, news) {
-    return { outs: await put(news, callerOf(urnOf(news), urnOf(olds))) };
+    return { outs: await applyMonitoring(news, createCaller(getSelfUrn(news), getSelfUrn(olds))) };
   },
 
   async read(id, props) {
@@ -57,20 +57,20 @@ export const monitoring: Lifecycle = withSchemaCheck({
 
   async delete(_id, props) {
     try {
-      const { removeMonitoring } = await run();
-      await removeMonitoring(readArgs(monitoringSchema, props), callerOf(urnOf(props)));
+      const { removeMonitoring } = await importDelivery();
+      await removeMonitoring(parseResourceArgs(monitoringSchema, props), createCaller(getSelfUrn(props)));
     } catch (error) {
-      throw plainError(error);
+      throw stripStackTrace(error);
     }
   },
 });
 
-async function put(inputs: Properties, caller: Caller): Promise<Properties> {
+async function applyMonitoring(inputs: Properties, caller: Caller): Promise<Properties> {
   try {
-    const { ensureMonitoring } = await run();
-    const { changed } = await ensureMonitoring(readArgs(monitoringSchema, inputs), caller);
-    return outputs({ ...inputs, changed });
+    const { ensureMonitoring } = await importDelivery();
+    const { changed } = await ensureMonitoring(parseResourceArgs(monitoringSchema, inputs), caller);
+    return toResourceOutputs({ ...inputs, changed });
   } catch (error) {
-    throw plainError(error);
+    throw stripStackTrace(error);
   }
 }

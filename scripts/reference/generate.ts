@@ -1,20 +1,20 @@
 /** Generates all files that are made from the schemas of the arguments, and the list of codes. Returns their texts by path. */
-import { codesPage } from "./codes";
+import { renderCodesPage } from "./codes";
 import { Model } from "./model";
-import { packageSchemaOf } from "./package-schema";
-import { pageOf } from "./page";
-import { stackSchemaOf } from "./stack-schema";
-import { typescriptOf } from "./typescript";
+import { buildPackageSchema } from "./package-schema";
+import { renderReferencePage } from "./page";
+import { buildStackJsonSchema } from "./stack-schema";
+import { renderArgumentTypes } from "./typescript";
 
-export function generate(): Readonly<Record<string, string>> {
+export function generateReferenceFiles(): Readonly<Record<string, string>> {
   const model = new Model();
-  const json = (value: unknown) => `${JSON.stringify(value, null, 2)}\n`;
+  const formatJson = (value: unknown) => `${JSON.stringify(value, null, 2)}\n`;
   return {
-    "providers/arguments.ts": typescriptOf(model),
-    "cli/plugin/schema.json": json(packageSchemaOf(model)),
-    "docs/reference.md": pageOf(model),
-    "docs/codes.md": codesPage(),
+    "providers/arguments.ts": renderArgumentTypes(model),
+    "cli/plugin/schema.json": formatJson(buildPackageSchema(model)),
+    "docs/reference.md": renderReferencePage(model),
+    "docs/codes.md": renderCodesPage(),
     // This must come last, because it adds types that only the stack has.
-    "docs/stack.schema.json": json(stackSchemaOf(model)),
+    "docs/stack.schema.json": formatJson(buildStackJsonSchema(model)),
   };
 }

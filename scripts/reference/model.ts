@@ -4,9 +4,9 @@
  */
 import { z } from "zod";
 import { connectionSchema, hostsSchema, userCommandSchema } from "../../core/arguments/hosts";
-import { aboutOf } from "../../core/arguments/place";
+import { getFieldMetadata } from "../../core/arguments/place";
 import { migrationSchema, repointSchema } from "../../core/migration/state/schema";
-import { choicesSchema, componentSchema, monitoringSchema } from "../../core/resources/monitoring-args";
+import { monitoringOptionsSchema, componentSchema, monitoringSchema } from "../../core/resources/monitoring-args";
 import { ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/config/args";
 
 export type Shape =
@@ -43,14 +43,14 @@ export interface ObjectType {
  * is first used:
  * `EnsembleDistribution`.
  */
-const NAMES: readonly (readonly [unknown, string])[] = [
+const TYPE_NAMES: readonly (readonly [unknown, string])[] = [
   [connectionSchema, "Connection"],
   [hostsSchema, "Host"],
   [userCommandSchema, "Command"],
   [ensembleSchema, "Ensemble"],
   [existingEnsembleSchema, "ExistingEnsemble"],
   [migrationSchema, "Migration"],
-  [choicesSchema, "Monitoring"],
+  [monitoringOptionsSchema, "Monitoring"],
   // These come last, because the types above give names to their parts.
   [repointSchema, "ConsumerRepoint"],
   [monitoringSchema, "ZooKeeperMonitoring"],
@@ -64,29 +64,29 @@ export class Model {
   private readonly names = new Map<unknown, string>();
 
   constructor() {
-    for (const [schema, name] of NAMES) this.names.set(objectIn(schema).def.shape, name);
-    for (const [schema, name] of NAMES) this.add(objectIn(schema), name);
+    for (const [schema, name] of TYPE_NAMES) this.names.set(findObjectSchema(schema).def.shape, name);
+    for (const [schema, name] of TYPE_NAMES) this.addObjectType(findObjectSchema(schema), name);
   }
 
-  type(name: string): ObjectType {
+  getType(name: string): ObjectType {
     const found = this.types.get(name);
     if (!found) throw new Error(`no type ${name}`);
     return found;
   }
 
   /** @param name the type name to assign if the schema is an object that has no name yet */
-  shapeOf(schema: unknown, name: string): Shape {
+  toShape(schema: unknown, name: string): Shape {
     if (schema instanceof z.ZodDefault || schema instanceof z.ZodOptional || schema instanceof z.ZodPrefault)
-      return this.shapeOf(schema.unwrap(), name);
+      return this.toShape(schema.unwrap(), name);
     if (schema instanceof z.ZodPipe) {
-      if (!(schema.in instanceof z.ZodTransform)) return this.shapeOf(schema.in, name);
-      const list = this.shapeOf(schema.out, name);
+      if (!(schema.in instanceof z.ZodTransform)) return this.toShape(schema.in, name);
+      const list = this.toShape(schema.out, name);
       return list.kind === "list" ? { kind: "named", of: list.of } : list;
     }
-    if (schema instanceof z.ZodObject) return { kind: "object", name: this.add(schema, name) };
-    if (schema instanceof z.ZodRecord) return { kind: "map", of: this.shapeOf(schema.valueType, name) };
-    if (schema instanceof z.ZodArray) return { kind: "list", of: this.shapeOf(schema.element, name) };
-    if (schema instanceof z.ZodUnion) return choiceOf(schema.options.map((one) => this.optionOf(one, name)));
+    if (schema instanceof z.ZodObject) return { kind: "object", name: this.addObjectType(schema, name) };
+    if (schema instanceof z.ZodRecord) return { kind: "map", of: this.toShape(schema.valueType, name) };
+    if (schema instanceof z.ZodArray) return { kind: "list", of: this.toShape(schema.element, name) };
+    if (schema instanceof z.ZodUnion) return toChoiceShape(schema.options.map((option) => this.toOptionShape(option, name)));
     if (schema instanceof z.ZodEnum) return { kind: "text", words: schema.options.map(String) };
     if (schema instanceof z.ZodLiteral) {
       const [word] = schema.values;
@@ -99,65 +99,65 @@ export class Model {
   }
 
   /** Names a union member after its `kind`, as in `MigrationStrategyTree`. */
-  private optionOf(schema: unknown, name: string): Shape {
+  private toOptionShape(schema: unknown, name: string): Shape {
     const kind = schema instanceof z.ZodObject ? (schema.shape["kind"] as unknown) : undefined;
     const [word] = kind instanceof z.ZodLiteral ? kind.values : [""];
-    return this.shapeOf(schema, name + capital(String(word)));
+    return this.toShape(schema, name + capitalizeFirst(String(word)));
   }
 
-  private add(schema: z.ZodObject, wanted: string): string {
+  private addObjectType(schema: z.ZodObject, wanted: string): string {
     const known = this.names.get(schema.def.shape);
-    const name = known ?? aboutOf(schema).title ?? wanted;
+    const name = known ?? getFieldMetadata(schema).title ?? wanted;
     if (known !== undefined && this.types.has(known)) return known;
     this.names.set(schema.def.shape, name);
     // Added before its fields are read, because a connection contains a connection: its jump host.
     this.types.set(name, { name, text: "", fields: [] });
-    const fields = Object.entries(schema.shape).map(([key, field]) => this.fieldOf(key, field, name));
+    const fields = Object.entries(schema.shape).map(([key, field]) => this.toField(key, field, name));
     this.types.delete(name);
-    this.types.set(name, { name, text: aboutOf(schema).description ?? "", fields });
+    this.types.set(name, { name, text: getFieldMetadata(schema).description ?? "", fields });
     return name;
   }
 
   /** @param owner name of the type that has the field */
-  fieldOf(key: string, schema: unknown, owner: string): Field {
-    const { description, examples, secret } = aboutOf(schema);
+  toField(key: string, schema: unknown, owner: string): Field {
+    const { description, examples, secret } = getFieldMetadata(schema);
     if (description === undefined) throw new Error(`${owner}.${key} has no description`);
     return {
       key,
-      shape: this.shapeOf(schema, owner + capital(key)),
+      shape: this.toShape(schema, owner + capitalizeFirst(key)),
       text: description,
       example: examples?.[0],
       isSecret: secret === true,
       isRequired: schema instanceof z.ZodType && !schema.safeParse(undefined).success,
-      standard: standardOf(schema),
+      standard: readDefaultValue(schema),
     };
   }
 }
 
 /** Finds the object in a schema. For example, hosts are a map of objects, and a command is a text or an object. */
-function objectIn(schema: unknown): z.ZodObject {
+function findObjectSchema(schema: unknown): z.ZodObject {
   if (schema instanceof z.ZodObject) return schema;
-  if (schema instanceof z.ZodRecord) return objectIn(schema.valueType);
-  const option = schema instanceof z.ZodUnion && schema.options.find((one) => one instanceof z.ZodObject);
+  if (schema instanceof z.ZodRecord) return findObjectSchema(schema.valueType);
+  const option = schema instanceof z.ZodUnion && schema.options.find((candidate) => candidate instanceof z.ZodObject);
   if (option instanceof z.ZodObject) return option;
   throw new Error("there is no object in this schema");
 }
 
 /** Merges all string literals of a union into a single enum-like text shape. */
-function choiceOf(options: readonly Shape[]): Shape {
-  const words = options.flatMap((one) => (one.kind === "text" && one.words) || []);
-  const others = options.filter((one) => one.kind !== "text" || !one.words);
+function toChoiceShape(options: readonly Shape[]): Shape {
+  const words = options.flatMap((option) => (option.kind === "text" && option.words) || []);
+  const others = options.filter((option) => option.kind !== "text" || !option.words);
   const all: Shape[] = words.length > 0 ? [{ kind: "text", words }, ...others] : others;
   return all.length === 1 && all[0] ? all[0] : { kind: "choice", of: all };
 }
 
 /** Omits the defaults of lists and maps, which are always empty. */
-function standardOf(schema: unknown): Field["standard"] {
+function readDefaultValue(schema: unknown): Field["standard"] {
   if (!(schema instanceof z.ZodDefault)) return undefined;
   const value: unknown = schema.def.defaultValue;
   return typeof value === "object" ? undefined : (value as Field["standard"]);
 }
 
-export function capital(text: string): string {
+export function capitalizeFirst(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }

@@ -2,14 +2,14 @@
 import type { Field, Model, Shape } from "./model";
 import type { Output, Resource } from "./resources";
 import { OUTPUT_TYPES, RESOURCES } from "./resources";
-import { capital } from "./model";
+import { capitalizeFirst } from "./model";
 import { formatField } from "./say";
 
 type Json = Readonly<Record<string, unknown>>;
 
-export function packageSchemaOf(model: Model): Json {
-  const own = new Set(RESOURCES.map(({ name }) => name));
-  const inputs = [...model.types.values()].filter(({ name }) => !own.has(name));
+export function buildPackageSchema(model: Model): Json {
+  const resourceNames = new Set(RESOURCES.map(({ name }) => name));
+  const inputs = [...model.types.values()].filter(({ name }) => !resourceNames.has(name));
   return {
     name: "zookeeper",
     displayName: "ZooKeeper",
@@ -23,59 +23,59 @@ export function packageSchemaOf(model: Model): Json {
     },
     types: Object.fromEntries([
       ...inputs.map(({ name, fields }) => [
-        tokenOf(name),
-        { type: "object", properties: propertiesOf(fields), required: requiredOf(fields) },
+        toTypeToken(name),
+        { type: "object", properties: toPropertySpecs(fields), required: listRequiredKeys(fields) },
       ]),
       ...Object.entries(OUTPUT_TYPES).map(([name, fields]) => [
-        tokenOf(name),
-        { type: "object", ...outputsOf(fields) },
+        toTypeToken(name),
+        { type: "object", ...toOutputSpecs(fields) },
       ]),
     ]),
-    resources: Object.fromEntries(RESOURCES.map((one) => [tokenOf(one.name), resourceOf(model, one)])),
+    resources: Object.fromEntries(RESOURCES.map((resource) => [toTypeToken(resource.name), toResourceSpec(model, resource)])),
   };
 }
 
-function resourceOf(model: Model, { text, argumentsType, isComponent, outputs }: Resource): Json {
-  const { fields } = model.type(argumentsType);
+function toResourceSpec(model: Model, { text, argumentsType, isComponent, outputs }: Resource): Json {
+  const { fields } = model.getType(argumentsType);
   return {
-    description: `${capital(text)}.`,
+    description: `${capitalizeFirst(text)}.`,
     isComponent,
-    inputProperties: propertiesOf(fields),
-    requiredInputs: requiredOf(fields),
-    ...outputsOf(outputs),
+    inputProperties: toPropertySpecs(fields),
+    requiredInputs: listRequiredKeys(fields),
+    ...toOutputSpecs(outputs),
   };
 }
 
-function propertiesOf(fields: readonly Field[]): Json {
+function toPropertySpecs(fields: readonly Field[]): Json {
   return Object.fromEntries(
     fields.map((field) => [
       field.key,
-      { description: describe(field), ...typeOf(field.shape), secret: field.isSecret || undefined },
+      { description: describeFieldWithDefault(field), ...toPulumiType(field.shape), secret: field.isSecret || undefined },
     ]),
   );
 }
 
 /** Defaults are only described here. The provider sets them, so they are the same for every language. */
-function describe(field: Field): string {
+function describeFieldWithDefault(field: Field): string {
   const { standard } = field;
   return formatField(field) + (standard === undefined ? "" : ` Default: \`${String(standard)}\`.`);
 }
 
-function requiredOf(fields: readonly Field[]): string[] {
+function listRequiredKeys(fields: readonly Field[]): string[] {
   return fields.filter(({ isRequired }) => isRequired).map(({ key }) => key);
 }
 
-function outputsOf(outputs: Readonly<Record<string, Output>>): Json {
+function toOutputSpecs(outputs: Readonly<Record<string, Output>>): Json {
   const all = Object.entries(outputs);
   return {
     properties: Object.fromEntries(
-      all.map(([key, { text, shape }]) => [key, { description: `${capital(text)}.`, ...typeOf(shape) }]),
+      all.map(([key, { text, shape }]) => [key, { description: `${capitalizeFirst(text)}.`, ...toPulumiType(shape) }]),
     ),
     required: all.filter(([, { isOptional }]) => isOptional !== true).map(([key]) => key),
   };
 }
 
-function typeOf(shape: Shape): Json {
+function toPulumiType(shape: Shape): Json {
   switch (shape.kind) {
     case "text":
       return { type: "string" };
@@ -84,17 +84,17 @@ function typeOf(shape: Shape): Json {
     case "truth":
       return { type: "boolean" };
     case "list":
-      return { type: "array", items: typeOf(shape.of) };
+      return { type: "array", items: toPulumiType(shape.of) };
     case "map":
     case "named":
-      return { type: "object", additionalProperties: typeOf(shape.of) };
+      return { type: "object", additionalProperties: toPulumiType(shape.of) };
     case "choice":
-      return { oneOf: shape.of.map(typeOf) };
+      return { oneOf: shape.of.map(toPulumiType) };
     case "object":
-      return { $ref: `#/types/${tokenOf(shape.name)}` };
+      return { $ref: `#/types/${toTypeToken(shape.name)}` };
   }
 }
 
-function tokenOf(name: string): string {
+function toTypeToken(name: string): string {
   return `zookeeper:index:${name}`;
 }

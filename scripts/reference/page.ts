@@ -1,11 +1,11 @@
 /** `docs/reference.md`: every resource with its arguments and outputs. */
 import type { Field, Model, Shape } from "./model";
-import { capital } from "./model";
+import { capitalizeFirst } from "./model";
 import type { Resource } from "./resources";
 import { RESOURCES } from "./resources";
 import { formatField } from "./say";
 
-const HEAD = `# Reference
+const PAGE_HEADER = `# Reference
 
 All arguments of all resources, for a program of your own in any of Pulumi's languages. A stack of this repository's program
 is described in [configuration.yaml](configuration.yaml).
@@ -14,46 +14,46 @@ is described in [configuration.yaml](configuration.yaml).
 
 `;
 
-export function pageOf(model: Model): string {
-  const own = new Set(RESOURCES.map(({ name }) => name));
-  const parts = [...model.types.values()].filter(({ name }) => !own.has(name) && !name.startsWith("Stack"));
+export function renderReferencePage(model: Model): string {
+  const resourceNames = new Set(RESOURCES.map(({ name }) => name));
+  const parts = [...model.types.values()].filter(({ name }) => !resourceNames.has(name) && !name.startsWith("Stack"));
   const links = RESOURCES.map(({ name, text }) => `- [${name}](#${name.toLowerCase()}): ${text}`);
   return [
-    HEAD + links.join("\n"),
-    ...RESOURCES.map((one) => resourceSection(model, one)),
-    ...parts.map(({ name, fields }) => `## ${name}\n\n${tableOf(fields)}`),
+    PAGE_HEADER + links.join("\n"),
+    ...RESOURCES.map((resource) => renderResourceSection(model, resource)),
+    ...parts.map(({ name, fields }) => `## ${name}\n\n${renderArgumentTable(fields)}`),
     "",
   ]
     .join("\n\n")
     .replace(/\n+$/, "\n");
 }
 
-function resourceSection(model: Model, { name, text, argumentsType, outputs }: Resource): string {
-  const rows = Object.entries(outputs).map(([key, output]) => `| \`${key}\` | ${capital(output.text)}. |`);
+function renderResourceSection(model: Model, { name, text, argumentsType, outputs }: Resource): string {
+  const rows = Object.entries(outputs).map(([key, output]) => `| \`${key}\` | ${capitalizeFirst(output.text)}. |`);
   return [
     `## ${name}`,
-    `${capital(text)}.`,
+    `${capitalizeFirst(text)}.`,
     argumentsType === name
-      ? tableOf(model.type(name).fields)
+      ? renderArgumentTable(model.getType(name).fields)
       : `Its arguments are those of [${argumentsType}](#${argumentsType.toLowerCase()}).`,
     ["| output | |", "| --- | --- |", ...rows].join("\n"),
   ].join("\n\n");
 }
 
-function tableOf(fields: readonly Field[]): string {
+function renderArgumentTable(fields: readonly Field[]): string {
   const rows = fields.map(
     (field) =>
-      `| \`${field.key}\` | ${typeOf(field.shape)} | ${cell(formatField(field))} | ${standardOf(field)} |`,
+      `| \`${field.key}\` | ${formatType(field.shape)} | ${escapeTableCell(formatField(field))} | ${formatDefault(field)} |`,
   );
   return ["| argument | type | | default |", "| --- | --- | --- | --- |", ...rows].join("\n");
 }
 
-function standardOf({ isRequired, standard }: Field): string {
+function formatDefault({ isRequired, standard }: Field): string {
   if (isRequired) return "**required**";
   return standard === undefined ? "" : `\`${String(standard)}\``;
 }
 
-function typeOf(shape: Shape): string {
+function formatType(shape: Shape): string {
   switch (shape.kind) {
     case "text":
       return shape.words?.map((word) => `\`${word}\``).join(", ") ?? "text";
@@ -62,17 +62,17 @@ function typeOf(shape: Shape): string {
     case "truth":
       return shape.only === false ? "`false`" : "`true`, `false`";
     case "list":
-      return `list of ${typeOf(shape.of)}`;
+      return `list of ${formatType(shape.of)}`;
     case "map":
     case "named":
-      return `map of ${typeOf(shape.of)}`;
+      return `map of ${formatType(shape.of)}`;
     case "choice":
-      return shape.of.map(typeOf).join(" or ");
+      return shape.of.map(formatType).join(" or ");
     case "object":
       return `[${shape.name}](#${shape.name.toLowerCase()})`;
   }
 }
 
-function cell(text: string): string {
+function escapeTableCell(text: string): string {
   return text.replaceAll("|", "\\|");
 }

@@ -1,6 +1,6 @@
 /** Formats an argument's description for editor tooltips and the reference page. */
 import type { Field } from "./model";
-import { capital } from "./model";
+import { capitalizeFirst } from "./model";
 
 /**
  * Returns a sentence such as `The port that clients dial.` The first word is not capitalized if it is one of the
@@ -11,7 +11,7 @@ export function formatField({ text, example, shape, isSecret }: Field): string {
   const words = parts.flatMap((part) => (part.kind === "text" && part.words) || []);
   const isWord = words.includes(text.split(" ")[0] ?? "");
   return [
-    `${isWord ? text : capital(text)}.`,
+    `${isWord ? text : capitalizeFirst(text)}.`,
     example === undefined ? "" : ` Example: \`${example}\`.`,
     isSecret ? " Always encrypted." : "",
   ].join("");

@@ -8,12 +8,12 @@ type Json = Readonly<Record<string, unknown>>;
 /** The form in which `pulumi config set --secret` stores a value. */
 const ENCRYPTED = { type: "object", properties: { secure: { type: "string" } }, required: ["secure"] };
 
-export function stackSchemaOf(model: Model): Json {
-  const component = model.type("ZooKeeperMigration").fields;
+export function buildStackJsonSchema(model: Model): Json {
+  const component = model.getType("ZooKeeperMigration").fields;
   const keys = Object.entries(stackSchema.shape).map(
-    ([key, schema]) => component.find((field) => field.key === key) ?? model.fieldOf(key, schema, "Stack"),
+    ([key, schema]) => component.find((field) => field.key === key) ?? model.toField(key, schema, "Stack"),
   );
-  const properties = keys.map((field) => [`pulumi-zookeeper:${field.key}`, propertyOf(field)] as const);
+  const properties = keys.map((field) => [`pulumi-zookeeper:${field.key}`, toPropertySchema(field)] as const);
   return {
     $schema: "http://json-schema.org/draft-07/schema#",
     title: "The configuration of a stack of pulumi-zookeeper",
@@ -28,30 +28,30 @@ export function stackSchemaOf(model: Model): Json {
       },
     },
     definitions: Object.fromEntries(
-      [...model.types.values()].map(({ name, fields }) => [name, objectOf(fields)]),
+      [...model.types.values()].map(({ name, fields }) => [name, toObjectSchema(fields)]),
     ),
   };
 }
 
-function objectOf(fields: readonly Field[]): Json {
+function toObjectSchema(fields: readonly Field[]): Json {
   return {
     type: "object",
-    properties: Object.fromEntries(fields.map((field) => [field.key, propertyOf(field)])),
+    properties: Object.fromEntries(fields.map((field) => [field.key, toPropertySchema(field)])),
     // A secret may be missing here, because it can be set with a key of its own, such as `clickhousePassword`.
     required: fields.filter(({ isRequired, isSecret }) => isRequired && !isSecret).map(({ key }) => key),
     additionalProperties: false,
   };
 }
 
-function propertyOf(field: Field): Json {
-  const schema = schemaOf(field.shape);
+function toPropertySchema(field: Field): Json {
+  const schema = toJsonSchema(field.shape);
   const about = { description: formatField(field), default: field.standard };
   // JSON Schema ignores everything beside a `$ref`.
   if ("$ref" in schema) return { ...about, allOf: [schema] };
   return field.isSecret ? { ...about, anyOf: [schema, ENCRYPTED] } : { ...about, ...schema };
 }
 
-function schemaOf(shape: Shape): Json {
+function toJsonSchema(shape: Shape): Json {
   switch (shape.kind) {
     case "text":
       return shape.words ? { enum: shape.words } : { type: "string" };
@@ -60,12 +60,12 @@ function schemaOf(shape: Shape): Json {
     case "truth":
       return shape.only === false ? { const: false } : { type: "boolean" };
     case "list":
-      return { type: "array", items: schemaOf(shape.of) };
+      return { type: "array", items: toJsonSchema(shape.of) };
     case "map":
     case "named":
-      return { type: "object", additionalProperties: schemaOf(shape.of) };
+      return { type: "object", additionalProperties: toJsonSchema(shape.of) };
     case "choice":
-      return { anyOf: shape.of.map(schemaOf) };
+      return { anyOf: shape.of.map(toJsonSchema) };
     case "object":
       return { $ref: `#/definitions/${shape.name}` };
   }

@@ -2,29 +2,29 @@
 import type { Field, Model, Shape } from "./model";
 import { formatField } from "./say";
 
-const HEAD = `/**
+const FILE_HEADER = `/**
  * The arguments of the resources, with the texts that an editor shows. Generated from their schemas by \`npm run reference\`: do
  * not edit.
  */
 `;
 
-export function typescriptOf({ types }: Model): string {
+export function renderArgumentTypes({ types }: Model): string {
   // The component's type is not generated: its consumers and checks have another form, see
   // components/zookeeper-migration.ts.
   const written = [...types.values()].filter(({ name }) => name !== "ZooKeeperMigration");
   const interfaces = written.map(({ name, fields }) =>
-    [`export interface ${name} {`, ...fields.map(lineOf), "}", ""].join("\n"),
+    [`export interface ${name} {`, ...fields.map(renderProperty), "}", ""].join("\n"),
   );
-  return [HEAD, ...interfaces].join("\n");
+  return [FILE_HEADER, ...interfaces].join("\n");
 }
 
-function lineOf(field: Field): string {
+function renderProperty(field: Field): string {
   const standard = field.standard === undefined ? "" : `\n   * @default ${JSON.stringify(field.standard)}`;
   const comment = `  /**\n   * ${formatField(field)}${standard}\n   */`;
-  return `${comment}\n  readonly ${field.key}${field.isRequired ? "" : "?"}: ${typeOf(field.shape)};`;
+  return `${comment}\n  readonly ${field.key}${field.isRequired ? "" : "?"}: ${toTypeScriptType(field.shape)};`;
 }
 
-function typeOf(shape: Shape): string {
+function toTypeScriptType(shape: Shape): string {
   switch (shape.kind) {
     case "text":
       return shape.words?.map((word) => JSON.stringify(word)).join(" | ") ?? "string";
@@ -33,13 +33,13 @@ function typeOf(shape: Shape): string {
     case "truth":
       return shape.only === false ? "false" : "boolean";
     case "list":
-      return `(${typeOf(shape.of)})[]`;
+      return `(${toTypeScriptType(shape.of)})[]`;
     case "map":
-      return `Readonly<Record<string, ${typeOf(shape.of)}>>`;
+      return `Readonly<Record<string, ${toTypeScriptType(shape.of)}>>`;
     case "named":
-      return `Readonly<Record<string, ${typeOf(shape.of)}>> | readonly (${typeOf(shape.of)})[]`;
+      return `Readonly<Record<string, ${toTypeScriptType(shape.of)}>> | readonly (${toTypeScriptType(shape.of)})[]`;
     case "choice":
-      return shape.of.map(typeOf).join(" | ");
+      return shape.of.map(toTypeScriptType).join(" | ");
     case "object":
       return shape.name;
   }

@@ -8,7 +8,7 @@ import { fork } from "node:child_process";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { MigrationError } from "../../core/engine/errors";
-import { directlyTo } from "../../core/host/direct";
+import { createDirectDialler } from "../../core/host/direct";
 import type { ConnectOptions, ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { SessionExpired } from "../../core/zookeeper/protocol/client/errors";
@@ -21,7 +21,7 @@ interface Report {
 }
 
 /** Each client exits with an error if it loses an acknowledged write or its session. */
-const CLIENTS = { steady, flood };
+const CLIENTS = { steady: writeSteadily, flood: writeAtMaxRate };
 
 /** Resolves once the client writes. @returns a function that stops the client and returns its report */
 export async function startClient(
@@ -35,40 +35,40 @@ export async function startClient(
     throw new MigrationError("bench-client-failed", "A client has lost a write or its session. See above.");
   });
   failed.catch(() => undefined);
-  const answer = async () => (await Promise.race([once(child, "message"), failed]))[0] as Report;
-  await answer();
+  const receiveMessage = async () => (await Promise.race([once(child, "message"), failed]))[0] as Report;
+  await receiveMessage();
   return () => {
     child.send("end");
-    return answer().finally(() => child.kill());
+    return receiveMessage().finally(() => child.kill());
   };
 }
 
-let isOver = false;
+let isStopping = false;
 const connect = (address: string, options?: ConnectOptions) =>
   connectZooKeeper(
-    { host: directlyTo(address), port: ZK_CLIENT_PORT },
+    { host: createDirectDialler(address), port: ZK_CLIENT_PORT },
     { sessionTimeoutMs: 30_000, ...options },
   );
 
 /** Creates znodes one at a time, in a single session. */
-async function steady(addresses: readonly string[]): Promise<Report> {
+async function writeSteadily(addresses: readonly string[]): Promise<Report> {
   let client = await connect(addresses[0] ?? "");
-  const folder = await client.create("/steady-", null, { mode: "persistentSequential" });
+  const parent = await client.create("/steady-", null, { mode: "persistentSequential" });
   process.send?.("writing");
   const written: string[] = [];
   let [last, longestGapMs] = [performance.now(), 0];
   for (let isLast = false; !isLast; await sleep(2)) {
-    const wasOver = isOver;
+    const wasStopping = isStopping;
     try {
-      written.push(await client.create(`${folder}/n`, null, { mode: "persistentSequential" }));
+      written.push(await client.create(`${parent}/n`, null, { mode: "persistentSequential" }));
       longestGapMs = Math.max(longestGapMs, Math.round(performance.now() - last));
-      [last, isLast] = [performance.now(), wasOver];
+      [last, isLast] = [performance.now(), wasStopping];
     } catch {
       client = await reconnect(client, addresses);
     }
   }
-  const there = await Promise.all(written.map((path) => client.exists(path)));
-  if (there.includes(undefined)) throw new Error("an acknowledged write is missing");
+  const stats = await Promise.all(written.map((path) => client.exists(path)));
+  if (stats.includes(undefined)) throw new Error("an acknowledged write is missing");
   await client.close();
   return { acknowledged: written.length, longestGapMs };
 }
@@ -95,13 +95,13 @@ const IN_FLIGHT_PER_SERVER = 100;
 const PART = Buffer.alloc(200, "p");
 
 /** Writes as fast as the servers accept: multis like those of ClickHouse's inserts, and of its clean-up. */
-async function flood(addresses: readonly string[]): Promise<Report> {
+async function writeAtMaxRate(addresses: readonly string[]): Promise<Report> {
   const clients = await Promise.all(addresses.map((address) => connect(address)));
   let acknowledged = 0;
   const insertAndClean = async (client: ZooKeeperClient) => {
     const table = await client.create("/table-", null, { mode: "persistentSequential" });
     const paths = ["block", "log", "part", "part/columns"].map((name) => `${table}/${name}`);
-    for (; !isOver; acknowledged += 2) {
+    for (; !isStopping; acknowledged += 2) {
       await client.multi([
         { kind: "check", path: table, version: 0 },
         ...paths.map((path) => ({ kind: "create" as const, path, data: PART })),
@@ -111,7 +111,7 @@ async function flood(addresses: readonly string[]): Promise<Report> {
   };
   process.send?.("writing");
   await Promise.all(
-    clients.flatMap((one) => Array.from({ length: IN_FLIGHT_PER_SERVER }, () => insertAndClean(one))),
+    clients.flatMap((client) => Array.from({ length: IN_FLIGHT_PER_SERVER }, () => insertAndClean(client))),
   );
   await Promise.all(clients.map((client) => client.close()));
   return { acknowledged, longestGapMs: NaN };
@@ -119,7 +119,7 @@ async function flood(addresses: readonly string[]): Promise<Report> {
 
 if (require.main === module) {
   const [kind, ...addresses] = process.argv.slice(2);
-  process.once("message", () => (isOver = true));
+  process.once("message", () => (isStopping = true));
   process.once("disconnect", () => process.exit());
   void CLIENTS[kind as keyof typeof CLIENTS](addresses).then((report) => process.send?.(report));
 }

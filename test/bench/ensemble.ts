@@ -15,7 +15,7 @@ import { join } from "node:path";
 import { MigrationError } from "../../core/engine/errors";
 import { waitFor } from "../../core/engine/wait";
 import type { Dialler } from "../../core/host/contract";
-import { directlyTo } from "../../core/host/direct";
+import { createDirectDialler } from "../../core/host/direct";
 import { findAssets } from "../lab/assets";
 
 export interface Ensemble {
@@ -30,7 +30,7 @@ export interface Ensemble {
 }
 
 const START_TIMEOUT_MS = 60_000;
-const JVM = ["-Xms256m", "-Xmx2g", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xshare:auto"];
+const JVM_OPTIONS = ["-Xms256m", "-Xmx2g", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xshare:auto"];
 
 /**
  * Resolves once one server leads and two follow.
@@ -39,25 +39,25 @@ const JVM = ["-Xms256m", "-Xmx2g", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xsh
 export async function startEnsemble(name: string): Promise<Ensemble> {
   const directory = mkdtempSync(join(tmpdir(), `bench-${name}-`));
   const release = unpackRelease(directory);
-  const ports = await freePorts(9);
-  const getPort = (at: number): number => ports[at] as number;
+  const ports = await findFreePorts(9);
+  const getPort = (index: number): number => ports[index] as number;
   const members = [1, 2, 3].map((id) => `server.${id}=127.0.0.1:${getPort(id + 2)}:${getPort(id + 5)}`);
   const children = [1, 2, 3].map((id) =>
     startServer(join(directory, String(id)), release, id, getPort(id - 1), members),
   );
   const ensemble: Ensemble = {
     name,
-    hosts: [1, 2, 3].map((id) => localHost(`${name}${id}`, getPort(id - 1))),
+    hosts: [1, 2, 3].map((id) => createLocalHost(`${name}${id}`, getPort(id - 1))),
     servers: [1, 2, 3].map((id) => `127.0.0.1:${getPort(id - 1)}`),
-    cpuSeconds: () => children.reduce((sum, { pid }) => sum + cpuSecondsOf(pid), 0),
+    cpuSeconds: () => children.reduce((sum, { pid }) => sum + readCpuSeconds(pid), 0),
     stop: async () => {
-      await Promise.all(children.map(end));
+      await Promise.all(children.map(killProcess));
       rmSync(directory, { recursive: true, force: true });
     },
   };
   const observation = await waitFor(
     async () => {
-      const modes = await Promise.all([0, 1, 2].map((at) => modeOf(getPort(at))));
+      const modes = await Promise.all([0, 1, 2].map((index) => queryMode(getPort(index))));
       const done = modes.filter((mode) => mode === "follower").length === 2 && modes.includes("leader");
       return { done, found: modes.join(", ") };
     },
@@ -73,43 +73,43 @@ export async function startEnsemble(name: string): Promise<Ensemble> {
 }
 
 function startServer(
-  folder: string,
+  serverDirectory: string,
   release: string,
   id: number,
   clientPort: number,
   members: readonly string[],
 ): ChildProcess {
-  mkdirSync(join(folder, "data"), { recursive: true });
-  writeFileSync(join(folder, "data", "myid"), `${id}\n`);
+  mkdirSync(join(serverDirectory, "data"), { recursive: true });
+  writeFileSync(join(serverDirectory, "data", "myid"), `${id}\n`);
   const settings = [
     "tickTime=2000",
     "initLimit=10",
     "syncLimit=5",
     "maxClientCnxns=0",
     "admin.enableServer=false",
-    `dataDir=${join(folder, "data")}`,
+    `dataDir=${join(serverDirectory, "data")}`,
     `clientPort=${clientPort}`,
     "clientPortAddress=127.0.0.1",
     ...members,
   ];
-  writeFileSync(join(folder, "zoo.cfg"), `${settings.join("\n")}\n`);
-  writeFileSync(join(folder, "log4j.properties"), LOG4J);
-  const classPath = [folder, join(release, "lib", "*")].join(":");
+  writeFileSync(join(serverDirectory, "zoo.cfg"), `${settings.join("\n")}\n`);
+  writeFileSync(join(serverDirectory, "log4j.properties"), LOG4J);
+  const classPath = [serverDirectory, join(release, "lib", "*")].join(":");
   const main = "org.apache.zookeeper.server.quorum.QuorumPeerMain";
-  const log = openSync(join(folder, "log"), "a");
-  return spawn("java", [...JVM, "-cp", classPath, main, join(folder, "zoo.cfg")], {
+  const log = openSync(join(serverDirectory, "log"), "a");
+  return spawn("java", [...JVM_OPTIONS, "-cp", classPath, main, join(serverDirectory, "zoo.cfg")], {
     stdio: ["ignore", log, log],
   });
 }
 
 /** Seconds, from `utime` and `stime` of /proc/PID/stat. Every current Linux counts them in hundredths (USER_HZ). */
-function cpuSecondsOf(pid: number | undefined): number {
-  const behindName = readFileSync(`/proc/${pid}/stat`, "latin1").split(") ")[1] ?? "";
-  const fields = behindName.split(" ");
+function readCpuSeconds(pid: number | undefined): number {
+  const afterName = readFileSync(`/proc/${pid}/stat`, "latin1").split(") ")[1] ?? "";
+  const fields = afterName.split(" ");
   return (Number(fields[11]) + Number(fields[12])) / 100;
 }
 
-async function end(child: ChildProcess): Promise<void> {
+async function killProcess(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
   const exit = once(child, "exit");
   child.kill("SIGKILL");
@@ -124,13 +124,13 @@ function unpackRelease(directory: string): string {
 /**
  * Represents this machine as a host with one server. It connects directly, so that SSH is not part of the measurement.
  */
-export function localHost(name: string, port: number): Dialler {
-  const here = directlyTo("127.0.0.1", name);
+export function createLocalHost(name: string, port: number): Dialler {
+  const here = createDirectDialler("127.0.0.1", name);
   return { ...here, dial: () => here.dial(port) };
 }
 
 /** Keeps all ports open until it knows them all, so that no port is returned twice. */
-async function freePorts(count: number): Promise<number[]> {
+async function findFreePorts(count: number): Promise<number[]> {
   const servers = Array.from({ length: count }, () => createServer().listen(0, "127.0.0.1"));
   await Promise.all(servers.map((server) => once(server, "listening")));
   const ports = servers.map((server) => (server.address() as AddressInfo).port);
@@ -138,7 +138,7 @@ async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-async function modeOf(port: number): Promise<string> {
+async function queryMode(port: number): Promise<string> {
   const socket = connect(port, "127.0.0.1");
   try {
     // If a 3.7.1 server is queried before it has opened its database, it never closes the connection.

@@ -13,8 +13,8 @@ export async function delayConnections(
     const { host: address, port } = host.connection as { host: string; port: number };
     const proxy = createServer({ noDelay: true }, (near) => {
       const far = connect({ host: address, port, noDelay: true });
-      passLate(near, far, roundTripMs / 2);
-      passLate(far, near, roundTripMs / 2);
+      pipeWithDelay(near, far, roundTripMs / 2);
+      pipeWithDelay(far, near, roundTripMs / 2);
     });
     // The arguments are refused if two hosts have one address.
     const own = `127.0.1.${proxies.push(proxy)}`;
@@ -25,7 +25,7 @@ export async function delayConnections(
   return () => proxies.forEach((proxy) => proxy.close());
 }
 
-function passLate(from: Socket, to: Socket, ms: number): void {
+function pipeWithDelay(from: Socket, to: Socket, ms: number): void {
   from.on("data", (chunk) => setTimeout(() => to.write(chunk), ms));
   from.on("error", () => undefined).on("close", () => setTimeout(() => to.destroy(), ms));
 }

@@ -20,18 +20,18 @@ import { ensureEnsemble } from "../../core/migration/operations/install";
 import { moveData } from "../../core/migration/operations/move";
 import type { MigrationArgs } from "../../core/migration/state/args";
 import { RESERVED_ADDRESS } from "../../core/zookeeper/protocol/srvr";
-import { labArguments } from "../lab/arguments";
+import { buildLabArguments } from "../lab/arguments";
 import { bootLab, type Lab } from "../lab/lab";
-import { SessionWriter, type Written } from "../lab/load/session-writer";
-import { BRIDGE_ADDRESS, withRole, ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
-import { must } from "../lab/shell";
+import { SessionWriter, type SessionWriteResult } from "../lab/load/session-writer";
+import { BRIDGE_ADDRESS, filterByRole, ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
+import { runOrThrow } from "../lab/shell";
 import { parseMigration } from "../unit/inputs";
 import { median } from "./figures";
 import { benchRate } from "./rate";
 
 const WRITERS = 4;
 /** How many znodes each writer keeps. A growing tree would need more memory. */
-const KEEP = 1_000;
+const ZNODES_PER_WRITER = 1_000;
 /** Allowed ratio of memory in the second half to the first. Even after a garbage collection, memory varies a little. */
 const ALLOWED_GROWTH = 1.1;
 const ALLOWED_MB = 2;
@@ -44,7 +44,7 @@ interface Sample {
   readonly newLeader: number;
 }
 
-export function followCommand(): Command {
+export function createReplicationCommand(): Command {
   return new Command("follow")
     .description("long-running live replication: memory use, and slow or broken links")
     .option("--minutes <count>", "how long the new ensemble replicates", parseMinutes, 60)
@@ -52,7 +52,7 @@ export function followCommand(): Command {
       new Option("--rate <rate>", "max: compare the peak rates of source and relay instead").choices(["max"]),
     )
     .action((options: { minutes: number; rate?: "max" }) =>
-      options.rate ? benchRate() : benchFollow(options),
+      options.rate ? benchRate() : benchReplication(options),
     );
 }
 
@@ -62,41 +62,41 @@ function parseMinutes(text: string): number {
   throw new InvalidArgumentError("Give a whole number, 8 or more.");
 }
 
-async function benchFollow({ minutes }: { readonly minutes: number }): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), "bench-follow-"));
-  const over = join(folder, "over");
-  const lab = await bootLab({ znodes: 20_000, replace: true, say: console.log });
+async function benchReplication({ minutes }: { readonly minutes: number }): Promise<void> {
+  const directory = mkdtempSync(join(tmpdir(), "bench-follow-"));
+  const doneFile = join(directory, "over");
+  const lab = await bootLab({ znodes: 20_000, replace: true, log: console.log });
   try {
-    const args = argsOf(lab, { run: `until [ -e ${over} ]; do sleep 0.2; done`, minutes });
-    await ensureEnsemble(args.target, { say: () => undefined });
+    const args = buildArgs(lab, { run: `until [ -e ${doneFile} ]; do sleep 0.2; done`, minutes });
+    await ensureEnsemble(args.target, { log: () => undefined });
     const servers = `${lab.inventory.old},${lab.inventory.new}`;
     const writers = await Promise.all(
-      Array.from({ length: WRITERS }, () => SessionWriter.start(servers, { keep: KEEP })),
+      Array.from({ length: WRITERS }, () => SessionWriter.start(servers, { keep: ZNODES_PER_WRITER })),
     );
     const fenced = new AbortController();
     const begin = (phase: Phase) => phase === "fence" && fenced.abort();
-    const moved = moveData(args, "target", { say: console.log, begin });
+    const moved = moveData(args, "target", { log: console.log, begin });
     moved.catch(() => undefined);
-    const watched = once(fenced.signal, "abort").then(() => watch(lab, minutes));
-    const samples = await Promise.race([watched, moved.then(endedEarly)]);
-    writeFileSync(over, "");
+    const watched = once(fenced.signal, "abort").then(() => sampleMemory(lab, minutes));
+    const samples = await Promise.race([watched, moved.then(throwEndedEarly)]);
+    writeFileSync(doneFile, "");
     await moved;
-    report(samples, await Promise.all(writers.map((writer) => writer.end())));
+    printReport(samples, await Promise.all(writers.map((writer) => writer.end())));
   } finally {
     await lab.down();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 
-function endedEarly(): never {
+function throwEndedEarly(): never {
   throw new Error("the move has ended, though its writers were never paused");
 }
 
-function argsOf(
+function buildArgs(
   { inventory }: Lab,
   { run, minutes }: { readonly run: string; readonly minutes: number },
 ): MigrationArgs {
-  const { target, consumers, ...args } = labArguments(inventory);
+  const { target, consumers, ...args } = buildLabArguments(inventory);
   const pause = [{ run, timeoutSeconds: minutes * 60 * 2 }];
   return parseMigration({
     ...args,
@@ -108,15 +108,15 @@ function argsOf(
 }
 
 /** Takes one sample a minute. In the second half, each network failure is injected once, for a minute. */
-async function watch(lab: Lab, minutes: number): Promise<Sample[]> {
+async function sampleMemory(lab: Lab, minutes: number): Promise<Sample[]> {
   const [oldLeader, newLeader] = await Promise.all(
-    [lab.oldEnsemble, withRole(lab.specs, "new-zookeeper")].map((servers) => leaderOf(lab, servers)),
+    [lab.oldEnsemble, filterByRole(lab.specs, "new-zookeeper")].map((servers) => findLeader(lab, servers)),
   );
   if (!oldLeader || !newLeader) throw new Error("an ensemble without a leader");
   const failures: readonly Failure[] = [
-    { what: `${oldLeader.name} is cut off from the relay`, host: oldLeader, ...CUT },
-    { what: `${newLeader.name} is cut off from the relay`, host: newLeader, ...CUT },
-    { what: `${oldLeader.name} has a link of a megabit a second`, host: oldLeader, ...SLOW },
+    { what: `${oldLeader.name} is cut off from the relay`, host: oldLeader, ...BROKEN_LINK },
+    { what: `${newLeader.name} is cut off from the relay`, host: newLeader, ...BROKEN_LINK },
+    { what: `${oldLeader.name} has a link of a megabit a second`, host: oldLeader, ...SLOW_LINK },
   ];
   const every = Math.floor(minutes / 2 / (failures.length + 1));
   const samples: Sample[] = [];
@@ -125,12 +125,12 @@ async function watch(lab: Lab, minutes: number): Promise<Sample[]> {
     const failure = later > 0 && later % every === 0 ? failures[later / every - 1] : undefined;
     if (failure) {
       console.log(`minute ${minute}: ${failure.what}`);
-      await must(lab.host(failure.host.name).enter(failure.begin));
+      await runOrThrow(lab.host(failure.host.name).buildNsenterCommand(failure.begin));
     }
     await sleep(60_000);
-    if (failure) await must(lab.host(failure.host.name).enter(failure.end));
-    const [inOld, inNew] = await Promise.all([oldLeader, newLeader].map((host) => heapOf(lab, host)));
-    const sample = { minute, relay: ownHeap(), oldLeader: inOld ?? NaN, newLeader: inNew ?? NaN };
+    if (failure) await runOrThrow(lab.host(failure.host.name).buildNsenterCommand(failure.end));
+    const [inOld, inNew] = await Promise.all([oldLeader, newLeader].map((host) => measureServerHeap(lab, host)));
+    const sample = { minute, relay: measureOwnHeap(), oldLeader: inOld ?? NaN, newLeader: inNew ?? NaN };
     console.log(`minute ${minute}: ${JSON.stringify(sample)}`);
     samples.push(sample);
   }
@@ -145,20 +145,20 @@ interface Failure {
   readonly end: readonly string[];
 }
 
-const CUT = {
+const BROKEN_LINK = {
   begin: ["ip", "route", "add", "blackhole", `${BRIDGE_ADDRESS}/32`],
   end: ["ip", "route", "del", "blackhole", `${BRIDGE_ADDRESS}/32`],
 };
-const SLOW = {
+const SLOW_LINK = {
   begin: "tc qdisc add dev eth0 root tbf rate 1mbit burst 32kbit latency 400ms".split(" "),
   end: "tc qdisc del dev eth0 root".split(" "),
 };
 
 /** Queries from each host itself, because the new ensemble refuses clients from outside. */
-async function leaderOf(lab: Lab, servers: readonly HostSpec[]): Promise<HostSpec | undefined> {
+async function findLeader(lab: Lab, servers: readonly HostSpec[]): Promise<HostSpec | undefined> {
   const ask = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT}; echo srvr >&3; cat <&3`;
   const answers = await Promise.all(
-    servers.map(({ name }) => must(lab.host(name).enter(["bash", "-c", ask]))),
+    servers.map(({ name }) => runOrThrow(lab.host(name).buildNsenterCommand(["bash", "-c", ask]))),
   );
   return servers[answers.findIndex((answer) => answer.includes("Mode: leader"))];
 }
@@ -170,34 +170,34 @@ runuser -u "$(stat -c %U "/proc/$pid")" -- jcmd "$pid" GC.class_histogram | tail
 `;
 
 /** Megabytes of live objects. The class histogram runs a garbage collection first. */
-async function heapOf(lab: Lab, { name }: HostSpec): Promise<number> {
-  const total = await must(lab.host(name).enter(["sh", "-c", HISTOGRAM]));
-  return megabytes(Number(total.trim().split(/\s+/)[2]));
+async function measureServerHeap(lab: Lab, { name }: HostSpec): Promise<number> {
+  const total = await runOrThrow(lab.host(name).buildNsenterCommand(["sh", "-c", HISTOGRAM]));
+  return toMegabytes(Number(total.trim().split(/\s+/)[2]));
 }
 
-function ownHeap(): number {
-  collect();
+function measureOwnHeap(): number {
+  collectGarbage();
   const { heapUsed, external } = process.memoryUsage();
-  return megabytes(heapUsed + external);
+  return toMegabytes(heapUsed + external);
 }
 
 setFlagsFromString("--expose-gc");
-const collect = runInNewContext("gc") as () => void;
+const collectGarbage = runInNewContext("gc") as () => void;
 
-function megabytes(bytes: number): number {
+function toMegabytes(bytes: number): number {
   return Math.round(bytes / 2 ** 20);
 }
 
-function report(samples: readonly Sample[], written: readonly Written[]): void {
+function printReport(samples: readonly Sample[], written: readonly SessionWriteResult[]): void {
   const half = Math.floor(samples.length / 2);
   const table = new Table({
     head: ["MB in use", "first half", "second half"],
     style: { head: [], border: [] },
   });
-  const grown = (["relay", "oldLeader", "newLeader"] as const).filter((who) => {
-    const first = medianOf(samples.slice(0, half), who);
-    const second = medianOf(samples.slice(half), who);
-    table.push([who, first, second]);
+  const grown = (["relay", "oldLeader", "newLeader"] as const).filter((processName) => {
+    const first = getMedianMegabytes(samples.slice(0, half), processName);
+    const second = getMedianMegabytes(samples.slice(half), processName);
+    table.push([processName, first, second]);
     return !(second <= first * ALLOWED_GROWTH + ALLOWED_MB);
   });
   console.log(table.toString());
@@ -211,6 +211,6 @@ function report(samples: readonly Sample[], written: readonly Written[]): void {
   if (grown.length > 0 || missing > 0 || lost.length > 0) process.exitCode = 1;
 }
 
-function medianOf(samples: readonly Sample[], who: keyof Sample): number {
-  return median(samples.map((one) => one[who]));
+function getMedianMegabytes(samples: readonly Sample[], processName: keyof Sample): number {
+  return median(samples.map((sample) => sample[processName]));
 }

@@ -1,16 +1,16 @@
 /** A lab for a live move without consumers, where all clients are undeclared. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { labArguments, type Arguments } from "../lab/arguments";
+import { buildLabArguments, type Arguments } from "../lab/arguments";
 import { bootLab, type Lab } from "../lab/lab";
 import type { Role } from "../lab/layout";
-import { heapFor } from "../lab/old-zookeeper";
+import { chooseHeapSize } from "../lab/old-zookeeper";
 
 /** If this is 1, Linux compares nice values only within a session, and each server runs in its own session. */
 const AUTOGROUPS = "/proc/sys/kernel/sched_autogroup_enabled";
 
 export async function withLiveLab<T>(
   znodes: number,
-  act: (lab: Lab, args: Arguments) => Promise<T>,
+  action: (lab: Lab, args: Arguments) => Promise<T>,
 ): Promise<T> {
   const autogroups = existsSync(AUTOGROUPS) ? readFileSync(AUTOGROUPS, "utf8") : undefined;
   const lab = await bootLab({
@@ -21,10 +21,10 @@ export async function withLiveLab<T>(
   });
   try {
     if (autogroups !== undefined) writeFileSync(AUTOGROUPS, "0");
-    const args = { ...labArguments(lab.inventory), strategy: "live", acceptForeignClients: true };
-    const jvm = { ...(args.target["jvm"] as object), maxHeap: heapFor(znodes) };
+    const args = { ...buildLabArguments(lab.inventory), strategy: "live", acceptForeignClients: true };
+    const jvm = { ...(args.target["jvm"] as object), maxHeap: chooseHeapSize(znodes) };
     Object.assign(args.target, { startsWithData: true, metrics: false, jvm });
-    return await act(lab, args);
+    return await action(lab, args);
   } finally {
     if (autogroups !== undefined) writeFileSync(AUTOGROUPS, autogroups);
     await lab.down();
@@ -36,9 +36,9 @@ export async function withLiveLab<T>(
  * million znodes would otherwise slow down the ensemble that clients use. Processes that start later inherit the
  * priority.
  */
-export async function letServe(lab: Lab, role: Role): Promise<void> {
-  for (const { name, role: its } of lab.specs) {
-    const nice = its === role ? 0 : 19;
+export async function prioritizeRole(lab: Lab, role: Role): Promise<void> {
+  for (const { name, role: hostRole } of lab.specs) {
+    const nice = hostRole === role ? 0 : 19;
     await lab.host(name).exec(["sh", "-c", `renice -n ${nice} -p $(ps -e -o pid=)`]);
   }
 }

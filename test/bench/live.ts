@@ -13,17 +13,17 @@ import { formatTimeline } from "../../core/engine/timeline";
 import type { MigrationArgs } from "../../core/migration/state/args";
 import { ensureEnsemble } from "../../core/migration/operations/install";
 import { moveData } from "../../core/migration/operations/move";
-import { serviceCommand } from "../../core/zookeeper/server/ensemble-of";
+import { formatServiceCommand } from "../../core/zookeeper/server/ensemble-of";
 import type { Lab } from "../lab/lab";
-import { withRole, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
-import { modeOf, untilQuorum } from "../lab/old-zookeeper";
-import { must } from "../lab/shell";
+import { filterByRole, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
+import { queryServerMode, waitForLabQuorum } from "../lab/old-zookeeper";
+import { runOrThrow } from "../lab/shell";
 import { parseMigration } from "../unit/inputs";
 import { startClient } from "./clients";
 import { delayConnections } from "./far-away";
-import { median, verdict } from "./figures";
-import { letServe, withLiveLab } from "./live-lab";
-import { until } from "../lab/wait";
+import { median, printVerdict } from "./figures";
+import { prioritizeRole, withLiveLab } from "./live-lab";
+import { pollUntil } from "../lab/wait";
 
 interface Options {
   readonly znodes: readonly number[];
@@ -31,7 +31,7 @@ interface Options {
   readonly verbose?: boolean;
 }
 
-interface Measured {
+interface Measurement {
   readonly znodes: number;
   /** Milliseconds. */
   readonly forward: number;
@@ -45,32 +45,32 @@ interface Measured {
 
 const RESTARTS = 5;
 /** From this size on, the targets apply to the total time and to this process's memory, instead of the pause. */
-const HUGE = 2_000_000;
-const AIM = { pause: 1, pauseFromFar: 2, whole: 2, megabytes: 400 };
+const HUGE_TREE_ZNODES = 2_000_000;
+const TARGETS = { pause: 1, pauseFromFar: 2, whole: 2, megabytes: 400 };
 
-export function liveCommand(): Command {
+export function createLiveCommand(): Command {
   return new Command("live")
     .description("the write pause with strategy live, against a restart of the leader")
     .option(
       "--znodes <counts>",
       "znodes in the old ensemble, one lab for each",
-      counts,
+      parseCounts,
       [20_000, 300_000, 1_000_000],
     )
-    .option("--round-trip <ms>", "between the operator and the hosts", (text) => counts(text)[0], 0)
+    .option("--round-trip <ms>", "between the operator and the hosts", (text) => parseCounts(text)[0], 0)
     .option("--verbose", "prints every step")
     .action(benchLive);
 }
 
-function counts(text: string): number[] {
+function parseCounts(text: string): number[] {
   const numbers = text.split(",").map(Number);
-  if (numbers.every((one) => Number.isInteger(one) && one > 0)) return numbers;
+  if (numbers.every((count) => Number.isInteger(count) && count > 0)) return numbers;
   throw new InvalidArgumentError("Give whole numbers, such as 20000,300000.");
 }
 
 async function benchLive(options: Options): Promise<void> {
-  const measured: Measured[] = [];
-  for (const znodes of options.znodes) measured.push(await measure(znodes, options));
+  const measured: Measurement[] = [];
+  for (const znodes of options.znodes) measured.push(await measureTreeSize(znodes, options));
   const head = ["znodes", "leader's restart", "cutover", "rollback", "whole move", "scp and start"];
   const table = new Table({ head, style: { head: [], border: [] }, colAligns: head.map(() => "right") });
   for (const { znodes, restart, forward, back, whole, byScp } of measured) {
@@ -80,19 +80,19 @@ async function benchLive(options: Options): Promise<void> {
   console.log(table.toString());
   const megabytes = Math.round(process.resourceUsage().maxRSS / 1024);
   const verdicts = measured
-    .filter(({ znodes }) => znodes >= HUGE)
+    .filter(({ znodes }) => znodes >= HUGE_TREE_ZNODES)
     .flatMap(({ whole, byScp }) => [
-      verdict(
+      printVerdict(
         "our peak memory",
         `${megabytes} MB`,
-        megabytes <= AIM.megabytes,
-        `at most ${AIM.megabytes} MB`,
+        megabytes <= TARGETS.megabytes,
+        `at most ${TARGETS.megabytes} MB`,
       ),
-      verdict(
+      printVerdict(
         "whole move to scp",
         (whole / byScp).toFixed(2),
-        whole / byScp <= AIM.whole,
-        `at most ${AIM.whole}`,
+        whole / byScp <= TARGETS.whole,
+        `at most ${TARGETS.whole}`,
       ),
     ]);
   const ratios = measured.flatMap(({ restart, forward, back = 0 }) =>
@@ -100,90 +100,90 @@ async function benchLive(options: Options): Promise<void> {
   );
   const worst = Math.max(0, ...ratios);
   if (ratios.length > 0) console.log(`worst ratio ${worst.toFixed(2)}`);
-  if (verdicts.includes(false) || worst > (options.roundTrip > 0 ? AIM.pauseFromFar : AIM.pause))
+  if (verdicts.includes(false) || worst > (options.roundTrip > 0 ? TARGETS.pauseFromFar : TARGETS.pause))
     process.exitCode = 1;
 }
 
-function measure(znodes: number, { roundTrip, verbose }: Options): Promise<Measured> {
-  const say = (line: string) =>
+function measureTreeSize(znodes: number, { roundTrip, verbose }: Options): Promise<Measurement> {
+  const log = (line: string) =>
     console.log(`${new Date().toISOString().slice(14, 23)}  ${znodes} znodes  ${line}`);
-  const caller = { say, show: verbose ? say : () => undefined };
+  const caller = { log, show: verbose ? log : () => undefined };
   return withLiveLab(znodes, async (lab, written) => {
     const endDelay = roundTrip > 0 ? await delayConnections(written, roundTrip) : undefined;
     try {
       const args = parseMigration(written);
       await ensureEnsemble(args.target, caller);
-      const [old, fresh] = [lab.oldEnsemble, withRole(lab.specs, "new-zookeeper")];
+      const [old, fresh] = [lab.oldEnsemble, filterByRole(lab.specs, "new-zookeeper")];
       const restarts: number[] = [];
-      while (znodes < HUGE && restarts.length < RESTARTS)
-        restarts.push(await pauseOf(old, () => restartLeader(lab)));
-      if (znodes < HUGE) say(`restarts of the leader: ${restarts.join(", ")} ms`);
-      else await untilSnapshots(lab);
-      await letServe(lab, "old-zookeeper");
-      const byScp = await secondsOf(() => copyAndStart(lab, args));
-      await Promise.all(fresh.map(({ name }) => must(lab.host(name).enter(["sh", "-c", WIPE]))));
+      while (znodes < HUGE_TREE_ZNODES && restarts.length < RESTARTS)
+        restarts.push(await measurePause(old, () => restartLeader(lab)));
+      if (znodes < HUGE_TREE_ZNODES) log(`restarts of the leader: ${restarts.join(", ")} ms`);
+      else await forceSnapshots(lab);
+      await prioritizeRole(lab, "old-zookeeper");
+      const byScp = await measureSeconds(() => copyAndStart(lab, args));
+      await Promise.all(fresh.map(({ name }) => runOrThrow(lab.host(name).buildNsenterCommand(["sh", "-c", WIPE]))));
       const move = async (to: "target" | "source") =>
-        say(formatTimeline((await moveData(args, to, caller)).timeline));
+        log(formatTimeline((await moveData(args, to, caller)).timeline));
       let whole = NaN;
-      const forward = await pauseOf(
+      const forward = await measurePause(
         [...old, ...fresh],
-        async () => (whole = await secondsOf(() => move("target"))),
+        async () => (whole = await measureSeconds(() => move("target"))),
       );
-      await letServe(lab, "new-zookeeper");
-      const back = znodes < HUGE ? await pauseOf([...fresh, ...old], () => move("source")) : undefined;
-      return { znodes, restart: znodes < HUGE ? median(restarts) : undefined, forward, back, whole, byScp };
+      await prioritizeRole(lab, "new-zookeeper");
+      const back = znodes < HUGE_TREE_ZNODES ? await measurePause([...fresh, ...old], () => move("source")) : undefined;
+      return { znodes, restart: znodes < HUGE_TREE_ZNODES ? median(restarts) : undefined, forward, back, whole, byScp };
     } finally {
       endDelay?.();
     }
   });
 }
 
-async function pauseOf(servers: readonly HostSpec[], act: () => Promise<unknown>): Promise<number> {
+async function measurePause(servers: readonly HostSpec[], action: () => Promise<unknown>): Promise<number> {
   const end = await startClient("steady", servers);
-  await act().catch(async (error: unknown) => {
+  await action().catch(async (error: unknown) => {
     await end();
     throw error;
   });
   return (await end()).longestGapMs;
 }
 
-async function secondsOf(act: () => Promise<unknown>): Promise<number> {
+async function measureSeconds(action: () => Promise<unknown>): Promise<number> {
   const began = performance.now();
-  await act();
+  await action();
   return (performance.now() - began) / 1000;
 }
 
-async function leaderOf(servers: readonly HostSpec[]): Promise<HostSpec> {
-  const modes = await Promise.all(servers.map(modeOf));
+async function findLeader(servers: readonly HostSpec[]): Promise<HostSpec> {
+  const modes = await Promise.all(servers.map(queryServerMode));
   return servers[modes.indexOf("leader")] as HostSpec;
 }
 
 async function restartLeader(lab: Lab): Promise<void> {
-  const { name } = await leaderOf(lab.oldEnsemble);
-  await must(lab.host(name).enter([`${lab.inventory.source.home}/bin/zkServer.sh`, "restart"]));
-  await untilQuorum(lab.oldEnsemble, 600_000);
+  const { name } = await findLeader(lab.oldEnsemble);
+  await runOrThrow(lab.host(name).buildNsenterCommand([`${lab.inventory.source.home}/bin/zkServer.sh`, "restart"]));
+  await waitForLabQuorum(lab.oldEnsemble, 600_000);
 }
 
 /**
  * Writes until every server has a snapshot. Seeding alone has too few transactions to trigger one, and these servers
  * are not restarted.
  */
-async function untilSnapshots(lab: Lab): Promise<void> {
-  const onAll = (what: string, script: string) => {
+async function forceSnapshots(lab: Lab): Promise<void> {
+  const waitOnAllHosts = (what: string, script: string) => {
     const observe = async () => {
-      const each = await Promise.all(
+      const results = await Promise.all(
         lab.oldEnsemble.map(({ name }) => lab.host(name).exec(["sh", "-c", script])),
       );
-      return each.every(({ code }) => code === 0) ? undefined : "not yet";
+      return results.every(({ code }) => code === 0) ? undefined : "not yet";
     };
-    return until(what, observe, 600_000);
+    return pollUntil(what, observe, 600_000);
   };
   const end = await startClient("flood", lab.oldEnsemble);
-  await onAll(
+  await waitOnAllHosts(
     "a snapshot is begun",
     `find ${ZK_DATA_DIR}/version-2 -name 'snapshot.*' -size +1M | grep -q .`,
   ).finally(end);
-  await onAll("it is written", "! ls -l /proc/$(pgrep -x java)/fd | grep -q snapshot");
+  await waitOnAllHosts("it is written", "! ls -l /proc/$(pgrep -x java)/fd | grep -q snapshot");
 }
 
 /** Copies the newest snapshot and the two newest logs. $1 is the SSH key, and $2 is the target host. */
@@ -192,24 +192,24 @@ copy() { to=$1; shift; scp -q -i "$key" -o StrictHostKeyChecking=no -o UserKnown
 key=$1 host=$2 snapshot=$(ls -t ${ZK_DATA_DIR}/version-2/snapshot.* | head -n 1)
 copy ${ZK_DATA_DIR}/version-2 "$snapshot"
 copy ${ZK_DATA_LOG_DIR}/version-2 $(ls -t ${ZK_DATA_LOG_DIR}/version-2/log.* | head -n 2)`;
-const FOLDERS = `${ZK_DATA_DIR}/version-2 ${ZK_DATA_LOG_DIR}/version-2`;
-const WIPE = `pkill -9 -x java; while pgrep -x java; do sleep 0.1; done; rm -rf ${FOLDERS} ${ZK_DATA_DIR}/*.pid`;
+const DATA_DIRECTORIES = `${ZK_DATA_DIR}/version-2 ${ZK_DATA_LOG_DIR}/version-2`;
+const WIPE = `pkill -9 -x java; while pgrep -x java; do sleep 0.1; done; rm -rf ${DATA_DIRECTORIES} ${ZK_DATA_DIR}/*.pid`;
 
 async function copyAndStart(lab: Lab, { target }: MigrationArgs): Promise<void> {
-  const fresh = withRole(lab.specs, "new-zookeeper");
-  const leader = lab.host((await leaderOf(lab.oldEnsemble)).name);
+  const fresh = filterByRole(lab.specs, "new-zookeeper");
+  const leader = lab.host((await findLeader(lab.oldEnsemble)).name);
   const key = lab.inventory.hosts[leader.name]?.keyPath ?? "";
   await leader.exec(["sh", "-c", "umask 077; cat >/tmp/key"], readFileSync(key, "utf8"));
   await Promise.all(
     fresh.map(async ({ name, address }) => {
-      const on = (script: string) => must(lab.host(name).enter(["sh", "-c", script]));
+      const runOnHost = (script: string) => runOrThrow(lab.host(name).buildNsenterCommand(["sh", "-c", script]));
       // The text that the lab's .bashrc prints at login would break scp.
-      await on(`mkdir -p ${FOLDERS}; mv /root/.bashrc /root/.noise`);
-      await must(leader.enter(["sh", "-c", SCP, "sh", "/tmp/key", address]));
-      await on(
-        `mv /root/.noise /root/.bashrc; chown -R ${target.runAs}: ${FOLDERS}; ${serviceCommand(target, "start")} >/dev/null 2>&1`,
+      await runOnHost(`mkdir -p ${DATA_DIRECTORIES}; mv /root/.bashrc /root/.noise`);
+      await runOrThrow(leader.buildNsenterCommand(["sh", "-c", SCP, "sh", "/tmp/key", address]));
+      await runOnHost(
+        `mv /root/.noise /root/.bashrc; chown -R ${target.runAs}: ${DATA_DIRECTORIES}; ${formatServiceCommand(target, "start")} >/dev/null 2>&1`,
       );
     }),
   );
-  await untilQuorum(fresh, 600_000);
+  await waitForLabQuorum(fresh, 600_000);
 }

@@ -1,24 +1,24 @@
 /** `npm run bench -- NAME`: measurements against real servers. Each is a command in its own file. */
 import { Command } from "commander";
 import { MigrationError } from "../../core/engine/errors";
-import { followCommand } from "./follow";
-import { liveCommand } from "./live";
-import { pegasusCommand } from "./pegasus";
-import { switchoverCommand } from "./switchover";
-import { treeCommand } from "./tree";
-import { versionsCommand } from "./versions";
+import { createReplicationCommand } from "./follow";
+import { createLiveCommand } from "./live";
+import { createPegasusCommand } from "./pegasus";
+import { createSwitchoverCommand } from "./switchover";
+import { createTreeCommand } from "./tree";
+import { createVersionsCommand } from "./versions";
 
 const program = new Command("bench")
   .description(
     "Measures against real servers that it starts itself; prints the numbers and how they were made.",
   )
   .showHelpAfterError()
-  .addCommand(switchoverCommand())
-  .addCommand(liveCommand())
-  .addCommand(followCommand())
-  .addCommand(treeCommand())
-  .addCommand(pegasusCommand())
-  .addCommand(versionsCommand());
+  .addCommand(createSwitchoverCommand())
+  .addCommand(createLiveCommand())
+  .addCommand(createReplicationCommand())
+  .addCommand(createTreeCommand())
+  .addCommand(createPegasusCommand())
+  .addCommand(createVersionsCommand());
 
 program.parseAsync().catch((error: unknown) => {
   console.error(error instanceof MigrationError ? `bench: ${error.message}` : error);

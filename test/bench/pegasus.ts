@@ -10,16 +10,16 @@
 import Table from "cli-table3";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { SHELL_SEED } from "../lab/pegasus-hosts";
-import { PegasusClients, type Felt } from "../lab/pegasus/clients";
-import { PegasusScene, readStoppedMs, type Method } from "../e2e/direct/pegasus";
+import { PegasusClients, type ClientImpact } from "../lab/pegasus/clients";
+import { PegasusScene, parseOutageMs, type PegasusMethod } from "../e2e/direct/pegasus";
 
 interface Options {
   readonly runs: number;
-  readonly method?: Method;
+  readonly method?: PegasusMethod;
   readonly strategy?: "snapshot" | "live";
 }
 
-interface Move extends Felt {
+interface Move extends ClientImpact {
   /** Why the move was interrupted; empty if it completed on the first attempt. */
   readonly stopped: string;
   readonly seconds: number;
@@ -27,25 +27,25 @@ interface Move extends Felt {
   readonly reportedOutageMs: number;
 }
 
-const METHODS: readonly Method[] = ["copy", "recover"];
+const METHODS: readonly PegasusMethod[] = ["copy", "recover"];
 /**
  * With the lab's short intervals for beacons and checks, replica servers then serve without a meta for 12 s, as real
  * servers do with the default settings.
  */
 const LEASE_SECONDS = 16;
 /** A copy promises that new tables cannot be created for at most this long. */
-const NO_TABLES_MS = 10_000;
+const MAX_DDL_OUTAGE_MS = 10_000;
 /** Tolerance: clients ask twice a second, and the lab's servers check their clocks every second. */
-const LATE_MS = 2_000;
+const TOLERANCE_MS = 2_000;
 /** How often we run the command if a move stops half way. The move counts as stopped even if a later try succeeds. */
-const TRIES = 3;
+const MAX_ATTEMPTS = 3;
 
-export function pegasusCommand(): Command {
+export function createPegasusCommand(): Command {
   return new Command("pegasus")
     .description(
       "moves of a Pegasus cluster (a stand-in) under load: how many stop half way, what clients notice",
     )
-    .option("--runs <n>", "moves of each method in each direction", oneOrMore, 20)
+    .option("--runs <n>", "moves of each method in each direction", parsePositiveInteger, 20)
     .addOption(new Option("--method <name>", "only this method").choices([...METHODS]))
     .addOption(
       new Option("--strategy <name>", "move the whole ensemble, and not only the metadata")
@@ -60,20 +60,20 @@ async function benchPegasus({ runs, method, strategy }: Options): Promise<void> 
   const scene = await PegasusScene.open();
   const table = new Table({ head: HEAD, style: { head: [], border: [], compact: true } });
   try {
-    for (const one of method ? [method] : METHODS) {
+    for (const currentMethod of method ? [method] : METHODS) {
       await scene.reset();
-      if (one === "copy") await scene.setLease(LEASE_SECONDS);
+      if (currentMethod === "copy") await scene.setLease(LEASE_SECONDS);
       await scene.observe();
       const moves: Record<"forward" | "back", Move[]> = { forward: [], back: [] };
       for (let run = 1; run <= runs; run++) {
         for (const way of ["forward", "back"] as const) {
-          const move = await moveOnce(scene, { method: one, strategy, way });
+          const move = await moveOnce(scene, { method: currentMethod, strategy, way });
           moves[way].push(move);
-          console.log(`${one} ${way} ${run}: ${formatMove(one, move)}`);
+          console.log(`${currentMethod} ${way} ${run}: ${formatMove(currentMethod, move)}`);
         }
       }
-      for (const way of ["forward", "back"] as const) table.push(rowOf(one, way, moves[way]));
-      if (![...moves.forward, ...moves.back].every((move) => isKept(one, move))) process.exitCode = 1;
+      for (const way of ["forward", "back"] as const) table.push(toTableRow(currentMethod, way, moves[way]));
+      if (![...moves.forward, ...moves.back].every((move) => meetsGuarantees(currentMethod, move))) process.exitCode = 1;
     }
   } finally {
     await scene.close();
@@ -83,19 +83,19 @@ async function benchPegasus({ runs, method, strategy }: Options): Promise<void> 
 
 async function moveOnce(
   scene: PegasusScene,
-  { method, strategy, way }: { method: Method; strategy: Options["strategy"]; way: "forward" | "back" },
+  { method, strategy, way }: { method: PegasusMethod; strategy: Options["strategy"]; way: "forward" | "back" },
 ): Promise<Move> {
-  const args = scene.args(method, (_consumer, args) => {
+  const args = scene.buildArgs(method, (_consumer, args) => {
     args["active"] = way === "forward" ? "target" : "source";
     if (strategy) args["strategy"] = strategy;
   });
   const began = performance.now();
-  const { value, ...felt } = await PegasusClients.during(scene.metas, async () => {
+  const { value, ...clientImpact } = await PegasusClients.measureDuring(scene.metas, async () => {
     let stopped = "";
     let reportedOutageMs = 0;
-    for (let tried = 1; tried <= TRIES; tried++) {
-      const { said, failed } = await scene.scene.up(args);
-      reportedOutageMs = readStoppedMs(said) ?? 0;
+    for (let tried = 1; tried <= MAX_ATTEMPTS; tried++) {
+      const { output: said, failed } = await scene.scene.up(args);
+      reportedOutageMs = parseOutageMs(said) ?? 0;
       if (failed === "") break;
       stopped ||= failed;
     }
@@ -103,22 +103,22 @@ async function moveOnce(
     await scene.observe();
     return { stopped, seconds, reportedOutageMs };
   });
-  return { ...felt, ...value };
+  return { ...clientImpact, ...value };
 }
 
 /**
  * A copy must not fail any request. A recovery must not interrupt requests for longer than it reports. Neither may lose
  * a write.
  */
-function isKept(method: Method, move: Move): boolean {
+function meetsGuarantees(method: PegasusMethod, move: Move): boolean {
   if (move.stopped !== "" || move.lost.length > 0) return false;
-  if (method === "recover") return !isLonger(move);
-  return move.failed.length === 0 && move.noTablesMs <= NO_TABLES_MS;
+  if (method === "recover") return !exceedsReportedOutage(move);
+  return move.failed.length === 0 && move.noTablesMs <= MAX_DDL_OUTAGE_MS;
 }
 
 /** Whether reads and writes stopped for longer than the recovery reported. */
-function isLonger({ stoppedMs, reportedOutageMs }: Move): boolean {
-  return stoppedMs > reportedOutageMs + LATE_MS;
+function exceedsReportedOutage({ stoppedMs, reportedOutageMs }: Move): boolean {
+  return stoppedMs > reportedOutageMs + TOLERANCE_MS;
 }
 
 const HEAD = [
@@ -134,40 +134,40 @@ const HEAD = [
   "longest move",
 ];
 
-function rowOf(method: Method, way: string, moves: readonly Move[]): (string | number)[] {
-  const count = (is: (move: Move) => boolean) => moves.filter(is).length;
-  const longest = (of: (move: Move) => number) => `${Math.max(...moves.map(of)).toFixed(1)} s`;
+function toTableRow(method: PegasusMethod, way: string, moves: readonly Move[]): (string | number)[] {
+  const countMoves = (predicate: (move: Move) => boolean) => moves.filter(predicate).length;
+  const formatLongest = (getSeconds: (move: Move) => number) => `${Math.max(...moves.map(getSeconds)).toFixed(1)} s`;
   return [
     method,
     way,
     moves.length,
-    count(({ stopped }) => stopped !== ""),
-    count(({ failed }) => failed.length > 0),
-    count(({ lost }) => lost.length > 0),
-    longest(({ stoppedMs }) => stoppedMs / 1000),
-    method === "copy" ? "" : count(isLonger),
-    longest(({ noTablesMs }) => noTablesMs / 1000),
-    longest(({ seconds }) => seconds),
+    countMoves(({ stopped }) => stopped !== ""),
+    countMoves(({ failed }) => failed.length > 0),
+    countMoves(({ lost }) => lost.length > 0),
+    formatLongest(({ stoppedMs }) => stoppedMs / 1000),
+    method === "copy" ? "" : countMoves(exceedsReportedOutage),
+    formatLongest(({ noTablesMs }) => noTablesMs / 1000),
+    formatLongest(({ seconds }) => seconds),
   ];
 }
 
 function formatMove(
-  method: Method,
+  method: PegasusMethod,
   { stopped, failed, lost, stoppedMs, noTablesMs, seconds, requests }: Move,
 ): string {
-  const felt = `${requests} requests, ${failed.length === 0 ? "none failed" : `stopped for ${(stoppedMs / 1000).toFixed(1)} s`}`;
+  const clientImpact = `${requests} requests, ${failed.length === 0 ? "none failed" : `stopped for ${(stoppedMs / 1000).toFixed(1)} s`}`;
   // A recovery stops every partition, so its failed requests are expected.
   const unexpected = method === "copy" ? failed : [];
   const wrong = [stopped, ...lost.map((gpid) => `lost a write of ${gpid}`), ...unexpected];
   return [
     `${seconds.toFixed(1)} s`,
-    felt,
+    clientImpact,
     `no new tables for ${(noTablesMs / 1000).toFixed(1)} s`,
     ...wrong.filter((what) => what !== "").map((what) => `\n  ${what}`),
   ].join(", ");
 }
 
-function oneOrMore(value: string): number {
+function parsePositiveInteger(value: string): number {
   if (!/^[1-9]\d*$/.test(value)) throw new InvalidArgumentError("expected 1 or more");
   return Number(value);
 }

@@ -7,26 +7,26 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { ensureEnsemble } from "../../core/migration/operations/install";
 import { moveData } from "../../core/migration/operations/move";
-import { followOrigin } from "../../core/zookeeper/steps/cutover/follow-step";
+import { replicate } from "../../core/zookeeper/steps/cutover/follow-step";
 import type { Lab } from "../lab/lab";
 import { parseMigration } from "../unit/inputs";
 import { startClient } from "./clients";
-import { verdict } from "./figures";
+import { printVerdict } from "./figures";
 import { withLiveLab } from "./live-lab";
 
 const FLOOD_MS = 30_000;
-const AIM = 0.8;
+const MIN_RATE_RATIO = 0.8;
 
 export function benchRate(): Promise<void> {
   return withLiveLab(20_000, async (lab, written) => {
     const args = parseMigration(written);
-    const caller = { say: console.log, show: () => undefined };
+    const caller = { log: console.log, show: () => undefined };
     await ensureEnsemble(args.target, caller);
-    const { handler } = followOrigin;
+    const { handler } = replicate;
     const apply = handler.apply.bind(handler);
     const measured = { transactions: 0, source: 0, relay: 0 };
     handler.apply = async (context) => {
-      Object.assign(measured, await flood(lab));
+      Object.assign(measured, await writeBacklog(lab));
       const began = performance.now();
       await apply(context);
       measured.relay = (1000 * measured.transactions) / (performance.now() - began);
@@ -36,13 +36,13 @@ export function benchRate(): Promise<void> {
     console.log(
       `${transactions} multis: the source took ${source.toFixed(0)} a second, the relay ${relay.toFixed(0)}`,
     );
-    if (!verdict("relay to source", (relay / source).toFixed(2), relay / source >= AIM, `at least ${AIM}`))
+    if (!printVerdict("relay to source", (relay / source).toFixed(2), relay / source >= MIN_RATE_RATIO, `at least ${MIN_RATE_RATIO}`))
       process.exitCode = 1;
   });
 }
 
 /** Neither side is warm when it begins, so both rates include the time in which a JVM compiles. */
-async function flood(lab: Lab): Promise<{ transactions: number; source: number }> {
+async function writeBacklog(lab: Lab): Promise<{ transactions: number; source: number }> {
   const end = await startClient("flood", lab.oldEnsemble);
   const began = performance.now();
   await sleep(FLOOD_MS);

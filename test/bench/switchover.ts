@@ -16,15 +16,15 @@ import { join } from "node:path";
 import { ensureEnsemble } from "../../core/migration/operations/install";
 import { CLICKHOUSE_VERSIONS } from "../lab/clickhouse-config";
 import { bootLab, type Lab } from "../lab/lab";
-import { longestPause } from "../lab/load/ledger";
+import { findLongestPause } from "../lab/load/ledger";
 import { Load, NEVER_PAUSED, type LoadOptions } from "../lab/load/process";
-import { must } from "../lab/shell";
-import { until } from "../lab/wait";
+import { runOrThrow } from "../lab/shell";
+import { pollUntil } from "../lab/wait";
 import { ageEnsemble } from "./switchover/age";
-import { argsOf, pausesWriters, runOurs, type Choices } from "./switchover/ours";
-import { runPublished } from "./switchover/published";
-import type { Measured, Phases } from "./switchover/table";
-import { insertsTable, phasesTable } from "./switchover/table";
+import { buildSwitchoverArgs, pausesWriters, runOurProcedure, type Choices } from "./switchover/ours";
+import { runPublishedProcedure } from "./switchover/published";
+import type { SwitchoverMeasurement, Phases } from "./switchover/table";
+import { formatInsertsTable, formatPhasesTable } from "./switchover/table";
 
 interface Options extends Choices {
   readonly znodes: string;
@@ -32,11 +32,11 @@ interface Options extends Choices {
   readonly keep?: boolean;
 }
 
-type Way = "forward" | "back";
-type Measurements = Record<Way, Measured>;
+type Direction = "forward" | "back";
+type Measurements = Record<Direction, SwitchoverMeasurement>;
 type Switchover = (to: "target" | "source") => Promise<Phases>;
 
-export function switchoverCommand(): Command {
+export function createSwitchoverCommand(): Command {
   return new Command("switchover")
     .description(
       "failed and slow inserts of a switchover and of its rollback, against the published procedure",
@@ -60,66 +60,66 @@ export function switchoverCommand(): Command {
 
 async function benchSwitchover(options: Options): Promise<void> {
   const began = Date.now();
-  const say = (line: string) =>
+  const log = (line: string) =>
     console.log(`${((Date.now() - began) / 1000).toFixed(1).padStart(7)} s  ${line}`);
   const { clickhouseVersion } = options;
-  const lab = await bootLab({ znodes: Number(options.znodes), clickhouseVersion, replace: true, say });
+  const lab = await bootLab({ znodes: Number(options.znodes), clickhouseVersion, replace: true, log });
   try {
-    const forward = argsOf(lab.inventory, "target", options);
-    const back = argsOf(lab.inventory, "source", options);
+    const forward = buildSwitchoverArgs(lab.inventory, "target", options);
+    const back = buildSwitchoverArgs(lab.inventory, "source", options);
     // The hosts print text at login. A person ignores it, but the script would take it for an answer.
-    await Promise.all(lab.specs.map(({ name }) => must(lab.host(name).enter(["rm", "/root/.bashrc"]))));
+    await Promise.all(lab.specs.map(({ name }) => runOrThrow(lab.host(name).buildNsenterCommand(["rm", "/root/.bashrc"]))));
     await ageEnsemble(lab);
-    await ensureEnsemble(forward.target, { say: () => undefined });
-    say("the new ensemble is installed");
-    await lab.save(SAVED);
-    const published: Switchover = (to) => runPublished(forward, lab.inventory, to);
-    const ours: Switchover = (to) => runOurs(to === "target" ? forward : back, say);
+    await ensureEnsemble(forward.target, { log: () => undefined });
+    log("the new ensemble is installed");
+    await lab.save(SAVED_LAB_NAME);
+    const published: Switchover = (to) => runPublishedProcedure(forward, lab.inventory, to);
+    const ours: Switchover = (to) => runOurProcedure(to === "target" ? forward : back, log);
     const bench: Bench = {
       lab,
-      say,
+      log,
       rates: pausesWriters(options) ? { ...RATES, znodes: 20 } : { ...RATES, ...NEVER_PAUSED },
-      startTarget: () => ensureEnsemble(forward.target, { say: () => undefined }),
+      startTarget: () => ensureEnsemble(forward.target, { log: () => undefined }),
     };
-    const theirs = options.only === "ours" ? undefined : await measure(bench, "published", published);
-    if (theirs) await lab.restore(SAVED);
-    const mine = options.only === "published" ? undefined : await measure(bench, "ours", ours);
-    print(options, theirs, mine);
+    const publishedResults = options.only === "ours" ? undefined : await measureProcedure(bench, "published", published);
+    if (publishedResults) await lab.restore(SAVED_LAB_NAME);
+    const ourResults = options.only === "published" ? undefined : await measureProcedure(bench, "ours", ours);
+    printResults(options, publishedResults, ourResults);
   } finally {
     if (!options.keep) await lab.down();
   }
 }
 
-const SAVED = "bench-switchover";
+const SAVED_LAB_NAME = "bench-switchover";
 /** With ten inserts a second per replica, we measure a pause to about a tenth of a second. */
 const RATES = { inserts: 10 };
 /** Inserts that every replica must have acknowledged before and after a switchover. */
-const INSERTS_AROUND = 20;
+const MIN_INSERTS_AROUND_MOVE = 20;
 
 interface Bench {
   readonly lab: Lab;
   readonly rates: LoadOptions;
   readonly startTarget: () => Promise<unknown>;
-  readonly say: (line: string) => void;
+  readonly log: (line: string) => void;
 }
 
-async function measure(
-  { lab, rates, startTarget, say }: Bench,
+async function measureProcedure(
+  { lab, rates, startTarget, log }: Bench,
   name: string,
   switchover: Switchover,
 ): Promise<Measurements> {
   await startTarget();
   const replicas = lab.clickhouse.map((host) => host.name);
   const load = await Load.start(mkdtempSync(join(tmpdir(), "bench-")), rates);
-  const measureDirection = async (way: Way, to: "target" | "source"): Promise<Measured> => {
+  const measureDirection = async (direction: Direction, to: "target" | "source"): Promise<SwitchoverMeasurement> => {
     const from = Date.now();
-    await untilAcknowledged(load, replicas, from);
+    await waitForInserts(load, replicas, from);
     const phases = await switchover(to);
-    await untilAcknowledged(load, replicas, Date.now());
-    const pause = pauseBetween(load, from, Date.now());
-    const { inserts, failures, slowestInsertMs } = load.statements(from);
-    say(`${name} ${way}: no insert for ${pause.toFixed(1)} s; ${inserts.failed} of ${inserts.sent} failed`);
-    if (failures[0] !== undefined) say(`the first failure: ${failures[0]}`);
+    await waitForInserts(load, replicas, Date.now());
+    const pause = measurePauseSeconds(load, from, Date.now());
+    const { inserts, failures, slowestInsertMs } = load.getStatementStats(from);
+    log(`${name} ${direction}: no insert for ${pause.toFixed(1)} s; ${inserts.failed} of ${inserts.sent} failed`);
+    if (failures[0] !== undefined) log(`the first failure: ${failures[0]}`);
     return { phases, pause, inserts, slowestInsert: slowestInsertMs / 1000 };
   };
   try {
@@ -136,14 +136,14 @@ async function measure(
  * Waits until every replica has acknowledged some inserts after `since`, so that a pause has a measurable start and
  * end.
  */
-function untilAcknowledged(load: Load, replicas: readonly string[], since: number): Promise<void> {
-  return until(
+function waitForInserts(load: Load, replicas: readonly string[], since: number): Promise<void> {
+  return pollUntil(
     "inserts on every replica",
     () => {
       const inserts = load.entries().filter((entry) => entry.kind === "insert" && entry.at >= since);
       const behind = replicas.filter(
         (replica) =>
-          inserts.filter((one) => "replica" in one && one.replica === replica).length < INSERTS_AROUND,
+          inserts.filter((insert) => "replica" in insert && insert.replica === replica).length < MIN_INSERTS_AROUND_MOVE,
       );
       return Promise.resolve(behind.length === 0 ? undefined : `${behind.join(", ")} behind`);
     },
@@ -152,34 +152,34 @@ function untilAcknowledged(load: Load, replicas: readonly string[], since: numbe
 }
 
 /** Returns the longest gap between acknowledged inserts, in seconds. */
-function pauseBetween(load: Load, from: number, to: number): number {
-  const inserts = load.entries().filter((one) => one.kind === "insert" && one.at >= from && one.at <= to);
+function measurePauseSeconds(load: Load, from: number, to: number): number {
+  const inserts = load.entries().filter((insert) => insert.kind === "insert" && insert.at >= from && insert.at <= to);
   const times = inserts.map(({ at }) => at);
-  return longestPause("writers", times).ms / 1000;
+  return findLongestPause("writers", times).ms / 1000;
 }
 
-const WAYS = ["forward", "back"] as const;
+const DIRECTIONS = ["forward", "back"] as const;
 
-function print(choices: Choices, published: Measurements | undefined, ours: Measurements | undefined): void {
-  const runs = WAYS.flatMap((way) =>
+function printResults(choices: Choices, published: Measurements | undefined, ours: Measurements | undefined): void {
+  const runs = DIRECTIONS.flatMap((direction) =>
     Object.entries({ published, ours }).flatMap(([who, both]) =>
-      both ? [{ title: `${who}, ${way}`, ...both[way] }] : [],
+      both ? [{ title: `${who}, ${direction}`, ...both[direction] }] : [],
     ),
   );
-  for (const run of runs) console.log(phasesTable(run.title, run));
-  console.log(insertsTable(runs));
-  if (published && ours && !keepsPromise(choices, published, ours)) process.exitCode = 1;
+  for (const run of runs) console.log(formatPhasesTable(run.title, run));
+  console.log(formatInsertsTable(runs));
+  if (published && ours && !checkLimits(choices, published, ours)) process.exitCode = 1;
 }
 
 /** Prints each direction's result and the limits, and returns whether the results are within the limits. */
-function keepsPromise(choices: Choices, published: Measurements, ours: Measurements): boolean {
+function checkLimits(choices: Choices, published: Measurements, ours: Measurements): boolean {
   const what = pausesWriters(choices) ? "pause" : "slowest insert";
   const allowed = ALLOWED[what][choices.strategy === "snapshot" ? "snapshot" : "live"];
-  const kept = WAYS.map((way) => {
-    const { pause, slowestInsert, inserts } = ours[way];
+  const kept = DIRECTIONS.map((direction) => {
+    const { pause, slowestInsert, inserts } = ours[direction];
     const seconds = what === "pause" ? pause : slowestInsert;
-    const found = { ratio: seconds / published[way].pause, failed: inserts.failed };
-    console.log(`${way}: our ${what} is ${found.ratio.toFixed(2)} of the procedure's pause`);
+    const found = { ratio: seconds / published[direction].pause, failed: inserts.failed };
+    console.log(`${direction}: our ${what} is ${found.ratio.toFixed(2)} of the procedure's pause`);
     return LIMITS.every((limit) => found[limit] <= (allowed[limit] ?? Infinity));
   }).every(Boolean);
   const limits = LIMITS.flatMap((limit) => (limit in allowed ? [`${limit} ${allowed[limit]}`] : []));

@@ -2,8 +2,8 @@
  * A process that only copies `/memory` from one ensemble to another, and reports its own peak memory. tree.ts starts
  * it, because the peak of the process that created the tree would include that work.
  */
-import { copyTree, formatProgress } from "../../core/zookeeper/tree";
-import { endpointAt } from "./tree-seed";
+import { copyTree, formatTreeProgress } from "../../core/zookeeper/tree";
+import { toNamespaceByAddresses } from "./tree-seed";
 
 export interface MemoryReport {
   readonly znodes: number;
@@ -12,22 +12,22 @@ export interface MemoryReport {
   readonly peakMb: number;
 }
 
-async function report(old: string, fresh: string): Promise<MemoryReport> {
-  let told = 0;
+async function measureCopy(old: string, fresh: string): Promise<MemoryReport> {
+  let progressCalls = 0;
   const { created, seconds } = await copyTree({
-    source: endpointAt("old", old.split(",")),
-    target: endpointAt("new", fresh.split(",")),
+    source: toNamespaceByAddresses("old", old.split(",")),
+    target: toNamespaceByAddresses("new", fresh.split(",")),
     roots: ["/memory"],
     options: {
       progress: (progress) => {
-        if (++told % 10 === 0) console.log(`  ${formatProgress(progress)}`);
+        if (++progressCalls % 10 === 0) console.log(`  ${formatTreeProgress(progress)}`);
       },
     },
   });
   return { znodes: created, seconds, peakMb: Math.round(process.resourceUsage().maxRSS / 1024) };
 }
 
-void report(process.argv[2] ?? "", process.argv[3] ?? "").then(
+void measureCopy(process.argv[2] ?? "", process.argv[3] ?? "").then(
   (done) => process.send?.(done, () => process.exit(0)),
   (error: unknown) => {
     console.error(error);

@@ -18,31 +18,31 @@ import { MigrationError } from "../../core/engine/errors";
 import { compareTrees, copyTree, type Namespace } from "../../core/zookeeper/tree";
 import { startEnsemble, type Ensemble } from "./ensemble";
 import type { MemoryReport } from "./tree-memory";
-import { endpointOf, fill, type Shape } from "./tree-seed";
-import { installZkShell, zkShellCopy } from "./zk-shell";
-import { median, verdict } from "./figures";
+import { toNamespace, seedTree, type TreeShape } from "./tree-seed";
+import { installZkShell, timeZkShellCopy } from "./zk-shell";
+import { median, printVerdict } from "./figures";
 
 const DATA_BYTES = 100;
 const ROUNDS = 5;
 const SHELL_ZNODES = 1_000;
 /** The minimum rate, as a share of the rate of an ideal client that uses no CPU. */
-const BOUND_OF_REACHABLE = 0.7;
-const BOUND_OF_SHELL = 20;
-const BOUND_MB = 300;
+const MIN_SHARE_OF_IDEAL_RATE = 0.7;
+const MIN_SPEEDUP_OVER_SHELL = 20;
+const MAX_PEAK_MB = 300;
 
 interface TreeBenchOptions {
   readonly znodes: number;
   readonly memoryZnodes: number;
 }
 
-export function treeCommand(): Command {
+export function createTreeCommand(): Command {
   return new Command("tree")
     .description("copy of a subtree: rate against bare multis and zk-shell, and memory at a million znodes")
-    .option("--znodes <n>", "znodes of the copy that is timed", wholeNumber, 100_000)
+    .option("--znodes <n>", "znodes of the copy that is timed", parseWholeNumber, 100_000)
     .option(
       "--memory-znodes <n>",
       "znodes of the copy whose memory is measured; 0 leaves it out",
-      wholeNumber,
+      parseWholeNumber,
       1_000_000,
     )
     .action(benchTree);
@@ -57,7 +57,7 @@ async function benchTree({ znodes, memoryZnodes }: TreeBenchOptions): Promise<vo
   try {
     const fresh = await startEnsemble("new");
     try {
-      const verdicts = await measure(old, fresh, znodes, shell);
+      const verdicts = await measureCopyRates(old, fresh, znodes, shell);
       if (memoryZnodes > 0) verdicts.push(await measureMemory(old, fresh, memoryZnodes));
       if (verdicts.includes(false)) process.exitCode = 1;
     } finally {
@@ -68,62 +68,62 @@ async function benchTree({ znodes, memoryZnodes }: TreeBenchOptions): Promise<vo
   }
 }
 
-async function measure(old: Ensemble, fresh: Ensemble, znodes: number, shell: string): Promise<boolean[]> {
-  const target = endpointOf(fresh);
+async function measureCopyRates(old: Ensemble, fresh: Ensemble, znodes: number, shell: string): Promise<boolean[]> {
+  const target = toNamespace(fresh);
   // Reading from one server is cheaper than from three, which would only compete for so few cores.
-  const source = { ...endpointOf(old, 1), name: "old" };
-  await fill(endpointOf(old), "/bench", { znodes, dataBytes: DATA_BYTES });
-  await fill(endpointOf(old), "/shell", { znodes: SHELL_ZNODES, dataBytes: DATA_BYTES });
+  const source = { ...toNamespace(old, 1), name: "old" };
+  await seedTree(toNamespace(old), "/bench", { znodes, dataBytes: DATA_BYTES });
+  await seedTree(toNamespace(old), "/shell", { znodes: SHELL_ZNODES, dataBytes: DATA_BYTES });
   const bare: number[] = [];
   const copies: number[] = [];
   const atMost: number[] = [];
   let reading = 0;
   for (let round = 1; round <= ROUNDS; round++) {
-    const began = cpuSeconds(old, fresh);
-    bare.push(znodes / (await fill(target, `/bare${round}`, { znodes, dataBytes: DATA_BYTES })));
-    const between = cpuSeconds(old, fresh);
-    copies.push(znodes / (await timedCopy(source, { ...target, chroot: `/copy${round}` }, "/bench", znodes)));
-    const ended = cpuSeconds(old, fresh);
+    const began = readCpuSeconds(old, fresh);
+    bare.push(znodes / (await seedTree(target, `/bare${round}`, { znodes, dataBytes: DATA_BYTES })));
+    const between = readCpuSeconds(old, fresh);
+    copies.push(znodes / (await timeCopy(source, { ...target, chroot: `/copy${round}` }, "/bench", znodes)));
+    const ended = readCpuSeconds(old, fresh);
     atMost.push((between.all - began.all) / (ended.old + ended.fresh - between.old - between.fresh));
     reading = ((ended.old - between.old) / znodes) * 1e6;
-    console.log(`round ${round}: bare multis ${rate(bare.at(-1))}, tree copy ${rate(copies.at(-1))}`);
+    console.log(`round ${round}: bare multis ${formatRate(bare.at(-1))}, tree copy ${formatRate(copies.at(-1))}`);
   }
-  await proveEqual(source, { ...target, chroot: "/copy1" });
+  await verifyCopy(source, { ...target, chroot: "/copy1" });
   const shellRate =
-    SHELL_ZNODES / (await zkShellCopy(shell, old.servers[0] ?? "", fresh.servers[0] ?? "", "/shell"));
+    SHELL_ZNODES / (await timeZkShellCopy(shell, old.servers[0] ?? "", fresh.servers[0] ?? "", "/shell"));
   // Compare within each round: other work on the machine changes between rounds, but affects both in the same way.
-  const of = median(copies.map((each, round) => each / (bare[round] ?? NaN)));
-  const ofReachable = of / Math.min(1, median(atMost));
-  const than = median(copies) / shellRate;
+  const shareOfBare = median(copies.map((copyRate, round) => copyRate / (bare[round] ?? NaN)));
+  const shareOfIdeal = shareOfBare / Math.min(1, median(atMost));
+  const speedup = median(copies) / shellRate;
   console.log(
-    `bare multis          ${rate(median(bare))} (median of ${ROUNDS}, ${znodes} znodes of ${DATA_BYTES} B)`,
+    `bare multis          ${formatRate(median(bare))} (median of ${ROUNDS}, ${znodes} znodes of ${DATA_BYTES} B)`,
   );
   console.log(
-    `tree copy            ${rate(median(copies))} (median of ${ROUNDS}; read back and found equal), ${(of * 100).toFixed(0)} % of bare multis`,
+    `tree copy            ${formatRate(median(copies))} (median of ${ROUNDS}; read back and found equal), ${(shareOfBare * 100).toFixed(0)} % of bare multis`,
   );
   console.log(
     `an ideal client       ${(median(atMost) * 100).toFixed(0)} % of bare multis if CPU-bound: reading a znode costs its server ${reading.toFixed(0)} µs`,
   );
-  console.log(`zk-shell cp          ${rate(shellRate)} (${SHELL_ZNODES} znodes)`);
+  console.log(`zk-shell cp          ${formatRate(shellRate)} (${SHELL_ZNODES} znodes)`);
   return [
-    verdict(
+    printVerdict(
       "of an ideal client",
-      `${(ofReachable * 100).toFixed(0)} %`,
-      ofReachable >= BOUND_OF_REACHABLE,
-      `at least ${BOUND_OF_REACHABLE * 100} %`,
+      `${(shareOfIdeal * 100).toFixed(0)} %`,
+      shareOfIdeal >= MIN_SHARE_OF_IDEAL_RATE,
+      `at least ${MIN_SHARE_OF_IDEAL_RATE * 100} %`,
     ),
-    verdict("times zk-shell", than.toFixed(0), than >= BOUND_OF_SHELL, `at least ${BOUND_OF_SHELL}`),
+    printVerdict("times zk-shell", speedup.toFixed(0), speedup >= MIN_SPEEDUP_OVER_SHELL, `at least ${MIN_SPEEDUP_OVER_SHELL}`),
   ];
 }
 
 /** Processor time used so far. */
-function cpuSeconds(old: Ensemble, fresh: Ensemble): { old: number; fresh: number; all: number } {
+function readCpuSeconds(old: Ensemble, fresh: Ensemble): { old: number; fresh: number; all: number } {
   const { user, system } = process.cpuUsage();
   const servers = { old: old.cpuSeconds(), fresh: fresh.cpuSeconds() };
   return { ...servers, all: servers.old + servers.fresh + (user + system) / 1e6 };
 }
 
-async function timedCopy(
+async function timeCopy(
   source: Namespace,
   target: Namespace,
   root: string,
@@ -136,7 +136,7 @@ async function timedCopy(
   return (performance.now() - began) / 1000;
 }
 
-async function proveEqual(source: Namespace, target: Namespace): Promise<void> {
+async function verifyCopy(source: Namespace, target: Namespace): Promise<void> {
   const { equal, counts } = await compareTrees({ source, target, roots: ["/bench"] });
   if (!equal)
     throw new MigrationError(
@@ -146,8 +146,8 @@ async function proveEqual(source: Namespace, target: Namespace): Promise<void> {
 }
 
 async function measureMemory(old: Ensemble, fresh: Ensemble, znodes: number): Promise<boolean> {
-  const shape: Shape = { znodes, dataBytes: DATA_BYTES };
-  await fill(endpointOf(old), "/memory", shape);
+  const shape: TreeShape = { znodes, dataBytes: DATA_BYTES };
+  await seedTree(toNamespace(old), "/memory", shape);
   const child = fork(require.resolve("./tree-memory"), [old.servers[0] ?? "", fresh.servers.join(",")], {
     execArgv: process.execArgv,
   });
@@ -156,16 +156,16 @@ async function measureMemory(old: Ensemble, fresh: Ensemble, znodes: number): Pr
     throw new MigrationError("bench-copy-failed", "The copy that measures memory failed.");
   const report = message as MemoryReport;
   console.log(
-    `a copy of ${report.znodes} znodes in ${report.seconds.toFixed(0)} s, ${rate(report.znodes / report.seconds)}`,
+    `a copy of ${report.znodes} znodes in ${report.seconds.toFixed(0)} s, ${formatRate(report.znodes / report.seconds)}`,
   );
-  return verdict("peak RSS", `${report.peakMb} MB`, report.peakMb < BOUND_MB, `below ${BOUND_MB} MB`);
+  return printVerdict("peak RSS", `${report.peakMb} MB`, report.peakMb < MAX_PEAK_MB, `below ${MAX_PEAK_MB} MB`);
 }
 
-function rate(value = 0): string {
+function formatRate(value = 0): string {
   return `${Math.round(value)}/s`;
 }
 
-function wholeNumber(text: string): number {
+function parseWholeNumber(text: string): number {
   const value = Number(text);
   if (!Number.isInteger(value) || value < 0)
     throw new InvalidArgumentError("It must be a whole number, 0 or more.");

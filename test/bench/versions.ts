@@ -4,35 +4,35 @@
  */
 import { Command } from "commander";
 import { MigrationError } from "../../core/engine/errors";
-import { CASES, nameOf, SAMPLE } from "./versions/cases";
-import { keepRow, tableOf, type Row } from "./versions/page";
-import { roundTrip } from "./versions/round-trip";
+import { CASES, formatCaseName, SAMPLE } from "./versions/cases";
+import { saveRow, formatVersionTable, type Row } from "./versions/page";
+import { runRoundTrip } from "./versions/round-trip";
 
-export function versionsCommand(): Command {
+export function createVersionsCommand(): Command {
   return new Command("versions")
     .description(
       "up, write, back, write, up, destroy between any two versions of ZooKeeper; the trees are compared",
     )
     .argument("[words...]", 'only the cases whose names have all of these in them, such as "3.4.5 → 3.9.4"')
     .option("--sample", "only a few cases, and docs/versions.md stays as it is", false)
-    .action(tryVersions);
+    .action(runVersionMatrix);
 }
 
-async function tryVersions(words: readonly string[], { sample }: { sample: boolean }): Promise<void> {
-  const cases = sample ? CASES.filter((one) => SAMPLE.includes(nameOf(one))) : CASES;
-  const chosen = cases.filter((one) => words.every((word) => nameOf(one).includes(word)));
+async function runVersionMatrix(words: readonly string[], { sample }: { sample: boolean }): Promise<void> {
+  const cases = sample ? CASES.filter((testCase) => SAMPLE.includes(formatCaseName(testCase))) : CASES;
+  const chosen = cases.filter((testCase) => words.every((word) => formatCaseName(testCase).includes(word)));
   if (chosen.length === 0)
     throw new MigrationError(
       "bench-case-unknown",
-      `found no case with "${words.join(" ")}" in its name. There are:\n${cases.map(nameOf).join("\n")}`,
+      `found no case with "${words.join(" ")}" in its name. There are:\n${cases.map(formatCaseName).join("\n")}`,
     );
   const rows: Row[] = [];
-  for (const one of chosen) {
-    const row = { name: nameOf(one), date: new Date().toISOString().slice(0, 10), ...(await roundTrip(one)) };
+  for (const testCase of chosen) {
+    const row = { name: formatCaseName(testCase), date: new Date().toISOString().slice(0, 10), ...(await runRoundTrip(testCase)) };
     console.log(`${row.name}: ${row.fault ?? `${row.pauses.join(", ")} s`}`);
-    if (!sample) await keepRow(row);
+    if (!sample) await saveRow(row);
     rows.push(row);
   }
-  console.log(tableOf(rows));
+  console.log(formatVersionTable(rows));
   if (rows.some(({ fault }) => fault !== undefined)) process.exitCode = 1;
 }

@@ -18,12 +18,12 @@ export async function installZkShell(): Promise<string> {
     string,
     string
   >;
-  const folder = join(cache, `zk-shell-${VERSION}`);
-  if (!existsSync(join(folder, "complete"))) {
-    rmSync(folder, { recursive: true, force: true });
+  const directory = join(cache, `zk-shell-${VERSION}`);
+  if (!existsSync(join(directory, "complete"))) {
+    rmSync(directory, { recursive: true, force: true });
     try {
-      await run("python3", ["-m", "venv", folder]);
-      await run(join(folder, "bin/pip"), ["install", "--quiet", `zk_shell==${VERSION}`], {
+      await run("python3", ["-m", "venv", directory]);
+      await run(join(directory, "bin/pip"), ["install", "--quiet", `zk_shell==${VERSION}`], {
         timeout: 300_000,
       });
     } catch (error) {
@@ -33,17 +33,17 @@ export async function installZkShell(): Promise<string> {
       );
     }
     // A virtual environment cannot be renamed as a whole, so the file that we write last marks it as complete.
-    renameSync(join(folder, "pyvenv.cfg"), join(folder, "complete"));
-    await run("cp", [join(folder, "complete"), join(folder, "pyvenv.cfg")]);
+    renameSync(join(directory, "pyvenv.cfg"), join(directory, "complete"));
+    await run("cp", [join(directory, "complete"), join(directory, "pyvenv.cfg")]);
   }
-  return join(folder, "bin/zk-shell");
+  return join(directory, "bin/zk-shell");
 }
 
 /**
  * Copies `root` to the same path.
  * @returns seconds that the whole program takes, as its users run it
  */
-export async function zkShellCopy(program: string, from: string, to: string, root: string): Promise<number> {
+export async function timeZkShellCopy(program: string, from: string, to: string, root: string): Promise<number> {
   const began = performance.now();
   const command = `cp zk://${from}${root} zk://${to}${root} true true`;
   const { stdout, stderr } = await run(program, ["--run-once", command, from], { timeout: 300_000 });

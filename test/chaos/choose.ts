@@ -6,14 +6,14 @@
  * leave `source`, the walk must go `active forward`, so that direction is explored each time the walk passes there.
  */
 import fc from "fast-check";
-import { DIRECTIONS, type Direction, type Point, type State } from "./explore";
+import { DIRECTIONS, type Direction, type CrashPoint, type State } from "./explore";
 import { OUTAGES } from "./outage";
 
 /** What happens at a crash point: the operator's process is killed, or some hosts become unreachable for it. */
 export const FAULTS = ["kill", "unreachable"] as const;
 export type Fault = (typeof FAULTS)[number];
 
-export interface Choice {
+export interface PointSelection {
   readonly seed: number;
   /** @default all */
   readonly atMost?: number;
@@ -26,10 +26,10 @@ export interface Choice {
 
 export function choosePoints(
   counts: ReadonlyMap<string, number>,
-  { seed, atMost, part = 0, parts = 1, fault = "kill" }: Choice,
-): Point[] {
+  { seed, atMost, part = 0, parts = 1, fault = "kill" }: PointSelection,
+): CrashPoint[] {
   const all = DIRECTIONS.flatMap((direction) =>
-    Array.from({ length: counts.get(direction.name) ?? 0 }, (_, index): Point => ({
+    Array.from({ length: counts.get(direction.name) ?? 0 }, (_, index): CrashPoint => ({
       direction,
       at: index + 1,
       // Use the same recovery on both sides of a journal entry, and the other one for the next entry.
@@ -43,10 +43,10 @@ export function choosePoints(
   });
   // Points are divided among the lanes by number rather than by position, because the lanes' counts may differ
   // slightly.
-  const mine = walk(chosen.filter(({ at }) => ((at - 1) >> 2) % parts === part));
-  if (fault === "kill") return mine;
+  const lanePoints = orderAsWalk(chosen.filter(({ at }) => ((at - 1) >> 2) % parts === part));
+  if (fault === "kill") return lanePoints;
   // The outages rotate, so that even a small sample includes every kind.
-  return mine.map((point, index) => ({ ...point, outage: OUTAGES[(index + seed) % OUTAGES.length] }));
+  return lanePoints.map((point, index) => ({ ...point, outage: OUTAGES[(index + seed) % OUTAGES.length] }));
 }
 
 /**
@@ -54,11 +54,11 @@ export function choosePoints(
  * rewrites all its intents and the removal of an ensemble restarts at its first stage. With only short gaps, a run
  * would never get past that point.
  */
-export function gapsOf(seed: number): Generator<number, never> {
+export function generateKillGaps(seed: number): Generator<number, never> {
   const short = fc.integer({ min: 1, max: 12 });
   const long = fc.integer({ min: 1, max: 50 });
   const gap = fc.oneof({ weight: 4, arbitrary: short }, { weight: 1, arbitrary: long });
-  return samples(fc.tuple(gap), seed);
+  return generateSamples(fc.tuple(gap), seed);
 }
 
 /**
@@ -66,32 +66,32 @@ export function gapsOf(seed: number): Generator<number, never> {
  * point, and the opposite early, because it may be short.
  * @param count crash points of the command
  */
-export function gapsToAndFro(seed: number, count: number): Generator<number, never> {
-  return samples(fc.tuple(fc.integer({ min: 1, max: count }), fc.integer({ min: 1, max: 12 })), seed);
+export function generateAlternatingGaps(seed: number, count: number): Generator<number, never> {
+  return generateSamples(fc.tuple(fc.integer({ min: 1, max: count }), fc.integer({ min: 1, max: 12 })), seed);
 }
 
-function* samples(some: fc.Arbitrary<number[]>, seed: number): Generator<number, never> {
-  for (let round = 0; ; round++) yield* fc.sample(some, { seed: seed + round, numRuns: 50 }).flat();
+function* generateSamples(arbitrary: fc.Arbitrary<number[]>, seed: number): Generator<number, never> {
+  for (let round = 0; ; round++) yield* fc.sample(arbitrary, { seed: seed + round, numRuns: 50 }).flat();
 }
 
-function walk(points: readonly Point[]): Point[] {
-  const left = new Map<Direction, Point[]>(
+function orderAsWalk(points: readonly CrashPoint[]): CrashPoint[] {
+  const left = new Map<Direction, CrashPoint[]>(
     DIRECTIONS.map((direction) => [direction, points.filter((point) => point.direction === direction)]),
   );
-  const walked: Point[] = [];
+  const walked: CrashPoint[] = [];
   let state: State = "nothing";
   while (walked.length < points.length) {
     const here = [...left.entries()].filter(([{ from }, list]) => from === state && list.length > 0);
     const rest = [...left.entries()].filter(([, list]) => list.length > 0);
     const [, list] = (here.length > 0 ? here : rest).reduce((a, b) => (b[1].length > a[1].length ? b : a));
-    const point = list.pop() as Point;
+    const point = list.pop() as CrashPoint;
     walked.push(point);
-    state = endOf(point);
+    state = getEndState(point);
   }
   return walked;
 }
 
 /** The state of the stack after a crash point and its recovery. */
-function endOf({ direction, recovery }: Point): State {
+function getEndState({ direction, recovery }: CrashPoint): State {
   return recovery === "again" ? direction.to : direction.from;
 }

@@ -9,20 +9,20 @@
  */
 import { appendFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { commandFor } from "../../core/engine/advice";
-import { STATE_FOLDER } from "../../core/journal/folder";
-import { newCrashes } from "../lab/clickhouse-log";
-import { keepEvidence } from "../lab/evidence";
+import { formatActivateCommand } from "../../core/engine/advice";
+import { STATE_DIRECTORY } from "../../core/journal/folder";
+import { collectNewCrashes } from "../lab/clickhouse-log";
+import { saveFailureLogs } from "../lab/evidence";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
 import { Load } from "../lab/load/process";
-import { bundleMover, carryOut, type Command, type Ended } from "./command";
-import { found, type Observation } from "./finding";
+import { bundleMover, runOperatorCommand, type Command, type CommandResult } from "./command";
+import { catchFinding, type ChaosFinding } from "./finding";
 import { Invariants } from "./invariants";
-import { lastEntry } from "./last-entry";
-import { cutOff, reconnect, selectHosts, type Outage } from "./outage";
+import { describeLastEntry } from "./last-entry";
+import { blockSsh, unblockSsh, selectHosts, type Outage } from "./outage";
 import { INTERRUPTED_CREATE } from "./resources";
 import type { Side, Subject } from "./subject";
-import { Watch } from "./watch";
+import { InvariantMonitor } from "./watch";
 
 /** The stack between two commands: it is empty, its consumers are on the target, or they are back on the source. */
 export type State = "nothing" | "target" | "source";
@@ -43,7 +43,7 @@ export const DIRECTIONS: readonly Direction[] = [
   { name: "destroy", from: "target", to: "nothing", command: "destroy", back: "target" },
 ];
 
-export interface Point {
+export interface CrashPoint {
   readonly direction: Direction;
   /** Number of the crash point. */
   readonly at: number;
@@ -57,98 +57,98 @@ export interface Outcome {
   /** Name of the direction. */
   readonly direction: string;
   readonly at: number;
-  readonly recovery: Point["recovery"];
+  readonly recovery: CrashPoint["recovery"];
   readonly outage?: Outage;
   /** The last line of the journal when the run was killed, and whether that was before or after a write to it. */
   readonly where: string;
-  readonly findings: readonly Observation[];
+  readonly findings: readonly ChaosFinding[];
   readonly seconds: number;
 }
 
-type FaultReport = Pick<Outcome, "where"> & { readonly findings: Observation[] };
+type FaultReport = Pick<Outcome, "where"> & { readonly findings: ChaosFinding[] };
 
 /** The same command until it completes, or alternating with the command that undoes it. */
-export const MANNERS = ["repeated", "alternating"] as const;
-export type Manner = (typeof MANNERS)[number];
+export const SERIES_MODES = ["repeated", "alternating"] as const;
+export type SeriesMode = (typeof SERIES_MODES)[number];
 
-export interface Relay {
+export interface KillSeries {
   /** Name of the direction. */
   readonly direction: string;
-  readonly mode: Manner;
+  readonly mode: SeriesMode;
   readonly kills: number;
-  readonly findings: readonly Observation[];
+  readonly findings: readonly ChaosFinding[];
   readonly seconds: number;
 }
 
-const INSTALLED = "chaos-begin";
+const SAVED_LAB_NAME = "chaos-begin";
 /** The load keeps writing, and every move copies all of it. So the lab is restored after this time. */
 const LAB_LIFE_MS = 8 * 60_000;
 /** Alternating commands make hardly any progress. After this many kills, the last command may run to its end. */
-const KILLS_TO_AND_FRO = 12;
+const MAX_ALTERNATING_KILLS = 12;
 
 export class Explorer {
   private state: State = "nothing";
   /** Findings from earlier labs. */
-  private readonly earlier: Observation[] = [];
+  private readonly earlier: ChaosFinding[] = [];
   /** When the lab was last in its initial state. */
   private freshAt = Date.now();
 
   private constructor(
     private readonly subject: Subject,
-    private readonly folder: string,
+    private readonly directory: string,
     private load: Load,
     private invariants: Invariants,
-    private readonly watch: Watch,
+    private readonly monitor: InvariantMonitor,
   ) {}
 
-  static async begin(subject: Subject, folder: string): Promise<Explorer> {
-    writeFileSync(join(folder, "arguments.json"), JSON.stringify(subject.args));
-    rmSync(join(folder, "state.json"), { force: true });
+  static async begin(subject: Subject, directory: string): Promise<Explorer> {
+    writeFileSync(join(directory, "arguments.json"), JSON.stringify(subject.args));
+    rmSync(join(directory, "state.json"), { force: true });
     await bundleMover();
-    await subject.lab.save(INSTALLED);
-    const load = await Load.start(folder, subject.load);
-    return new Explorer(subject, folder, load, new Invariants(subject, load), new Watch(subject));
+    await subject.lab.save(SAVED_LAB_NAME);
+    const load = await Load.start(directory, subject.load);
+    return new Explorer(subject, directory, load, new Invariants(subject, load), new InvariantMonitor(subject));
   }
 
   /** Runs every direction once without a kill, to learn the texts of the files and the number of crash points. */
-  async learn(directions = DIRECTIONS): Promise<Map<string, number>> {
+  async runBaseline(directions = DIRECTIONS): Promise<Map<string, number>> {
     const counts = new Map<string, number>();
     for (const direction of directions) {
       const { name } = direction;
-      const ended = await this.carryOut(direction.command, 0);
+      const ended = await this.runCommand(direction.command, 0);
       if (ended.how !== "succeeded")
-        throw new FoundUnkilled(direction, [stuck(`${direction.command} ${ended.how}`, ended)]);
+        throw new BaselineFailed(direction, [createStuckFinding(`${direction.command} ${ended.how}`, ended)]);
       counts.set(name, ended.crashPoints);
       this.state = direction.to;
       const findings = await this.checkNow();
-      findings.push(...this.watch.take());
-      if (findings.length > 0) throw new FoundUnkilled(direction, findings);
+      findings.push(...this.monitor.takeFindings());
+      if (findings.length > 0) throw new BaselineFailed(direction, findings);
     }
-    const unmeant = this.unmeantTexts();
-    if (unmeant.length > 0) throw new Error(unmeant.join("\n"));
-    this.watch.learned();
+    const unintended = this.findUnintendedTexts();
+    if (unintended.length > 0) throw new Error(unintended.join("\n"));
+    this.monitor.endBaseline();
     return counts;
   }
 
-  unmeantTexts(): string[] {
-    return this.watch.unmeantTexts();
+  findUnintendedTexts(): string[] {
+    return this.monitor.findUnintendedTexts();
   }
 
   /**
    * Runs a kill series: kills one direction repeatedly, each time a few crash points later, until a command completes.
    */
-  async relay(direction: Direction, mode: Manner, gaps: Iterator<number>): Promise<Relay> {
+  async runKillSeries(direction: Direction, mode: SeriesMode, gaps: Iterator<number>): Promise<KillSeries> {
     const began = Date.now();
-    await this.beginFrom(direction.from);
+    await this.prepareState(direction.from);
     let command = direction.command;
     let kills = 0;
     for (;;) {
-      const lastWord = mode === "alternating" && kills >= KILLS_TO_AND_FRO;
-      const ended = await this.carryOutAsTold(command, lastWord ? 0 : (gaps.next().value as number));
+      const isFinalRun = mode === "alternating" && kills >= MAX_ALTERNATING_KILLS;
+      const ended = await this.runAndFollowAdvice(command, isFinalRun ? 0 : (gaps.next().value as number));
       if (ended.how !== "killed") {
         this.state = command === direction.command ? direction.to : direction.from;
-        const findings = await this.judge(
-          ended.how === "succeeded" ? [] : [stuck(`${command} ${ended.how}`, ended)],
+        const findings = await this.collectFindings(
+          ended.how === "succeeded" ? [] : [createStuckFinding(`${command} ${ended.how}`, ended)],
         );
         return { direction: direction.name, mode, kills, findings, seconds: (Date.now() - began) / 1000 };
       }
@@ -159,31 +159,31 @@ export class Explorer {
   }
 
   /** @returns undefined if the run ended before it reached that point: runs differ by a few points */
-  async explore(point: Point): Promise<Outcome | undefined> {
+  async explore(point: CrashPoint): Promise<Outcome | undefined> {
     const began = Date.now();
     const { direction, at, recovery, outage } = point;
-    await this.beginFrom(direction.from);
-    const fault = await (outage ? this.cutOffAt(point, outage) : this.killAt(point));
+    await this.prepareState(direction.from);
+    const fault = await (outage ? this.injectOutage(point, outage) : this.injectKill(point));
     if (!fault) {
       this.state = direction.to;
       return undefined;
     }
     const { where, findings } = fault;
     const next = recovery === "again" ? direction.command : direction.back;
-    const ended = await this.carryOutAsTold(next);
-    if (ended.how !== "succeeded") findings.push(stuck(`then ${next} ${ended.how}`, ended));
+    const ended = await this.runAndFollowAdvice(next);
+    if (ended.how !== "succeeded") findings.push(createStuckFinding(`then ${next} ${ended.how}`, ended));
     this.state = recovery === "again" ? direction.to : direction.from;
     if (next === "source") this.state = "source";
-    await this.judge(findings);
+    await this.collectFindings(findings);
     const seconds = (Date.now() - began) / 1000;
     return { direction: direction.name, at, recovery, outage, where, findings, seconds };
   }
 
   /** @returns undefined if the run ended before it reached the point */
-  private async killAt({ direction: { command }, at }: Point): Promise<FaultReport | undefined> {
-    const ended = await this.carryOut(command, at);
+  private async injectKill({ direction: { command }, at }: CrashPoint): Promise<FaultReport | undefined> {
+    const ended = await this.runCommand(command, at);
     if (ended.how === "succeeded") return undefined;
-    const findings = ended.how === "killed" ? [] : [stuck(`${command} ${ended.how}`, ended)];
+    const findings = ended.how === "killed" ? [] : [createStuckFinding(`${command} ${ended.how}`, ended)];
     return { where: this.describePoint(at), findings };
   }
 
@@ -191,27 +191,27 @@ export class Explorer {
    * The command may fail or succeed without the hosts, but it must end. If it succeeds, clients must be able to write.
    * @returns undefined if the run succeeded before it reached the point
    */
-  private async cutOffAt(
-    { direction: { command }, at }: Point,
+  private async injectOutage(
+    { direction: { command }, at }: CrashPoint,
     outage: Outage,
   ): Promise<FaultReport | undefined> {
     const hosts = selectHosts(this.subject.lab, outage, at);
     let place: string | undefined;
-    const ended = await this.carryOut(command, at, async () => {
+    const ended = await this.runCommand(command, at, async () => {
       place = this.describePoint(at);
-      await Promise.all(hosts.map(cutOff));
+      await Promise.all(hosts.map(blockSsh));
     });
     if (place === undefined) {
       if (ended.how === "succeeded") return undefined;
-      return { where: "before the outage", findings: [stuck(`${command} ${ended.how}`, ended)] };
+      return { where: "before the outage", findings: [createStuckFinding(`${command} ${ended.how}`, ended)] };
     }
-    const findings = ended.how === "succeeded" ? await found("stuck", () => this.load.untilWriting()) : [];
+    const findings = ended.how === "succeeded" ? await catchFinding("stuck", () => this.load.waitForWrites()) : [];
     if (ended.how !== "succeeded" && ended.how !== "failed")
-      findings.push(stuck(`${command} ${ended.how}`, ended));
-    await Promise.all(hosts.map(reconnect));
+      findings.push(createStuckFinding(`${command} ${ended.how}`, ended));
+    await Promise.all(hosts.map(unblockSsh));
     // After a destroy, no later command would complete the deferred steps, so run the command that its warning names.
-    if (command === "destroy" && ended.how === "succeeded" && ended.output.includes(commandFor("source")))
-      await this.carryOut("source", 0);
+    if (command === "destroy" && ended.how === "succeeded" && ended.output.includes(formatActivateCommand("source")))
+      await this.runCommand("source", 0);
     const names = hosts.map(({ name }) => name).join(", ");
     return {
       where: `${place}; ${names} cut off; the command ${ended.how}`,
@@ -220,60 +220,60 @@ export class Explorer {
   }
 
   private describePoint(at: number): string {
-    return `${at % 2 === 1 ? "done, not written, after" : "written, not done:"} ${lastEntry(this.subject.lab)}`;
+    return `${at % 2 === 1 ? "done, not written, after" : "written, not done:"} ${describeLastEntry(this.subject.lab)}`;
   }
 
   /**
    * Checks the invariants, unless there are findings already, and adds what the monitor has seen and what ClickHouse
    * has logged as fatal. After any finding, it keeps the hosts' logs and restores the lab.
    */
-  private async judge(findings: Observation[]): Promise<Observation[]> {
+  private async collectFindings(findings: ChaosFinding[]): Promise<ChaosFinding[]> {
     if (findings.length === 0) findings.push(...(await this.checkNow()));
-    findings.push(...this.watch.take());
-    const crashes = newCrashes();
+    findings.push(...this.monitor.takeFindings());
+    const crashes = collectNewCrashes();
     if (crashes) findings.push({ kind: "fatal", what: crashes.message });
     if (findings.length === 0) return findings;
-    console.log(keepEvidence("chaos", findings.map(({ kind, what }) => `${kind}: ${what}`).join("\n")));
-    await this.startOver();
+    console.log(saveFailureLogs("chaos", findings.map(({ kind, what }) => `${kind}: ${what}`).join("\n")));
+    await this.restoreLab();
     return findings;
   }
 
   /** Checks that everything that was ever acknowledged still exists. */
-  async end(): Promise<Observation[]> {
+  async end(): Promise<ChaosFinding[]> {
     return [...this.earlier, ...(await this.checkAll())];
   }
 
   async close(): Promise<void> {
-    this.watch.stop();
+    this.monitor.stop();
     await this.load.end();
   }
 
   /** Before the first `up`, no host may have traces of an earlier migration: no journal, no kept originals, no data. */
-  private async beginFrom(state: State): Promise<void> {
+  private async prepareState(state: State): Promise<void> {
     if (Date.now() - this.freshAt > LAB_LIFE_MS) {
       this.earlier.push(...(await this.checkAll()));
-      await this.startOver();
+      await this.restoreLab();
     }
-    await this.goTo(state);
+    await this.reachState(state);
     const { lab } = this.subject;
     if (state !== "nothing") return;
-    const tracesOn = ({ role }: HostSpec) =>
+    const listTracePaths = ({ role }: HostSpec) =>
       role === "new-zookeeper" && this.subject.movesAll
-        ? [STATE_FOLDER, ZK_DATA_DIR, ZK_DATA_LOG_DIR]
-        : [STATE_FOLDER];
-    await Promise.all(lab.specs.map((spec) => lab.host(spec.name).exec(["rm", "-rf", ...tracesOn(spec)])));
+        ? [STATE_DIRECTORY, ZK_DATA_DIR, ZK_DATA_LOG_DIR]
+        : [STATE_DIRECTORY];
+    await Promise.all(lab.specs.map((spec) => lab.host(spec.name).exec(["rm", "-rf", ...listTracePaths(spec)])));
   }
 
-  private async goTo(state: State): Promise<void> {
+  private async reachState(state: State): Promise<void> {
     while (this.state !== state) {
-      const ways = DIRECTIONS.filter((one) => one.from === this.state);
-      const step = ways.find((one) => one.to === state) ?? ways[0];
+      const ways = DIRECTIONS.filter((direction) => direction.from === this.state);
+      const step = ways.find((direction) => direction.to === state) ?? ways[0];
       if (!step) throw new Error(`no way leads away from ${this.state}`);
-      const ended = await this.carryOut(step.command, 0);
+      const ended = await this.runCommand(step.command, 0);
       if (ended.how !== "succeeded")
         throw new Error(`${step.name} ${ended.how}, though it was not killed:\n${ended.output}`);
       this.state = step.to;
-      await this.load.untilWriting();
+      await this.load.waitForWrites();
     }
   }
 
@@ -282,66 +282,66 @@ export class Explorer {
    * killed, `destroy` does not know about that resource, and says what to run first: in Pulumi's warning (see
    * docs/troubleshooting.md), or in its refusal of a half-finished migration.
    */
-  private async carryOutAsTold(command: Command, crashAt = 0): Promise<Ended> {
-    const ended = await this.carryOut(command, crashAt);
+  private async runAndFollowAdvice(command: Command, crashAt = 0): Promise<CommandResult> {
+    const ended = await this.runCommand(command, crashAt);
     const refused = "pulumi config set active source && pulumi up, then pulumi destroy";
-    const told = [`ensemble, ${INTERRUPTED_CREATE}`, refused].some((words) => ended.output.includes(words));
-    if (ended.how === "killed" || command !== "destroy" || !told) return ended;
-    const back = await this.carryOut("source", 0);
-    return back.how === "succeeded" ? this.carryOut("destroy", 0) : back;
+    const hasAdvice = [`ensemble, ${INTERRUPTED_CREATE}`, refused].some((words) => ended.output.includes(words));
+    if (ended.how === "killed" || command !== "destroy" || !hasAdvice) return ended;
+    const back = await this.runCommand("source", 0);
+    return back.how === "succeeded" ? this.runCommand("destroy", 0) : back;
   }
 
-  private async carryOut(
+  private async runCommand(
     command: Command,
     crashAt: number,
-    insteadOfKill?: () => Promise<void>,
-  ): Promise<Ended> {
-    this.watch.start();
-    const ended = await carryOut(command, this.folder, crashAt, insteadOfKill);
+    onPause?: () => Promise<void>,
+  ): Promise<CommandResult> {
+    this.monitor.start();
+    const ended = await runOperatorCommand(command, this.directory, crashAt, onPause);
     appendFileSync(
-      join(this.folder, "log.txt"),
+      join(this.directory, "log.txt"),
       `== ${command}, crash point ${crashAt}: ${ended.how}\n${ended.output}\n`,
     );
     return ended;
   }
 
-  private checkAll(): Promise<Observation[]> {
-    this.watch.stop();
-    return this.invariants.checkAll(activeSideIn(this.state));
+  private checkAll(): Promise<ChaosFinding[]> {
+    this.monitor.stop();
+    return this.invariants.checkAll(getActiveSide(this.state));
   }
 
   /** Stops the monitor first, because during the check the explorer is itself a client of both sides. */
-  private async checkNow(): Promise<Observation[]> {
-    this.watch.stop();
-    return this.invariants.check(activeSideIn(this.state));
+  private async checkNow(): Promise<ChaosFinding[]> {
+    this.monitor.stop();
+    return this.invariants.check(getActiveSide(this.state));
   }
 
   /** Restores the initial lab, so that the next point does not report damage that this point caused. */
-  private async startOver(): Promise<void> {
-    this.watch.stop();
+  private async restoreLab(): Promise<void> {
+    this.monitor.stop();
     await this.load.end();
-    await this.subject.lab.restore(INSTALLED);
-    rmSync(join(this.folder, "state.json"), { force: true });
+    await this.subject.lab.restore(SAVED_LAB_NAME);
+    rmSync(join(this.directory, "state.json"), { force: true });
     this.state = "nothing";
     this.freshAt = Date.now();
     this.subject.forget?.();
-    this.load = await Load.start(this.folder, this.subject.load);
+    this.load = await Load.start(this.directory, this.subject.load);
     this.invariants = new Invariants(this.subject, this.load);
   }
 }
 
 /** An invariant failed in a run that was not killed. */
-export class FoundUnkilled extends Error {
-  constructor({ name }: Direction, findings: readonly Observation[]) {
+export class BaselineFailed extends Error {
+  constructor({ name }: Direction, findings: readonly ChaosFinding[]) {
     const all = findings.map(({ kind, what }) => `${kind}: ${what}`).join("\n");
     super(`after ${name}, which was not killed:\n${all}`);
   }
 }
 
-function stuck(what: string, ended: Ended): Observation {
+function createStuckFinding(what: string, ended: CommandResult): ChaosFinding {
   return { kind: "stuck", what: `${what}:\n${ended.output.trim().split("\n").slice(-12).join("\n")}` };
 }
 
-function activeSideIn(state: State): Side {
+function getActiveSide(state: State): Side {
   return state === "target" ? "target" : "source";
 }

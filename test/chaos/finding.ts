@@ -1,6 +1,6 @@
 /** What the explorer looks for; each kind is a column of its table. */
-export type Kind = "lost" | "split brain" | "stuck" | "history" | "half written" | "left over" | "fatal";
-export const KINDS: readonly Kind[] = [
+export type FindingKind = "lost" | "split brain" | "stuck" | "history" | "half written" | "left over" | "fatal";
+export const FINDING_KINDS: readonly FindingKind[] = [
   "lost",
   "split brain",
   "stuck",
@@ -11,17 +11,17 @@ export const KINDS: readonly Kind[] = [
 ];
 
 /** Exit code of the explorer if it has found something. 1 means that the explorer itself failed. */
-export const FOUND = 3;
+export const FINDINGS_EXIT_CODE = 3;
 
-export interface Observation {
-  readonly kind: Kind;
+export interface ChaosFinding {
+  readonly kind: FindingKind;
   readonly what: string;
 }
 
 /** Runs a check. If it throws, that is a finding of this kind. */
-export async function found(kind: Kind, observe: () => Promise<void>): Promise<Observation[]> {
+export async function catchFinding(kind: FindingKind, check: () => Promise<void>): Promise<ChaosFinding[]> {
   try {
-    await observe();
+    await check();
     return [];
   } catch (error) {
     return [{ kind, what: error instanceof Error ? error.message : String(error) }];

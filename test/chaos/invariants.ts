@@ -7,20 +7,20 @@
  * - This package has left no process, lock or temporary file behind.
  */
 import type { Stat } from "../../core/zookeeper/protocol/client";
-import { modeOf } from "../lab/old-zookeeper";
+import { queryServerMode } from "../lab/old-zookeeper";
 import { ZK_CLIENT_PORT } from "../lab/layout";
 import type { LedgerEntry } from "../lab/load/ledger";
 import type { Load } from "../lab/load/process";
 import { verifyLedger } from "../lab/load/verify";
-import { until } from "../lab/wait";
+import { pollUntil } from "../lab/wait";
 import { isEphemeral, readStats } from "../e2e/harness/tree";
-import { found, type Observation } from "./finding";
-import { leftOvers } from "./left-overs";
-import { clientsOf, serversOf, type Side, type Subject } from "./subject";
-import { traces } from "../lab/forwarding";
+import { catchFinding, type ChaosFinding } from "./finding";
+import { waitForNoLeftovers } from "./left-overs";
+import { listClientConnections, listSideServers, type Side, type Subject } from "./subject";
+import { findForwardingLeftovers } from "../lab/forwarding";
 
 /** Within this time, a side must come up, sessions must expire, and replicas must become active. */
-const WELL_WITHIN_MS = 60_000;
+const RECOVERY_TIMEOUT_MS = 60_000;
 
 export class Invariants {
   /** The stats of all znodes at the last check, except ephemeral ones. */
@@ -33,39 +33,39 @@ export class Invariants {
   ) {}
 
   /** Checks everything, but verifies only the writes since the last check. {@link checkAll} verifies all writes. */
-  async check(active: Side): Promise<Observation[]> {
+  async check(active: Side): Promise<ChaosFinding[]> {
     const { lab } = this.subject;
-    const fenced = await found("stuck", async () => {
-      await this.load.untilWriting();
+    const fenced = await catchFinding("stuck", async () => {
+      await this.load.waitForWrites();
       await this.subject.untilWell(active);
-      await this.untilAllServe(active);
-      if (this.isForwarded(active)) await this.untilAllServe("source");
+      await this.waitUntilAllServe(active);
+      if (this.isForwarded(active)) await this.waitUntilAllServe("source");
     });
-    const both = fenced.length > 0 ? [] : await found("split brain", () => this.untilOnlyOn(active));
+    const both = fenced.length > 0 ? [] : await catchFinding("split brain", () => this.waitUntilOnlySideServes(active));
     if (fenced.length + both.length > 0) return [...fenced, ...both];
-    await this.load.give("pause");
+    await this.load.sendCommand("pause");
     const entries = this.load.entries();
     const findings = [
-      ...(await this.lost(entries.slice(this.checked), active)),
-      ...(await found("lost", async () => this.subject.checkOwn?.())),
-      ...(this.subject.movesAll ? await this.history(active) : []),
-      ...(await found("left over", async () =>
-        leftOvers(lab, this.isForwarded(active) ? serversOf(lab, "source") : []),
+      ...(await this.findLostWrites(entries.slice(this.checked), active)),
+      ...(await catchFinding("lost", async () => this.subject.checkOwn?.())),
+      ...(this.subject.movesAll ? await this.findHistoryRegressions(active) : []),
+      ...(await catchFinding("left over", async () =>
+        waitForNoLeftovers(lab, this.isForwarded(active) ? listSideServers(lab, "source") : []),
       )),
-      ...(this.subject.args["forwardClientPort"] && active === "source" ? await traces(lab) : []).map(
-        (what): Observation => ({ kind: "left over", what }),
+      ...(this.subject.args["forwardClientPort"] && active === "source" ? await findForwardingLeftovers(lab) : []).map(
+        (what): ChaosFinding => ({ kind: "left over", what }),
       ),
     ];
     this.checked = entries.length;
-    await this.load.give("resume");
+    await this.load.sendCommand("resume");
     return findings;
   }
 
   /** Verifies every write that was acknowledged since the beginning. */
-  async checkAll(active: Side): Promise<Observation[]> {
-    await this.load.give("pause");
-    const findings = await this.lost(this.load.entries(), active);
-    await this.load.give("resume");
+  async checkAll(active: Side): Promise<ChaosFinding[]> {
+    await this.load.sendCommand("pause");
+    const findings = await this.findLostWrites(this.load.entries(), active);
+    await this.load.sendCommand("resume");
     return findings;
   }
 
@@ -74,38 +74,38 @@ export class Invariants {
     return active === "target" && this.subject.args["forwardClientPort"] === true;
   }
 
-  private async untilOnlyOn(active: Side): Promise<void> {
+  private async waitUntilOnlySideServes(active: Side): Promise<void> {
     const { lab, movesAll } = this.subject;
-    const others = serversOf(lab, active === "source" ? "target" : "source");
-    await until(
+    const others = listSideServers(lab, active === "source" ? "target" : "source");
+    await pollUntil(
       `nobody is served by the other side than the ${active}`,
       async () => {
         for (const spec of others) {
-          const left = clientsOf(this.subject, spec).map(({ address }) => address);
+          const left = listClientConnections(this.subject, spec).map(({ address }) => address);
           if (left.length > 0) return `${left.join(", ")} connected to ${spec.name}`;
-          const mode = movesAll && !this.isForwarded(active) ? await modeOf(spec) : "";
+          const mode = movesAll && !this.isForwarded(active) ? await queryServerMode(spec) : "";
           if (/leader|follower|standalone/.test(mode)) return `${spec.name} is ${mode}`;
         }
         return undefined;
       },
-      WELL_WITHIN_MS,
+      RECOVERY_TIMEOUT_MS,
     );
   }
 
   /** Waits until every server of the active side serves, including those that were stopped for the move. */
-  private async untilAllServe(active: Side): Promise<void> {
-    const servers = serversOf(this.subject.lab, active);
-    await until(
+  private async waitUntilAllServe(active: Side): Promise<void> {
+    const servers = listSideServers(this.subject.lab, active);
+    await pollUntil(
       `every server of the ${active} serves`,
       async () => {
-        const modes = await Promise.all(servers.map((spec) => modeOf(spec)));
+        const modes = await Promise.all(servers.map((spec) => queryServerMode(spec)));
         return modes.every((mode) => /^(leader|follower)$/.test(mode)) ? undefined : modes.join(", ");
       },
-      WELL_WITHIN_MS,
+      RECOVERY_TIMEOUT_MS,
     );
   }
 
-  private async lost(entries: readonly LedgerEntry[], active: Side): Promise<Observation[]> {
+  private async findLostWrites(entries: readonly LedgerEntry[], active: Side): Promise<ChaosFinding[]> {
     const { lab } = this.subject;
     const connect = lab.inventory[this.subject.movesAll && active === "target" ? "new" : "old"];
     const { missing } = await verifyLedger(entries, connect, lab.clickhouse);
@@ -113,10 +113,10 @@ export class Invariants {
   }
 
   /** If a znode still exists, the same transaction must have created it, and its versions may only have grown. */
-  private async history(active: Side): Promise<Observation[]> {
-    const [server] = serversOf(this.subject.lab, active);
+  private async findHistoryRegressions(active: Side): Promise<ChaosFinding[]> {
+    const [server] = listSideServers(this.subject.lab, active);
     const now = await readStats(`${server?.address}:${ZK_CLIENT_PORT}`);
-    const findings: Observation[] = [];
+    const findings: ChaosFinding[] = [];
     for (const [path, stat] of now) {
       const before = this.stats.get(path);
       // A later transaction recreated the znode under the same name, as ClickHouse does.

@@ -5,15 +5,15 @@
 import { mkdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { bootLab } from "../lab/lab";
-import { checkout, inventoryFile } from "../lab/layout";
-import { choosePoints, gapsOf, gapsToAndFro, type Fault } from "./choose";
+import { getCheckoutDir, getInventoryFile } from "../lab/layout";
+import { choosePoints, generateKillGaps, generateAlternatingGaps, type Fault } from "./choose";
 import { MOVER } from "./command";
-import { DIRECTIONS, Explorer, FoundUnkilled, MANNERS, type Outcome, type Relay } from "./explore";
-import { FOUND, type Observation } from "./finding";
-import { labOf, subjectOf, type SubjectName } from "./subjects";
-import { Tried } from "./tried";
+import { DIRECTIONS, Explorer, BaselineFailed, SERIES_MODES, type Outcome, type KillSeries } from "./explore";
+import { FINDINGS_EXIT_CODE, type ChaosFinding } from "./finding";
+import { getLabOptions, createSubject, type SubjectName } from "./subjects";
+import { ProgressLog } from "./tried";
 
-export interface Share {
+export interface Shard {
   readonly subject: SubjectName;
   /** Which part this is, out of `parts`. */
   readonly part: number;
@@ -30,11 +30,11 @@ export interface Share {
   readonly bail: boolean;
 }
 
-export interface Verdict {
+export interface LaneResult {
   readonly subject: SubjectName;
-  relays: readonly Relay[];
+  relays: readonly KillSeries[];
   outcomes: readonly Outcome[];
-  atLast: readonly Observation[];
+  atLast: readonly ChaosFinding[];
 }
 
 /** The shortest round trip. It is enough to learn the texts of the files. */
@@ -44,47 +44,47 @@ const begun = Date.now();
 let interrupted = false;
 process.on("SIGINT", () => (interrupted = true));
 
-async function explore(share: Share, verdict: Verdict): Promise<void> {
-  const { subject, part, parts, points, only, seed, fault } = share;
-  const folder = join(dirname(inventoryFile()), "chaos");
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(folder, { recursive: true });
-  const lab = await bootLab({ ...labOf(subject), znodes: 300, replace: true });
-  say("the lab is up");
+async function exploreShard(shard: Shard, verdict: LaneResult): Promise<void> {
+  const { subject, part, parts, points, only, seed, fault } = shard;
+  const directory = join(dirname(getInventoryFile()), "chaos");
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory, { recursive: true });
+  const lab = await bootLab({ ...getLabOptions(subject), znodes: 300, replace: true });
+  log("the lab is up");
   let explorer: Explorer | undefined;
   try {
-    explorer = await Explorer.begin(subjectOf(lab, subject), folder);
-    const tried = share.resume ? Tried.goOn(triedFile(share), MOVER) : Tried.begin(triedFile(share), MOVER);
+    explorer = await Explorer.begin(createSubject(lab, subject), directory);
+    const tried = shard.resume ? ProgressLog.resume(getProgressFile(shard), MOVER) : ProgressLog.begin(getProgressFile(shard), MOVER);
     verdict.relays = tried.relays;
     verdict.outcomes = tried.outcomes;
-    if (share.resume)
-      say(`${tried.outcomes.length} crash points and ${tried.relays.length} kill series were tried before`);
+    if (shard.resume)
+      log(`${tried.outcomes.length} crash points and ${tried.relays.length} kill series were tried before`);
     const directions = DIRECTIONS.filter(({ name }) => only === undefined || name === only);
-    const counts = await explorer.learn(
-      directions.every((one) => ROUND_TRIP.includes(one)) ? ROUND_TRIP : DIRECTIONS,
+    const counts = await explorer.runBaseline(
+      directions.every((direction) => ROUND_TRIP.includes(direction)) ? ROUND_TRIP : DIRECTIONS,
     );
-    say(`crash points: ${[...counts].map(([name, count]) => `${name} ${count}`).join(", ")}; seed ${seed}`);
-    const mine = <T>(all: readonly T[]) => all.filter((_, index) => index % parts === part);
-    const gaps = gapsOf(seed);
-    const relays = directions.flatMap((direction) => MANNERS.map((mode) => ({ direction, mode })));
-    const hasFound = () => [...tried.relays, ...tried.outcomes].some(({ findings }) => findings.length > 0);
-    const stops = () => interrupted || (share.bail && hasFound());
-    for (const { direction, mode } of share.relays && fault === "kill" ? mine(relays) : []) {
-      if (stops()) break;
-      if (tried.hasRelay(direction.name, mode)) continue;
+    log(`crash points: ${[...counts].map(([name, count]) => `${name} ${count}`).join(", ")}; seed ${seed}`);
+    const selectOwnShare = <T>(all: readonly T[]) => all.filter((_, index) => index % parts === part);
+    const gaps = generateKillGaps(seed);
+    const relays = directions.flatMap((direction) => SERIES_MODES.map((mode) => ({ direction, mode })));
+    const hasFindings = () => [...tried.relays, ...tried.outcomes].some(({ findings }) => findings.length > 0);
+    const shouldStop = () => interrupted || (shard.bail && hasFindings());
+    for (const { direction, mode } of shard.relays && fault === "kill" ? selectOwnShare(relays) : []) {
+      if (shouldStop()) break;
+      if (tried.hasKillSeries(direction.name, mode)) continue;
       const count = counts.get(direction.name) ?? 1;
-      const relay = await explorer.relay(
+      const series = await explorer.runKillSeries(
         direction,
         mode,
-        mode === "alternating" ? gapsToAndFro(seed, count) : gaps,
+        mode === "alternating" ? generateAlternatingGaps(seed, count) : gaps,
       );
-      tried.addRelay(relay);
-      say(`kill series ${direction.name}, ${mode}, killed ${relay.kills} times: ${formatFindings(relay)}`);
+      tried.addKillSeries(series);
+      log(`kill series ${direction.name}, ${mode}, killed ${series.kills} times: ${formatFindings(series)}`);
     }
     const all = new Map(directions.map(({ name }) => [name, counts.get(name) ?? 0]));
     const chosen = choosePoints(all, { seed, atMost: points, part, parts, fault });
     for (const [index, point] of chosen.entries()) {
-      if (stops()) break;
+      if (shouldStop()) break;
       if (tried.has(point)) continue;
       const outcome = await explorer.explore(point);
       if (!outcome) continue;
@@ -92,10 +92,10 @@ async function explore(share: Share, verdict: Verdict): Promise<void> {
       const { at, direction, recovery } = point;
       const then = recovery === "again" ? `${direction.command} again` : direction.back;
       const where = `${direction.name} ${at} (${outcome.where})`;
-      say(`${index + 1}/${chosen.length} ${where}, then ${then}: ${formatFindings(outcome)}`);
+      log(`${index + 1}/${chosen.length} ${where}, then ${then}: ${formatFindings(outcome)}`);
     }
     verdict.atLast = await explorer.end();
-    for (const { kind, what } of verdict.atLast) say(`at the end: ${kind}: ${what}`);
+    for (const { kind, what } of verdict.atLast) log(`at the end: ${kind}: ${what}`);
   } finally {
     await explorer?.close();
     await lab.down();
@@ -109,22 +109,22 @@ function formatFindings({ findings, seconds }: Pick<Outcome, "findings" | "secon
 }
 
 /** Does not depend on the lane, because which lab a share gets depends on how fast the others are. */
-function triedFile({ subject, fault, part, parts }: Share): string {
+function getProgressFile({ subject, fault, part, parts }: Shard): string {
   const file = `${subject.replace(" ", "-")}-${fault}-${part + 1}-of-${parts}.jsonl`;
-  return join(checkout(), ".lab/chaos-tried", file);
+  return join(getCheckoutDir(), ".lab/chaos-tried", file);
 }
 
-const share = JSON.parse(process.argv[2] ?? "") as Share;
-const name = share.parts === 1 ? share.subject : `${share.subject} ${share.part + 1}/${share.parts}`;
+const shard = JSON.parse(process.argv[2] ?? "") as Shard;
+const name = shard.parts === 1 ? shard.subject : `${shard.subject} ${shard.part + 1}/${shard.parts}`;
 
-function say(line: string): void {
+function log(line: string): void {
   console.log(`${((Date.now() - begun) / 1000).toFixed(0).padStart(5)} s  ${name}: ${line}`);
 }
 
-const verdict: Verdict = { subject: share.subject, relays: [], outcomes: [], atLast: [] };
-explore(share, verdict)
+const verdict: LaneResult = { subject: shard.subject, relays: [], outcomes: [], atLast: [] };
+exploreShard(shard, verdict)
   .catch((error: unknown) => {
-    console.error(`${name}:`, error instanceof FoundUnkilled ? error.message : error);
-    process.exitCode = error instanceof FoundUnkilled ? FOUND : 1;
+    console.error(`${name}:`, error instanceof BaselineFailed ? error.message : error);
+    process.exitCode = error instanceof BaselineFailed ? FINDINGS_EXIT_CODE : 1;
   })
   .finally(() => process.send?.(verdict, () => process.disconnect()));

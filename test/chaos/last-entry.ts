@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import type { Operation } from "../../core/engine/operation";
 import { formatOperation } from "../../core/engine/operation";
-import { STATE_FOLDER } from "../../core/journal/folder";
+import { STATE_DIRECTORY } from "../../core/journal/folder";
 import type { LabHost } from "../lab/host";
 import type { Lab } from "../lab/lab";
 
@@ -13,10 +13,10 @@ interface Line {
   readonly plan?: { readonly operation: Operation };
 }
 
-export function lastEntry(lab: Lab): string {
+export function describeLastEntry(lab: Lab): string {
   const newest = lab.specs
     .filter(({ role }) => role.endsWith("zookeeper"))
-    .flatMap(({ name }) => lastLines(lab.host(name)))
+    .flatMap(({ name }) => readLastLines(lab.host(name)))
     .reduce<Line | undefined>((a, b) => (a === undefined || b.at >= a.at ? b : a), undefined);
   if (!newest) return "nothing";
   return [newest.event, newest.step ?? (newest.plan && formatOperation(newest.plan.operation))]
@@ -25,11 +25,11 @@ export function lastEntry(lab: Lab): string {
 }
 
 /** The last line of each of the host's journals. */
-function lastLines(host: LabHost): Line[] {
-  const folder = host.seenFromOutside(STATE_FOLDER);
-  if (!existsSync(folder)) return [];
-  return readdirSync(folder).flatMap((run) => {
-    const text = host.peek(`${STATE_FOLDER}/${run}/journal.jsonl`)?.toString();
+function readLastLines(host: LabHost): Line[] {
+  const directory = host.toMachinePath(STATE_DIRECTORY);
+  if (!existsSync(directory)) return [];
+  return readdirSync(directory).flatMap((run) => {
+    const text = host.readFile(`${STATE_DIRECTORY}/${run}/journal.jsonl`)?.toString();
     const last = text?.trim().split("\n").at(-1);
     return last ? [JSON.parse(last) as Line] : [];
   });

@@ -14,13 +14,13 @@ import { Command, InvalidArgumentError, Option } from "commander";
 import { LAB_NUMBER } from "../lab/layout";
 import { FAULTS, type Fault } from "./choose";
 import { DIRECTIONS } from "./explore";
-import { FOUND } from "./finding";
-import type { Share, Verdict } from "./lane";
-import { SUBJECTS_OF } from "./subjects";
-import { tableOf } from "./table";
+import { FINDINGS_EXIT_CODE } from "./finding";
+import type { Shard, LaneResult } from "./lane";
+import { SCENARIO_SUBJECTS } from "./subjects";
+import { formatResultsTable } from "./table";
 
 interface Options {
-  readonly scenario: keyof typeof SUBJECTS_OF;
+  readonly scenario: keyof typeof SCENARIO_SUBJECTS;
   readonly fault: Fault;
   readonly lanes: number;
   readonly points?: number;
@@ -32,10 +32,10 @@ interface Options {
 }
 
 async function main({ scenario, lanes, ...choices }: Options): Promise<void> {
-  const subjects = SUBJECTS_OF[scenario];
+  const subjects = SCENARIO_SUBJECTS[scenario];
   // Split each subject into as many parts as there are lanes, because one subject may take twice as long as another.
-  const shares = subjects.flatMap((subject) =>
-    Array.from({ length: lanes }, (_, part): Share => ({
+  const shards = subjects.flatMap((subject) =>
+    Array.from({ length: lanes }, (_, part): Shard => ({
       subject,
       part,
       parts: lanes,
@@ -45,39 +45,39 @@ async function main({ scenario, lanes, ...choices }: Options): Promise<void> {
   let interrupted = false;
   process.on("SIGINT", () => {
     interrupted = true;
-    shares.length = 0;
+    shards.length = 0;
     console.log("interrupted: finishing what is under way");
   });
-  const ends: End[] = [];
-  const lane = async (number: number) => {
-    for (let share = shares.shift(); share; share = shares.shift()) ends.push(await carryOut(share, number));
+  const ends: LaneExit[] = [];
+  const drainShards = async (number: number) => {
+    for (let shard = shards.shift(); shard; shard = shards.shift()) ends.push(await runLane(shard, number));
   };
-  await Promise.all(Array.from({ length: lanes }, (_, number) => lane(LAB_NUMBER + number)));
+  await Promise.all(Array.from({ length: lanes }, (_, number) => drainShards(LAB_NUMBER + number)));
   const verdicts = ends.flatMap(({ verdict }) => verdict ?? []);
-  console.log(`\n${tableOf(verdicts)}`);
-  const wrong = verdicts.some(({ relays, outcomes, atLast }) =>
+  console.log(`\n${formatResultsTable(verdicts)}`);
+  const hasFindings = verdicts.some(({ relays, outcomes, atLast }) =>
     [...relays, ...outcomes, { findings: atLast }].some(({ findings }) => findings.length > 0),
   );
   const failed = ends.find(({ code }) => code !== 0);
-  process.exitCode = wrong ? FOUND : (failed?.code ?? (interrupted ? INTERRUPTED : 0));
+  process.exitCode = hasFindings ? FINDINGS_EXIT_CODE : (failed?.code ?? (interrupted ? SIGINT_EXIT_CODE : 0));
 }
 
 /** The exit code of a command that ^C ended, as in a shell. */
-const INTERRUPTED = 130;
+const SIGINT_EXIT_CODE = 130;
 
-interface End {
+interface LaneExit {
   readonly code: number;
   /** Undefined if the lane was killed. */
-  readonly verdict: Verdict | undefined;
+  readonly verdict: LaneResult | undefined;
 }
 
-async function carryOut(share: Share, lab: number): Promise<End> {
-  const child = fork(join(__dirname, "lane.ts"), [JSON.stringify(share)], {
+async function runLane(shard: Shard, lab: number): Promise<LaneExit> {
+  const child = fork(join(__dirname, "lane.ts"), [JSON.stringify(shard)], {
     execArgv: ["--import", "tsx"],
     env: { ...process.env, PULUMI_ZOOKEEPER_LAB: String(lab) },
   });
-  let verdict: Verdict | undefined;
-  child.on("message", (message) => (verdict = message as Verdict));
+  let verdict: LaneResult | undefined;
+  child.on("message", (message) => (verdict = message as LaneResult));
   const [code] = (await once(child, "close")) as [number | null];
   return { code: code ?? 1, verdict };
 }
@@ -86,20 +86,20 @@ async function carryOut(share: Share, lab: number): Promise<End> {
 const LANE_BYTES = 4 * 2 ** 30;
 const LANES = Math.max(1, Math.min(availableParallelism(), Math.floor(totalmem() / LANE_BYTES)));
 
-function wholeNumber(value: string): number {
+function parseWholeNumber(value: string): number {
   if (!/^\d+$/.test(value)) throw new InvalidArgumentError("expected a whole number");
   return Number(value);
 }
 
-function oneOrMore(value: string): number {
-  if (wholeNumber(value) < 1) throw new InvalidArgumentError("expected 1 or more");
-  return wholeNumber(value);
+function parsePositiveInteger(value: string): number {
+  if (parseWholeNumber(value) < 1) throw new InvalidArgumentError("expected 1 or more");
+  return parseWholeNumber(value);
 }
 
 void new Command("chaos")
   .addOption(
     new Option("--scenario <name>", "what is moved; clickhouse has the default strategy")
-      .choices(Object.keys(SUBJECTS_OF))
+      .choices(Object.keys(SCENARIO_SUBJECTS))
       .default("clickhouse"),
   )
   .addOption(
@@ -110,8 +110,8 @@ void new Command("chaos")
       .choices(FAULTS)
       .default("kill"),
   )
-  .option("--lanes <n>", "labs at a time, a core and some 4 GiB of memory each", oneOrMore, LANES)
-  .option("--points <n>", "only this many crash points, chosen by the seed (default: all)", wholeNumber)
+  .option("--lanes <n>", "labs at a time, a core and some 4 GiB of memory each", parsePositiveInteger, LANES)
+  .option("--points <n>", "only this many crash points, chosen by the seed (default: all)", parseWholeNumber)
   .addOption(
     new Option("--only <direction>", "kill only in this direction").choices(
       DIRECTIONS.map(({ name }) => name),
@@ -120,7 +120,7 @@ void new Command("chaos")
   .option(
     "--seed <n>",
     "seed for the order and the choice of crash points",
-    wholeNumber,
+    parseWholeNumber,
     Date.now() % 100_000,
   )
   .option("--no-relays", "only single crash points, and no runs that are killed repeatedly")

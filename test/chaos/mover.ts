@@ -7,19 +7,19 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { crashPointsPassed } from "../../core/migration/session/crash-point";
+import { countCrashPointsPassed } from "../../core/migration/session/crash-point";
 import type { Arguments } from "../lab/arguments";
-import { State } from "./resources";
+import { StackState } from "./resources";
 
-async function main(command: string, folder: string): Promise<void> {
-  const args = JSON.parse(readFileSync(join(folder, "arguments.json"), "utf8")) as Arguments;
-  const state = new State(join(folder, "state.json"));
+async function main(command: string, directory: string): Promise<void> {
+  const args = JSON.parse(readFileSync(join(directory, "arguments.json"), "utf8")) as Arguments;
+  const state = new StackState(join(directory, "state.json"));
   await (command === "destroy" ? state.destroy() : state.up({ ...args, active: command }));
-  console.log(`crash points: ${crashPointsPassed()}`);
+  console.log(`crash points: ${countCrashPointsPassed()}`);
 }
 
-const [command = "", folder = ""] = process.argv.slice(2);
-main(command, folder)
+const [command = "", directory = ""] = process.argv.slice(2);
+main(command, directory)
   .catch((error: unknown) => {
     console.error(error instanceof Error ? error.message : String(error));
     process.exitCode = 1;

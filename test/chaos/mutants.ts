@@ -10,8 +10,8 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { stripVTControlCharacters } from "node:util";
-import { checkout } from "../lab/layout";
-import { FOUND } from "./finding";
+import { getCheckoutDir } from "../lab/layout";
+import { FINDINGS_EXIT_CODE } from "./finding";
 import { MUTANTS, type Mutant } from "./mutant-list";
 
 /** Not copied, because it is not under test or is rebuilt automatically. */
@@ -59,7 +59,7 @@ function matchesWord({ name, file }: Mutant, word: string): boolean {
 }
 
 function copyCheckout(copy: string): void {
-  const root = checkout();
+  const root = getCheckoutDir();
   cpSync(root, copy, { recursive: true, filter: (path) => !NOT_COPIED.has(relative(root, path)) });
   symlinkSync(join(root, "node_modules"), join(copy, "node_modules"));
 }
@@ -132,7 +132,7 @@ function explorerFindsBug(copy: string): boolean {
   const scenario = ["--scenario", "snapshot", "--only", "up"];
   const sample = ["--points", "0", "--seed", "1", "--lanes", "1", "--bail"];
   const argv = ["--import", "tsx", "test/chaos/main.ts", ...scenario, ...sample];
-  return spawnSync(process.execPath, argv, { cwd: copy, stdio: "inherit" }).status === FOUND;
+  return spawnSync(process.execPath, argv, { cwd: copy, stdio: "inherit" }).status === FINDINGS_EXIT_CODE;
 }
 
 process.exitCode = main(process.argv.slice(2)) ? 0 : 1;

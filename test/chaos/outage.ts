@@ -6,11 +6,11 @@
  */
 import type { LabHost } from "../lab/host";
 import type { Lab } from "../lab/lab";
-import { runningIn, unlessGone } from "../lab/processes";
-import { must } from "../lab/shell";
-import { until } from "../lab/wait";
+import { groupProcessesByNamespace, tryOrUndefined } from "../lab/processes";
+import { runOrThrow } from "../lab/shell";
+import { pollUntil } from "../lab/wait";
 import { findHeldLock } from "./left-overs";
-import { serversOf, type Side } from "./subject";
+import { listSideServers, type Side } from "./subject";
 
 export interface Outage {
   readonly side: Side;
@@ -34,7 +34,7 @@ export function formatOutage({ side, share }: Outage): string {
 
 /** @param offset the position of the first host, so that different crash points hit different hosts */
 export function selectHosts(lab: Lab, { side, share }: Outage, offset: number): LabHost[] {
-  const servers = serversOf(lab, side);
+  const servers = listSideServers(lab, side);
   const quorum = Math.floor(servers.length / 2) + 1;
   const count = share === "majority" ? quorum : servers.length - quorum;
   return servers
@@ -42,18 +42,18 @@ export function selectHosts(lab: Lab, { side, share }: Outage, offset: number): 
     .map(({ name }) => lab.host(name));
 }
 
-export async function cutOff(host: LabHost): Promise<void> {
+export async function blockSsh(host: LabHost): Promise<void> {
   const rule = "type filter hook input priority -20; tcp dport 22 reject with tcp reset;";
-  await must(host.enter(["nft", `table ${TABLE} { chain input { ${rule} }; }`]));
+  await runOrThrow(host.buildNsenterCommand(["nft", `table ${TABLE} { chain input { ${rule} }; }`]));
 }
 
 /** Also ends the SSH sessions that the host still believes to be open, as its TCP keepalive would much later. */
-export async function reconnect(host: LabHost): Promise<void> {
-  const processes = runningIn().get(host.pidNamespace() ?? "") ?? [];
+export async function unblockSsh(host: LabHost): Promise<void> {
+  const processes = groupProcessesByNamespace().get(host.getPidNamespace() ?? "") ?? [];
   for (const { pid, line } of processes)
-    if (/^sshd\S*: root/.test(line)) unlessGone(() => process.kill(pid, "SIGKILL"));
-  await must(host.enter(["nft", `delete table ${TABLE}`]));
-  await until(
+    if (/^sshd\S*: root/.test(line)) tryOrUndefined(() => process.kill(pid, "SIGKILL"));
+  await runOrThrow(host.buildNsenterCommand(["nft", `delete table ${TABLE}`]));
+  await pollUntil(
     `${host.name} has released the lock`,
     async () => (await findHeldLock(host))[0],
     UNLOCK_TIMEOUT_MS,

@@ -2,64 +2,64 @@
  * A Pegasus cluster as the explorer's subject. We create another table before each check, and no table may be missing
  * or changed. The replica servers must never restart.
  */
-import { labArguments } from "../lab/arguments";
+import { buildLabArguments } from "../lab/arguments";
 import type { Lab } from "../lab/lab";
 import { PEGASUS_CONFIG } from "../lab/pegasus-hosts";
-import { until } from "../lab/wait";
-import { PegasusCluster, type ClusterLook, type Method } from "../e2e/direct/pegasus";
-import { addressesOf, type Side, type Subject } from "./subject";
+import { pollUntil } from "../lab/wait";
+import { PegasusCluster, type PegasusClusterState, type PegasusMethod } from "../e2e/direct/pegasus";
+import { listAddresses, type Side, type Subject } from "./subject";
 
 /**
  * How many versions of config.ini are expected: one for each list of servers. `recover` also turns its own key on and
  * off.
  */
-const TEXTS = { copy: 2, recover: 5 } as const satisfies Record<Method, number>;
+const CONFIG_VERSIONS = { copy: 2, recover: 5 } as const satisfies Record<PegasusMethod, number>;
 
-export function pegasusSubject(lab: Lab, method: Method): Subject {
+export function createPegasusSubject(lab: Lab, method: PegasusMethod): Subject {
   const cluster = new PegasusCluster(lab);
   const tables = new Tables(cluster);
   return {
     lab,
-    args: argumentsFor(lab, method),
-    clients: addressesOf(cluster.metas),
+    args: buildArguments(lab, method),
+    clients: listAddresses(cluster.metas),
     configs: cluster.metas.map(({ name }) => ({ host: name, path: PEGASUS_CONFIG })),
-    intendedTexts: TEXTS[method],
+    intendedTexts: CONFIG_VERSIONS[method],
     movesAll: false,
     load: { inserts: 0, znodes: 10 },
     untilWell: async (active) => {
       await cluster.observe();
-      await untilAllOn(cluster, active);
-      await tables.makeOne();
+      await waitForMetasOnSide(cluster, active);
+      await tables.createTable();
     },
     checkOwn: () => tables.check(),
     forget: () => tables.forget(),
   };
 }
 
-function argumentsFor(lab: Lab, method: Method) {
-  const args = labArguments(lab.inventory);
+function buildArguments(lab: Lab, method: PegasusMethod) {
+  const args = buildLabArguments(lab.inventory);
   (args.consumers["pegasus"] ?? {})["method"] = method;
   // Metadata recovery moves no data.
   return method === "recover" ? { ...args, strategy: { kind: "none" } } : args;
 }
 
-async function untilAllOn(cluster: PegasusCluster, active: Side): Promise<void> {
-  const wanted = cluster.ensemble(active === "source" ? "old" : "new");
-  await until(`every meta has loaded ${wanted}`, async () => {
-    const lists = await cluster.hostsLists();
+async function waitForMetasOnSide(cluster: PegasusCluster, active: Side): Promise<void> {
+  const wanted = cluster.getConnectString(active === "source" ? "old" : "new");
+  await pollUntil(`every meta has loaded ${wanted}`, async () => {
+    const lists = await cluster.readHostsLists();
     return lists.every((list) => list === wanted) ? undefined : lists.join("; ");
   });
 }
 
 class Tables {
   private made = 0;
-  private known: ClusterLook | undefined;
+  private known: PegasusClusterState | undefined;
 
   constructor(private readonly cluster: PegasusCluster) {}
 
-  async makeOne(): Promise<void> {
+  async createTable(): Promise<void> {
     const name = `chaos${++this.made}`;
-    const answer = await this.cluster.shell(`create ${name} -p 1 -e made=by_chaos`);
+    const answer = await this.cluster.runShell(`create ${name} -p 1 -e made=by_chaos`);
     if (!answer.includes(`create app "${name}" succeed`)) throw new Error(answer);
   }
 

@@ -6,13 +6,13 @@
  * the state, and destroy does not know about it.
  */
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
-import { ensemble } from "../../core/resources/ensemble";
+import { ensembleLifecycle } from "../../core/resources/ensemble";
 import type { Lifecycle, Properties } from "../../core/resources/lifecycle";
-import { migration } from "../../core/resources/migration";
-import { repoint } from "../../core/resources/repoint";
+import { migrationLifecycle } from "../../core/resources/migration";
+import { repointLifecycle } from "../../core/resources/repoint";
 import type { Arguments } from "../lab/arguments";
 
-interface Recorded {
+interface RecordedResource {
   readonly name: string;
   readonly id: string;
   readonly inputs: Properties;
@@ -28,81 +28,81 @@ interface Resource {
   readonly inputs: Properties;
 }
 
-interface Kept {
-  readonly resources: readonly Recorded[];
+interface StoredState {
+  readonly resources: readonly RecordedResource[];
   /** Names of resources whose create was called but has not returned. The engine does not know the result. */
   readonly creating: readonly string[];
 }
 
 /** The state file of one stack. */
-export class State {
-  private kept: Kept;
+export class StackState {
+  private stored: StoredState;
 
   constructor(private readonly file: string) {
     const text = existsSync(file) ? readFileSync(file, "utf8") : '{"resources":[],"creating":[]}';
-    this.kept = JSON.parse(text) as Kept;
+    this.stored = JSON.parse(text) as StoredState;
   }
 
   async up(args: Arguments): Promise<void> {
-    for (const resource of resourcesOf(args)) await this.bring(resource);
+    for (const resource of listResources(args)) await this.createOrUpdate(resource);
   }
 
   /** Like Pulumi, this only warns about resources that are not in the state, and does not delete them. */
   async destroy(): Promise<void> {
-    for (const name of this.kept.creating) console.log(`${name}, ${INTERRUPTED_CREATE}`);
-    for (const { name, id, outs } of [...this.kept.resources].reverse()) {
-      await lifecycleOf(name).delete(id, outs);
-      this.write({ resources: this.kept.resources.filter((one) => one.name !== name) });
+    for (const name of this.stored.creating) console.log(`${name}, ${INTERRUPTED_CREATE}`);
+    for (const { name, id, outs } of [...this.stored.resources].reverse()) {
+      await getLifecycle(name).delete(id, outs);
+      this.write({ resources: this.stored.resources.filter((recorded) => recorded.name !== name) });
     }
   }
 
-  private async bring({ name, lifecycle, inputs: news }: Resource): Promise<void> {
-    const before = this.kept.resources.find((one) => one.name === name);
+  private async createOrUpdate({ name, lifecycle, inputs: news }: Resource): Promise<void> {
+    const before = this.stored.resources.find((recorded) => recorded.name === name);
     const { inputs, failures } = await lifecycle.check(before?.inputs ?? {}, news);
     if (failures.length > 0) throw new Error(failures.map(({ reason }) => reason).join("\n"));
-    const keep = (id: string, outs: Properties) =>
+    const recordResource = (id: string, outs: Properties) =>
       this.write({
-        resources: [...this.kept.resources.filter((one) => one.name !== name), { name, id, inputs, outs }],
-        creating: this.kept.creating.filter((pending) => pending !== name),
+        resources: [...this.stored.resources.filter((recorded) => recorded.name !== name), { name, id, inputs, outs }],
+        creating: this.stored.creating.filter((pending) => pending !== name),
       });
     try {
       if (!before) {
-        this.write({ creating: [...new Set([...this.kept.creating, name])] });
+        this.write({ creating: [...new Set([...this.stored.creating, name])] });
         const { id, outs } = await lifecycle.create(inputs);
-        keep(id, outs);
+        recordResource(id, outs);
       } else if ((await lifecycle.diff(before.id, before.outs, inputs)).changes) {
-        keep(before.id, (await lifecycle.update(before.id, before.outs, inputs)).outs);
+        recordResource(before.id, (await lifecycle.update(before.id, before.outs, inputs)).outs);
       }
     } catch (error) {
       // An initialization error: the resource exists, but is unfinished.
       const { id, properties } = error as { id?: string; properties?: Properties };
-      if (id !== undefined && properties !== undefined) keep(id, properties);
+      if (id !== undefined && properties !== undefined) recordResource(id, properties);
       throw error;
     }
   }
 
-  private write(change: Partial<Kept>): void {
-    this.kept = { ...this.kept, ...change };
-    writeFileSync(`${this.file}.new`, JSON.stringify(this.kept));
+  private write(change: Partial<StoredState>): void {
+    this.stored = { ...this.stored, ...change };
+    writeFileSync(`${this.file}.new`, JSON.stringify(this.stored));
     renameSync(`${this.file}.new`, this.file);
   }
 }
 
-function resourcesOf(args: Arguments): Resource[] {
+function listResources(args: Arguments): Resource[] {
   const consumers = Object.entries(args.consumers).map(([name, consumer]) => ({ name, ...consumer }));
   const target = { inheritFrom: { hosts: args.source.hosts }, ...args.target };
   const move = { ...args, target, consumers };
   return [
-    { name: "ensemble", lifecycle: ensemble, inputs: target },
-    { name: "data", lifecycle: migration, inputs: move },
+    { name: "ensemble", lifecycle: ensembleLifecycle, inputs: target },
+    { name: "data", lifecycle: migrationLifecycle, inputs: move },
     ...consumers.map((consumer) => ({
       name: `consumer ${consumer.name}`,
-      lifecycle: repoint,
+      lifecycle: repointLifecycle,
       inputs: { consumer, migration: move },
     })),
   ];
 }
 
-function lifecycleOf(name: string): Lifecycle {
-  return name === "ensemble" ? ensemble : name === "data" ? migration : repoint;
+function getLifecycle(name: string): Lifecycle {
+  return name === "ensemble" ? ensembleLifecycle : name === "data" ? migrationLifecycle : repointLifecycle;
 }

@@ -1,8 +1,8 @@
 /** Describes the system that the explorer moves: its arguments, its consumers, and how to check that they work. */
 import type { Arguments } from "../lab/arguments";
-import type { End } from "../lab/connections";
+import type { LabSocketAddress } from "../lab/connections";
 import type { Lab } from "../lab/lab";
-import { withRole, ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
+import { filterByRole, ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
 import type { LoadOptions } from "../lab/load/process";
 
 export type Side = "source" | "target";
@@ -34,16 +34,16 @@ export interface Subject {
   forget?(): void;
 }
 
-export function serversOf(lab: Lab, side: Side): HostSpec[] {
-  return withRole(lab.specs, side === "source" ? "old-zookeeper" : "new-zookeeper");
+export function listSideServers(lab: Lab, side: Side): HostSpec[] {
+  return filterByRole(lab.specs, side === "source" ? "old-zookeeper" : "new-zookeeper");
 }
 
 /** The connections of the consumers and their writers to that server. */
-export function clientsOf({ lab, clients }: Subject, server: HostSpec): End[] {
-  const peers = lab.host(server.name).connectedTo(ZK_CLIENT_PORT);
+export function listClientConnections({ lab, clients }: Subject, server: HostSpec): LabSocketAddress[] {
+  const peers = lab.host(server.name).listConnectedPeers(ZK_CLIENT_PORT);
   return peers.filter(({ address }) => clients.includes(address));
 }
 
-export function addressesOf(hosts: readonly HostSpec[]): string[] {
+export function listAddresses(hosts: readonly HostSpec[]): string[] {
   return hosts.map(({ address }) => address);
 }

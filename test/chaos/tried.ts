@@ -2,35 +2,35 @@
 import { createHash } from "node:crypto";
 import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import type { Manner, Outcome, Point, Relay } from "./explore";
+import type { SeriesMode, Outcome, CrashPoint, KillSeries } from "./explore";
 
-type Line = { readonly mover: string } | { readonly relay: Relay } | { readonly outcome: Outcome };
+type Line = { readonly mover: string } | { readonly relay: KillSeries } | { readonly outcome: Outcome };
 
-export class Tried {
-  readonly relays: Relay[] = [];
+export class ProgressLog {
+  readonly relays: KillSeries[] = [];
   readonly outcomes: Outcome[] = [];
 
   private constructor(private readonly file: string) {}
 
   /** @param mover the program that is killed */
-  static begin(file: string, mover: string): Tried {
+  static begin(file: string, mover: string): ProgressLog {
     mkdirSync(dirname(file), { recursive: true });
-    writeFileSync(file, lineOf({ mover: sumOf(mover) }));
-    return new Tried(file);
+    writeFileSync(file, formatLine({ mover: hashFile(mover) }));
+    return new ProgressLog(file);
   }
 
   /**
    * Starts from scratch if the earlier run was stopped before it reached this shard.
    * @throws Error if the file is not ours, or if another version of the program was tried
    */
-  static goOn(file: string, mover: string): Tried {
-    if (!existsSync(file)) return Tried.begin(file, mover);
+  static resume(file: string, mover: string): ProgressLog {
+    if (!existsSync(file)) return ProgressLog.begin(file, mover);
     const lines = readFileSync(file, "utf8").trim().split("\n");
-    const tried = new Tried(file);
+    const tried = new ProgressLog(file);
     const [first, ...rest] = lines.map((line) => JSON.parse(line) as Line);
     if (!first || !("mover" in first))
       throw new Error(`${file}: its first line does not say what was tried. Leave out --resume.`);
-    if (first.mover !== sumOf(mover))
+    if (first.mover !== hashFile(mover))
       throw new Error(
         `${file}: the earlier run tested a different build, SHA-256 ${first.mover}. Leave out --resume.`,
       );
@@ -41,31 +41,31 @@ export class Tried {
     return tried;
   }
 
-  hasRelay(direction: string, mode: Manner): boolean {
+  hasKillSeries(direction: string, mode: SeriesMode): boolean {
     return this.relays.some((relay) => relay.direction === direction && relay.mode === mode);
   }
 
-  has({ direction, at, recovery }: Point): boolean {
+  has({ direction, at, recovery }: CrashPoint): boolean {
     return this.outcomes.some(
-      (one) => one.direction === direction.name && one.at === at && one.recovery === recovery,
+      (outcome) => outcome.direction === direction.name && outcome.at === at && outcome.recovery === recovery,
     );
   }
 
-  addRelay(relay: Relay): void {
+  addKillSeries(relay: KillSeries): void {
     this.relays.push(relay);
-    appendFileSync(this.file, lineOf({ relay }));
+    appendFileSync(this.file, formatLine({ relay }));
   }
 
   add(outcome: Outcome): void {
     this.outcomes.push(outcome);
-    appendFileSync(this.file, lineOf({ outcome }));
+    appendFileSync(this.file, formatLine({ outcome }));
   }
 }
 
-function lineOf(line: Line): string {
+function formatLine(line: Line): string {
   return `${JSON.stringify(line)}\n`;
 }
 
-function sumOf(file: string): string {
+function hashFile(file: string): string {
   return createHash("sha256").update(readFileSync(file)).digest("hex");
 }

@@ -6,26 +6,26 @@
  *   A connection that sshd forwards does not count: it is our own, for example to test that a server can be reached.
  * - Half written: a configuration file has a text that is not one of the intended texts.
  */
-import type { Observation } from "./finding";
-import { clientsOf, serversOf, type Side, type Subject } from "./subject";
-import type { End } from "../lab/connections";
+import type { ChaosFinding } from "./finding";
+import { listClientConnections, listSideServers, type Side, type Subject } from "./subject";
+import type { LabSocketAddress } from "../lab/connections";
 
-const EVERY_MS = 100;
+const POLL_INTERVAL_MS = 100;
 const NO_FILE = Buffer.from("no such file").toString("base64");
 
-export class Watch {
-  private readonly findings = new Map<string, Observation>();
+export class InvariantMonitor {
+  private readonly findings = new Map<string, ChaosFinding>();
   private readonly texts = new Map<string, Set<string>>();
   private timer: NodeJS.Timeout | undefined;
   /** The connections at the previous poll, if both ensembles had connections. */
-  private suspects: readonly End[] = [];
+  private suspects: readonly LabSocketAddress[] = [];
   private learning = true;
 
   constructor(private readonly subject: Subject) {}
 
   start(): void {
     this.suspects = [];
-    this.timer ??= setInterval(() => this.observe(), EVERY_MS);
+    this.timer ??= setInterval(() => this.observe(), POLL_INTERVAL_MS);
   }
 
   /** Call this while the explorer itself is a client. */
@@ -35,12 +35,12 @@ export class Watch {
   }
 
   /** Ends the baseline, whose uninterrupted runs wrote the intended texts. From now on, any other text is a finding. */
-  learned(): void {
+  endBaseline(): void {
     this.learning = false;
   }
 
   /** Files that had more texts than intended during the baseline. */
-  unmeantTexts(): string[] {
+  findUnintendedTexts(): string[] {
     const { intendedTexts } = this.subject;
     return [...this.texts]
       .filter(([, texts]) => texts.size > intendedTexts)
@@ -51,7 +51,7 @@ export class Watch {
   }
 
   /** What was found since the last call. */
-  take(): Observation[] {
+  takeFindings(): ChaosFinding[] {
     const findings = [...this.findings.values()];
     this.findings.clear();
     return findings;
@@ -59,52 +59,52 @@ export class Watch {
 
   /** Polls once. After {@link start}, a timer calls this. */
   observe(): void {
-    this.lookAtConnections();
+    this.checkForSplitBrain();
     for (const { host, path } of this.subject.configs) {
-      const text = this.subject.lab.host(host).peek(path)?.toString("base64") ?? NO_FILE;
+      const text = this.subject.lab.host(host).readFile(path)?.toString("base64") ?? NO_FILE;
       const known = this.texts.get(`${host}:${path}`) ?? new Set();
       this.texts.set(`${host}:${path}`, known);
       if (this.learning) known.add(text);
       else if (!known.has(text)) {
         const shown = Buffer.from(text, "base64").toString();
-        this.note({ kind: "half written", what: `${host}:${path} had an unintended text:\n${shown}` });
+        this.addFinding({ kind: "half written", what: `${host}:${path} had an unintended text:\n${shown}` });
       }
     }
   }
 
-  private lookAtConnections(): void {
-    const source = this.clientsOn("source");
-    const target = this.clientsOn("target");
-    const [onSource, onTarget] = [this.seenBefore(source), this.seenBefore(target)];
+  private checkForSplitBrain(): void {
+    const source = this.listClients("source");
+    const target = this.listClients("target");
+    const [onSource, onTarget] = [this.formatRepeatedSuspects(source), this.formatRepeatedSuspects(target)];
     if (onSource !== "" && onTarget !== "") {
       const what = `${onSource} served by the source while ${onTarget} by the target`;
-      this.note({ kind: "split brain", what });
+      this.addFinding({ kind: "split brain", what });
     }
-    this.suspects = source.length > 0 && target.length > 0 ? this.notForwarded([...source, ...target]) : [];
+    this.suspects = source.length > 0 && target.length > 0 ? this.excludeForwarded([...source, ...target]) : [];
   }
 
-  private clientsOn(side: Side): End[] {
-    return serversOf(this.subject.lab, side).flatMap((server) => clientsOf(this.subject, server));
+  private listClients(side: Side): LabSocketAddress[] {
+    return listSideServers(this.subject.lab, side).flatMap((server) => listClientConnections(this.subject, server));
   }
 
   /** Lists the addresses of the connections that were already suspects at the previous poll. */
-  private seenBefore(ends: readonly End[]): string {
+  private formatRepeatedSuspects(ends: readonly LabSocketAddress[]): string {
     const seen = ends.filter((end) => isAmong(this.suspects, end));
     return [...new Set(seen.map(({ address }) => address))].sort().join(", ");
   }
 
-  private notForwarded(ends: readonly End[]): End[] {
+  private excludeForwarded(ends: readonly LabSocketAddress[]): LabSocketAddress[] {
     const { lab, clients } = this.subject;
     const hosts = lab.specs.filter(({ address }) => clients.includes(address));
-    const forwarded = hosts.flatMap(({ name }) => lab.host(name).heldBySshd());
+    const forwarded = hosts.flatMap(({ name }) => lab.host(name).listSshdEndpoints());
     return ends.filter((end) => !isAmong(forwarded, end));
   }
 
-  private note(observation: Observation): void {
+  private addFinding(observation: ChaosFinding): void {
     this.findings.set(`${observation.kind} ${observation.what}`, observation);
   }
 }
 
-function isAmong(ends: readonly End[], { address, port }: End): boolean {
+function isAmong(ends: readonly LabSocketAddress[], { address, port }: LabSocketAddress): boolean {
   return ends.some((end) => end.address === address && end.port === port);
 }

@@ -6,30 +6,30 @@ import type { Host } from "../../core/host/contract";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
 import { completeEnsemble } from "../../core/zookeeper/discovery/complete";
 import { checkSecurity } from "../../core/zookeeper/security/check-own";
-import { issue, makeAuthority } from "../lab/security";
-import { ensembleInput, hosts } from "../unit/zookeeper/samples";
+import { issueCertificate, createCertificateAuthority } from "../lab/security";
+import { buildEnsembleInput, buildHostArgs } from "../unit/zookeeper/samples";
 
-const folder = mkdtempSync(join(tmpdir(), "certificates-"));
+const directory = mkdtempSync(join(tmpdir(), "certificates-"));
 const SERVER = { name: "zk-new1", address: "192.0.2.21" };
-beforeAll(() => Promise.all(["ca", "other"].map((name) => makeAuthority(folder, name))));
+beforeAll(() => Promise.all(["ca", "other"].map((name) => createCertificateAuthority(directory, name))));
 afterEach(() => jest.useRealTimers());
-afterAll(() => rmSync(folder, { recursive: true }));
+afterAll(() => rmSync(directory, { recursive: true }));
 
-async function findings(
-  how: Parameters<typeof issue>[3],
+async function checkCertificate(
+  issueOptions: Parameters<typeof issueCertificate>[3],
   { address = SERVER.address, days = 0 } = {},
 ): Promise<string[]> {
-  await issue({ folder, password: "unused" }, "own", [{ ...SERVER, address }], how);
+  await issueCertificate({ folder: directory, password: "unused" }, "own", [{ ...SERVER, address }], issueOptions);
   jest.useFakeTimers({ now: Date.now() + days * 86_400_000, advanceTimers: true });
-  const given = ensembleInput({
-    hosts: hosts([SERVER.name], SERVER.address),
+  const given = buildEnsembleInput({
+    hosts: buildHostArgs([SERVER.name], SERVER.address),
     zooCfg: {
       sslQuorum: true,
       "ssl.quorum.keyStore.location": "/etc/own.pem",
       "ssl.quorum.trustStore.location": "/etc/ca.pem",
     },
     files: Object.fromEntries(
-      ["own", "ca"].map((name) => [name, { path: `/etc/${name}.pem`, localPath: `${folder}/${name}.pem` }]),
+      ["own", "ca"].map((name) => [name, { path: `/etc/${name}.pem`, localPath: `${directory}/${name}.pem` }]),
     ),
   });
   const host = { ...SERVER, query: async () => [] } as unknown as Host;
@@ -41,7 +41,7 @@ async function findings(
 }
 
 test("accepts a certificate for the host that the trusted authority has signed", async () =>
-  expect(await findings({})).toEqual([]));
+  expect(await checkCertificate({})).toEqual([]));
 
 test.each([
   ["valid only from", {}, { days: 31 }],
@@ -49,6 +49,6 @@ test.each([
   ["and not for 192.0.2.21", {}, { address: "192.0.2.22" }],
   ["signed by nobody in the trust store", { authority: "other" }, {}],
   ["without the extended key usage clientAuth", { usage: "serverAuth" }, {}],
-])("refuses a certificate that is %s", async (words, how, others) => {
-  expect(await findings(how, others)).toEqual([expect.stringContaining(words)]);
+])("refuses a certificate that is %s", async (words, issueOptions, overrides) => {
+  expect(await checkCertificate(issueOptions, overrides)).toEqual([expect.stringContaining(words)]);
 });

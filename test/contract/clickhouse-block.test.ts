@@ -4,9 +4,9 @@
  */
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
-import { addBlock, isBlocked, removeBlock, type Block } from "../../core/consumers/clickhouse/block";
+import { addBlock, isBlocked, removeBlock, type FirewallBlock } from "../../core/consumers/clickhouse/block";
 import { findAssets } from "../lab/assets";
-import { shellHost } from "../unit/shell";
+import { createShellHost } from "../unit/shell";
 
 const FIREWALL = `${findAssets().labPackages}/firewall/usr`;
 const LIBRARIES = `${FIREWALL}/lib/x86_64-linux-gnu`;
@@ -30,7 +30,7 @@ describe.each([
     await once(servers, "exit");
   });
 
-  function connects(uid: number, port: number): boolean {
+  function canConnect(uid: number, port: number): boolean {
     const inside = ["-t", String(servers.pid), "-n", "-S", String(uid)];
     return spawnSync("nsenter", [...inside, "bash", "-c", `: </dev/tcp/127.0.0.1/${port}`]).status === 0;
   }
@@ -42,15 +42,15 @@ describe.each([
       `command() { [ "$2" = ${tool} ]; }`,
       `${tool}() { nsenter -t ${servers.pid} -n env ${found} ${FIREWALL}/sbin/${program} "$@"; }`,
     ];
-    const host = shellHost("ck1", before.join("\n"));
-    const block: Block = { host, migration: "migration-1", consumer: "clickhouse", side: "source" };
-    const reached = () => [connects(CLICKHOUSE_UID, 2181), connects(CLICKHOUSE_UID, 2182), connects(0, 2181)];
+    const host = createShellHost("ck1", before.join("\n"));
+    const block: FirewallBlock = { host, migration: "migration-1", consumer: "clickhouse", side: "source" };
+    const probeConnections = () => [canConnect(CLICKHOUSE_UID, 2181), canConnect(CLICKHOUSE_UID, 2182), canConnect(0, 2181)];
 
     for (const _again of [1, 2]) await addBlock(block, CLICKHOUSE_UID, ["127.0.0.1:2181"]);
     await removeBlock({ ...block, side: "target" });
-    expect([await isBlocked(block), ...reached()]).toEqual([true, false, true, true]);
+    expect([await isBlocked(block), ...probeConnections()]).toEqual([true, false, true, true]);
 
     for (const _again of [1, 2]) await removeBlock(block);
-    expect([await isBlocked(block), ...reached()]).toEqual([false, true, true, true]);
+    expect([await isBlocked(block), ...probeConnections()]).toEqual([false, true, true, true]);
   });
 });

@@ -12,25 +12,25 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { ABSENT, known } from "../../core/engine/fact";
+import { ABSENT, knownFact } from "../../core/engine/fact";
 import { checkDataDirectories } from "../../core/migration/preflight/data-directories";
-import { argumentsOfInstall } from "../../core/zookeeper/steps/definition/arguments";
+import { buildInstallArguments } from "../../core/zookeeper/steps/definition/arguments";
 import { checkPreflight } from "../../core/zookeeper/steps/install/check-preflight";
-import { preflight } from "../../core/zookeeper/steps/install/preflight";
-import type { SeenServer } from "../../core/zookeeper/observation/observe";
+import { inspectHosts } from "../../core/zookeeper/steps/install/preflight";
+import type { ObservedServer } from "../../core/zookeeper/observation/observe";
 import { readRunningConfig } from "../../core/zookeeper/discovery/running-config";
 import { fakeEnsemble, FakeRuntime } from "../unit/runtime";
-import { shellHost } from "../unit/shell";
-import { ensemble } from "../unit/zookeeper/samples";
+import { createShellHost } from "../unit/shell";
+import { buildEnsembleArgs } from "../unit/zookeeper/samples";
 import { startZooKeeper } from "./zookeeper";
 
-let top: string;
-beforeEach(() => (top = mkdtempSync(join(tmpdir(), "data-directories-"))));
-afterEach(() => rmSync(top, { recursive: true }));
+let root: string;
+beforeEach(() => (root = mkdtempSync(join(tmpdir(), "data-directories-"))));
+afterEach(() => rmSync(root, { recursive: true }));
 
 /** A runtime whose only host is this machine. */
 function createRuntime(): FakeRuntime {
-  const host = shellHost("zk1");
+  const host = createShellHost("zk1");
   host.readFile = async (path) => (existsSync(path) ? readFileSync(path) : undefined);
   const runtime = new FakeRuntime([]);
   runtime.hosts.set("zk1", host);
@@ -42,29 +42,29 @@ test.each([
   ["mount --bind systemd-private-1f-zookeeper.service-x/tmp", "PrivateTmp"],
 ])("after %s, the directory is refused, and the advice copies its data", async (mount, reason) => {
   for (const name of ["tmp", "systemd-private-1f-zookeeper.service-x/tmp"])
-    mkdirSync(`${top}/${name}`, { recursive: true });
-  const dataDir = `${top}/tmp/zookeeper`;
-  writeFileSync(`${top}/zoo.cfg`, `dataDir=${dataDir}\n`);
+    mkdirSync(`${root}/${name}`, { recursive: true });
+  const dataDir = `${root}/tmp/zookeeper`;
+  writeFileSync(`${root}/zoo.cfg`, `dataDir=${dataDir}\n`);
   const script = `${mount} tmp && mkdir tmp/zookeeper && echo 1 > tmp/zookeeper/myid && echo ready && exec cat`;
   const child = spawn("unshare", ["--mount", "sh", "-c", script], {
-    cwd: top,
+    cwd: root,
     stdio: ["pipe", "pipe", "inherit"],
   });
   try {
     await once(child.stdout, "data");
     const runtime = createRuntime();
-    const process = { pid: child.pid!, args: ["java", "QuorumPeerMain", `${top}/zoo.cfg`] };
+    const process = { pid: child.pid!, args: ["java", "QuorumPeerMain", `${root}/zoo.cfg`] };
     const config = await readRunningConfig(runtime.host("zk1"), process);
-    const seen = { process: known(process), config, supervisor: ABSENT } as SeenServer;
+    const seen = { process: knownFact(process), config, supervisor: ABSENT } as ObservedServer;
     const facts = { servers: [{ server: { name: "zk1", address: "zk1" }, seen }] };
     const refusal = String(
-      await checkDataDirectories(fakeEnsemble("source", ["zk1"]).on(runtime), facts).catch(String),
+      await checkDataDirectories(fakeEnsemble("source", ["zk1"]).withHosts(runtime), facts).catch(String),
     );
     expect(refusal).toContain(reason);
 
     const [, copy = ""] = /`(cp .*?)`/.exec(refusal) ?? [];
-    execFileSync("sh", ["-c", copy], { cwd: top });
-    expect(readFileSync(`${top}/NEW_DIR/myid`, "utf8")).toBe("1\n");
+    execFileSync("sh", ["-c", copy], { cwd: root });
+    expect(readFileSync(`${root}/NEW_DIR/myid`, "utf8")).toBe("1\n");
   } finally {
     child.stdin.end();
     await once(child, "exit");
@@ -74,14 +74,14 @@ test.each([
 test("an ensemble is not installed into the directory of a server that runs on another port", async () => {
   const server = await startZooKeeper("3.4.14");
   try {
-    symlinkSync(`${server.directory}/data`, `${top}/link`);
-    const args = ensemble({
+    symlinkSync(`${server.directory}/data`, `${root}/link`);
+    const args = buildEnsembleArgs({
       hosts: { zk1: { connection: { host: "10.0.0.21" } } },
-      dataDir: `${top}/link`,
+      dataDir: `${root}/link`,
       runAs: "daemon",
       clientPort: 1,
     });
-    const facts = await preflight(createRuntime().having(argumentsOfInstall(args)), args);
+    const facts = await inspectHosts(createRuntime().withArguments(buildInstallArguments(args)), args);
     expect(checkPreflight(args, facts)).toMatchObject([{ code: "data-directory-in-use" }]);
   } finally {
     await server.stop();

@@ -5,10 +5,10 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { NO_LOG_DIR } from "../../core/zookeeper/protocol/files/file-name";
 import { disableServer, enableServer } from "../../core/zookeeper/server/disable";
-import { shellHost } from "../unit/shell";
+import { createShellHost } from "../unit/shell";
 import { startZooKeeper, type Version } from "./zookeeper";
 
-const host = shellHost("zk1");
+const host = createShellHost("zk1");
 
 async function startAfter(version: Version, before: (dataDir: string) => Promise<void>): Promise<string> {
   try {
@@ -23,27 +23,27 @@ async function startAfter(version: Version, before: (dataDir: string) => Promise
 test.each<Version>(["3.4.14", "3.7.1"])(
   "a standalone %s does not start while disabled, and starts once enabled",
   async (version) => {
-    const kept = async (dataDir: string) => {
+    const disable = async (dataDir: string) => {
       mkdirSync(`${dataDir}/version-2`);
       await disableServer(host, { dataDir, dataLogDir: dataDir, alone: true });
     };
-    expect(await startAfter(version, kept)).toMatch(new RegExp(`did not start:.*${NO_LOG_DIR}`, "s"));
-    const freed = async (dataDir: string) => {
-      await kept(dataDir);
+    expect(await startAfter(version, disable)).toMatch(new RegExp(`did not start:.*${NO_LOG_DIR}`, "s"));
+    const disableAndEnable = async (dataDir: string) => {
+      await disable(dataDir);
       await enableServer(host, { dataDir, dataLogDir: dataDir });
     };
-    expect(await startAfter(version, freed)).toBe("started");
+    expect(await startAfter(version, disableAndEnable)).toBe("started");
   },
 );
 
 test.each<Version>(["3.4.14", "3.7.1"])(
   "%s stays down after a job has deleted all old logs and snapshots",
   async (version) => {
-    const cleanedUp = async (dataDir: string) => {
+    const disableAndPurge = async (dataDir: string) => {
       await disableServer(host, { dataDir, dataLogDir: dataDir, alone: true });
       const job = `touch -d '8 days ago' ./*; find . \\( -name 'log*' -o -name 'snap*' \\) -mtime +7 -delete; true`;
       execFileSync("sh", ["-c", job], { cwd: `${dataDir}/version-2`, stdio: "ignore" });
     };
-    expect(await startAfter(version, cleanedUp)).toMatch(new RegExp(`did not start:.*${NO_LOG_DIR}`, "s"));
+    expect(await startAfter(version, disableAndPurge)).toMatch(new RegExp(`did not start:.*${NO_LOG_DIR}`, "s"));
   },
 );

@@ -14,9 +14,9 @@ import * as messages from "@pulumi/pulumi/proto/provider_pb";
 import { Status } from "@pulumi/pulumi/proto/status_pb";
 import { Empty } from "google-protobuf/google/protobuf/empty_pb";
 import { Struct } from "google-protobuf/google/protobuf/struct_pb";
-import { checkout } from "../lab/layout";
-import { must } from "../lab/shell";
-import { ensembleInput } from "../unit/zookeeper/samples";
+import { getCheckoutDir } from "../lab/layout";
+import { runOrThrow } from "../lab/shell";
+import { buildEnsembleInput } from "../unit/zookeeper/samples";
 
 type Properties = Readonly<Record<string, unknown>>;
 
@@ -24,7 +24,7 @@ type Properties = Readonly<Record<string, unknown>>;
 const connection = { host: "127.0.0.1", port: 1, dialErrorLimit: 1, insecureIgnoreHostKey: true };
 const URN = "urn:pulumi:stack::project::zookeeper:index:ZooKeeperEnsemble::zk";
 
-const doors = {
+const entryPoints = {
   "dynamic provider": {
     program: "node_modules/@pulumi/pulumi/cmd/dynamic-provider/index.js",
     /** The engine sends a dynamic provider the plain value of a secret. */
@@ -42,11 +42,11 @@ let address = "";
 let __provider = "";
 
 beforeAll(async () => {
-  await must([process.execPath, "scripts/build.mjs"]);
+  await runOrThrow([process.execPath, "scripts/build.mjs"]);
   const print = `const { runtime } = require("@pulumi/pulumi");
     const provider = require("./dist/providers/thin-provider").thinProvider("ensemble");
     runtime.serializeFunction(() => provider).then(({ text }) => console.log(text));`;
-  __provider = await must([process.execPath, "-e", print]);
+  __provider = await runOrThrow([process.execPath, "-e", print]);
   engine.addService(EngineService, {
     log: (_: unknown, answer: (error: null, empty: Empty) => void) => answer(null, new Empty()),
   });
@@ -59,13 +59,13 @@ beforeAll(async () => {
 }, 300_000);
 afterAll(() => engine.forceShutdown());
 
-describe.each(Object.entries(doors))("%s", (_, { program, secret }) => {
+describe.each(Object.entries(entryPoints))("%s", (_, { program, secret }) => {
   let process: ReturnType<typeof spawn>;
   let client: ResourceProviderClient;
 
   beforeAll(async () => {
     process = spawn(globalThis.process.execPath, [program, address], {
-      cwd: checkout(),
+      cwd: getCheckoutDir(),
       stdio: ["ignore", "pipe", "inherit"],
     });
     const [port] = (await once(createInterface({ input: process.stdout! }), "line")) as [string];
@@ -78,26 +78,26 @@ describe.each(Object.entries(doors))("%s", (_, { program, secret }) => {
   });
 
   const hosts = { zk1: { connection: { ...connection, password: secret("planted") } } };
-  const written = { ...ensembleInput(), hosts, removeData: true };
-  const asked = (properties: Properties) => Struct.fromJavaScript({ ...properties, __provider });
+  const written = { ...buildEnsembleInput(), hosts, removeData: true };
+  const toStruct = (properties: Properties) => Struct.fromJavaScript({ ...properties, __provider });
 
   async function check(olds: Properties, news: Properties) {
     const request = new messages.CheckRequest();
     request.setUrn(URN);
-    request.setOlds(asked(olds));
-    request.setNews(asked(news));
+    request.setOlds(toStruct(olds));
+    request.setNews(toStruct(news));
     const answer = await new Promise<messages.CheckResponse>((resolve, reject) =>
       client.check(request, (error, response) => (error ? reject(error) : resolve(response))),
     );
     const inputs = answer.getInputs()?.toJavaScript() as Properties;
-    return { inputs, failures: answer.getFailuresList().map((one) => one.getReason()) };
+    return { inputs, failures: answer.getFailuresList().map((failure) => failure.getReason()) };
   }
 
   async function diff(olds: Properties, news: Properties) {
     const request = new messages.DiffRequest();
     request.setUrn(URN);
-    request.setOlds(asked(olds));
-    request.setNews(asked(news));
+    request.setOlds(toStruct(olds));
+    request.setNews(toStruct(news));
     const answer = await new Promise<messages.DiffResponse>((resolve, reject) =>
       client.diff(request, (error, response) => (error ? reject(error) : resolve(response))),
     );
@@ -129,7 +129,7 @@ describe.each(Object.entries(doors))("%s", (_, { program, secret }) => {
   test("keeps the state and secrets of a failed creation, so that it can be resumed", async () => {
     const request = new messages.CreateRequest();
     request.setUrn(URN);
-    request.setProperties(asked(written));
+    request.setProperties(toStruct(written));
     const error = await new Promise<grpc.ServiceError | null>((resolve) => client.create(request, resolve));
     expect(error?.details).toContain("cannot connect over SSH to 127.0.0.1:1");
     const [details] = error?.metadata.get("grpc-status-details-bin") ?? [];

@@ -2,9 +2,9 @@
 import { join } from "node:path";
 import ts from "typescript";
 import * as api from "../../components";
-import { checkout } from "../lab/layout";
+import { getCheckoutDir } from "../lab/layout";
 
-const entry = join(checkout(), "components/index.ts");
+const entry = join(getCheckoutDir(), "components/index.ts");
 const options: ts.CompilerOptions = {
   target: ts.ScriptTarget.ES2022,
   module: ts.ModuleKind.CommonJS,
@@ -14,11 +14,11 @@ const options: ts.CompilerOptions = {
   types: ["node"],
   paths: { "pulumi-zookeeper": [entry] },
 };
-const whole = join(checkout(), "examples/typescript/index.ts");
-const program = ts.createProgram([whole], options);
+const exampleFile = join(getCheckoutDir(), "examples/typescript/index.ts");
+const program = ts.createProgram([exampleFile], options);
 
 test("examples/typescript compiles", () => {
-  expect(errorsIn(program, whole)).toEqual([]);
+  expect(listCompileErrors(program, exampleFile)).toEqual([]);
 });
 
 test("the resources' examples compile as one program", () => {
@@ -32,28 +32,28 @@ test("the resources' examples compile as one program", () => {
   ];
   expect(resources.toSorted()).toEqual(Object.keys(api).sort());
   const examples = resources.map((name) => {
-    const example = exampleOf(name);
+    const example = readExample(name);
     expect(example).toContain(`new ${name}(`);
     return example;
   });
   const text = [`import { ${resources.join(", ")} } from "pulumi-zookeeper";`, ...examples].join("\n");
 
-  const file = join(checkout(), "examples/of-the-resources.ts");
+  const file = join(getCheckoutDir(), "examples/of-the-resources.ts");
   const host = ts.createCompilerHost(options);
   host.getSourceFile = (name, version) =>
     name === file ? ts.createSourceFile(name, text, version) : program.getSourceFile(name);
-  expect(errorsIn(ts.createProgram([file], options, host), file)).toEqual([]);
+  expect(listCompileErrors(ts.createProgram([file], options, host), file)).toEqual([]);
 });
 
-function exampleOf(name: string): string {
+function readExample(name: string): string {
   const checker = program.getTypeChecker();
   const module = checker.getSymbolAtLocation(program.getSourceFile(entry)!)!;
   const resource = checker.getAliasedSymbol(checker.tryGetMemberInModuleExports(name, module)!);
-  const tag = resource.getJsDocTags(checker).find((one) => one.name === "example");
+  const tag = resource.getJsDocTags(checker).find((docTag) => docTag.name === "example");
   return ts.displayPartsToString(tag?.text);
 }
 
-function errorsIn(compiled: ts.Program, name: string): string[] {
+function listCompileErrors(compiled: ts.Program, name: string): string[] {
   const file = compiled.getSourceFile(name)!;
   return [...compiled.getSyntacticDiagnostics(file), ...compiled.getSemanticDiagnostics(file)].map(
     ({ messageText }) => ts.flattenDiagnosticMessageText(messageText, "\n"),

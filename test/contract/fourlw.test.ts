@@ -4,61 +4,61 @@ import { once } from "node:events";
 import { HostUnreachable } from "../../core/engine/errors";
 import { openHost } from "../../core/host/ssh";
 import { parseCons, parseMntr, parseSrvr } from "../../core/zookeeper/protocol/four-letter-words";
-import { type Word, ask } from "../../core/zookeeper/protocol/four-letter-words/ask";
-import { rejection } from "./rejection";
-import { freePort } from "./free-port";
+import { type FourLetterWord, sendFourLetterWord } from "../../core/zookeeper/protocol/four-letter-words/ask";
+import { captureRejection } from "./rejection";
+import { allocatePort } from "./free-port";
 import { startSshd } from "./sshd";
-import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
+import { createLoopbackDialler, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
-const here = loopback();
+const here = createLoopbackDialler();
 const servers: ZooKeeper[] = [];
 
-afterAll(() => Promise.all(servers.map((each) => each.stop())));
+afterAll(() => Promise.all(servers.map((server) => server.stop())));
 
-async function start(...args: Parameters<typeof startZooKeeper>): Promise<ZooKeeper> {
+async function startServer(...args: Parameters<typeof startZooKeeper>): Promise<ZooKeeper> {
   const server = await startZooKeeper(...args);
   servers.push(server);
   return server;
 }
 
-async function answer(server: ZooKeeper, word: Word): Promise<string> {
-  const given = await ask({ host: here, port: server.port }, word);
-  if (given.kind !== "answered") throw new Error(`${word}: ${given.kind}`);
-  return given.text;
+async function queryText(server: ZooKeeper, word: FourLetterWord): Promise<string> {
+  const response = await sendFourLetterWord({ host: here, port: server.port }, word);
+  if (response.kind !== "answered") throw new Error(`${word}: ${response.kind}`);
+  return response.text;
 }
 
 describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
   let server: ZooKeeper;
   beforeAll(async () => {
-    server = await start(version, {
+    server = await startServer(version, {
       settings: ["4lw.commands.whitelist=*"],
       prometheus: version === "3.7.1",
     });
   });
 
   test("reports its version, mode, configuration and connections", async () => {
-    const srvr = parseSrvr(await answer(server, "srvr"));
+    const srvr = parseSrvr(await queryText(server, "srvr"));
     expect(srvr).toMatchObject({ version, mode: "standalone", zxid: 0n, outstanding: 0 });
-    const mntr = parseMntr(await answer(server, "mntr"));
+    const mntr = parseMntr(await queryText(server, "mntr"));
     expect(mntr).toMatchObject({ version, state: "standalone", znodeCount: srvr.nodeCount });
-    expect(await answer(server, "conf")).toContain(`clientPort=${server.port}\n`);
-    expect(parseCons(await answer(server, "cons"))).toMatchObject([{ address: "127.0.0.1" }]);
+    expect(await queryText(server, "conf")).toContain(`clientPort=${server.port}\n`);
+    expect(parseCons(await queryText(server, "cons"))).toMatchObject([{ address: "127.0.0.1" }]);
   });
 
   test("answers through a real SSH connection", async () => {
     const sshd = await startSshd();
     const zk1 = await openHost("zk1", { connection: sshd.connection });
-    const given = await ask({ host: zk1, port: server.port }, "srvr");
-    expect(given).toMatchObject({ kind: "answered", text: expect.stringContaining("Mode: standalone") });
-    await expect(ask({ host: zk1, port: await freePort() }, "srvr")).resolves.toEqual({ kind: "refused" });
+    const response = await sendFourLetterWord({ host: zk1, port: server.port }, "srvr");
+    expect(response).toMatchObject({ kind: "answered", text: expect.stringContaining("Mode: standalone") });
+    await expect(sendFourLetterWord({ host: zk1, port: await allocatePort() }, "srvr")).resolves.toEqual({ kind: "refused" });
     await zk1.close();
     await sshd.stop();
   });
 
   test("a hanging server times out with an error that names the host and the word", async () => {
     const began = performance.now();
-    const error = await server.whileItHangs(() =>
-      rejection(ask({ host: here, port: server.port }, "srvr", { timeoutMs: 200 })),
+    const error = await server.whileFrozen(() =>
+      captureRejection(sendFourLetterWord({ host: here, port: server.port }, "srvr", { timeoutMs: 200 })),
     );
     expect(error).toBeInstanceOf(HostUnreachable);
     expect(error.message).toMatch(/^here: no answer to `srvr` from .* within 200 ms/);
@@ -67,18 +67,18 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
 });
 
 test("3.7.1 by default answers srvr only", async () => {
-  const server = await start("3.7.1");
-  expect(parseSrvr(await answer(server, "srvr")).version).toBe("3.7.1");
-  await expect(ask({ host: here, port: server.port }, "mntr")).resolves.toEqual({ kind: "notWhitelisted" });
+  const server = await startServer("3.7.1");
+  expect(parseSrvr(await queryText(server, "srvr")).version).toBe("3.7.1");
+  await expect(sendFourLetterWord({ host: here, port: server.port }, "mntr")).resolves.toEqual({ kind: "notWhitelisted" });
 });
 
 test.each(["3.4.14", "3.7.1"] as const)("%s without a quorum runs but does not serve", async (version) => {
-  const server = await start(version, { alone: true });
-  await expect(ask({ host: here, port: server.port }, "srvr")).resolves.toEqual({ kind: "notServing" });
+  const server = await startServer(version, { alone: true });
+  await expect(sendFourLetterWord({ host: here, port: server.port }, "srvr")).resolves.toEqual({ kind: "notServing" });
 });
 
 test("a closed port is reported as refused", async () => {
-  await expect(ask({ host: here, port: await freePort() }, "srvr")).resolves.toEqual({ kind: "refused" });
+  await expect(sendFourLetterWord({ host: here, port: await allocatePort() }, "srvr")).resolves.toEqual({ kind: "refused" });
 });
 
 test.each<[string, (socket: Socket) => void]>([
@@ -92,7 +92,7 @@ test.each<[string, (socket: Socket) => void]>([
   await once(mute, "listening");
   try {
     const { port } = mute.address() as AddressInfo;
-    await expect(ask({ host: here, port }, "srvr")).resolves.toEqual({ kind: "silent" });
+    await expect(sendFourLetterWord({ host: here, port }, "srvr")).resolves.toEqual({ kind: "silent" });
   } finally {
     mute.close();
   }

@@ -4,16 +4,16 @@
  */
 import { createServer } from "node:net";
 
-const PORTS_OF_A_WORKER = 1_000;
-let next = 20_000 + PORTS_OF_A_WORKER * Number(process.env.JEST_WORKER_ID ?? 0);
+const PORTS_PER_WORKER = 1_000;
+let next = 20_000 + PORTS_PER_WORKER * Number(process.env.JEST_WORKER_ID ?? 0);
 
 /** Returns a port that is free now and has not been returned to this test file before. */
-export function freePort(): Promise<number> {
+export function allocatePort(): Promise<number> {
   const port = next++;
   return new Promise((resolve, reject) => {
     const server = createServer().listen(port, "127.0.0.1", () => server.close(() => resolve(port)));
     server.on("error", (error: NodeJS.ErrnoException) =>
-      error.code === "EADDRINUSE" ? resolve(freePort()) : reject(error),
+      error.code === "EADDRINUSE" ? resolve(allocatePort()) : reject(error),
     );
   });
 }

@@ -1,13 +1,13 @@
 /** `npm run host-keys` against a real sshd, which is also its own jump host. */
 import { writeFileSync } from "node:fs";
-import { fingerprint, parseHostKey } from "../../core/host/ssh/host-key";
+import { formatFingerprint, parseHostKey } from "../../core/host/ssh/host-key";
 import { printHostKeys } from "../../stacks/host-keys";
-import { sshScene } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-scene";
 
-const scene = sshScene();
+const scene = setUpSshFixture();
 
 /** Runs the command for one host, and returns its output without the leading instructions. */
-async function printed(connection: object, known = ""): Promise<{ lines: string[]; isWell: boolean }> {
+async function runHostKeys(connection: object, known = ""): Promise<{ lines: string[]; isWell: boolean }> {
   const { directory } = scene.sshd;
   writeFileSync(`${directory}/known_hosts`, known);
   writeFileSync(`${directory}/ssh_config`, `Host *\n  UserKnownHostsFile ${directory}/known_hosts\n`);
@@ -15,24 +15,24 @@ async function printed(connection: object, known = ""): Promise<{ lines: string[
   const source = { hosts: { zk1: { connection } } };
   const lines: string[] = [];
   const texts = { ssh: JSON.stringify(ssh), source: JSON.stringify(source) };
-  const isWell = await printHostKeys(texts, (...said) => lines.push(said.join(" ")));
+  const isWell = await printHostKeys(texts, (...words) => lines.push(words.join(" ")));
   return { isWell, lines: lines.slice(1) };
 }
 
 test("prints known_hosts lines, also through a jump host once its key is known", async () => {
   const { port, connection } = scene.sshd;
   const key = connection.hostKey ?? "";
-  const print = fingerprint(parseHostKey(key)!.blob);
+  const print = formatFingerprint(parseHostKey(key)!.blob);
   const line = `[127.0.0.1]:${port} ${key}`;
   const direct = { host: "127.0.0.1", port };
-  expect(await printed(direct)).toEqual({ isWell: true, lines: [`# zk1: ${print}`, line] });
-  expect(await printed(direct, `${line}\n`)).toEqual({
+  expect(await runHostKeys(direct)).toEqual({ isWell: true, lines: [`# zk1: ${print}`, line] });
+  expect(await runHostKeys(direct, `${line}\n`)).toEqual({
     isWell: true,
     lines: [`# zk1: ${print}, as known`, line],
   });
 
   const behind = { host: "localhost", port, proxy: direct };
-  expect(await printed(behind)).toEqual({
+  expect(await runHostKeys(behind)).toEqual({
     isWell: false,
     lines: [
       `# jump host of zk1: ${print}`,
@@ -40,7 +40,7 @@ test("prints known_hosts lines, also through a jump host once its key is known",
       "# zk1: behind 127.0.0.1, whose key is not in known_hosts yet. Add its line above, then run this again.",
     ],
   });
-  expect(await printed(behind, `${line}\n`)).toEqual({
+  expect(await runHostKeys(behind, `${line}\n`)).toEqual({
     isWell: true,
     lines: [`# jump host of zk1: ${print}, as known`, line, `# zk1: ${print}`, `[localhost]:${port} ${key}`],
   });
@@ -48,7 +48,7 @@ test("prints known_hosts lines, also through a jump host once its key is known",
 
 test("prints no line for a host whose key differs from the known key", async () => {
   const other = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIxk3uZ3H3J0eYk5oIhsfq0V2m7q5nE7Y1m4CFCvXcYa";
-  const { lines, isWell } = await printed({ host: "127.0.0.1", port: scene.sshd.port, hostKey: other });
+  const { lines, isWell } = await runHostKeys({ host: "127.0.0.1", port: scene.sshd.port, hostKey: other });
   expect(isWell).toBe(false);
   expect(lines).toEqual([expect.stringMatching(/^# zk1: shows SHA256:.* is known. Find out why/)]);
 });

@@ -20,43 +20,43 @@ const program = ts.createProgram([entry], {
 });
 const checker = program.getTypeChecker();
 
-function argumentsOf(name: string): ts.Type {
+function getArgsType(name: string): ts.Type {
   const module = checker.getSymbolAtLocation(program.getSourceFile(entry)!)!;
   const found = checker.getExportsOfModule(module).find((symbol) => symbol.name === name)!;
   return checker.getDeclaredTypeOfSymbol(checker.getAliasedSymbol(found));
 }
 
 /** Paths of the fields below a type for which an editor shows no documentation, or the wrong text. */
-function silent(types: readonly ts.Type[], fields: readonly Field[], path: string): string[] {
+function findUndocumentedFields(types: readonly ts.Type[], fields: readonly Field[], path: string): string[] {
   return fields.flatMap((field) => {
     const place = `${path}.${field.key}`;
     const written = types.flatMap((type) => checker.getPropertyOfType(type, field.key) ?? []);
-    const texts = written.map((one) => ts.displayPartsToString(one.getDocumentationComment(checker)));
+    const texts = written.map((property) => ts.displayPartsToString(property.getDocumentationComment(checker)));
     // A jump host has the same type as the connection, so we check it only once.
-    const inner = field.key === "proxy" ? [] : written.map((one) => checker.getTypeOfSymbol(one));
-    return [...(texts.includes(formatField(field)) ? [] : [place]), ...silentIn(inner, field.shape, place)];
+    const inner = field.key === "proxy" ? [] : written.map((property) => checker.getTypeOfSymbol(property));
+    return [...(texts.includes(formatField(field)) ? [] : [place]), ...findUndocumentedInShape(inner, field.shape, place)];
   });
 }
 
-function silentIn(types: readonly ts.Type[], shape: Shape, path: string): string[] {
+function findUndocumentedInShape(types: readonly ts.Type[], shape: Shape, path: string): string[] {
   // Each value may also be a promise or an output of its type.
   const all = types.flatMap((type) => (type.isUnion() ? type.types : [type]));
   if (all.length === 0) return [];
-  if (shape.kind === "object") return silent(all, model.type(shape.name).fields, path);
-  if (shape.kind === "choice") return shape.of.flatMap((option) => silentIn(all, option, path));
+  if (shape.kind === "object") return findUndocumentedFields(all, model.getType(shape.name).fields, path);
+  if (shape.kind === "choice") return shape.of.flatMap((option) => findUndocumentedInShape(all, option, path));
   if (shape.kind !== "map" && shape.kind !== "named" && shape.kind !== "list") return [];
   const kind = shape.kind === "list" ? ts.IndexKind.Number : ts.IndexKind.String;
   const inner = all.flatMap((type) => checker.getIndexTypeOfType(type, kind) ?? []);
-  return inner.length === 0 ? [path] : silentIn(inner, shape.of, path);
+  return inner.length === 0 ? [path] : findUndocumentedInShape(inner, shape.of, path);
 }
 
 test.each([
   ["ZooKeeperEnsembleArgs", "Ensemble"],
   ["ZooKeeperMigrationArgs", "ZooKeeperMigration"],
 ])("%s shows the documentation of every field", (name, type) => {
-  const { fields } = model.type(type);
+  const { fields } = model.getType(type);
   // These fields have their own documentation, because a TypeScript program passes resources there.
   const own = ["source", "target", "consumers", "verify", "monitoring"];
   const plain = name === "ZooKeeperMigrationArgs" ? fields.filter(({ key }) => !own.includes(key)) : fields;
-  expect(silent([argumentsOf(name)], plain, name)).toEqual([]);
+  expect(findUndocumentedFields([getArgsType(name)], plain, name)).toEqual([]);
 });

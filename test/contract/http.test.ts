@@ -4,12 +4,12 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTcpServer, type AddressInfo } from "node:net";
 import { HostUnreachable } from "../../core/engine/errors";
 import type { Dialler, Endpoint, Host } from "../../core/host/contract";
-import { getText, type HttpOptions } from "../../core/host/http";
+import { requestText, type HttpOptions } from "../../core/host/http";
 import { openHost } from "../../core/host/ssh";
-import { rejection } from "./rejection";
-import { freePort } from "./free-port";
+import { captureRejection } from "./rejection";
+import { allocatePort } from "./free-port";
 import { startSshd, type Sshd } from "./sshd";
-import { loopback } from "./zookeeper";
+import { createLoopbackDialler } from "./zookeeper";
 
 let sshd: Sshd;
 let remote: Host;
@@ -19,7 +19,7 @@ let port: number;
 beforeAll(async () => {
   sshd = await startSshd();
   remote = await openHost("meta1", { connection: sshd.connection });
-  server = createServer((incoming, outgoing) => void answer(incoming, outgoing)).listen(0, "127.0.0.1");
+  server = createServer((incoming, outgoing) => void handleRequest(incoming, outgoing)).listen(0, "127.0.0.1");
   await once(server, "listening");
   port = (server.address() as AddressInfo).port;
 });
@@ -31,7 +31,7 @@ afterAll(async () => {
   await sshd.stop();
 });
 
-async function answer(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+async function handleRequest(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
   let body = "";
   for await (const chunk of incoming) body += String(chunk);
   if (incoming.url === "/moved") outgoing.writeHead(307, { location: "http://10.0.0.9:34601/moved" }).end();
@@ -48,18 +48,18 @@ async function answer(incoming: IncomingMessage, outgoing: ServerResponse): Prom
 }
 
 test("uses only the dialler's connection, and never resolves the host's name locally", async () => {
-  const elsewhere: Dialler = { name: "meta1", address: "meta1.invalid", dial: () => loopback().dial(port) };
-  expect(await getText({ host: elsewhere, port }, "/text")).toMatchObject({ status: 200, body: "not json" });
+  const elsewhere: Dialler = { name: "meta1", address: "meta1.invalid", dial: () => createLoopbackDialler().dial(port) };
+  expect(await requestText({ host: elsewhere, port }, "/text")).toMatchObject({ status: 200, body: "not json" });
 });
 
 describe.each(["tcp", "ssh"])("over %s", (way) => {
-  const access = (): Dialler => (way === "ssh" ? remote : loopback());
-  const service = (): Endpoint => ({ host: access(), port });
+  const getDialler = (): Dialler => (way === "ssh" ? remote : createLoopbackDialler());
+  const getEndpoint = (): Endpoint => ({ host: getDialler(), port });
 
   test("sends a GET request with its query and headers", async () => {
-    const given = await getText(service(), "/meta/apps?detail", { headers: { "x-token": "t" } });
-    expect(given.status).toBe(200);
-    expect(JSON.parse(given.body)).toMatchObject({
+    const response = await requestText(getEndpoint(), "/meta/apps?detail", { headers: { "x-token": "t" } });
+    expect(response.status).toBe(200);
+    expect(JSON.parse(response.body)).toMatchObject({
       url: "/meta/apps?detail",
       method: "GET",
       headers: { "x-token": "t", host: `127.0.0.1:${port}` },
@@ -67,15 +67,15 @@ describe.each(["tcp", "ssh"])("over %s", (way) => {
   });
 
   test("sends a body", async () => {
-    const sent = async (options: HttpOptions) =>
-      JSON.parse((await getText(service(), "/x", options)).body) as unknown;
-    expect(await sent({ body: "üx" })).toMatchObject({ method: "POST", body: "üx" });
-    expect(await sent({ body: "{}", method: "PUT" })).toMatchObject({ method: "PUT" });
+    const echoRequest = async (options: HttpOptions) =>
+      JSON.parse((await requestText(getEndpoint(), "/x", options)).body) as unknown;
+    expect(await echoRequest({ body: "üx" })).toMatchObject({ method: "POST", body: "üx" });
+    expect(await echoRequest({ body: "{}", method: "PUT" })).toMatchObject({ method: "PUT" });
   });
 
   test("returns a redirect instead of following it", async () => {
-    const given = await getText(service(), "/moved");
-    expect(given).toMatchObject({
+    const response = await requestText(getEndpoint(), "/moved");
+    expect(response).toMatchObject({
       status: 307,
       headers: { location: "http://10.0.0.9:34601/moved" },
       body: "",
@@ -83,32 +83,32 @@ describe.each(["tcp", "ssh"])("over %s", (way) => {
   });
 
   test("returns an error status as a response", async () => {
-    expect(await getText(service(), "/broken")).toMatchObject({ status: 500, body: "oops" });
+    expect(await requestText(getEndpoint(), "/broken")).toMatchObject({ status: 500, body: "oops" });
   });
 
   test("receives a large response completely, up to the limit", async () => {
-    expect((await getText(service(), "/large")).body).toHaveLength(3_000_000);
-    const error = await rejection(getText(service(), "/large", { maxBytes: 1000 }));
+    expect((await requestText(getEndpoint(), "/large")).body).toHaveLength(3_000_000);
+    const error = await captureRejection(requestText(getEndpoint(), "/large", { maxBytes: 1000 }));
     expect(error.message).toContain("more than 1000 bytes");
   });
 
   test("a stalled or truncated response fails with the URL, and without credentials", async () => {
-    const late = await rejection(getText(service(), "/never", { timeoutMs: 100 }));
+    const late = await captureRejection(requestText(getEndpoint(), "/never", { timeoutMs: 100 }));
     expect(late).toBeInstanceOf(HostUnreachable);
     expect(late.message).toContain(`http://127.0.0.1:${port}/never: no complete answer within 100 ms`);
-    const cut = await rejection(getText(service(), "/cut", { headers: { authorization: "hunter2" } }));
+    const cut = await captureRejection(requestText(getEndpoint(), "/cut", { headers: { authorization: "hunter2" } }));
     expect(cut).toBeInstanceOf(HostUnreachable);
     expect(cut.message).not.toContain("hunter2");
   });
 
   test("fails if the port is closed or the peer does not speak HTTP", async () => {
-    await expect(rejection(getText({ host: access(), port: await freePort() }, "/"))).resolves.toMatchObject({
+    await expect(captureRejection(requestText({ host: getDialler(), port: await allocatePort() }, "/"))).resolves.toMatchObject({
       kind: "refused",
     });
     const other = createTcpServer((socket) => socket.end("imok")).listen(0, "127.0.0.1");
     await once(other, "listening");
-    const error = await rejection(
-      getText({ host: access(), port: (other.address() as AddressInfo).port }, "/"),
+    const error = await captureRejection(
+      requestText({ host: getDialler(), port: (other.address() as AddressInfo).port }, "/"),
     );
     expect(error).toBeInstanceOf(HostUnreachable);
     other.close();

@@ -2,7 +2,7 @@
 import type { Host, RunOptions, RunResult, Script } from "../../core/host/contract";
 
 /** The script's parameters are "$1", "$2", …, and its result is the raw output. */
-export function inlineScript(
+export function createInlineScript(
   text: string,
   { runsUserCommand = false } = {},
 ): Script<readonly string[], RunResult> {
@@ -20,5 +20,5 @@ export function execText(
   args: readonly string[] = [],
   options?: RunOptions,
 ): Promise<RunResult> {
-  return host.exec(inlineScript(text), args, options);
+  return host.exec(createInlineScript(text), args, options);
 }

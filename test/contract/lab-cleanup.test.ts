@@ -7,11 +7,11 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createKeys } from "../lab/disk";
-import { clearGround, readRecord, takeGround } from "../lab/ground";
-import { hostsOf, stateDir } from "../lab/layout";
-import { makeSecurity } from "../lab/security";
+import { removeLab, readLabRecord, reserveLab } from "../lab/ground";
+import { listScenarioHosts, getLabStateDir } from "../lab/layout";
+import { createLabSecurity } from "../lab/security";
 
-jest.mock("../lab/network", () => ({ namespaces: async () => [], removeNetwork: async () => undefined }));
+jest.mock("../lab/network", () => ({ listLabNamespaces: async () => [], removeNetwork: async () => undefined }));
 jest.mock("../lab/cgroup", () => ({ removeCgroups: async () => undefined }));
 jest.mock("../lab/inventory", () => ({ removeInventory: () => undefined }));
 jest.mock("../lab/stack-config", () => ({ removeStackConfig: () => undefined }));
@@ -27,14 +27,14 @@ beforeEach(() => {
 afterEach(() => rmSync(parent, { recursive: true }));
 
 async function prepareSecuredLab(): Promise<void> {
-  await takeGround(RECORD, false);
-  await createKeys(hostsOf(RECORD.scenario));
-  await makeSecurity("digest", hostsOf(RECORD.scenario));
+  await reserveLab(RECORD, false);
+  await createKeys(listScenarioHosts(RECORD.scenario));
+  await createLabSecurity("digest", listScenarioHosts(RECORD.scenario));
 }
 
 test("taking a secured lab down leaves no key and no directory", async () => {
   await prepareSecuredLab();
-  await clearGround();
+  await removeLab();
   expect(readdirSync(parent)).toEqual([]);
 });
 
@@ -43,17 +43,17 @@ test.each([
   ["is truncated", (file: string) => writeFileSync(file, '{"scenario":')],
 ])("a new lab starts from an empty directory if the previous lab's record %s", async (_, damage) => {
   await prepareSecuredLab();
-  damage(join(stateDir(), "lab.json"));
+  damage(join(getLabStateDir(), "lab.json"));
 
-  expect(await takeGround(RECORD, false)).toBe(true);
-  expect(readdirSync(stateDir())).toEqual(["lab.json"]);
-  expect(readRecord()).toEqual(RECORD);
+  expect(await reserveLab(RECORD, false)).toBe(true);
+  expect(readdirSync(getLabStateDir())).toEqual(["lab.json"]);
+  expect(readLabRecord()).toEqual(RECORD);
 });
 
 test("files that are not the lab's are kept", async () => {
-  const foreign = join(stateDir(), "lost+found");
+  const foreign = join(getLabStateDir(), "lost+found");
   mkdirSync(foreign, { recursive: true });
-  expect(await takeGround(RECORD, false)).toBe(false);
-  await clearGround();
+  expect(await reserveLab(RECORD, false)).toBe(false);
+  await removeLab();
   expect(existsSync(foreign)).toBe(true);
 });

@@ -3,9 +3,9 @@ import { text } from "node:stream/consumers";
 import type { Connection } from "../../core/host/contract";
 import { openHost } from "../../core/host/ssh";
 import { Relay } from "../../core/zookeeper/relay/relay";
-import { peerAt, type Place } from "./peers";
+import { createPeer, type PeerAddress } from "./peers";
 
-type Servers = readonly Place[];
+type Servers = readonly PeerAddress[];
 
 export interface RelayInput {
   readonly connection: Connection;
@@ -13,21 +13,21 @@ export interface RelayInput {
   readonly to: Servers;
   /** The zxid of the seed snapshot, in decimal. */
   readonly seed: string;
-  readonly knowsContainers: boolean;
+  readonly supportsContainers: boolean;
 }
 
 async function main(): Promise<void> {
-  const { connection, from, to, seed, knowsContainers } = JSON.parse(await text(process.stdin)) as RelayInput;
+  const { connection, from, to, seed, supportsContainers: knowsContainers } = JSON.parse(await text(process.stdin)) as RelayInput;
   const host = await openHost("here", { connection });
-  const reached = (servers: Servers) => servers.map((place) => peerAt(host, place));
+  const toPeers = (servers: Servers) => servers.map((place) => createPeer(host, place));
   const relay = await Relay.start({
-    from: reached(from).map(({ server }) => server),
-    to: reached(to),
+    from: toPeers(from).map(({ server }) => server),
+    to: toPeers(to),
     seed: BigInt(seed),
-    knowsContainers,
+    supportsContainers: knowsContainers,
   });
   setInterval(() => console.log(String(relay.progress().position)), 50);
-  await relay.ended();
+  await relay.waitUntilEnded();
 }
 
 main().catch((error: unknown) => {

@@ -5,16 +5,16 @@ import { mkdirSync, rmSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { gte } from "semver";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
-import { leaderOf } from "../../core/zookeeper/relay/peers";
+import { findLeaderPeer } from "../../core/zookeeper/relay/peers";
 import { Relay, type RelayOptions } from "../../core/zookeeper/relay/relay";
-import { until } from "../lab/wait";
+import { pollUntil } from "../lab/wait";
 import type { RelayInput } from "./live-relay-process";
-import { sshScene } from "./ssh-scene";
-import { Ensemble, seed } from "./zookeeper-ensemble";
+import { setUpSshFixture } from "./ssh-scene";
+import { Ensemble, seedEnsemble } from "./zookeeper-ensemble";
 import { Load } from "./zookeeper-load";
-import { differences, treeOf } from "./zookeeper-trees";
+import { listDifferences, readComparableTree } from "./zookeeper-trees";
 
-const scene = sshScene();
+const scene = setUpSshFixture();
 const ensembles: Ensemble[] = [];
 const processes: ChildProcess[] = [];
 const relays: Relay[] = [];
@@ -30,28 +30,28 @@ afterEach(async () => {
   await Promise.all(ensembles.splice(0).map((ensemble) => ensemble.remove()));
 });
 
-async function lay(version: string, jvm?: readonly string[]): Promise<Ensemble> {
-  const ensemble = await Ensemble.lay({ version, host: scene.zk1, jvm });
+async function createEnsemble(version: string, jvm?: readonly string[]): Promise<Ensemble> {
+  const ensemble = await Ensemble.create({ version, host: scene.zk1, jvm });
   ensembles.push(ensemble);
   return ensemble;
 }
 
-async function writeOn(ensemble: Ensemble): Promise<Load> {
+async function startLoad(ensemble: Ensemble): Promise<Load> {
   const knowsCreate2 = gte(ensemble.version, "3.5.0");
-  const load = await Load.start(scene.zk1, portsOf(ensemble), { pauseMs: 1, knowsCreate2 });
+  const load = await Load.start(scene.zk1, listClientPorts(ensemble), { pauseMs: 1, knowsCreate2 });
   loads.push(load);
   return load;
 }
 
-const portsOf = ({ servers }: Ensemble) => servers.map(({ clientPort }) => clientPort);
+const listClientPorts = ({ servers }: Ensemble) => servers.map(({ clientPort }) => clientPort);
 
 /** Starts `to` with the data of `from`, and returns what a relay between them needs. */
-async function begin(from: Ensemble, to: Ensemble): Promise<RelayOptions> {
+async function seedDestination(from: Ensemble, to: Ensemble): Promise<RelayOptions> {
   const knowsContainers = gte(to.version, "3.5.0");
   const newer = gte(from.version, to.version) ? from : to;
-  const zxid = await seed(from, to, newer, knowsContainers);
+  const zxid = await seedEnsemble(from, to, newer, knowsContainers);
   await to.start();
-  return { from: from.servers.map(({ server }) => server), to: to.servers, seed: zxid, knowsContainers };
+  return { from: from.servers.map(({ server }) => server), to: to.servers, seed: zxid, supportsContainers: knowsContainers };
 }
 
 async function startRelay(options: RelayOptions): Promise<Relay> {
@@ -60,115 +60,115 @@ async function startRelay(options: RelayOptions): Promise<Relay> {
   return relay;
 }
 
-function startProcess(old: Ensemble, { to, seed, knowsContainers }: RelayOptions): ChildProcess {
+function startRelayProcess(old: Ensemble, { to, seed, supportsContainers: knowsContainers }: RelayOptions): ChildProcess {
   const child = spawn(process.execPath, ["--import", "tsx", `${__dirname}/live-relay-process.ts`], {
     stdio: ["pipe", "pipe", "inherit"],
   });
   processes.push(child);
-  const plain = (peers: RelayOptions["to"]) =>
+  const toPlaces = (peers: RelayOptions["to"]) =>
     peers.map(({ server, quorum }) => ({
       clientPort: server.endpoint.port,
       quorum,
-      dataLogDir: server.folders.log,
+      dataLogDir: server.directories.log,
     }));
   const input: RelayInput = {
     connection: scene.sshd.connection,
-    from: plain(old.servers),
-    to: plain(to),
+    from: toPlaces(old.servers),
+    to: toPlaces(to),
     seed: String(seed),
-    knowsContainers,
+    supportsContainers: knowsContainers,
   };
   child.stdin?.end(JSON.stringify(input));
   return child;
 }
 
 /** Resolves when the process first prints how far it has relayed. */
-async function hasRelayed(child: ChildProcess): Promise<void> {
+async function waitForFirstProgress(child: ChildProcess): Promise<void> {
   await once(child.stdout as NodeJS.ReadableStream, "data");
 }
 
-async function caughtUp(relay: Relay, from: Ensemble): Promise<void> {
-  const last = (await leaderOf(from.servers))?.zxid ?? 0n;
-  await until("the new ensemble has everything", async () => {
+async function waitUntilCaughtUp(relay: Relay, from: Ensemble): Promise<void> {
+  const last = (await findLeaderPeer(from.servers))?.zxid ?? 0n;
+  await pollUntil("the new ensemble has everything", async () => {
     const { position, behind } = relay.progress();
     return position >= last ? undefined : `it lacks ${behind} transactions`;
   });
 }
 
 test("the trees are equal after the relay and both leaders are killed during replication", async () => {
-  const old = await (await lay("3.4.14")).start();
-  const load = await writeOn(old);
-  const next = await lay("3.7.1");
-  const options = await begin(old, next);
+  const old = await (await createEnsemble("3.4.14")).start();
+  const load = await startLoad(old);
+  const next = await createEnsemble("3.7.1");
+  const options = await seedDestination(old, next);
 
   for (let life = 0; life < 4; life++) {
-    const relay = startProcess(old, options);
-    await hasRelayed(relay);
+    const relay = startRelayProcess(old, options);
+    await waitForFirstProgress(relay);
     await pause(200 * life);
     relay.kill("SIGKILL");
     await once(relay, "exit");
   }
   const relay = await startRelay(options);
   for (const ensemble of [next, old, next]) {
-    await ensemble.end(await ensemble.leader());
+    await ensemble.stopServer(await ensemble.leader());
     await pause(1_000);
     await ensemble.start();
   }
   await load.stop();
-  await caughtUp(relay, old);
-  expect(differences(await treeOf(old), await treeOf(next))).toEqual([]);
+  await waitUntilCaughtUp(relay, old);
+  expect(listDifferences(await readComparableTree(old), await readComparableTree(next))).toEqual([]);
 });
 
 test("clients keep their sessions through a migration and a rollback", async () => {
-  const old = await (await lay("3.4.14")).start();
-  const load = await writeOn(old);
+  const old = await (await createEnsemble("3.4.14")).start();
+  const load = await startLoad(old);
   const sessions = load.sessions;
-  const next = await lay("3.7.1");
-  const relay = await startRelay(await begin(old, next));
+  const next = await createEnsemble("3.7.1");
+  const relay = await startRelay(await seedDestination(old, next));
   await pause(1_000);
   await load.stop();
   const { lastZxid } = await relay.finish((await old.stopInOrder()).server);
   expect(relay.progress()).toMatchObject({ position: lastZxid, behind: 0 });
   await relay.stop();
-  await load.moveTo(portsOf(next));
+  await load.moveTo(listClientPorts(next));
   expect(load.sessions).toEqual(sessions);
 
   // A rollback uses the same procedure.
-  const back = await lay("3.4.14");
-  const relayBack = await startRelay(await begin(next, back));
+  const back = await createEnsemble("3.4.14");
+  const relayBack = await startRelay(await seedDestination(next, back));
   await pause(1_000);
   await load.stop();
-  await caughtUp(relayBack, next);
-  const [before, after] = [await treeOf(next), await treeOf(back)];
-  expect(differences(before, after)).toEqual([]);
+  await waitUntilCaughtUp(relayBack, next);
+  const [before, after] = [await readComparableTree(next), await readComparableTree(back)];
+  expect(listDifferences(before, after)).toEqual([]);
   expect([...load.made].filter((path) => !after.znodes.has(path))).toEqual([]);
   await relayBack.finish((await next.stopInOrder()).server);
   await relayBack.stop();
-  await load.moveTo(portsOf(back));
+  await load.moveTo(listClientPorts(back));
   expect(load.sessions).toEqual(sessions);
   expect(load.acknowledged).toBeGreaterThan(1_000);
 });
 
 test("the relay catches up from far behind, detects a foreign write, and the trees are equal again after a new seed", async () => {
-  const old = await (await lay("3.4.14")).start();
-  const load = await writeOn(old);
-  const next = await lay("3.7.1");
-  const options = await begin(old, next);
-  await until("there are 3000 more", async () => {
-    const zxid = (await leaderOf(old.servers))?.zxid ?? 0n;
+  const old = await (await createEnsemble("3.4.14")).start();
+  const load = await startLoad(old);
+  const next = await createEnsemble("3.7.1");
+  const options = await seedDestination(old, next);
+  await pollUntil("there are 3000 more", async () => {
+    const zxid = (await findLeaderPeer(old.servers))?.zxid ?? 0n;
     return zxid > options.seed + 3_000n ? undefined : `it is at ${zxid}`;
   });
   const relay = await startRelay(options);
-  await caughtUp(relay, old);
+  await waitUntilCaughtUp(relay, old);
   await load.stop();
-  await caughtUp(relay, old);
-  expect(differences(await treeOf(old), await treeOf(next))).toEqual([]);
+  await waitUntilCaughtUp(relay, old);
+  expect(listDifferences(await readComparableTree(old), await readComparableTree(next))).toEqual([]);
 
   const stray = await connectZooKeeper({ host: scene.zk1, port: next.servers[0]?.clientPort ?? 0 });
   await stray.create("/stray", null);
   stray.session.abandon();
   const found = /create \/stray of 0x\w+, by session 0x\w+; expected no writer except the relay/;
-  await expect(relay.ended()).rejects.toThrow(found);
+  await expect(relay.waitUntilEnded()).rejects.toThrow(found);
   await relay.stop();
   await expect(Relay.start(options)).rejects.toThrow(found);
 
@@ -176,45 +176,45 @@ test("the relay catches up from far behind, detects a foreign write, and the tre
   const client = await connectZooKeeper({ host: scene.zk1, port: old.servers[0]?.clientPort ?? 0 });
   await client.create("/meanwhile", null);
   for (const server of next.servers) {
-    await next.end(server);
+    await next.stopServer(server);
     rmSync(`${server.dataLogDir}/version-2`, { recursive: true });
     mkdirSync(`${server.dataLogDir}/version-2`);
   }
-  const again = await startRelay(await begin(old, next));
+  const again = await startRelay(await seedDestination(old, next));
   await client.create("/afterwards", null);
   await client.close();
-  await caughtUp(again, old);
-  expect(differences(await treeOf(old), await treeOf(next))).toEqual([]);
+  await waitUntilCaughtUp(again, old);
+  expect(listDifferences(await readComparableTree(old), await readComparableTree(next))).toEqual([]);
 });
 
 test("replicates a container's deletion, and a restarted relay ends the session of a broker that registered meanwhile", async () => {
-  const old = await (await lay("3.7.1", ["-Dznode.container.checkIntervalMs=200"])).start();
+  const old = await (await createEnsemble("3.7.1", ["-Dznode.container.checkIntervalMs=200"])).start();
   const connect = () =>
-    connectZooKeeper({ host: scene.zk1, port: portsOf(old)[0] ?? 0 }, { sessionTimeoutMs: 20_000 });
+    connectZooKeeper({ host: scene.zk1, port: listClientPorts(old)[0] ?? 0 }, { sessionTimeoutMs: 20_000 });
   const [early, late] = await Promise.all([connect(), connect()]);
   for (const path of ["/kafka", "/kafka/brokers", "/kafka/brokers/ids"]) await early.create(path, null);
   await early.create("/kafka/brokers/ids/1", null, { mode: "ephemeral" });
-  const next = await lay("3.7.1");
-  const options = await begin(old, next);
+  const next = await createEnsemble("3.7.1");
+  const options = await seedDestination(old, next);
   const suspendExpiry = jest.fn(async () => undefined);
   const first = await startRelay({ ...options, suspendExpiry });
 
   await late.multi([{ kind: "create", path: "/kafka/brokers/ids/2", data: null, mode: "ephemeral" }]);
   await early.create("/lock", null, { mode: "container" });
   await early.delete(await early.create("/lock/held", null));
-  await until("the container is deleted", async () =>
+  await pollUntil("the container is deleted", async () =>
     (await early.exists("/lock")) ? "it is there" : undefined,
   );
-  await caughtUp(first, old);
+  await waitUntilCaughtUp(first, old);
   expect(suspendExpiry).toHaveBeenCalledTimes(1);
-  expect(differences(await treeOf(old), await treeOf(next))).toEqual([]);
+  expect(listDifferences(await readComparableTree(old), await readComparableTree(next))).toEqual([]);
   await first.stop();
 
   const second = await startRelay(options);
   await second.finish((await old.stopInOrder()).server);
   const sessions = [early, late].map(({ session }) => session.sessionId);
   expect((await second.endSessions((id) => sessions.includes(id))).brokers).toEqual([late.session.sessionId]);
-  const paths = [...(await treeOf(next)).znodes.keys()];
+  const paths = [...(await readComparableTree(next)).znodes.keys()];
   expect(paths.filter((path) => path.includes("/ids/"))).toEqual(["/kafka/brokers/ids/1"]);
   for (const { session } of [early, late]) session.abandon();
 });

@@ -9,9 +9,9 @@ import { gte } from "semver";
 import { closeOldSessions } from "../../core/consumers/steps/old-sessions";
 import type { ConnectOptions, ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { Relay, type RelayOptions } from "../../core/zookeeper/relay/relay";
-import { until } from "../lab/wait";
-import { sshScene } from "./ssh-scene";
-import { Ensemble, seed } from "./zookeeper-ensemble";
+import { pollUntil } from "../lab/wait";
+import { setUpSshFixture } from "./ssh-scene";
+import { Ensemble, seedEnsemble } from "./zookeeper-ensemble";
 
 /** Long enough for a busy machine. An extended timeout is at least two minutes. */
 const OWN_TIMEOUT_MS = 6_000;
@@ -19,7 +19,7 @@ const OWN_TIMEOUT_MS = 6_000;
 const PAST_TIMEOUT_MS = OWN_TIMEOUT_MS + 3_000;
 const EXPIRY_TIMEOUT_MS = 45_000;
 
-const scene = sshScene();
+const scene = setUpSshFixture();
 const ensembles: Ensemble[] = [];
 const relays: Relay[] = [];
 const clients: ZooKeeperClient[] = [];
@@ -45,7 +45,7 @@ async function holdLock(ensemble: Ensemble, path: string): Promise<ZooKeeperClie
   return client;
 }
 
-function resume(ensemble: Ensemble, { session: { sessionId, password } }: ZooKeeperClient) {
+function resumeSession(ensemble: Ensemble, { session: { sessionId, password } }: ZooKeeperClient) {
   return connect(ensemble, { resume: { sessionId, password } });
 }
 
@@ -55,12 +55,12 @@ async function listLocks(ensemble: Ensemble): Promise<string[]> {
   return children.filter((name) => name !== "zookeeper").sort();
 }
 
-function untilLocksAre(ensemble: Ensemble, expected: readonly string[]): Promise<void> {
+function waitForLocks(ensemble: Ensemble, expected: readonly string[]): Promise<void> {
   const observe = async () => {
     const locks = await listLocks(ensemble);
     return locks.join() === expected.join() ? undefined : `they are ${locks.join(", ")}`;
   };
-  return until(`the locks are [${expected.join(", ")}]`, observe, EXPIRY_TIMEOUT_MS);
+  return pollUntil(`the locks are [${expected.join(", ")}]`, observe, EXPIRY_TIMEOUT_MS);
 }
 
 async function startRelay(options: RelayOptions): Promise<Relay> {
@@ -73,20 +73,20 @@ async function startRelay(options: RelayOptions): Promise<Relay> {
  * Starts replicating to a new ensemble. `seeded` holds its lock in the snapshot, and `relayed` opens its session
  * afterwards.
  */
-async function follow(fromVersion: string, toVersion: string) {
-  const from = await Ensemble.lay({ version: fromVersion, host: scene.zk1 });
-  const to = await Ensemble.lay({ version: toVersion, host: scene.zk1 });
+async function startReplication(fromVersion: string, toVersion: string) {
+  const from = await Ensemble.create({ version: fromVersion, host: scene.zk1 });
+  const to = await Ensemble.create({ version: toVersion, host: scene.zk1 });
   ensembles.push(from, to);
   await from.start();
   const seeded = await holdLock(from, "/seeded");
   const knowsContainers = gte(toVersion, "3.5.0");
-  const zxid = await seed(from, to, knowsContainers ? to : from, knowsContainers);
+  const zxid = await seedEnsemble(from, to, knowsContainers ? to : from, knowsContainers);
   await to.start();
   const options = {
     from: from.servers.map(({ server }) => server),
     to: to.servers,
     seed: zxid,
-    knowsContainers,
+    supportsContainers: knowsContainers,
   };
   const relay = await startRelay(options);
   const relayed = await holdLock(from, "/relayed");
@@ -100,28 +100,28 @@ async function cutOver(relay: Relay, stoppedLeader: Awaited<ReturnType<Ensemble[
 
 async function killLeader(ensemble: Ensemble): Promise<void> {
   const leader = await ensemble.leader();
-  await ensemble.end(leader);
+  await ensemble.stopServer(leader);
   await ensemble.start(ensemble.servers.filter((server) => server !== leader));
 }
 
 test("on 3.7, sessions stay open until the relay releases them, and then have their own timeouts", async () => {
-  const { from, to, relay, seeded, relayed } = await follow("3.4.14", "3.7.1");
+  const { from, to, relay, seeded, relayed } = await startReplication("3.4.14", "3.7.1");
   await holdLock(from, "/never-reconnects");
   await cutOver(relay, await from.stopInOrder());
   await pause(PAST_TIMEOUT_MS);
-  const resumed = await Promise.all([seeded, relayed].map((client) => resume(to, client)));
+  const resumed = await Promise.all([seeded, relayed].map((client) => resumeSession(to, client)));
   await relay.releaseSessions();
   // The relay has not taken the sessions back: their clients can write.
   await Promise.all(resumed.map((client) => client.setData("/seeded", null)));
-  await untilLocksAre(to, ["relayed", "seeded"]);
+  await waitForLocks(to, ["relayed", "seeded"]);
 
   // The clients die together with the leader.
   await killLeader(to);
-  await untilLocksAre(to, []);
+  await waitForLocks(to, []);
 });
 
 test("a cutover that is killed keeps the sessions whose timeouts were restored before it, and can be repeated", async () => {
-  const { from, to, options, relay, seeded } = await follow("3.7.1", "3.7.1");
+  const { from, to, options, relay, seeded } = await startReplication("3.7.1", "3.7.1");
   expect(await relay.restoreTimeouts((session) => session === seeded.session.sessionId, 60_000)).toBe(true);
   const stoppedLeader = await from.stopInOrder();
   await cutOver(relay, stoppedLeader);
@@ -133,11 +133,11 @@ test("a cutover that is killed keeps the sessions whose timeouts were restored b
   await cutOver(next, stoppedLeader);
   expect(next.openSessions).toContain(seeded.session.sessionId);
   await next.releaseSessions();
-  await untilLocksAre(to, []);
+  await waitForLocks(to, []);
 });
 
 test("3.4 keeps a dead client's session until it is closed, or until an election", async () => {
-  const { from, to, relay, seeded } = await follow("3.7.1", "3.4.14");
+  const { from, to, relay, seeded } = await startReplication("3.7.1", "3.4.14");
   await cutOver(relay, await from.stopInOrder());
   await relay.releaseSessions();
   await pause(PAST_TIMEOUT_MS);
@@ -156,5 +156,5 @@ test("3.4 keeps a dead client's session until it is closed, or until an election
   await close();
 
   await killLeader(to);
-  await untilLocksAre(to, []);
+  await waitForLocks(to, []);
 });

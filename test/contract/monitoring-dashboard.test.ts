@@ -13,12 +13,12 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { ROWS } from "../../core/monitoring/dashboard/panels";
+import { DASHBOARD_ROWS } from "../../core/monitoring/dashboard/panels";
 import type { MonitoredSide } from "../../core/monitoring/args";
-import { monitoringFiles } from "../../core/monitoring/files";
-import { RECORDINGS } from "../../core/monitoring/recording";
-import { prometheusTool } from "./prometheus-tools";
-import { freePort } from "./free-port";
+import { buildMonitoringFiles } from "../../core/monitoring/files";
+import { RECORDING_RULES } from "../../core/monitoring/recording";
+import { findPrometheusTool } from "./prometheus-tools";
+import { allocatePort } from "./free-port";
 
 const folder = mkdtempSync(join(tmpdir(), "dashboard-"));
 const servers: Server[] = [];
@@ -26,20 +26,20 @@ let prometheus: ChildProcess;
 let api: string;
 
 beforeAll(async () => {
-  const nodePort = await answer("127.0.0.1", "node-exporter-1.5.0.prom");
+  const nodePort = await serveRecording("127.0.0.1", "node-exporter-1.5.0.prom");
   const sides = {
-    old: await side("3.6.3", "zk-old", "idle", "127.0.1", nodePort),
-    new: await side("3.7.1", "zk-new", "serving", "127.0.2", nodePort),
+    old: await startSide("3.6.3", "zk-old", "idle", "127.0.1", nodePort),
+    new: await startSide("3.7.1", "zk-new", "serving", "127.0.2", nodePort),
   };
-  const files = monitoringFiles({ ...sides, onCall: [], directory: folder, scrapeInterval: "1s" });
+  const files = buildMonitoringFiles({ ...sides, onCall: [], directory: folder, scrapeInterval: "1s" });
   for (const { path, content } of files) {
     mkdirSync(dirname(join(folder, path)), { recursive: true });
     writeFileSync(join(folder, path), content);
   }
-  const port = await freePort();
+  const port = await allocatePort();
   api = `http://127.0.0.1:${port}/api/v1/query?query=`;
   prometheus = spawn(
-    prometheusTool("prometheus"),
+    findPrometheusTool("prometheus"),
     [
       `--config.file=${folder}/prometheus.yml`,
       `--storage.tsdb.path=${folder}/data`,
@@ -48,11 +48,11 @@ beforeAll(async () => {
     { stdio: "ignore" },
   );
   // Rates need two scrapes of every target. The recording rules need an evaluation after these scrapes.
-  await until(
+  await waitUntil(
     async () =>
-      (await query("count_over_time(up[1m]) >= 2")) === 8 &&
-      (await query("zookeeper:writes:rate2m")) === 2 &&
-      (await query("zookeeper:fsync_ms:mean5m")) === 4,
+      (await countSeries("count_over_time(up[1m]) >= 2")) === 8 &&
+      (await countSeries("zookeeper:writes:rate2m")) === 2 &&
+      (await countSeries("zookeeper:fsync_ms:mean5m")) === 4,
   );
 }, 30_000);
 
@@ -64,40 +64,40 @@ afterAll(async () => {
 });
 
 test.each(
-  ROWS.flatMap(({ charts }) => charts).flatMap(({ title, queries }) =>
+  DASHBOARD_ROWS.flatMap(({ charts }) => charts).flatMap(({ title, queries }) =>
     queries.map(({ expr }): [string, string] => [title, expr.replaceAll("$ensemble", ".*")]),
   ),
 )("%s", async (_title, expr) => {
-  expect(await query(expr)).toBeGreaterThan(0);
+  expect(await countSeries(expr)).toBeGreaterThan(0);
 });
 
-test.each(RECORDINGS.map(({ record }) => record))("%s is recorded", async (record) => {
-  expect(await query(record)).toBeGreaterThan(0);
+test.each(RECORDING_RULES.map(({ record }) => record))("%s is recorded", async (record) => {
+  expect(await countSeries(record)).toBeGreaterThan(0);
 });
 
 test("an unknown metric returns no data, which shows that the other checks can fail", async () => {
-  expect(await query("zk_no_such_metric")).toBe(0);
+  expect(await countSeries("zk_no_such_metric")).toBe(0);
 });
 
 /** The number of series in the answer. @throws Prometheus's own error if it does not understand the query. */
-async function query(expr: string): Promise<number> {
+async function countSeries(expr: string): Promise<number> {
   const response = await fetch(api + encodeURIComponent(expr));
   const body = (await response.json()) as { status: string; error?: string; data?: { result: unknown[] } };
   if (body.status !== "success") throw new Error(`${expr}: ${body.error ?? response.statusText}`);
   return body.data?.result.length ?? 0;
 }
 
-async function side(
+async function startSide(
   version: string,
   ensemble: string,
   role: MonitoredSide["role"],
   network: string,
   nodeExporter: number,
 ): Promise<MonitoredSide> {
-  const port = await answer(`${network}.1`, `zookeeper-${version}-leader.prom`);
-  await answer(`${network}.2`, `zookeeper-${version}-follower.prom`, port);
+  const port = await serveRecording(`${network}.1`, `zookeeper-${version}-leader.prom`);
+  await serveRecording(`${network}.2`, `zookeeper-${version}-follower.prom`, port);
   // The node exporter listens on the first address only. The other target stays down, which is allowed.
-  await answer(`${network}.1`, "node-exporter-1.5.0.prom", nodeExporter);
+  await serveRecording(`${network}.1`, "node-exporter-1.5.0.prom", nodeExporter);
   return {
     ensemble,
     role,
@@ -108,7 +108,7 @@ async function side(
 }
 
 /** Serves a recorded metrics page, and returns the port. */
-async function answer(address: string, recording: string, port = 0): Promise<number> {
+async function serveRecording(address: string, recording: string, port = 0): Promise<number> {
   const text = readFileSync(join(__dirname, "../unit/monitoring/recorded", recording));
   const server = createServer((_request, response) =>
     response.setHeader("content-type", "text/plain; version=0.0.4").end(text),
@@ -122,7 +122,7 @@ async function answer(address: string, recording: string, port = 0): Promise<num
 /**
  * Repeats the check until it holds, because Prometheus needs time to start. Only the test's own timeout ends the wait.
  */
-async function until(holds: () => Promise<boolean>): Promise<void> {
+async function waitUntil(holds: () => Promise<boolean>): Promise<void> {
   while (!(await holds().catch(() => false))) {
     if (prometheus.exitCode !== null) throw new Error(`prometheus ended with code ${prometheus.exitCode}`);
     await pause(100);

@@ -6,16 +6,16 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { stringify } from "yaml";
-import { alertRule } from "../../core/monitoring/alert";
-import { completeMonitoring, type MonitoringArgs } from "../../core/monitoring/args";
-import { alertGroups, monitoringFiles, RULES } from "../../core/monitoring/files";
+import { toAlertRule } from "../../core/monitoring/alert";
+import { applyMonitoringDefaults, type MonitoringArgs } from "../../core/monitoring/args";
+import { buildAlertGroups, buildMonitoringFiles, RULES_PATH } from "../../core/monitoring/files";
 import { AVAILABILITY_CASES } from "./monitoring-alert-cases/availability";
 import type { AlertCase } from "./monitoring-alert-cases/case";
 import { HOST_CASES } from "./monitoring-alert-cases/host";
 import { LOAD_CASES } from "./monitoring-alert-cases/load";
 import { MIGRATION_CASES } from "./monitoring-alert-cases/migration";
-import { ANY_ALERT_FREE_MOMENTS, HEALTHY_SWITCHOVER } from "./monitoring-alert-cases/switchover";
-import { promtool } from "./prometheus-tools";
+import { ANY_ALERT_FREE_MOMENTS, HEALTHY_MIGRATION } from "./monitoring-alert-cases/switchover";
+import { runPromtool } from "./prometheus-tools";
 
 const PARTS: Readonly<Record<string, readonly AlertCase[]>> = {
   hosts: HOST_CASES,
@@ -37,11 +37,11 @@ const args: MonitoringArgs = {
   onCall: [{ name: "Ada", contact: "+44 20 7946 0000" }, { name: "Grace" }],
   directory: folder,
 };
-const monitoring = completeMonitoring(args);
-const alerts = Object.values(alertGroups(monitoring)).flat();
+const monitoring = applyMonitoringDefaults(args);
+const alerts = Object.values(buildAlertGroups(monitoring)).flat();
 
 beforeAll(() => {
-  for (const { path, content } of monitoringFiles(args)) {
+  for (const { path, content } of buildMonitoringFiles(args)) {
     mkdirSync(dirname(join(folder, path)), { recursive: true });
     writeFileSync(join(folder, path), content);
   }
@@ -50,7 +50,7 @@ beforeAll(() => {
 afterAll(() => rmSync(folder, { recursive: true }));
 
 test("the configuration, and the rules and targets that it names, are valid", async () => {
-  const { code, output } = await promtool(
+  const { code, output } = await runPromtool(
     "check",
     "config",
     "--lint=all",
@@ -64,21 +64,21 @@ test("the configuration, and the rules and targets that it names, are valid", as
 });
 
 test("the fragment of scrape jobs is a valid configuration by itself", async () => {
-  expect(await promtool("check", "config", join(folder, "scrape/zookeeper.yml"))).toMatchObject({ code: 0 });
+  expect(await runPromtool("check", "config", join(folder, "scrape/zookeeper.yml"))).toMatchObject({ code: 0 });
 });
 
 test("promtool rejects a broken rule, which shows that the other checks can fail", async () => {
   const broken = join(folder, "broken.yml");
   writeFileSync(broken, "groups: [{ name: a, rules: [{ alert: A, expr: 'up ==' }] }]\n");
-  expect(await promtool("check", "rules", broken)).toMatchObject({ code: 1 });
+  expect(await runPromtool("check", "rules", broken)).toMatchObject({ code: 1 });
 });
 
 test("every alert has a case that fires and one that stays silent", () => {
-  const named = (fires: boolean) =>
-    [...new Set(CASES.filter((c) => c.fires.length > 0 === fires).map((c) => c.alert))].sort();
+  const listAlertNames = (fires: boolean) =>
+    [...new Set(CASES.filter((alertCase) => alertCase.fires.length > 0 === fires).map((alertCase) => alertCase.alert))].sort();
   const all = alerts.map(({ name }) => name).sort();
-  expect(named(true)).toEqual(all);
-  expect(named(false)).toEqual(all);
+  expect(listAlertNames(true)).toEqual(all);
+  expect(listAlertNames(false)).toEqual(all);
 });
 
 describe.each(Object.entries(PARTS))(
@@ -86,7 +86,7 @@ describe.each(Object.entries(PARTS))(
   (_part, cases) => {
     const intervals = [...new Set(cases.map(({ interval = "15s" }) => interval))];
     test.each(intervals)("evaluated every %s", async (every) => {
-      const units = cases.filter(({ interval = "15s" }) => interval === every).map(unitTest);
+      const units = cases.filter(({ interval = "15s" }) => interval === every).map(toPromtoolTest);
       expect(await testRules(units, every)).toEqual(SUCCESS);
     });
   },
@@ -99,7 +99,7 @@ test("no alert fires in a healthy migration of a stopped 3.4 to a 3.7.1", async 
   const unit = {
     name: "healthy",
     interval: "15s",
-    input_series: inputOf(HEALTHY_SWITCHOVER),
+    input_series: toInputSeries(HEALTHY_MIGRATION),
     alert_rule_test: moments,
   };
   expect(await testRules([unit], "15s")).toEqual(SUCCESS);
@@ -110,15 +110,15 @@ const SUCCESS = { code: 0, output: expect.stringContaining("SUCCESS") as string 
 
 function testRules(tests: readonly unknown[], evaluation_interval: string) {
   const path = join(folder, "tests.yml");
-  const content = { rule_files: [join(folder, RULES)], evaluation_interval, tests };
+  const content = { rule_files: [join(folder, RULES_PATH)], evaluation_interval, tests };
   writeFileSync(path, stringify(content, { lineWidth: 0, aliasDuplicateObjects: false }));
-  return promtool("test", "rules", path);
+  return runPromtool("test", "rules", path);
 }
 
-function unitTest({ alert: alertname, description, interval = "15s", input, at, fires }: AlertCase) {
+function toPromtoolTest({ alert: alertname, description, interval = "15s", input, at, fires }: AlertCase) {
   const alert = alerts.find(({ name }) => name === alertname);
   if (!alert) throw new Error(`no alert is called ${alertname}`);
-  const rule = alertRule(alert, monitoring);
+  const rule = toAlertRule(alert, monitoring);
   const exp_alerts = fires.map(({ labels, summary }) => ({
     exp_labels: { ...labels, severity: alert.severity, on_call: "Ada, Grace" },
     exp_annotations: { ...rule.annotations, summary },
@@ -126,11 +126,11 @@ function unitTest({ alert: alertname, description, interval = "15s", input, at, 
   return {
     name: `${alertname}: ${description}`,
     interval,
-    input_series: inputOf(input),
+    input_series: toInputSeries(input),
     alert_rule_test: [{ eval_time: at, alertname, exp_alerts }],
   };
 }
 
-function inputOf(input: AlertCase["input"]) {
+function toInputSeries(input: AlertCase["input"]) {
   return Object.entries(input).map(([series, values]) => ({ series, values }));
 }

@@ -9,19 +9,19 @@ import { createServer, type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { textfileScript } from "../../core/monitoring/textfile";
+import { renderTextfileScript } from "../../core/monitoring/textfile";
 
 const TEXTFILE = "zookeeper-srvr.prom";
 const run = promisify(execFile);
-const folder = mkdtempSync(join(tmpdir(), "textfile-"));
-const script = join(folder, "zookeeper-srvr.sh");
+const directory = mkdtempSync(join(tmpdir(), "textfile-"));
+const script = join(directory, "zookeeper-srvr.sh");
 const recorded = readFileSync(join(__dirname, "../unit/monitoring/recorded/srvr-3.4.14.txt"), "utf8");
 
-beforeAll(() => writeFileSync(script, textfileScript()));
-afterAll(() => rmSync(folder, { recursive: true }));
+beforeAll(() => writeFileSync(script, renderTextfileScript()));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 test("reports a serving server's clients, excluding the query itself, and both halves of the zxid", async () => {
-  expect(await numbersFor(recorded)).toEqual({
+  expect(await collectMetricsForResponse(recorded)).toEqual({
     zookeeper_srvr_up: 1,
     zookeeper_srvr_clients: 8,
     zookeeper_srvr_znodes: 935,
@@ -31,15 +31,15 @@ test("reports a serving server's clients, excluding the query itself, and both h
 });
 
 test("a zxid of a later epoch keeps every bit", async () => {
-  expect(await numbersFor(recorded.replace("0x731", "0x3b03f14fffffff0"))).toMatchObject({
+  expect(await collectMetricsForResponse(recorded.replace("0x731", "0x3b03f14fffffff0"))).toMatchObject({
     zookeeper_srvr_zxid_epoch: 0x3b03f14,
     zookeeper_srvr_zxid_counter: 0xfffffff0,
   });
 });
 
 test("drops the earlier metrics when the server loses its quorum", async () => {
-  expect(await numbersFor(recorded)).toHaveProperty("zookeeper_srvr_clients");
-  expect(await numbersFor("This ZooKeeper instance is not currently serving requests\n")).toEqual({
+  expect(await collectMetricsForResponse(recorded)).toHaveProperty("zookeeper_srvr_clients");
+  expect(await collectMetricsForResponse("This ZooKeeper instance is not currently serving requests\n")).toEqual({
     zookeeper_srvr_up: 0,
   });
 });
@@ -50,14 +50,14 @@ test("reports the server as down if its port is closed", async () => {
   const { port } = server.address() as AddressInfo;
   server.close();
   await once(server, "close");
-  expect(await numbersAt(port)).toEqual({ zookeeper_srvr_up: 0 });
+  expect(await collectMetrics(port)).toEqual({ zookeeper_srvr_up: 0 });
 });
 
 test("leaves no partial file in the directory", () => {
-  expect(readdirSync(folder).sort()).toEqual([TEXTFILE, "zookeeper-srvr.sh"]);
+  expect(readdirSync(directory).sort()).toEqual([TEXTFILE, "zookeeper-srvr.sh"]);
 });
 
-async function numbersFor(answer: string): Promise<Record<string, number>> {
+async function collectMetricsForResponse(answer: string): Promise<Record<string, number>> {
   const asked: string[] = [];
   const server = createServer((socket) => {
     socket.once("data", (word) => {
@@ -66,15 +66,15 @@ async function numbersFor(answer: string): Promise<Record<string, number>> {
     });
   }).listen(0, "127.0.0.1");
   await once(server, "listening");
-  const numbers = await numbersAt((server.address() as AddressInfo).port);
+  const numbers = await collectMetrics((server.address() as AddressInfo).port);
   server.close();
   expect(asked).toEqual(["srvr"]);
   return numbers;
 }
 
-async function numbersAt(port: number): Promise<Record<string, number>> {
-  await run("bash", [script, "127.0.0.1", String(port), folder]);
-  const lines = readFileSync(join(folder, TEXTFILE), "utf8").trim().split("\n");
+async function collectMetrics(port: number): Promise<Record<string, number>> {
+  await run("bash", [script, "127.0.0.1", String(port), directory]);
+  const lines = readFileSync(join(directory, TEXTFILE), "utf8").trim().split("\n");
   return Object.fromEntries(
     lines.map((line) => line.split(" ")).map(([name = "", value]) => [name, Number(value)]),
   );

@@ -4,24 +4,24 @@ import { once } from "node:events";
 import { createReadStream, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import type { Host } from "../../core/host/contract";
 import { drain } from "../../core/zookeeper/protocol/files/drain";
-import { unread, walkLog } from "../../core/zookeeper/protocol/files/log";
+import { createEmptyVerdict, walkLog } from "../../core/zookeeper/protocol/files/log";
 import { FRAME_BYTES } from "../../core/zookeeper/protocol/files/log-end";
 import { describeSnapshot } from "../../core/zookeeper/protocol/files/refit-snapshot";
 import {
-  compactedPath,
+  getCompactedPath,
   compactOffline,
   awaitSnapshotScript,
 } from "../../core/zookeeper/steps/seed/offline-start";
-import { inChunks, logOf, recorded } from "../unit/zookeeper/protocol/recorded";
-import { sshScene } from "./ssh-scene";
-import { releaseOf } from "./zookeeper";
+import { streamInChunks, encodeLog, readRecordedFile } from "../unit/zookeeper/protocol/recorded";
+import { setUpSshFixture } from "./ssh-scene";
+import { locateRelease } from "./zookeeper";
 
-const scene = sshScene();
+const scene = setUpSshFixture();
 const LIMITS = { runAs: "root", maxHeap: "128m", juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER, trustEmpty: true };
 
 let home: string;
 beforeAll(() => {
-  home = releaseOf("3.7.1", scene.path("."));
+  home = locateRelease("3.7.1", scene.path("."));
 });
 
 /** Holds a port as an outgoing connection does: bound, but not listening. Node itself would share the port. */
@@ -52,23 +52,23 @@ test("compaction succeeds although another connection holds the port that the se
 test("a log that repeats transactions gives the same tree as one that has each of them once", async () => {
   const records: Buffer[] = [];
   for (const name of ["log.1", "log.3a"]) {
-    const log = recorded("3.7.1", name);
-    const keep = (payload: Buffer, at: number) =>
-      records.push(log.subarray(at, at + FRAME_BYTES + payload.length + 1));
-    await drain(walkLog(unread(name), inChunks(log), keep));
+    const log = readRecordedFile("3.7.1", name);
+    const collectRecord = (payload: Buffer, offset: number) =>
+      records.push(log.subarray(offset, offset + FRAME_BYTES + payload.length + 1));
+    await drain(walkLog(createEmptyVerdict(name), streamInChunks(log), collectRecord));
   }
-  const treeOf = async (name: string, log: readonly Buffer[]) => {
+  const compactAndSummarize = async (name: string, log: readonly Buffer[]) => {
     const folder = scene.path(name);
     mkdirSync(`${folder}/log/version-2`, { recursive: true });
-    writeFileSync(`${folder}/log/version-2/log.1`, Buffer.concat([logOf(), ...log]));
+    writeFileSync(`${folder}/log/version-2/log.1`, Buffer.concat([encodeLog(), ...log]));
     const set = { folder, home, settings: ["extendedTypesEnabled=true"], lastZxid: BigInt(records.length) };
-    const path = compactedPath(folder, await compactOffline(scene.zk1, { ...LIMITS, ...set }));
+    const path = getCompactedPath(folder, await compactOffline(scene.zk1, { ...LIMITS, ...set }));
     return (await describeSnapshot(path, createReadStream(path))).summary;
   };
 
-  const tree = await treeOf("once", records);
+  const tree = await compactAndSummarize("once", records);
   expect(tree.znodes).toBe(70);
-  expect(await treeOf("twice", [...records.slice(0, 70), ...records.slice(10)])).toEqual(tree);
+  expect(await compactAndSummarize("twice", [...records.slice(0, 70), ...records.slice(10)])).toEqual(tree);
 });
 
 test("a compaction that is repeated after a kill ends the server of the first attempt", async () => {

@@ -3,16 +3,16 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { openSsh } from "../../stacks/openssh";
-import { makeKey, publicKey } from "./sshd";
+import { createSshConfigLookup } from "../../stacks/openssh";
+import { generateKeyPair, readPublicKey } from "./sshd";
 
-const folder = mkdtempSync(join(tmpdir(), "openssh-"));
-const [config, known] = [join(folder, "config"), join(folder, "known_hosts")];
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), "openssh-"));
+const [config, known] = [join(directory, "config"), join(directory, "known_hosts")];
+afterAll(() => rmSync(directory, { recursive: true }));
 
-const keyOf = (name: string) => {
-  makeKey(join(folder, name));
-  return publicKey(join(folder, `${name}.pub`));
+const generateKey = (name: string) => {
+  generateKeyPair(join(directory, name));
+  return readPublicKey(join(directory, `${name}.pub`));
 };
 
 test("resolves an entry's jump hosts, keys and agent", () => {
@@ -34,23 +34,23 @@ Host *
   GlobalKnownHostsFile none
 `,
   );
-  const ask = openSsh(config);
-  expect(ask({ host: "zk1", user: "ops" })).toEqual({
+  const resolveHost = createSshConfigLookup(config);
+  expect(resolveHost({ host: "zk1", user: "ops" })).toEqual({
     host: "zk1.example.com",
     port: 2222,
     user: "ops",
     keyFiles: ["~/.ssh/prod-ops"],
     jumps: ["ops@first:2200", "second"],
   });
-  expect(ask({ host: "old" })).toMatchObject({ user: "root", agent: "/run/agent.sock", jumps: ["bastion"] });
-  expect(ask({ host: "older" })?.proxyCommand).toBe("corkscrew proxy 8080 %h %p");
+  expect(resolveHost({ host: "old" })).toMatchObject({ user: "root", agent: "/run/agent.sock", jumps: ["bastion"] });
+  expect(resolveHost({ host: "older" })?.proxyCommand).toBe("corkscrew proxy 8080 %h %p");
   // If the configuration names no user, we do not take the name of the person who runs this.
-  expect(ask({ host: "other" })).toMatchObject({ host: "other", port: 22, user: undefined, jumps: [] });
-  expect(openSsh("none")({ host: "zk1" })).toMatchObject({ host: "zk1", port: 22, jumps: [] });
+  expect(resolveHost({ host: "other" })).toMatchObject({ host: "other", port: 22, user: undefined, jumps: [] });
+  expect(createSshConfigLookup("none")({ host: "zk1" })).toMatchObject({ host: "zk1", port: 22, jumps: [] });
 });
 
 test("finds a host's key, hashed or plain and with or without a port, but never a revoked key", () => {
-  const [right, other, revoked, authority] = ["right", "other", "revoked", "authority"].map(keyOf);
+  const [right, other, revoked, authority] = ["right", "other", "revoked", "authority"].map(generateKey);
   writeFileSync(
     known,
     [
@@ -63,16 +63,16 @@ test("finds a host's key, hashed or plain and with or without a port, but never 
     ].join("\n"),
   );
   execFileSync("ssh-keygen", ["-H", "-f", known], { stdio: "ignore" });
-  const ask = openSsh(config);
-  expect(ask({ host: "10.0.0.1" })?.hostKey).toBe(right);
-  expect(ask({ host: "10.0.0.1", port: 2222 })?.hostKey).toBe(other);
-  expect(ask({ host: "10.0.0.1", port: 2200 })?.hostKey).toBe(right);
-  expect(ask({ host: "10.0.0.2" })?.hostKey).toBeUndefined();
-  expect(ask({ host: "10.0.0.3" })?.hostKey).toBeUndefined();
+  const resolveHost = createSshConfigLookup(config);
+  expect(resolveHost({ host: "10.0.0.1" })?.hostKey).toBe(right);
+  expect(resolveHost({ host: "10.0.0.1", port: 2222 })?.hostKey).toBe(other);
+  expect(resolveHost({ host: "10.0.0.1", port: 2200 })?.hostKey).toBe(right);
+  expect(resolveHost({ host: "10.0.0.2" })?.hostKey).toBeUndefined();
+  expect(resolveHost({ host: "10.0.0.3" })?.hostKey).toBeUndefined();
 });
 
 test("reports an invalid or missing configuration", () => {
   writeFileSync(config, "Hots zk1\n");
-  expect(() => openSsh(config)({ host: "zk1" })).toThrow(/cannot read its own configuration: .*hots/is);
-  expect(() => openSsh(join(folder, "none-such"))).toThrow(/ssh.configFile: found no file .*none-such/);
+  expect(() => createSshConfigLookup(config)({ host: "zk1" })).toThrow(/cannot read its own configuration: .*hots/is);
+  expect(() => createSshConfigLookup(join(directory, "none-such"))).toThrow(/ssh.configFile: found no file .*none-such/);
 });

@@ -7,14 +7,14 @@ import type { QuorumAddress } from "../../core/zookeeper/server/ensemble";
 import type { Peer } from "../../core/zookeeper/relay/peers";
 import { fakeEnsemble } from "../unit/runtime";
 
-export interface Place {
+export interface PeerAddress {
   readonly clientPort: number;
   readonly quorum: QuorumAddress;
   readonly dataLogDir: string;
 }
 
-export function peerAt(host: Host, { clientPort, quorum, dataLogDir }: Place): Peer {
+export function createPeer(host: Host, { clientPort, quorum, dataLogDir }: PeerAddress): Peer {
   const name = `zk-${clientPort}`;
   const ensemble = fakeEnsemble("target", [name], { clientPort, dataDir: dataLogDir, dataLogDir });
-  return { server: ensemble.on({ hostNames: [name], host: () => host }).server(name), quorum };
+  return { server: ensemble.withHosts({ hostNames: [name], host: () => host }).server(name), quorum };
 }

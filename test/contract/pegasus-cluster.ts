@@ -11,9 +11,9 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { HttpReply } from "../../core/consumers/pegasus/read/http";
 import type { ShellRun } from "../../core/consumers/pegasus/read/shell";
-import { BUNDLE, bundlePegasus } from "../lab/pegasus/bundle";
+import { PEGASUS_BUNDLE_DIR, bundlePegasus } from "../lab/pegasus/bundle";
 import type { Release } from "../lab/pegasus/server/config";
-import { freePort } from "./free-port";
+import { allocatePort } from "./free-port";
 
 export interface StandIn {
   readonly address: string;
@@ -45,13 +45,13 @@ export class PegasusCluster {
 
   static async create(): Promise<PegasusCluster> {
     await bundlePegasus();
-    const ports = await Promise.all(Array.from({ length: 5 }, freePort));
+    const ports = await Promise.all(Array.from({ length: 5 }, allocatePort));
     const [a, b, ...rest] = ports.map((port) => `localhost:${port}`);
     return new PegasusCluster([a ?? "", b ?? ""], rest);
   }
 
   /** Starts meta 0 or 1 with a config.ini of its own. */
-  meta(index: 0 | 1, options: MetaOptions): StandIn {
+  startMeta(index: 0 | 1, options: MetaOptions): StandIn {
     const root = options.root ?? "/pegasus/onebox";
     return this.start("meta", this.metas[index] ?? "", `meta${index}`, [
       "[meta_server]",
@@ -83,7 +83,7 @@ export class PegasusCluster {
   }
 
   /** @param leaseSeconds how long the server serves without an acknowledged beacon */
-  replica(index: number, leaseSeconds = 1): StandIn {
+  startReplica(index: number, leaseSeconds = 1): StandIn {
     return this.start("replica", this.replicas[index] ?? "", `replica${index}`, [
       "[meta_server]",
       `server_list = ${this.metas.join(",")}`,
@@ -98,7 +98,7 @@ export class PegasusCluster {
   }
 
   /** A replica server with Pegasus's default timings, each multiplied by `scale`. */
-  shippedReplica(scale: number): StandIn {
+  startDefaultReplica(scale: number): StandIn {
     return this.start("replica", this.replicas[0] ?? "", "replica0", [
       "[meta_server]",
       `server_list = ${this.metas.join(",")}`,
@@ -112,33 +112,33 @@ export class PegasusCluster {
   }
 
   /** Runs one shell command in the cluster's directory. */
-  shell(command: string, release: "HEAD" | "2.5" = "HEAD"): Promise<ShellRun> {
-    return this.run(command, this.shellArgs(release));
+  runShell(command: string, release: "HEAD" | "2.5" = "HEAD"): Promise<ShellRun> {
+    return this.run(command, this.buildShellArgs(release));
   }
 
-  /** Like {@link shell}, but the shell knows every meta server and may pick one that is stopped. */
-  shellOfAll(command: string): Promise<ShellRun> {
-    return this.run(command, [join(BUNDLE, "shell.cjs"), "--cluster", this.metas.join(",")]);
+  /** Like {@link runShell}, but the shell knows every meta server and may pick one that is stopped. */
+  runShellWithAllMetas(command: string): Promise<ShellRun> {
+    return this.run(command, [join(PEGASUS_BUNDLE_DIR, "shell.cjs"), "--cluster", this.metas.join(",")]);
   }
 
   private async run(command: string, args: readonly string[]): Promise<ShellRun> {
     const child = spawn(process.execPath, args, { cwd: this.folder, stdio: "pipe" });
     child.stdin.end(`${command}\n`);
     const code = once(child, "close").then(([exit]) => exit as number);
-    const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr)]);
+    const [stdout, stderr] = await Promise.all([readStreamText(child.stdout), readStreamText(child.stderr)]);
     return { code: await code, stdout, stderr };
   }
 
-  file(name: string, content?: string): string {
+  readOrWriteFile(name: string, content?: string): string {
     const path = join(this.folder, name);
     if (content !== undefined) writeFileSync(path, content);
     return readFileSync(path, "utf8");
   }
 
   /** What a process has logged since this start. Empty until it has opened its log. */
-  logOf(standIn: StandIn): string {
-    const ofThisStart = logsIn(standIn.folder).filter((path) => !standIn.older.includes(path));
-    return ofThisStart.map((path) => readFileSync(path, "utf8")).join("");
+  readLog(standIn: StandIn): string {
+    const currentLogs = listLogFiles(standIn.folder).filter((path) => !standIn.older.includes(path));
+    return currentLogs.map((path) => readFileSync(path, "utf8")).join("");
   }
 
   async stop(standIn: StandIn, signal: NodeJS.Signals = "SIGTERM"): Promise<number | null> {
@@ -154,10 +154,10 @@ export class PegasusCluster {
   }
 
   /** The shell gets only the meta servers that run, because it may hang when it picks a stopped server. */
-  private shellArgs(release: "HEAD" | "2.5"): string[] {
+  private buildShellArgs(release: "HEAD" | "2.5"): string[] {
     const running = [...this.running].map(({ address }) => address);
     const metas = this.metas.filter((address) => running.includes(address));
-    return [join(BUNDLE, "shell.cjs"), "--cluster", metas.join(","), "--release", release];
+    return [join(PEGASUS_BUNDLE_DIR, "shell.cjs"), "--cluster", metas.join(","), "--release", release];
   }
 
   private start(role: "meta" | "replica", address: string, name: string, lines: readonly string[]): StandIn {
@@ -172,8 +172,8 @@ export class PegasusCluster {
       ...lines,
     ];
     writeFileSync(`${folder}.ini`, `${config.join("\n")}\n`);
-    const args = [join(BUNDLE, `${role}.cjs`), `${folder}.ini`, "-app_list", role];
-    const older = logsIn(folder);
+    const args = [join(PEGASUS_BUNDLE_DIR, `${role}.cjs`), `${folder}.ini`, "-app_list", role];
+    const older = listLogFiles(folder);
     const child = spawn(process.execPath, args, { stdio: "ignore" });
     const ended = once(child, "exit").then(([code]) => code as number | null);
     const standIn = { address, folder, older, ended, child };
@@ -183,10 +183,10 @@ export class PegasusCluster {
 }
 
 /** Sends a GET request and follows no redirect. Returns undefined if the request fails. */
-export function get(address: string, path: string): Promise<HttpReply | undefined> {
+export function httpGet(address: string, path: string): Promise<HttpReply | undefined> {
   return new Promise((resolve) => {
     const outgoing = request(`http://${address}${path}`, { agent: false }, (reply) => {
-      void text(reply).then((body) => {
+      void readStreamText(reply).then((body) => {
         const headers = Object.fromEntries(
           Object.entries(reply.headers).map(([name, value]) => [name, String(value)]),
         );
@@ -198,7 +198,7 @@ export function get(address: string, path: string): Promise<HttpReply | undefine
 }
 
 /** Waits until the condition returns a value; fails with `what` after 20 s. */
-export async function until<T>(
+export async function waitForValue<T>(
   what: string,
   condition: () => Promise<T | undefined | false> | T | undefined | false,
 ): Promise<T> {
@@ -211,12 +211,12 @@ export async function until<T>(
   }
 }
 
-function logsIn(folder: string): readonly string[] {
+function listLogFiles(folder: string): readonly string[] {
   const logs = join(folder, "data", "log");
   return existsSync(logs) ? readdirSync(logs).map((name) => join(logs, name)) : [];
 }
 
-async function text(stream: AsyncIterable<unknown>): Promise<string> {
+async function readStreamText(stream: AsyncIterable<unknown>): Promise<string> {
   let whole = "";
   for await (const part of stream) whole += String(part);
   return whole;

@@ -1,10 +1,10 @@
 /** How a replica server of the stand-in looks for a meta, and what older servers answer over HTTP. Needs no ZooKeeper. */
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
-import { withoutMeta } from "../../core/consumers/pegasus/leases";
-import { call } from "../lab/pegasus/server/protocol";
-import { recordedText } from "../unit/pegasus/recorded";
-import { get, PegasusCluster, until } from "./pegasus-cluster";
+import { computeLeaseWindow } from "../../core/consumers/pegasus/leases";
+import { callServer } from "../lab/pegasus/server/protocol";
+import { readRecordedText } from "../unit/pegasus/recorded";
+import { httpGet, PegasusCluster, waitForValue } from "./pegasus-cluster";
 
 jest.setTimeout(60_000);
 
@@ -19,14 +19,14 @@ afterEach(async () => {
 /**
  * Lists each failed beacon, as in `first ERR_TIMEOUT`, and the end of the lease. @param first the meta that was leading
  */
-function eventsIn(log: string, first: string): string[] {
+function parseBeaconEvents(log: string, first: string): string[] {
   return [...log.matchAll(/ping master\((\S+)\) failed.* err = (\w+)|master \S+ (disconnected)/g)].map(
     ([, meta, err, lost]) => lost ?? `${meta === first ? "first" : "second"} ${err}`,
   );
 }
 
 test("as recorded, a replica server loses its lease although the meta returns within it, after 14.1 s", async () => {
-  const recorded = eventsIn(recordedText("replica_beacons_meta_back_after_14s.txt"), "pg-meta2:34601");
+  const recorded = parseBeaconEvents(readRecordedText("replica_beacons_meta_back_after_14s.txt"), "pg-meta2:34601");
   const [first = ""] = cluster.metas;
   // A fake of the first meta. It leads, is stopped for two of its beacons, starts during the third, and leads again.
   const leads = { err: "ERR_OK", isMaster: true, leaderSince: 1 };
@@ -41,20 +41,20 @@ test("as recorded, a replica server loses its lease although the meta returns wi
   await once(leader, "listening");
   const scale = 0.25;
 
-  const replica = cluster.shippedReplica(scale);
-  await until("the beacon that finds the meta", () => beacons.length >= answers.length);
+  const replica = cluster.startDefaultReplica(scale);
+  await waitForValue("the beacon that finds the meta", () => beacons.length >= answers.length);
 
-  const events = await until("the end of the lease", () => {
-    const seen = eventsIn(cluster.logOf(replica), first);
+  const events = await waitForValue("the end of the lease", () => {
+    const seen = parseBeaconEvents(cluster.readLog(replica), first);
     return seen.length >= recorded.length && seen;
   });
-  const failed = (all: string[]) => all.filter((event) => event !== "disconnected");
-  expect(failed(events)).toEqual(failed(recorded));
+  const listFailedBeacons = (all: string[]) => all.filter((event) => event !== "disconnected");
+  expect(listFailedBeacons(events)).toEqual(listFailedBeacons(recorded));
   expect(events).toContain("disconnected");
   // In the recording, the first meta is tried every 6 s.
   expect(((beacons[3] ?? 0) - (beacons[2] ?? 0)) / scale).toBeGreaterThan(5500);
   // Real servers have lost their leases after 12.7 s.
-  expect(withoutMeta([], 2).servesFor).toBeLessThan(12.7);
+  expect(computeLeaseWindow([], 2).servesFor).toBeLessThan(12.7);
 });
 
 const NO_ZOOKEEPER = { hosts: "127.0.0.1:1", sessionMs: 30_000 };
@@ -62,8 +62,8 @@ const NO_ZOOKEEPER = { hosts: "127.0.0.1:1", sessionMs: 30_000 };
 test.each(["hosts_list", "recover_from_replica_server", "fd_lease_seconds"])(
   "2.4 runs, but its /config does not know %s",
   async (option) => {
-    const meta = cluster.meta(0, { ...NO_ZOOKEEPER, release: "2.4" });
-    expect(await until("the port", () => get(meta.address, `/config?name=${option}`))).toMatchObject({
+    const meta = cluster.startMeta(0, { ...NO_ZOOKEEPER, release: "2.4" });
+    expect(await waitForValue("the port", () => httpGet(meta.address, `/config?name=${option}`))).toMatchObject({
       status: 200,
       body: `ERR_OBJECT_NOT_FOUND: ${option} is not found`,
     });
@@ -71,11 +71,11 @@ test.each(["hosts_list", "recover_from_replica_server", "fd_lease_seconds"])(
 );
 
 test("with the HTTP server off, a server runs and leaves a GET unanswered", async () => {
-  const meta = cluster.meta(0, { ...NO_ZOOKEEPER, http: false });
-  const runs = async () => (await call(meta.address, "loaded", {})).err === "ERR_OK";
-  await until("the port", runs);
-  const asked = get(meta.address, "/version");
-  expect(await runs()).toBe(true);
+  const meta = cluster.startMeta(0, { ...NO_ZOOKEEPER, http: false });
+  const isRunning = async () => (await callServer(meta.address, "loaded", {})).err === "ERR_OK";
+  await waitForValue("the port", isRunning);
+  const asked = httpGet(meta.address, "/version");
+  expect(await isRunning()).toBe(true);
   await cluster.stop(meta);
   expect(await asked).toBeUndefined();
 });

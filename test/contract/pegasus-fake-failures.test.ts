@@ -7,17 +7,17 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { readApp } from "../unit/pegasus/read-app";
 import { readConfigOption, readHttp } from "../../core/consumers/pegasus/read/http";
-import { findUnhealthy, judgeRecovery } from "../../core/consumers/pegasus/read/judge";
+import { findUnhealthyTables, classifyRecovery } from "../../core/consumers/pegasus/read/judge";
 import { readGetMetaLevel, readSetMetaLevel } from "../../core/consumers/pegasus/read/meta-level";
 import { readRecover } from "../../core/consumers/pegasus/read/recover";
 import { readShell } from "../../core/consumers/pegasus/read/shell";
 import type { MetaSession } from "../lab/pegasus/meta/zookeeper";
-import { PegasusCluster, type StandIn, get, until } from "./pegasus-cluster";
-import { type Scene, answerOf, appsByHttp, healthy, leads, nodesByHttp, openScene } from "./pegasus-scene";
+import { PegasusCluster, type StandIn, httpGet, waitForValue } from "./pegasus-cluster";
+import { type PegasusFixture, runShellCommand, fetchApps, waitUntilHealthy, isLeading, fetchNodes, openPegasusFixture } from "./pegasus-scene";
 
 jest.setTimeout(60_000);
 
-let scene: Scene;
+let scene: PegasusFixture;
 let cluster: PegasusCluster;
 let session: MetaSession;
 let hosts: string;
@@ -26,55 +26,55 @@ let backup: StandIn;
 let replicas: readonly StandIn[];
 
 beforeAll(async () => {
-  scene = await openScene();
+  scene = await openPegasusFixture();
   ({ cluster, session, hosts, primary, backup, replicas } = scene);
 });
 afterAll(() => scene?.close());
 
 describe("how the real servers failed", () => {
   test("the level blind refuses create, allows rename, and is reset by a restart", async () => {
-    expect(await answerOf(cluster, "set_meta_level blind", readSetMetaLevel)).toBe("steady");
-    const create = readShell(await cluster.shell("create t2 -p 1"), (body) => body);
+    expect(await runShellCommand(cluster, "set_meta_level blind", readSetMetaLevel)).toBe("steady");
+    const create = readShell(await cluster.runShell("create t2 -p 1"), (body) => body);
     expect(create).toMatchObject({ ok: false, failure: { kind: "server-error", code: "ERR_STATE_FREEZED" } });
-    expect(await answerOf(cluster, "rename t1 t9", (body) => body)).toMatch(/^rename app ok/);
-    expect(await answerOf(cluster, "rename t9 t1", (body) => body)).toMatch(/^rename app ok/);
+    expect(await runShellCommand(cluster, "rename t1 t9", (body) => body)).toMatch(/^rename app ok/);
+    expect(await runShellCommand(cluster, "rename t9 t1", (body) => body)).toMatch(/^rename app ok/);
     expect(await cluster.stop(backup)).toBe(0);
     expect(await cluster.stop(primary)).toBe(0);
-    primary = cluster.meta(0, { hosts });
-    await until("a leader again", () => leads(cluster, primary));
-    expect(await answerOf(cluster, "get_meta_level", readGetMetaLevel)).toBe("steady");
-    await healthy(primary);
-    backup = cluster.meta(1, { hosts });
-    await until("a follower", () => /my_sequence_id/.test(cluster.logOf(backup)));
+    primary = cluster.startMeta(0, { hosts });
+    await waitForValue("a leader again", () => isLeading(cluster, primary));
+    expect(await runShellCommand(cluster, "get_meta_level", readGetMetaLevel)).toBe("steady");
+    await waitUntilHealthy(primary);
+    backup = cluster.startMeta(1, { hosts });
+    await waitForValue("a follower", () => /my_sequence_id/.test(cluster.readLog(backup)));
   });
 
   test("with one of two metas stopped, some shell commands pick that meta and fail", async () => {
     await cluster.stop(backup);
-    cluster.file("config.ini", "[stand_in]\nseed = 1\ntime_scale = 0.01\n");
+    cluster.readOrWriteFile("config.ini", "[stand_in]\nseed = 1\ntime_scale = 0.01\n");
     const answers = [];
     for (let tried = 0; tried < 24; tried++)
-      answers.push(readShell(await cluster.shellOfAll("set_meta_level steady"), readSetMetaLevel));
-    const codes = answers.flatMap((one) =>
-      one.ok ? [] : [one.failure.kind === "server-error" && one.failure.code],
+      answers.push(readShell(await cluster.runShellWithAllMetas("set_meta_level steady"), readSetMetaLevel));
+    const codes = answers.flatMap((answer) =>
+      answer.ok ? [] : [answer.failure.kind === "server-error" && answer.failure.code],
     );
     // With the real shell, 5 of the 24 commands failed (recorded/set_meta_level_one_meta_down.txt).
     expect(codes.length).toBeGreaterThan(0);
     expect(codes.length).toBeLessThan(12);
     expect(codes.filter((code) => code !== "ERR_TIMEOUT" && code !== "ERR_NETWORK_FAILURE")).toEqual([]);
-    backup = cluster.meta(1, { hosts });
-    await until("a follower", () => /my_sequence_id/.test(cluster.logOf(backup)));
+    backup = cluster.startMeta(1, { hosts });
+    await waitForValue("a follower", () => /my_sequence_id/.test(cluster.readLog(backup)));
   });
 
   test("after SIGTERM, the primary exits with 0, its lock node remains, and the backup leads after the timeout", async () => {
-    const ballots = (await answerOf(cluster, "app t1 -d", readApp)).replicas?.map(({ ballot }) => ballot);
+    const ballots = (await runShellCommand(cluster, "app t1 -d", readApp)).replicas?.map(({ ballot }) => ballot);
     expect(await cluster.stop(primary)).toBe(0);
     const lock = "/pegasus/onebox/lock/dsn.meta.server.leader";
-    const first = [...(await session.children(lock))].sort()[0];
+    const first = [...(await session.listChildren(lock))].sort()[0];
     expect(await session.get(`${lock}/${first}`)).toBe(primary.address);
-    await until("the backup to lead", () => /start meta_service succeed/.test(cluster.logOf(backup)));
+    await waitForValue("the backup to lead", () => /start meta_service succeed/.test(cluster.readLog(backup)));
     [primary, backup] = [backup, primary];
-    await healthy(primary);
-    expect((await answerOf(cluster, "app t1 -d", readApp)).replicas?.map(({ ballot }) => ballot)).toEqual(
+    await waitUntilHealthy(primary);
+    expect((await runShellCommand(cluster, "app t1 -d", readApp)).replicas?.map(({ ballot }) => ballot)).toEqual(
       ballots,
     );
   });
@@ -83,15 +83,15 @@ describe("how the real servers failed", () => {
     const [aborted, crashed] = await Promise.all([PegasusCluster.create(), PegasusCluster.create()]);
     try {
       const unreachable = { hosts: "127.0.0.1:1", sessionMs: 1000 };
-      const meta = aborted.meta(0, unreachable);
-      const reply = await until("the port", () => get(meta.address, "/config?name=hosts_list"));
+      const meta = aborted.startMeta(0, unreachable);
+      const reply = await waitForValue("the port", () => httpGet(meta.address, "/config?name=hosts_list"));
       expect(readHttp(reply, readConfigOption)).toMatchObject({ value: { value: "127.0.0.1:1" } });
       expect(await meta.ended).toBe(134);
-      expect(aborted.logOf(meta)).toContain("init meta_state_service failed, err = ERR_TIMEOUT");
+      expect(aborted.readLog(meta)).toContain("init meta_state_service failed, err = ERR_TIMEOUT");
 
-      const victim = crashed.meta(0, { ...unreachable, sessionMs: 20_000 });
-      await until("the port", () => get(victim.address, "/version"));
-      expect(await get(victim.address, "/meta/cluster")).toBeUndefined();
+      const victim = crashed.startMeta(0, { ...unreachable, sessionMs: 20_000 });
+      await waitForValue("the port", () => httpGet(victim.address, "/version"));
+      expect(await httpGet(victim.address, "/meta/cluster")).toBeUndefined();
       expect(await victim.ended).toBe(139);
     } finally {
       await Promise.all([aborted.remove(), crashed.remove()]);
@@ -100,20 +100,20 @@ describe("how the real servers failed", () => {
 
   test("a meta aborts with recover = true on a root that holds tables", async () => {
     await cluster.stop(primary);
-    const meta = cluster.meta(0, { hosts, recover: true });
+    const meta = cluster.startMeta(0, { hosts, recover: true });
     expect(await meta.ended).toBe(134);
-    expect(cluster.logOf(meta)).toContain(
+    expect(cluster.readLog(meta)).toContain(
       "find apps from remote storage, but [meta_server].recover_from_replica_server",
     );
   });
 
   test("a recovery after the leases have expired waits, reports a dead port, and then restores everything", async () => {
-    await until("INACTIVE replicas", () => replicas.every((server) => inactive(server)));
-    primary = cluster.meta(0, { hosts, root: "/pegasus/recovered", recover: true });
-    await until("waiting for recovery", () => /administrator should recover/.test(cluster.logOf(primary)));
-    await until(
+    await waitForValue("INACTIVE replicas", () => replicas.every((server) => areAllReplicasInactive(server)));
+    primary = cluster.startMeta(0, { hosts, root: "/pegasus/recovered", recover: true });
+    await waitForValue("waiting for recovery", () => /administrator should recover/.test(cluster.readLog(primary)));
+    await waitForValue(
       "three beacons",
-      async () => (await nodesByHttp(primary))?.filter(({ alive }) => alive).length === 3,
+      async () => (await fetchNodes(primary))?.filter(({ alive }) => alive).length === 3,
     );
     for (const command of [
       "cluster_info",
@@ -124,90 +124,90 @@ describe("how the real servers failed", () => {
       "set_meta_level blind",
       "create tX",
     ]) {
-      expect(readShell(await cluster.shell(command), (body) => body)).toMatchObject({
+      expect(readShell(await cluster.runShell(command), (body) => body)).toMatchObject({
         failure: { code: "ERR_UNDER_RECOVERY" },
       });
     }
-    expect(await appsByHttp(primary)).toEqual([]);
+    expect(await fetchApps(primary)).toEqual([]);
 
-    const failed = await answerOf(cluster, "recover -f badport.txt", readRecover);
-    expect(judgeRecovery(failed)).toEqual({
+    const failed = await runShellCommand(cluster, "recover -f badport.txt", readRecover);
+    expect(classifyRecovery(failed)).toEqual({
       kind: "may-be-tried-again",
       hints: [{ kind: "bad-node", node: "localhost:1", code: "ERR_NETWORK_FAILURE", skipped: false }],
     });
-    expect(judgeRecovery(await answerOf(cluster, "recover -f good.txt", readRecover))).toEqual({
+    expect(classifyRecovery(await runShellCommand(cluster, "recover -f good.txt", readRecover))).toEqual({
       kind: "complete",
     });
-    expect(judgeRecovery(await answerOf(cluster, "recover -f good.txt", readRecover))).toEqual({
+    expect(classifyRecovery(await runShellCommand(cluster, "recover -f good.txt", readRecover))).toEqual({
       kind: "not-waiting",
     });
-    await healthy(primary);
-    expect(await session.children("/pegasus/recovered/apps/1")).toHaveLength(4);
+    await waitUntilHealthy(primary);
+    expect(await session.listChildren("/pegasus/recovered/apps/1")).toHaveLength(4);
   });
 
   test("a recovery reports a lost replica and a lost partition, and completes with -l", async () => {
     await cluster.stop(primary);
-    await until("INACTIVE replicas", () => replicas.every((server) => inactive(server)));
+    await waitForValue("INACTIVE replicas", () => replicas.every((server) => areAllReplicasInactive(server)));
     for (const server of replicas) await cluster.stop(server);
-    for (const index of [0, 1, 2]) lose(index, "1.0");
-    lose(1, "2.3");
-    replicas = [0, 1, 2].map((index) => cluster.replica(index));
-    primary = cluster.meta(0, { hosts, root: "/pegasus/lossy", recover: true });
-    await until("waiting for recovery", () => /administrator should recover/.test(cluster.logOf(primary)));
-    await until(
+    for (const index of [0, 1, 2]) deleteReplica(index, "1.0");
+    deleteReplica(1, "2.3");
+    replicas = [0, 1, 2].map((index) => cluster.startReplica(index));
+    primary = cluster.startMeta(0, { hosts, root: "/pegasus/lossy", recover: true });
+    await waitForValue("waiting for recovery", () => /administrator should recover/.test(cluster.readLog(primary)));
+    await waitForValue(
       "three beacons",
-      async () => (await nodesByHttp(primary))?.filter(({ alive }) => alive).length === 3,
+      async () => (await fetchNodes(primary))?.filter(({ alive }) => alive).length === 3,
     );
     const fewer = { kind: "fewer-replicas", partition: "2.3", has: 2, wants: 3 };
-    expect(judgeRecovery(await answerOf(cluster, "recover -f good.txt", readRecover))).toEqual({
+    expect(classifyRecovery(await runShellCommand(cluster, "recover -f good.txt", readRecover))).toEqual({
       kind: "may-be-tried-again",
       hints: [{ kind: "lost-partition", partition: "1.0", skipped: false }, fewer],
     });
-    expect(judgeRecovery(await answerOf(cluster, "recover -f good.txt -l", readRecover))).toEqual({
+    expect(classifyRecovery(await runShellCommand(cluster, "recover -f good.txt -l", readRecover))).toEqual({
       kind: "complete-with-losses",
       hints: [{ kind: "lost-partition", partition: "1.0", skipped: true }, fewer],
     });
-    await healthy(primary);
+    await waitUntilHealthy(primary);
   });
 
   test("a meta with recover = false aborts on an empty root once replica servers report their tables", async () => {
     await cluster.stop(primary);
-    primary = cluster.meta(0, { hosts, root: "/pegasus/empty" });
+    primary = cluster.startMeta(0, { hosts, root: "/pegasus/empty" });
     expect(await primary.ended).toBe(134);
-    expect(cluster.logOf(primary)).toMatch(/gpid\(3\.\d\) on node\(\S+\) is not exist on meta server/);
+    expect(cluster.readLog(primary)).toMatch(/gpid\(3\.\d\) on node\(\S+\) is not exist on meta server/);
   });
 
   test("a recovery before the leases have expired kills a replica server, and proposals are ignored", async () => {
     for (const server of replicas) await cluster.stop(server);
-    replicas = [0, 1, 2].map((index) => cluster.replica(index, 10));
-    primary = cluster.meta(0, { hosts, root: "/pegasus/lossy" });
-    await until("a leader", () => leads(cluster, primary));
-    await until("serving replicas", () =>
-      replicas.every((server) => /@ PS_PRIMARY|@ PS_SECONDARY/.test(cluster.logOf(server))),
+    replicas = [0, 1, 2].map((index) => cluster.startReplica(index, 10));
+    primary = cluster.startMeta(0, { hosts, root: "/pegasus/lossy" });
+    await waitForValue("a leader", () => isLeading(cluster, primary));
+    await waitForValue("serving replicas", () =>
+      replicas.every((server) => /@ PS_PRIMARY|@ PS_SECONDARY/.test(cluster.readLog(server))),
     );
-    await healthy(primary);
+    await waitUntilHealthy(primary);
     await cluster.stop(primary);
-    primary = cluster.meta(0, { hosts, root: "/pegasus/hasty", recover: true });
-    await until("waiting for recovery", () => /administrator should recover/.test(cluster.logOf(primary)));
-    expect(judgeRecovery(await answerOf(cluster, "recover -f good.txt", readRecover))).toEqual({
+    primary = cluster.startMeta(0, { hosts, root: "/pegasus/hasty", recover: true });
+    await waitForValue("waiting for recovery", () => /administrator should recover/.test(cluster.readLog(primary)));
+    expect(classifyRecovery(await runShellCommand(cluster, "recover -f good.txt", readRecover))).toEqual({
       kind: "complete",
     });
     expect(await Promise.race(replicas.map((server) => server.ended))).toBe(134);
-    await until("ignored proposals", () =>
-      replicas.some((server) => /ignore \w+ proposal for invalid state/.test(cluster.logOf(server))),
+    await waitForValue("ignored proposals", () =>
+      replicas.some((server) => /ignore \w+ proposal for invalid state/.test(cluster.readLog(server))),
     );
-    expect(findUnhealthy((await appsByHttp(primary)) ?? [])).not.toEqual([]);
+    expect(findUnhealthyTables((await fetchApps(primary)) ?? [])).not.toEqual([]);
   });
 });
 
 /** Whether every replica of the server is INACTIVE, by the last log line about each replica. */
-function inactive(server: StandIn): boolean {
-  const changes = [...cluster.logOf(server).matchAll(/\[([\d.]+)@\S+\] status change \S+ @ (\S+)/g)];
+function areAllReplicasInactive(server: StandIn): boolean {
+  const changes = [...cluster.readLog(server).matchAll(/\[([\d.]+)@\S+\] status change \S+ @ (\S+)/g)];
   const last = new Map(changes.map(([, gpid, status]) => [gpid, status]));
   return last.size === 16 && [...last.values()].every((status) => status === "PS_INACTIVE");
 }
 
-function lose(index: number, gpid: string): void {
+function deleteReplica(index: number, gpid: string): void {
   rmSync(join(cluster.folder, `replica${index}`, "data", "replica", "reps", `${gpid}.pegasus`), {
     recursive: true,
   });

@@ -10,27 +10,27 @@ import { connect, createServer, type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { STATE_FOLDER } from "../../core/journal/folder";
-import { findMetasOn } from "../../core/consumers/pegasus/joined-ensemble";
-import { observeLoaded } from "../../core/consumers/pegasus/loaded";
+import { STATE_DIRECTORY } from "../../core/journal/folder";
+import { findMetasUsingEnsemble } from "../../core/consumers/pegasus/joined-ensemble";
+import { observeLoadedConfig } from "../../core/consumers/pegasus/loaded";
 import {
   checkTools,
-  isComingBack,
+  hasPendingRestart,
   keepStopped,
-  readCameBackWith,
+  readAutoRestartHostsList,
   restartService,
   startService,
   stopService,
   type MetaService,
 } from "../../core/consumers/pegasus/meta-service";
-import { PATIENCE_SECONDS } from "../../core/consumers/pegasus/restart-command";
+import { AUTO_RESTART_TIMEOUT_SECONDS } from "../../core/consumers/pegasus/restart-command";
 import type { RunResult, Script } from "../../core/host/contract";
 import type { RuntimeContext } from "../../core/zookeeper/steps/definition/runtime";
-import { READS_COMMAND, userCommand } from "../../core/host/user-command";
-import { shellHost } from "../unit/shell";
+import { STDIN_SHELL_ARGV, renderUserCommand } from "../../core/host/user-command";
+import { createShellHost } from "../unit/shell";
 import { FakeHost } from "../unit/runtime";
-import { freePort } from "./free-port";
-import { until } from "./pegasus-cluster";
+import { allocatePort } from "./free-port";
+import { waitForValue } from "./pegasus-cluster";
 
 jest.setTimeout(60_000);
 
@@ -50,26 +50,26 @@ const [OLD, NEW] = ["127.0.0.1:1", "127.0.0.1:2"];
 class ThisMachine extends FakeHost {
   override exec<Params, Result>(script: Script<Params, Result>, params: Params): Promise<Result> {
     const { text, args } = script.render(params);
-    return (script.runsUserCommand ? runHidden : runText)(text, args).then(script.parse);
+    return (script.runsUserCommand ? runAsUserCommand : runText)(text, args).then(script.parse);
   }
 
   override async readFile(path: string): Promise<Buffer | undefined> {
-    return existsSync(here(path)) ? readFileSync(here(path)) : undefined;
+    return existsSync(redirectStatePath(path)) ? readFileSync(redirectStatePath(path)) : undefined;
   }
 }
 
 function runText(text: string, args: readonly string[]): Promise<RunResult> {
-  return run(["sh", "-c", text, "sh", ...args.map(here)]);
+  return run(["sh", "-c", text, "sh", ...args.map(redirectStatePath)]);
 }
 
-async function runHidden(text: string, args: readonly string[]): Promise<RunResult> {
-  const stdin = userCommand(text, { mark: "MARK", seconds: 200, args: args.map(here) });
-  const result = await run(READS_COMMAND, stdin);
+async function runAsUserCommand(text: string, args: readonly string[]): Promise<RunResult> {
+  const stdin = renderUserCommand(text, { mark: "MARK", seconds: 200, args: args.map(redirectStatePath) });
+  const result = await run(STDIN_SHELL_ARGV, stdin);
   return { ...result, stdout: result.stdout.replace(/.MARK./g, "") };
 }
 
 /** Redirects the migration's state directory into the test's directory. */
-const here = (text: string) => text.replaceAll(STATE_FOLDER, folder);
+const redirectStatePath = (text: string) => text.replaceAll(STATE_DIRECTORY, folder);
 
 function run([program = "", ...args]: readonly string[], stdin = ""): Promise<RunResult> {
   return new Promise((resolve, reject) => {
@@ -85,7 +85,7 @@ let folder: string;
 let service: MetaService;
 beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), "meta-"));
-  const port = await freePort();
+  const port = await allocatePort();
   writeFileSync(join(folder, "server.js"), SERVER);
   service = {
     port,
@@ -94,29 +94,29 @@ beforeEach(async () => {
     stop: `TOKEN=${SECRET}; kill $(cat ${folder}/pid)`,
     comesBack: true,
   };
-  edit(OLD);
-  await startService(operator());
+  writeConfig(OLD);
+  await startService(createOperator());
 });
 afterEach(async () => {
-  await stopService(operator({ comesBack: false }));
+  await stopService(createOperator({ comesBack: false }));
   rmSync(folder, { recursive: true });
 });
 
 /** Simulates one process of the operator. */
-function operator(change: Partial<MetaService> = {}) {
+function createOperator(change: Partial<MetaService> = {}) {
   const ending = new AbortController();
   const runtime = { migration: "migration-1", ending: ending.signal };
   return { runtime, host, args: { ...service, ...change }, isLost: () => ending.abort() };
 }
 
-const edit = (list: string, more = "") =>
+const writeConfig = (list: string, more = "") =>
   writeFileSync(service.path, `[zookeeper]\nhosts_list = ${list}\n${more}`);
-const starts = () => readFileSync(join(folder, "starts"), "utf8").trim().split("\n");
-const loaded = (servers = NEW, left = OLD) => observeLoaded(host, { ...service, servers, left });
-const untilItEnds = () => until("the end of the command", async () => !(await isComingBack(operator())));
+const readStarts = () => readFileSync(join(folder, "starts"), "utf8").trim().split("\n");
+const readLoadedConfig = (servers = NEW, left = OLD) => observeLoadedConfig(host, { ...service, servers, left });
+const waitForCommandExit = () => waitForValue("the end of the command", async () => !(await hasPendingRestart(createOperator())));
 
-async function stopped(change: Partial<MetaService> = {}) {
-  const meta = operator(change);
+async function stopMeta(change: Partial<MetaService> = {}) {
+  const meta = createOperator(change);
   await stopService(meta);
   expect(await keepStopped(meta)).toMatchObject({ done: true });
   return meta;
@@ -124,9 +124,9 @@ async function stopped(change: Partial<MetaService> = {}) {
 
 describe("the last meta of a copy", () => {
   test("stays stopped while the operator is connected, then starts once with the edited file", async () => {
-    const meta = await stopped();
-    await pause((PATIENCE_SECONDS + 1) * 1000);
-    expect(starts()).toEqual([OLD]);
+    const meta = await stopMeta();
+    await pause((AUTO_RESTART_TIMEOUT_SECONDS + 1) * 1000);
+    expect(readStarts()).toEqual([OLD]);
     const commandLines = readdirSync("/proc").flatMap((pid) => {
       try {
         return /^\d+$/.test(pid) ? [readFileSync(`/proc/${pid}/cmdline`, "utf8")] : [];
@@ -136,96 +136,96 @@ describe("the last meta of a copy", () => {
     });
     expect(commandLines.filter((line) => line.includes(SECRET))).toEqual([]);
 
-    edit(NEW);
+    writeConfig(NEW);
     await startService(meta);
 
-    expect(starts()).toEqual([OLD, NEW]);
-    expect(await readCameBackWith(meta)).toBeUndefined();
+    expect(readStarts()).toEqual([OLD, NEW]);
+    expect(await readAutoRestartHostsList(meta)).toBeUndefined();
     // The server has not inherited the command's lock.
-    expect(await isComingBack(meta)).toBe(false);
+    expect(await hasPendingRestart(meta)).toBe(false);
   });
 
   test.each([OLD, NEW])(
     "restarts by itself with its current file once the operator is lost: %s",
     async (list) => {
-      const meta = await stopped();
-      edit(list);
+      const meta = await stopMeta();
+      writeConfig(list);
       meta.isLost();
       const runtime = { ...meta.runtime, host: () => host } as unknown as RuntimeContext;
       const other = list === OLD ? NEW : OLD;
-      const on = (servers: string, left: string) =>
-        findMetasOn(runtime, [{ name: "m", ...service }], {
+      const findMetas = (servers: string, left: string) =>
+        findMetasUsingEnsemble(runtime, [{ name: "m", ...service }], {
           ...service,
           servers,
           left,
           restore: false,
           consumer: "p",
         });
-      expect([await on(list, other), await on(other, list)]).toEqual([["m"], []]);
+      expect([await findMetas(list, other), await findMetas(other, list)]).toEqual([["m"], []]);
 
-      await untilItEnds();
+      await waitForCommandExit();
 
-      expect(starts()).toEqual([OLD, list]);
-      expect(await keepStopped(operator())).toMatchObject({ done: false });
+      expect(readStarts()).toEqual([OLD, list]);
+      expect(await keepStopped(createOperator())).toMatchObject({ done: false });
       // The meta may have written to the ensemble, so it is still reported after it has exited.
       await run(["sh", "-c", service.stop]);
-      await until("its end", async () => (await loaded()) === undefined);
-      expect([await on(list, other), await on(other, list)]).toEqual([["m"], []]);
+      await waitForValue("its end", async () => (await readLoadedConfig()) === undefined);
+      expect([await findMetas(list, other), await findMetas(other, list)]).toEqual([["m"], []]);
     },
   );
 
   test("the next run takes over a command that is still waiting", async () => {
-    (await stopped()).isLost();
-    const next = operator();
+    (await stopMeta()).isLost();
+    const next = createOperator();
     expect(await keepStopped(next)).toMatchObject({ done: true });
-    await pause((PATIENCE_SECONDS + 1) * 1000);
-    expect(starts()).toEqual([OLD]);
+    await pause((AUTO_RESTART_TIMEOUT_SECONDS + 1) * 1000);
+    expect(readStarts()).toEqual([OLD]);
     await startService(next);
-    expect(starts()).toEqual([OLD, OLD]);
+    expect(readStarts()).toEqual([OLD, OLD]);
   });
 
   test("the meta does not count as stopped while the command is starting it", async () => {
-    (await stopped({ start: `touch ${folder}/begun; sleep 1; ${service.start}` })).isLost();
-    await until("the start", () => existsSync(join(folder, "begun")));
-    expect(await keepStopped(operator())).toMatchObject({ done: false });
-    expect(await readCameBackWith(operator())).toBe(OLD);
+    (await stopMeta({ start: `touch ${folder}/begun; sleep 1; ${service.start}` })).isLost();
+    await waitForValue("the start", () => existsSync(join(folder, "begun")));
+    expect(await keepStopped(createOperator())).toMatchObject({ done: false });
+    expect(await readAutoRestartHostsList(createOperator())).toBe(OLD);
   });
 
   test("a run that needs the meta stopped permanently cancels the restart", async () => {
-    (await stopped()).isLost();
-    expect(await keepStopped(operator({ comesBack: false }))).toMatchObject({ done: true });
-    expect(await isComingBack(operator())).toBe(false);
-    expect(starts()).toEqual([OLD]);
+    (await stopMeta()).isLost();
+    expect(await keepStopped(createOperator({ comesBack: false }))).toMatchObject({ done: true });
+    expect(await hasPendingRestart(createOperator())).toBe(false);
+    expect(readStarts()).toEqual([OLD]);
   });
 
   test("a meta that was already stopped is not started", async () => {
-    await stopped({ comesBack: false });
-    expect(await isComingBack(await stopped())).toBe(false);
-    expect(starts()).toEqual([OLD]);
+    await stopMeta({ comesBack: false });
+    expect(await hasPendingRestart(await stopMeta())).toBe(false);
+    expect(readStarts()).toEqual([OLD]);
   });
 
   test("a start that fails is reported, and the corrected command starts it", async () => {
-    await expect(startService(await stopped({ start: "echo no disk >&2; exit 7" }))).rejects.toThrow(
+    await expect(startService(await stopMeta({ start: "echo no disk >&2; exit 7" }))).rejects.toThrow(
       'pg-meta1: "echo no disk >&2; exit 7" ended with exit code 7, expected 0. It printed: no disk',
     );
-    await startService(operator());
-    expect(starts()).toEqual([OLD, OLD]);
+    await startService(createOperator());
+    expect(readStarts()).toEqual([OLD, OLD]);
   });
 });
 
 test("a host that lacks a program is refused by the preview", async () => {
   expect(await checkTools(host)).toEqual([]);
-  const lacking = shellHost("pg-meta1", 'command() { [ "$2" != setsid ]; }');
+  const lacking = createShellHost("pg-meta1", 'command() { [ "$2" != setsid ]; }');
   expect(await checkTools(lacking)).toMatchObject([{ where: "pg-meta1", found: "no setsid" }]);
 });
 
 describe("what a meta has loaded", () => {
   test("without a connection, the file shows what was loaded, unless it has changed since the start", async () => {
-    expect(await loaded()).toEqual({ hostsList: OLD, isCertain: true, recover: false });
-    edit(NEW, "[meta_server]\nrecover_from_replica_server = true\n");
-    expect(await loaded()).toEqual({ hostsList: NEW, isCertain: false, recover: undefined });
-    await restartService(operator());
-    expect(await loaded()).toEqual({ hostsList: NEW, isCertain: true, recover: true });
+    expect(await readLoadedConfig()).toEqual({ hostsList: OLD, isCertain: true, recover: false });
+    writeConfig(NEW, "[meta_server]\nrecover_from_replica_server = true\n");
+    expect(await readLoadedConfig()).toEqual({ hostsList: NEW, isCertain: false, recover: undefined });
+    await restartService(createOperator());
+    expect(await readLoadedConfig()).toEqual({ hostsList: NEW, isCertain: true, recover: true });
   });
 
   test("the meta's own connection overrides its file, and other processes' connections are ignored", async () => {
@@ -235,20 +235,20 @@ describe("what a meta has loaded", () => {
     const list = `127.0.0.1:${port}`;
     const other = connect(port, "127.0.0.1");
     await once(other, "connect");
-    expect(await loaded(list, NEW)).toMatchObject({ hostsList: OLD });
+    expect(await readLoadedConfig(list, NEW)).toMatchObject({ hostsList: OLD });
     other.destroy();
 
-    edit(list);
-    await restartService(operator());
-    edit(NEW);
-    expect(await loaded(NEW, list)).toEqual({ hostsList: list, isCertain: true, recover: undefined });
+    writeConfig(list);
+    await restartService(createOperator());
+    writeConfig(NEW);
+    expect(await readLoadedConfig(NEW, list)).toEqual({ hostsList: list, isCertain: true, recover: undefined });
     ensemble.close();
   });
 });
 
 test("a restart waits for a stop command that acts again after the meta is gone", async () => {
   const stop = `${service.stop}; sleep 2; ${service.stop}; touch ${folder}/ended`;
-  await restartService(operator({ stop }));
-  await until("the end of the stop command", () => existsSync(join(folder, "ended")));
-  expect(await keepStopped(operator())).toMatchObject({ done: false });
+  await restartService(createOperator({ stop }));
+  await waitForValue("the end of the stop command", () => existsSync(join(folder, "ended")));
+  expect(await keepStopped(createOperator())).toMatchObject({ done: false });
 });

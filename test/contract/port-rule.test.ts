@@ -9,7 +9,7 @@ import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { RESERVED_ADDRESS } from "../../core/zookeeper/protocol/srvr";
-import { close, checkFirewalls, isPortClosed, letIn } from "../../core/zookeeper/server/port-rule";
+import { closeClientPort, checkFirewalls, isPortClosed, openClientPort } from "../../core/zookeeper/server/port-rule";
 import { findAssets } from "../lab/assets";
 import { fakeEnsemble, FakeHost } from "../unit/runtime";
 
@@ -26,71 +26,71 @@ describe.each<[string, Record<string, string>]>([
 ])("with %s", (tool, tools) => {
   const host = new FakeHost("zk1");
   let server: ChildProcess;
-  let folder: string;
+  let directory: string;
 
-  const inside = (...argv: string[]) =>
+  const runInNamespace = (...argv: string[]) =>
     spawnSync("nsenter", ["-t", String(server.pid), "-n", ...argv], {
       encoding: "utf8",
       env: {
-        PATH: `${folder}:/usr/bin:/bin`,
+        PATH: `${directory}:/usr/bin:/bin`,
         LD_LIBRARY_PATH: LIBRARIES,
         XTABLES_LIBDIR: join(LIBRARIES, "xtables"),
       },
     });
-  const reached = () =>
-    ADDRESSES.filter((address) => inside("bash", "-c", `exec 3<>/dev/tcp/${address}/${port}`).status === 0);
+  const listReachableAddresses = () =>
+    ADDRESSES.filter((address) => runInNamespace("bash", "-c", `exec 3<>/dev/tcp/${address}/${port}`).status === 0);
 
   beforeAll(async () => {
-    folder = mkdtempSync(join(tmpdir(), "firewall-"));
+    directory = mkdtempSync(join(tmpdir(), "firewall-"));
     for (const [name, unpacked] of Object.entries(tools))
-      symlinkSync(join(FIREWALL, "sbin", unpacked), join(folder, name));
+      symlinkSync(join(FIREWALL, "sbin", unpacked), join(directory, name));
     const boot = `ip link set lo up && ip address add ${OWN} dev lo && exec "$@"`;
     server = spawn("unshare", ["-n", "sh", "-c", boot, "sh", process.execPath, "-e", SERVER]);
     await once(server.stdout!, "data");
     host.fallback = (script, params) => {
       const { text, args } = script.render(params);
-      const { status, stdout, stderr } = inside("sh", "-c", text, "sh", ...args);
+      const { status, stdout, stderr } = runInNamespace("sh", "-c", text, "sh", ...args);
       if (status !== 0) throw new Error(`exit code ${status}: ${stderr}`);
       return script.parse({ code: 0, stdout, stderr });
     };
   });
   afterAll(() => {
     server.kill();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
 
   test("the preview tests the rule without closing the port", async () => {
-    const { servers } = fakeEnsemble("target", [host.name]).on({ host: () => host, hostNames: [host.name] });
+    const { servers } = fakeEnsemble("target", [host.name]).withHosts({ host: () => host, hostNames: [host.name] });
     expect(await checkFirewalls(servers)).toEqual([]);
     expect(await isPortClosed({ host, port: 0 })).toBe(false);
   });
 
   test("a closed port is reachable only at the reserved address, until it is opened", async () => {
-    await close(host, { port });
-    expect([await isPortClosed({ host, port }), reached()]).toEqual([true, [RESERVED_ADDRESS]]);
-    await letIn(host, { port });
-    expect([await isPortClosed({ host, port }), reached()]).toEqual([false, ADDRESSES]);
+    await closeClientPort(host, { port });
+    expect([await isPortClosed({ host, port }), listReachableAddresses()]).toEqual([true, [RESERVED_ADDRESS]]);
+    await openClientPort(host, { port });
+    expect([await isPortClosed({ host, port }), listReachableAddresses()]).toEqual([false, ADDRESSES]);
   });
 
   test("while clients are held, we still reach the server from its own host", async () => {
-    await close(host, { port, silent: true });
-    expect([await isPortClosed({ host, port }), reached()]).toEqual([true, ADDRESSES]);
-    await letIn(host, { port, silent: true });
+    await closeClientPort(host, { port, silent: true });
+    expect([await isPortClosed({ host, port }), listReachableAddresses()]).toEqual([true, ADDRESSES]);
+    await openClientPort(host, { port, silent: true });
   });
 
   test("a server's other ports are closed and opened together with the first", async () => {
     const rule = { port: 2281, others: [port] };
-    await close(host, rule);
-    expect(reached()).toEqual([RESERVED_ADDRESS]);
-    await letIn(host, rule);
-    expect(reached()).toEqual(ADDRESSES);
+    await closeClientPort(host, rule);
+    expect(listReachableAddresses()).toEqual([RESERVED_ADDRESS]);
+    await openClientPort(host, rule);
+    expect(listReachableAddresses()).toEqual(ADDRESSES);
   });
 
   test("a published port requires nftables", async () => {
-    const closing = close(host, { port, published: true });
+    const closing = closeClientPort(host, { port, published: true });
     if (tool === "nft") await closing;
     else await expect(closing).rejects.toThrow("no nft, which a server in a container needs");
     expect(await isPortClosed({ host, port })).toBe(tool === "nft");
-    await letIn(host, { port, published: true });
+    await openClientPort(host, { port, published: true });
   });
 });

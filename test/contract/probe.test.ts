@@ -7,36 +7,36 @@ import { join } from "node:path";
 import type { Host } from "../../core/host/contract";
 import type { Server } from "../../core/zookeeper/server/ensemble";
 import { probeSessionId, probeWrite } from "../../core/zookeeper/server/probe";
-import { makeAssets } from "../lab/assets";
+import { ensureAssets } from "../lab/assets";
 import { fakeEnsemble } from "../unit/runtime";
-import { loopback, startZooKeeper } from "./zookeeper";
+import { createLoopbackDialler, startZooKeeper } from "./zookeeper";
 import { Ensemble } from "./zookeeper-ensemble";
 
 const VERSION = "3.4.5";
 /** Long enough to download the release first. */
 const SET_UP_MS = 300_000;
 
-function serverOn(name: string, clientPort: number): Server {
-  const hosts = { hostNames: [name], host: () => loopback() as Host };
-  return fakeEnsemble("source", [name], { clientPort }).on(hosts).server(name);
+function createServer(name: string, clientPort: number): Server {
+  const hosts = { hostNames: [name], host: () => createLoopbackDialler() as Host };
+  return fakeEnsemble("source", [name], { clientPort }).withHosts(hosts).server(name);
 }
 
 let ensemble: Ensemble;
 let servers: Server[];
 beforeAll(async () => {
-  const { labPackages } = await makeAssets({ sourceVersion: VERSION }, () => undefined);
+  const { labPackages } = await ensureAssets({ sourceVersion: VERSION }, () => undefined);
   const env = {
     LD_PRELOAD: join(labPackages, "clock/usr/$LIB/faketime/libfaketimeMT.so.1"),
     FAKETIME: "2026-01-01 00:00:00",
     FAKETIME_DONT_FAKE_MONOTONIC: "1",
     FAKETIME_FORCE_MONOTONIC_FIX: "0",
   };
-  ensemble = await Ensemble.lay({ version: VERSION, host: loopback() as Host, env });
+  ensemble = await Ensemble.create({ version: VERSION, host: createLoopbackDialler() as Host, env });
   // If all three servers start together, one may wrongly consider itself the leader, and the frozen clock would keep it
   // from ever timing out.
   await ensemble.start(ensemble.servers.slice(0, 2));
   await ensemble.start();
-  servers = ensemble.servers.map(({ host, clientPort }) => serverOn(host.name, clientPort));
+  servers = ensemble.servers.map(({ host, clientPort }) => createServer(host.name, clientPort));
 }, SET_UP_MS);
 afterAll(() => ensemble?.remove());
 
@@ -52,7 +52,7 @@ test("servers that give out the same session ids pass", async () => {
 
 test("detects a server that belongs to another ensemble", async () => {
   const other = await startZooKeeper("3.4.14");
-  const stranger = serverOn("stranger", other.port);
+  const stranger = createServer("stranger", other.port);
   await expect(probeWrite([...servers, stranger]).finally(() => other.stop())).rejects.toThrow(
     "stranger: a write acknowledged by the ensemble was not there 10 s later",
   );

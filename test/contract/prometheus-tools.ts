@@ -7,31 +7,31 @@ import { existsSync, readdirSync } from "node:fs";
 import { homedir } from "node:os";
 import { delimiter, join } from "node:path";
 
-export interface Ended {
+export interface ToolResult {
   readonly code: number;
   readonly output: string;
 }
 
 /** Path of a program of Debian's `prometheus` package. */
-export function prometheusTool(name: "promtool" | "prometheus"): string {
-  const folders = [...(process.env["PATH"] ?? "").split(delimiter), ...unpackedFolders()];
-  const found = folders.map((folder) => join(folder, name)).find((path) => existsSync(path));
+export function findPrometheusTool(name: "promtool" | "prometheus"): string {
+  const directories = [...(process.env["PATH"] ?? "").split(delimiter), ...listUnpackedDirectories()];
+  const found = directories.map((directory) => join(directory, name)).find((path) => existsSync(path));
   if (!found)
     throw new Error(`${name} is not on this machine: run the set-up, or apt-get install prometheus`);
   return found;
 }
 
 /** Output and code of `promtool …`; never throws for a code other than 0. */
-export function promtool(...args: string[]): Promise<Ended> {
+export function runPromtool(...args: string[]): Promise<ToolResult> {
   return new Promise((resolve, reject) => {
-    execFile(prometheusTool("promtool"), args, { maxBuffer: 16 << 20 }, (error, stdout, stderr) => {
+    execFile(findPrometheusTool("promtool"), args, { maxBuffer: 16 << 20 }, (error, stdout, stderr) => {
       if (error && typeof error.code !== "number") reject(new Error(error.message, { cause: error }));
       else resolve({ code: typeof error?.code === "number" ? error.code : 0, output: stdout + stderr });
     });
   });
 }
 
-function unpackedFolders(): string[] {
+function listUnpackedDirectories(): string[] {
   const cache = join(process.env["XDG_CACHE_HOME"] || join(homedir(), ".cache"), "pulumi-zookeeper");
   if (!existsSync(cache)) return [];
   return readdirSync(cache)

@@ -1,10 +1,10 @@
 /** A real server loses the log in which staging ended. The test stages again, as a repeated command would. */
 import { cpSync, rmSync } from "node:fs";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
-import { bringTail } from "../../core/zookeeper/steps/tail/bring-tail";
-import { copySet, type CopiedSet } from "../../core/zookeeper/steps/seed/copy-set";
-import { sshScene } from "./ssh-scene";
-import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
+import { copyLogTail } from "../../core/zookeeper/steps/tail/bring-tail";
+import { copyFileSet, type CopiedSet } from "../../core/zookeeper/steps/seed/copy-set";
+import { setUpSshFixture } from "./ssh-scene";
+import { createLoopbackDialler, startZooKeeper, type ZooKeeper } from "./zookeeper";
 import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/config/setting-values";
 
 const limits = {
@@ -16,7 +16,7 @@ const limits = {
 /** A server begins a new log and a snapshot after at most so many transactions. */
 const SNAP_COUNT = 20;
 
-const scene = sshScene();
+const scene = setUpSshFixture();
 const servers: ZooKeeper[] = [];
 afterAll(() => Promise.all(servers.map((server) => server.stop())));
 
@@ -28,34 +28,34 @@ test("refuses the tail if the staged log is purged, and copies every write after
   const dataDir = `${origin.directory}/data`;
   const folders = { dataDir, dataLogDir: dataDir };
   const [staging, brought] = [scene.path("staging"), scene.path("brought")];
-  const stage = () => copySet({ from: host, folders, on: host, folder: staging }, { where: "new", limits });
-  const bring = ({ set, last }: CopiedSet) =>
-    bringTail(
-      { from: host, folders, last, atLeast: undefined },
+  const stageFiles = () => copyFileSet({ from: host, directories: folders, on: host, folder: staging }, { where: "new", limits });
+  const copyTail = ({ set, last }: CopiedSet) =>
+    copyLogTail(
+      { from: host, directories: folders, last, atLeast: undefined },
       { hosts: [host], dataLogDir: brought, limits },
       { after: set.lastZxid, sessions: [], unknown: new Set(), now: Date.now() },
     );
   await host.run(["mkdir", "-p", `${brought}/version-2`]);
-  const client = await connectZooKeeper({ host: loopback(), port: origin.port });
+  const client = await connectZooKeeper({ host: createLoopbackDialler(), port: origin.port });
   const acknowledged: string[] = [];
-  const write = async (count: number) => {
+  const writeZnodes = async (count: number) => {
     for (let n = 0; n < count; n++)
       acknowledged.push(await client.create("/n-", null, { mode: "persistentSequential" }));
   };
 
-  await write(3);
-  const first = await stage();
-  await write(5 * SNAP_COUNT);
+  await writeZnodes(3);
+  const first = await stageFiles();
+  await writeZnodes(5 * SNAP_COUNT);
   // Delete the log, as `PurgeTxnLog` does once newer snapshots cover it.
   rmSync(`${dataDir}/version-2/${first.last?.log}`);
-  await expect(bring(first)).rejects.toThrow(
+  await expect(copyTail(first)).rejects.toThrow(
     /no transaction where staging ended.*Run the same command again/,
   );
 
-  const second = await stage();
-  await write(3);
+  const second = await stageFiles();
+  await writeZnodes(3);
   await client.close();
-  await bring(second);
+  await copyTail(second);
 
   const before = async (folder: string) => {
     for (const part of [`${staging}/data`, `${staging}/log`, brought])
@@ -63,7 +63,7 @@ test("refuses the tail if the staged log is purged, and copies every write after
   };
   const destination = await startZooKeeper("3.7.1", { before });
   servers.push(destination);
-  const reader = await connectZooKeeper({ host: loopback(), port: destination.port });
+  const reader = await connectZooKeeper({ host: createLoopbackDialler(), port: destination.port });
   const { children } = await reader.getChildren("/");
   await reader.close();
   expect(children.map((name) => `/${name}`).toSorted()).toEqual([...acknowledged, "/zookeeper"]);

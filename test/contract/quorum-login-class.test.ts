@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { QUORUM_LOGIN } from "../../core/zookeeper/security/quorum-login-class";
-import { checkout } from "../lab/layout";
-import { capture, must } from "../lab/shell";
+import { getCheckoutDir } from "../lab/layout";
+import { runAndCapture, runOrThrow } from "../lab/shell";
 
 /** The magic number and the class file version (JVMS 4.1). */
 const HEADER_BYTES = 8;
@@ -18,8 +18,8 @@ beforeAll(async () => {
   mkdirSync(packaged);
   mkdirSync(compiled);
   writeFileSync(join(packaged, CLASS_FILE), QUORUM_LOGIN.base64, "base64");
-  const source = join(checkout(), "core/zookeeper/security/QuorumLogin.java");
-  await must(["javac", "--release", "8", "-g:none", "-d", compiled, source]);
+  const source = join(getCheckoutDir(), "core/zookeeper/security/QuorumLogin.java");
+  await runOrThrow(["javac", "--release", "8", "-g:none", "-d", compiled, source]);
 });
 afterAll(() => rmSync(folder, { recursive: true }));
 
@@ -29,7 +29,7 @@ test("the packaged class has the header and the code of its source: if not, run 
 });
 
 test("a JVM verifies the packaged class and runs it as far as the lookup of ZooKeeper's classes", async () => {
-  const { stderr } = await capture([
+  const { stderr } = await runAndCapture([
     "java",
     "-cp",
     packaged,
@@ -50,7 +50,7 @@ function readHeader(classes: string): string {
  * indexes into it are left out. javap prints the value of each constant beside the instruction that uses it.
  */
 async function disassemble(classes: string): Promise<string> {
-  const listing = await must(["javap", "-verbose", "-private", join(classes, CLASS_FILE)]);
+  const listing = await runOrThrow(["javap", "-verbose", "-private", join(classes, CLASS_FILE)]);
   return listing
     .slice(listing.indexOf("public class"))
     .replace(/^Constant pool:\n( +#.*\n)*/m, "")

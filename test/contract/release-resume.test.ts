@@ -16,25 +16,25 @@ import {
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { checkout } from "../lab/layout";
-import { readText, startTime } from "../lab/processes";
-import { capture, must } from "../lab/shell";
-import { until } from "../lab/wait";
+import { getCheckoutDir } from "../lab/layout";
+import { readTextOrEmpty, readProcessStartTime } from "../lab/processes";
+import { runAndCapture, runOrThrow } from "../lab/shell";
+import { pollUntil } from "../lab/wait";
 
 const ALL = ["build", "faults", "forwarding", "lint", "live"];
 
-let folder: string;
+let directory: string;
 let repository: string;
 let firstCommit: string;
 
 beforeEach(async () => {
-  folder = mkdtempSync(join(tmpdir(), "release-resume-"));
-  repository = join(folder, "repository");
-  await must(["git", "init", "--quiet", repository]);
+  directory = mkdtempSync(join(tmpdir(), "release-resume-"));
+  repository = join(directory, "repository");
+  await runOrThrow(["git", "init", "--quiet", repository]);
   writeFileSync(join(repository, ".gitignore"), ".lab/\n");
   firstCommit = await commitChange("core/move.ts");
 });
-afterEach(() => rmSync(folder, { recursive: true }));
+afterEach(() => rmSync(directory, { recursive: true }));
 
 test("after a fix of its test, only the failed part and the quick checks run, and the result shows both commits", async () => {
   setBehaviour("faults", "false");
@@ -116,9 +116,9 @@ test("a failure replaces an earlier pass, and a later pass at the same commit is
 
 test("results of a commit that no longer exists are not used", async () => {
   await runRelease();
-  await git("commit", "--quiet", "--amend", "--message", "Rewritten");
-  await git("reflog", "expire", "--expire=now", "--all");
-  await git("gc", "--quiet", "--prune=now");
+  await runGit("commit", "--quiet", "--amend", "--message", "Rewritten");
+  await runGit("reflog", "expire", "--expire=now", "--all");
+  await runGit("gc", "--quiet", "--prune=now");
   expect((await runRelease({ assumeUnaffected: true })).ran).toEqual(ALL);
 });
 
@@ -132,8 +132,8 @@ test.each(["core/move.ts", "untracked.ts"])(
       ran: [],
       stderr: expect.stringContaining(file),
     });
-    await git("reset", "--quiet", "--hard");
-    await git("clean", "--quiet", "--force");
+    await runGit("reset", "--quiet", "--hard");
+    await runGit("clean", "--quiet", "--force");
     expect((await runRelease()).ran).toEqual(["build"]);
   },
 );
@@ -149,17 +149,17 @@ test("a part during which the checkout was edited has no result", async () => {
 
 test("SIGKILL ends the running part, and the next run still runs the requested parts", async () => {
   await runRelease();
-  const pidFile = join(folder, "pid");
+  const pidFile = join(directory, "pid");
   setBehaviour("faults", `echo $$ >${pidFile}; exec sleep 600`);
   const [program = "", ...args] = buildCommand({ rerun: ["live", "faults", "forwarding"] });
   const runner = spawn(program, args, { stdio: "ignore" });
-  await until("the part runs", async () => (readText(pidFile).endsWith("\n") ? undefined : "no pid yet"));
-  const pid = Number(readText(pidFile));
+  await pollUntil("the part runs", async () => (readTextOrEmpty(pidFile).endsWith("\n") ? undefined : "no pid yet"));
+  const pid = Number(readTextOrEmpty(pidFile));
 
   runner.kill("SIGKILL");
   await once(runner, "exit");
 
-  await until("the part has ended", async () => startTime(pid) && "it still runs");
+  await pollUntil("the part has ended", async () => readProcessStartTime(pid) && "it still runs");
   setBehaviour("faults", "true");
   expect(await runRelease()).toMatchObject({ code: 0, ran: ["build", "faults", "forwarding"] });
 });
@@ -171,9 +171,9 @@ interface ResumeOptions {
 }
 
 async function runRelease(options: ResumeOptions = {}) {
-  const names = join(folder, "ran");
+  const names = join(directory, "ran");
   writeFileSync(names, "");
-  const output = await capture(buildCommand(options));
+  const output = await runAndCapture(buildCommand(options));
   const ran = readFileSync(names, "utf8").split("\n").filter(Boolean).sort();
   return { ...output, ran, lastLine: output.stdout.trimEnd().split("\n").at(-1) };
 }
@@ -187,22 +187,22 @@ function buildCommand(options: ResumeOptions): string[] {
     { name: "faults", tier: "release", runs: "alone", reads: ["test/e2e/faults.test.ts"] },
     { name: "forwarding", tier: "release", runs: "alone", reads: ["test/e2e/forwarding.test.ts"] },
   ].map((part) => {
-    const behaviour = join(folder, `${part.name}.sh`);
+    const behaviour = join(directory, `${part.name}.sh`);
     if (!existsSync(behaviour)) setBehaviour(part.name, "true");
-    return { ...part, minutes: 1, command: `echo ${part.name} >>${folder}/ran; sh ${behaviour}` };
+    return { ...part, minutes: 1, command: `echo ${part.name} >>${directory}/ran; sh ${behaviour}` };
   });
-  const scripts = pathToFileURL(join(checkout(), "scripts/tiers")).href;
+  const scripts = pathToFileURL(join(getCheckoutDir(), "scripts/tiers")).href;
   const program = `
     const { Ledger } = await import("${scripts}/ledger.mjs");
     const { runParts } = await import("${scripts}/schedule.mjs");
     const parts = ${JSON.stringify(parts)};
     const ledger = new Ledger(${JSON.stringify(repository)}, parts, ${JSON.stringify(options)});
     process.exitCode = (await runParts(parts, { keepLogs: false, ledger })) ? 0 : 1;`;
-  return ["env", `TMPDIR=${folder}`, process.execPath, "--input-type=module", "--eval", program];
+  return ["env", `TMPDIR=${directory}`, process.execPath, "--input-type=module", "--eval", program];
 }
 
 function setBehaviour(part: string, script: string): void {
-  writeFileSync(join(folder, `${part}.sh`), script);
+  writeFileSync(join(directory, `${part}.sh`), script);
 }
 
 /** @returns the abbreviated commit */
@@ -210,12 +210,12 @@ async function commitChange(file: string): Promise<string> {
   const path = join(repository, file);
   mkdirSync(dirname(path), { recursive: true });
   appendFileSync(path, "changed\n");
-  await git("add", "--all");
-  await git("commit", "--quiet", "--message", `Change ${file}`);
-  return (await git("rev-parse", "--short=8", "HEAD")).trim();
+  await runGit("add", "--all");
+  await runGit("commit", "--quiet", "--message", `Change ${file}`);
+  return (await runGit("rev-parse", "--short=8", "HEAD")).trim();
 }
 
-function git(...args: string[]): Promise<string> {
+function runGit(...args: string[]): Promise<string> {
   const settings = ["user.name=Test", "user.email=test@example.com", "commit.gpgSign=false"];
-  return must(["git", "-C", repository, ...settings.flatMap((setting) => ["-c", setting]), ...args]);
+  return runOrThrow(["git", "-C", repository, ...settings.flatMap((setting) => ["-c", setting]), ...args]);
 }

@@ -8,9 +8,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { Browser, Page } from "playwright-core";
-import { reportOf } from "../../core/report/model";
-import { planPage } from "../../core/report/page/plan-page";
-import { reportPage } from "../../core/report/page/report-page";
+import { buildReport } from "../../core/report/model";
+import { renderPlanPage } from "../../core/report/page/plan-page";
+import { renderReportPage } from "../../core/report/page/report-page";
 import { context, forward, refusal, repointed, review, undone } from "../unit/report/sample";
 import { openBrowser } from "../lab/browser";
 
@@ -21,79 +21,79 @@ const SHOTS = join(__dirname, "../../reports/screenshots");
 const THEMES = ["light", "dark"] as const;
 const WIDTHS = { desktop: { width: 1280, height: 900 }, phone: { width: 375, height: 740 } } as const;
 
-const done = reportOf([forward, repointed], [undone], {
+const done = buildReport([forward, repointed], [undone], {
   ...context,
   accepted: ["acceptForeignClients: clients that are not consumers are cut off"],
 });
 const PAGES: Readonly<Record<string, string>> = {
-  "report-done": reportPage(done),
-  "report-taken-back": reportPage(
-    reportOf([undone], [], { ...context, error: "zk-new1: compact the files: no space left on device" }),
+  "report-done": renderReportPage(done),
+  "report-taken-back": renderReportPage(
+    buildReport([undone], [], { ...context, error: "zk-new1: compact the files: no space left on device" }),
   ),
-  plan: planPage(review),
-  "plan-refused": planPage({ ...review, refused: [refusal], chapters: [], diffs: [] }),
+  plan: renderPlanPage(review),
+  "plan-refused": renderPlanPage({ ...review, refused: [refusal], chapters: [], diffs: [] }),
 };
 
 let browser: Browser;
-let folder: string;
+let directory: string;
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), "pages-"));
+  directory = mkdtempSync(join(tmpdir(), "pages-"));
   mkdirSync(SHOTS, { recursive: true });
   browser = await openBrowser();
 });
 afterAll(async () => {
   await browser?.close();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
-async function open(name: string, theme: "light" | "dark", size: { width: number; height: number }) {
-  const path = join(folder, `${name}.html`);
+async function openPage(name: string, theme: "light" | "dark", size: { width: number; height: number }) {
+  const path = join(directory, `${name}.html`);
   writeFileSync(path, PAGES[name]!);
   const page = await browser.newPage({ colorScheme: theme, viewport: size });
-  const troubles: string[] = [];
-  const asked: string[] = [];
-  page.on("console", (message) => troubles.push(message.text()));
-  page.on("pageerror", (error) => troubles.push(error.message));
-  page.on("request", (request) => asked.push(request.url()));
+  const consoleErrors: string[] = [];
+  const requests: string[] = [];
+  page.on("console", (message) => consoleErrors.push(message.text()));
+  page.on("pageerror", (error) => consoleErrors.push(error.message));
+  page.on("request", (request) => requests.push(request.url()));
   const url = pathToFileURL(path).href;
   await page.goto(url);
   return {
     page,
-    troubles,
-    asked: asked.filter((requested) => requested !== url && !requested.startsWith("data:")),
+    troubles: consoleErrors,
+    asked: requests.filter((requested) => requested !== url && !requested.startsWith("data:")),
   };
 }
 
 /** Elements that reach beyond the screen, except those that scroll by themselves. */
-const tooWide = (page: Page) =>
+const findOverflowingElements = (page: Page) =>
   page.evaluate(() => {
     const out = Array.from(document.querySelectorAll("body *")).filter(
-      (one) =>
-        !one.closest("pre") && one.getBoundingClientRect().right > document.documentElement.clientWidth + 1,
+      (element) =>
+        !element.closest("pre") && element.getBoundingClientRect().right > document.documentElement.clientWidth + 1,
     );
-    return out.map((one) => `${one.tagName} ${one.textContent?.slice(0, 60)}`);
+    return out.map((element) => `${element.tagName} ${element.textContent?.slice(0, 60)}`);
   });
 
 /** The lowest contrast between a text and its background, by the WCAG's formula. */
-const lowestContrast = (page: Page) =>
+const measureLowestContrast = (page: Page) =>
   page.evaluate(() => {
     const parse = (color: string) => (color.match(/[\d.]+/g) ?? []).map(Number);
-    const light = (color: string) => {
+    const getLuminance = (color: string) => {
       const [r = 0, g = 0, b = 0] = parse(color).map((part) => {
         const share = part / 255;
         return share <= 0.04045 ? share / 12.92 : ((share + 0.055) / 1.055) ** 2.4;
       });
       return 0.2126 * r + 0.7152 * g + 0.0722 * b;
     };
-    const behind = (element: Element | null): string => {
+    const findBackground = (element: Element | null): string => {
       if (!element) return "rgb(255, 255, 255)";
       const color = getComputedStyle(element).backgroundColor;
-      return (parse(color)[3] ?? 1) === 0 ? behind(element.parentElement) : color;
+      return (parse(color)[3] ?? 1) === 0 ? findBackground(element.parentElement) : color;
     };
     const ratios = Array.from(document.querySelectorAll("body *"))
-      .filter((one) => !one.closest("svg") && Array.from(one.childNodes).some((node) => node.nodeType === 3))
-      .map((one) => {
-        const [text, background] = [light(getComputedStyle(one).color), light(behind(one))];
+      .filter((element) => !element.closest("svg") && Array.from(element.childNodes).some((node) => node.nodeType === 3))
+      .map((element) => {
+        const [text, background] = [getLuminance(getComputedStyle(element).color), getLuminance(findBackground(element))];
         return (Math.max(text, background) + 0.05) / (Math.min(text, background) + 0.05);
       });
     return Math.min(...ratios);
@@ -105,32 +105,32 @@ describe.each(Object.keys(PAGES))("%s", (name) => {
       Object.keys(WIDTHS).map((width) => [theme, width as keyof typeof WIDTHS] as const),
     ),
   )("renders without errors, overflow or low contrast: %s, %s", async (theme, width) => {
-    const { page, troubles, asked } = await open(name, theme, WIDTHS[width]);
+    const { page, troubles: consoleErrors, asked: requests } = await openPage(name, theme, WIDTHS[width]);
     const shot = join(SHOTS, `${name}-${theme}-${width}.png`);
     await page.screenshot({ path: shot, fullPage: true });
 
-    expect(troubles).toEqual([]);
-    expect(asked).toEqual([]);
-    expect(await tooWide(page)).toEqual([]);
-    expect(await lowestContrast(page)).toBeGreaterThan(4.5);
+    expect(consoleErrors).toEqual([]);
+    expect(requests).toEqual([]);
+    expect(await findOverflowingElements(page)).toEqual([]);
+    expect(await measureLowestContrast(page)).toBeGreaterThan(4.5);
     expect(statSync(shot).size).toBeGreaterThan(10_000);
     await page.close();
   });
 });
 
 test("the themes differ on screen, and both print on white", async () => {
-  const ground = (page: Page) => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
-  const { page: light } = await open("report-done", "light", WIDTHS.desktop);
-  const { page: dark } = await open("report-done", "dark", WIDTHS.desktop);
-  expect(await ground(light)).not.toBe(await ground(dark));
+  const getBackground = (page: Page) => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
+  const { page: light } = await openPage("report-done", "light", WIDTHS.desktop);
+  const { page: dark } = await openPage("report-done", "dark", WIDTHS.desktop);
+  expect(await getBackground(light)).not.toBe(await getBackground(dark));
   await dark.emulateMedia({ media: "print", colorScheme: "dark" });
-  expect(await ground(dark)).toBe("rgb(255, 255, 255)");
+  expect(await getBackground(dark)).toBe("rgb(255, 255, 255)");
   const paper = await dark.pdf({ format: "A4", printBackground: true, path: join(SHOTS, "report-done.pdf") });
   expect(paper.subarray(0, 4).toString()).toBe("%PDF");
 });
 
 test("the content security policy blocks an injected image and reports it on the console", async () => {
-  const { page, troubles } = await open("report-done", "light", WIDTHS.desktop);
+  const { page, troubles: consoleErrors } = await openPage("report-done", "light", WIDTHS.desktop);
   const problem = page.waitForEvent("console", (message) =>
     message.text().includes("Content Security Policy"),
   );
@@ -138,5 +138,5 @@ test("the content security policy blocks an injected image and reports it on the
     document.body.append(Object.assign(new Image(), { src: "http://127.0.0.1:9/x.png" })),
   );
   await problem;
-  expect(troubles.join()).toContain("Content Security Policy");
+  expect(consoleErrors.join()).toContain("Content Security Policy");
 });

@@ -15,10 +15,10 @@ import {
 } from "node:fs";
 import { basename, join, relative } from "node:path";
 import { Readable } from "node:stream";
-import { loadFiles, type ConfigFile } from "../../core/consumers/config-files";
-import { STATE_FOLDER } from "../../core/journal/folder";
-import { keepOriginal, readEdited, rewrite } from "../../core/journal/originals";
-import { checkReplace } from "../../core/journal/replaceable";
+import { loadConfigFiles, type ConfigFile } from "../../core/consumers/config-files";
+import { STATE_DIRECTORY } from "../../core/journal/folder";
+import { saveOriginal, readEditedFile, rewriteFile } from "../../core/journal/originals";
+import { checkReplaceable } from "../../core/journal/replaceable";
 import { cleanSourceStep, cleanSource } from "../../core/zookeeper/steps/finalize/clean-source";
 import { deliverMonitoring } from "../../core/monitoring/deliver";
 import type { Host } from "../../core/host/contract";
@@ -26,24 +26,24 @@ import { makeDirectories, removePath } from "../../core/host/safe-paths";
 import {
   disableServer,
   enableServer,
-  enableWhileClosed,
+  enableWhilePortClosed,
   isDisabled,
   RENAMED_MYID,
 } from "../../core/zookeeper/server/disable";
 import { NO_LOG, NO_LOG_DIR } from "../../core/zookeeper/protocol/files/file-name";
 import { configure } from "../../core/zookeeper/steps/install/configure";
-import { backUp } from "../../core/zookeeper/server/data/backup";
+import { backUpVersionDirs } from "../../core/zookeeper/server/data/backup";
 import { compactOffline } from "../../core/zookeeper/steps/seed/offline-start";
-import { writeToEach } from "../../core/zookeeper/server/data/write-to-each";
-import { contextOf, fakeEnsemble, FakeRuntime } from "../unit/runtime";
-import { shellHost } from "../unit/shell";
-import { ensemble } from "../unit/zookeeper/samples";
+import { writeToServers } from "../../core/zookeeper/server/data/write-to-each";
+import { createTestContext, fakeEnsemble, FakeRuntime } from "../unit/runtime";
+import { createShellHost } from "../unit/shell";
+import { buildEnsembleArgs } from "../unit/zookeeper/samples";
 import { makeServiceDir, plantLink, SERVICE_UID } from "./service-user";
-import { sshScene } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-scene";
 import { fetchRelease, fetchStep } from "../../core/zookeeper/steps/install/fetch";
-import { archiveOf } from "../../core/zookeeper/steps/install/release";
+import { getArchivePath } from "../../core/zookeeper/steps/install/release";
 
-const scene = sshScene();
+const scene = setUpSshFixture();
 const SECRET = "root's own";
 
 let host: Host;
@@ -108,7 +108,7 @@ describe("writing a file", () => {
 test("a directory that is swapped for a link just before it is entered is noticed", async () => {
   makeServiceDir(join(home, "conf"));
   const swap = `cd() { [ "$2" != ./conf ] || { rmdir conf; ln -s ${etc} conf; }; command cd "$@"; }`;
-  const racing = makeDirectories(shellHost("zk1", swap), [`${home}/conf/new`]);
+  const racing = makeDirectories(createShellHost("zk1", swap), [`${home}/conf/new`]);
   await expect(racing).rejects.toThrow("was replaced");
   expectRootsFilesUntouched();
 });
@@ -126,28 +126,28 @@ describe("a consumer's configuration file", () => {
   test("that is a user's link to root's file is refused before it is read, kept or replaced", async () => {
     const path = plantLink(join(home, "metrika.xml"), shadow);
     // Keeps the originals out of this machine's state directory.
-    const file = { host, path, migration: relative(STATE_FOLDER, top) };
-    const [problem] = await checkReplace(host, path);
+    const file = { host, path, migration: relative(STATE_DIRECTORY, top) };
+    const [problem] = await checkReplaceable(host, path);
     expect(problem).toMatchObject({
       code: "link-not-trusted",
       fix: expect.stringContaining("chown -h root"),
     });
     const runtime = new FakeRuntime([]);
-    await expect(loadFiles({ runtime, host }, [{ path } as ConfigFile])).rejects.toThrow(UNTRUSTED);
-    await expect(readEdited(file, "a file")).rejects.toThrow(UNTRUSTED);
-    await expect(keepOriginal(file)).rejects.toThrow(UNTRUSTED);
-    await expect(rewrite(file, Buffer.from("new"))).rejects.toThrow(UNTRUSTED);
+    await expect(loadConfigFiles({ runtime, host }, [{ path } as ConfigFile])).rejects.toThrow(UNTRUSTED);
+    await expect(readEditedFile(file, "a file")).rejects.toThrow(UNTRUSTED);
+    await expect(saveOriginal(file)).rejects.toThrow(UNTRUSTED);
+    await expect(rewriteFile(file, Buffer.from("new"))).rejects.toThrow(UNTRUSTED);
     expectRootsFilesUntouched();
 
     execFileSync("chown", ["-h", "root", path]);
-    expect(await checkReplace(host, path)).toEqual([]);
-    expect(String(await readEdited(file, "a file"))).toBe(SECRET);
+    expect(await checkReplaceable(host, path)).toEqual([]);
+    expect(String(await readEditedFile(file, "a file"))).toBe(SECRET);
   });
 
   test("that root owns in a user's directory keeps its owner and mode", async () => {
     const path = join(home, "metrika.xml");
     writeFileSync(path, "old", { mode: 0o640 });
-    await rewrite({ host, path, migration: "migration-1" }, Buffer.from("new"));
+    await rewriteFile({ host, path, migration: "migration-1" }, Buffer.from("new"));
     expect(readFileSync(path, "utf8")).toBe("new");
     expect(statSync(path)).toMatchObject({ uid: 0, mode: 0o100640 });
   });
@@ -156,10 +156,10 @@ describe("a consumer's configuration file", () => {
     const path = join(home, "metrika.xml");
     writeFileSync(path, "a longer old content");
     // The fixture's sshd does not see mounts that are made after it has started.
-    const local = Object.assign(shellHost("ck1"), { writeFile: host.writeFile.bind(host) });
+    const local = Object.assign(createShellHost("ck1"), { writeFile: host.writeFile.bind(host) });
     execFileSync("mount", ["--bind", path, path]);
     try {
-      await rewrite({ host: local, path, migration: relative(STATE_FOLDER, top) }, Buffer.from("new"));
+      await rewriteFile({ host: local, path, migration: relative(STATE_DIRECTORY, top) }, Buffer.from("new"));
     } finally {
       execFileSync("umount", [path]);
     }
@@ -184,24 +184,24 @@ test("a release is downloaded into a user's directory, but not through that user
   writeFileSync(join(top, "release.tar.gz"), "release");
   const sha512 = createHash("sha512").update("release").digest("hex");
   const installed = {
-    ...ensemble({ installDir: home }),
+    ...buildEnsembleArgs({ installDir: home }),
     distribution: { url: `file://${top}/release.tar.gz`, sha512 },
   };
-  const runtime = Object.assign(new FakeRuntime([]).having({ installed: () => installed }), {
+  const runtime = Object.assign(new FakeRuntime([]).withArguments({ installed: () => installed }), {
     host: () => host,
   });
-  const download = () => fetchRelease.handler.apply(contextOf(fetchStep(installed, "zk-new1"), runtime));
+  const download = () => fetchRelease.handler.apply(createTestContext(fetchStep(installed, "zk-new1"), runtime));
 
   await download();
-  expect(readdirSync(home)).toEqual([basename(archiveOf(installed))]);
-  rmSync(archiveOf(installed));
-  plantLink(archiveOf(installed), shadow);
+  expect(readdirSync(home)).toEqual([basename(getArchivePath(installed))]);
+  rmSync(getArchivePath(installed));
+  plantLink(getArchivePath(installed), shadow);
   await expect(download()).rejects.toThrow(UNTRUSTED);
   expectRootsFilesUntouched();
 });
 
 describe("a data directory", () => {
-  const folders = () => ({ dataDir: home, dataLogDir: home, alone: false });
+  const getDirectories = () => ({ dataDir: home, dataLogDir: home, alone: false });
 
   test.each([
     ["version-2/.no-log", "file"],
@@ -213,19 +213,19 @@ describe("a data directory", () => {
     makeServiceDir(join(home, "version-2"));
     writeFileSync(join(home, "myid"), "1");
     plantLink(join(home, name), kind === "file" ? shadow : etc);
-    await disableServer(host, folders());
+    await disableServer(host, getDirectories());
     expectRootsFilesUntouched();
-    expect(await isDisabled(host, folders())).toBe(true);
-    await enableServer(host, folders());
+    expect(await isDisabled(host, getDirectories())).toBe(true);
+    await enableServer(host, getDirectories());
     expectRootsFilesUntouched();
-    expect(await isDisabled(host, folders())).toBe(false);
+    expect(await isDisabled(host, getDirectories())).toBe(false);
   });
 
   test("whose version-2 is a link to root's directory is neither filled nor emptied", async () => {
     plantLink(join(home, "version-2"), etc);
-    await disableServer(host, folders());
-    await expect(enableWhileClosed({ host, port: 1 }, folders())).rejects.toThrow(UNTRUSTED);
-    const snapshot = writeToEach(
+    await disableServer(host, getDirectories());
+    await expect(enableWhilePortClosed({ host, port: 1 }, getDirectories())).rejects.toThrow(UNTRUSTED);
+    const snapshot = writeToServers(
       [host],
       { folder: home, name: "snapshot.1" },
       Readable.from([Buffer.from("x")]),
@@ -233,23 +233,23 @@ describe("a data directory", () => {
     await expect(snapshot).rejects.toThrow(UNTRUSTED);
 
     const source = fakeEnsemble("source", ["zk1"], { dataDir: home, dataLogDir: home });
-    const runtime = new FakeRuntime([]).having({ ensemble: () => source });
-    runtime.hosts.set("zk1", shellHost("zk1"));
-    const cleaning = cleanSource.handler.apply(contextOf(cleanSourceStep(source.server("zk1")), runtime));
+    const runtime = new FakeRuntime([]).withArguments({ ensemble: () => source });
+    runtime.hosts.set("zk1", createShellHost("zk1"));
+    const cleaning = cleanSource.handler.apply(createTestContext(cleanSourceStep(source.server("zk1")), runtime));
     await expect(cleaning).rejects.toThrow(UNTRUSTED);
     expectRootsFilesUntouched();
   });
 
   test("that the server's user has replaced by a link is not given to that user", async () => {
     const logDir = plantLink(join(home, "logs"), etc);
-    const installed = ensemble({ runAs: "nobody", dataDir: home, dataLogDir: home, logDir });
-    const runtime = new FakeRuntime([]).having({ installed: () => installed });
-    runtime.hosts.set("zk-new1", shellHost("zk-new1"));
+    const installed = buildEnsembleArgs({ runAs: "nobody", dataDir: home, dataLogDir: home, logDir });
+    const runtime = new FakeRuntime([]).withArguments({ installed: () => installed });
+    runtime.hosts.set("zk-new1", createShellHost("zk-new1"));
     const step = configure.step(
       { installed },
       { id: "configure", host: "zk-new1", params: { files: [], javaMajor: 17 } },
     );
-    await expect(configure.handler.apply(contextOf(step, runtime))).rejects.toThrow(UNTRUSTED);
+    await expect(configure.handler.apply(createTestContext(step, runtime))).rejects.toThrow(UNTRUSTED);
     expectRootsFilesUntouched();
   });
 
@@ -296,8 +296,8 @@ describe("restored files belong to the server's user", () => {
     layOut(dataDir);
     // The second time is a run that starts over.
     for (let attempt = 0; attempt < 2; attempt++) {
-      await backUp(host, { dataDir, dataLogDir: dataDir, run: "r" });
-      await writeToEach([host], { folder: dataDir, name: "snapshot.1" }, Readable.from([Buffer.from("x")]));
+      await backUpVersionDirs(host, { dataDir, dataLogDir: dataDir, run: "r" });
+      await writeToServers([host], { folder: dataDir, name: "snapshot.1" }, Readable.from([Buffer.from("x")]));
       const owners = ["version-2", "version-2/snapshot.1"].map((name) => statSync(join(dataDir, name)).uid);
       expect(owners).toEqual([SERVICE_UID, SERVICE_UID]);
     }

@@ -2,10 +2,10 @@
 import { readFileSync, statSync } from "node:fs";
 import { CommandFailed, HostUnreachable } from "../../core/engine/errors";
 import { execText } from "./inline-script";
-import { rejection } from "./rejection";
-import { sshScene } from "./ssh-scene";
+import { captureRejection } from "./rejection";
+import { setUpSshFixture } from "./ssh-scene";
 
-const scene = sshScene();
+const scene = setUpSshFixture();
 
 test("a single coprocess appends content of any size in the order of the calls", async () => {
   const file = scene.path("migration-1/journal.jsonl");
@@ -20,7 +20,7 @@ test("a single coprocess appends content of any size in the order of the calls",
 
 test("a full disk fails with the host and the reason, and the next call tries again", async () => {
   for (let call = 0; call < 2; call++) {
-    const error = await rejection(scene.zk1.append("/dev/full", "one line\n"));
+    const error = await captureRejection(scene.zk1.append("/dev/full", "one line\n"));
     expect(error).toBeInstanceOf(CommandFailed);
     expect(error.message).toMatch(/zk1.*No space left on device/s);
   }

@@ -3,26 +3,26 @@ import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import type { RunResult } from "../../core/host/contract";
 import { runLocally } from "../../core/host/local";
-import { READS_COMMAND, userCommand } from "../../core/host/user-command";
-import { commandLineOf, everyPid } from "../lab/processes";
-import { inlineScript } from "./inline-script";
-import { sshScene } from "./ssh-scene";
+import { STDIN_SHELL_ARGV, renderUserCommand } from "../../core/host/user-command";
+import { readCommandLine, listAllPids } from "../lab/processes";
+import { createInlineScript } from "./inline-script";
+import { setUpSshFixture } from "./ssh-scene";
 
-const scene = sshScene();
+const scene = setUpSshFixture();
 
 /** Every way to run one of the user's commands. */
-const ways: [string, (text: string, seconds: number) => Promise<RunResult>][] = [
+const runners: [string, (text: string, seconds: number) => Promise<RunResult>][] = [
   ["on this machine", runLocally],
-  ["on a host", (text, seconds) => there(text, seconds, false)],
-  ["on a host, by sudo", (text, seconds) => there(text, seconds, true)],
+  ["on a host", (text, seconds) => runOnHost(text, seconds, false)],
+  ["on a host, by sudo", (text, seconds) => runOnHost(text, seconds, true)],
 ];
 
-async function there(text: string, seconds: number, sudo: boolean): Promise<RunResult> {
-  const host = (await scene.open({}, {}, sudo)).inTurn({ file: scene.path("turn"), owner: `sudo ${sudo}` });
+async function runOnHost(text: string, seconds: number, sudo: boolean): Promise<RunResult> {
+  const host = (await scene.open({}, {}, sudo)).withHostLock({ file: scene.path("turn"), owner: `sudo ${sudo}` });
   return host.userCommand(text, { timeoutMs: seconds * 1000, accept: "any" });
 }
 
-describe.each(ways)("%s", (_, run) => {
+describe.each(runners)("%s", (_, run) => {
   test("returns the command's exact output and exit code", async () => {
     const half = 'i=0; while [ $i -lt 3000 ]; do printf "电"; i=$((i + 1)); done';
     await expect(run(`${half}; echo 话 >&2; exit 3 # done`, 20)).resolves.toEqual({
@@ -45,8 +45,8 @@ describe.each(ways)("%s", (_, run) => {
     expect(stderr).toContain("It took longer than 1 s and was stopped.");
     expect(performance.now() - began).toBeLessThan(60_000);
     expect(
-      everyPid()
-        .map(commandLineOf)
+      listAllPids()
+        .map(readCommandLine)
         .filter((line) => line.includes(`sleep ${seconds}`)),
     ).toEqual([]);
   });
@@ -59,7 +59,7 @@ describe.each(ways)("%s", (_, run) => {
   test("pkill -f kills the intended process and none of this package's helpers", async () => {
     const word = `word${randomBytes(6).toString("hex")}`;
     const host = await scene.open();
-    const held = await host.spawn(inlineScript("read -r _; echo on; cat"), [], `${word}\n`);
+    const held = await host.spawn(createInlineScript("read -r _; echo on; cat"), [], `${word}\n`);
     await host.append(scene.path(word), "before ");
     const { code, stdout } = await run(
       `sh -c 'sleep 60; : ${word}' & pkill -f ${word}; wait $!; echo "ended by $?"`,
@@ -77,8 +77,8 @@ test("reports a process that could not be killed", async () => {
   // A stand-in for a process that hangs on a dead disk: this shell's `kill` does not send KILL.
   const enter = 'kill() { [ "$2" = KILL ] || command kill "$@"; }';
   const text = '(trap "" TERM; exec sleep 60) > /dev/null 2>&1 & echo "pid $!"; sleep 60';
-  const stdin = userCommand(text, { mark: "mark", seconds: 1, args: [], enter });
-  const { code, stdout, stderr } = await scene.zk1.run(READS_COMMAND, { stdin, accept: "any" });
+  const stdin = renderUserCommand(text, { mark: "mark", seconds: 1, args: [], enter });
+  const { code, stdout, stderr } = await scene.zk1.run(STDIN_SHELL_ARGV, { stdin, accept: "any" });
   process.kill(Number(/pid (\d+)/.exec(stdout)?.[1]), "SIGKILL");
   expect(code).toBe(124);
   expect(stderr).toContain("It took longer than 1 s, and some of its processes could not be killed.");
@@ -86,7 +86,7 @@ test("reports a process that could not be killed", async () => {
 
 test("passes arguments literally, and keeps the command's text out of the process list", async () => {
   const pwned = scene.path("pwned");
-  const script = inlineScript('printf "%s|" "$@"; cat /proc/$$/cmdline', { runsUserCommand: true });
+  const script = createInlineScript('printf "%s|" "$@"; cat /proc/$$/cmdline', { runsUserCommand: true });
   const { stdout } = await scene.zk1.exec(script, [`$(touch ${pwned})`, "it's"]);
   expect(stdout).toMatch(/^\$\(touch [^|]*\)\|it's\|/);
   expect(stdout.split("|").at(-1)).not.toContain("cmdline");

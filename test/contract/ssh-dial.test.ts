@@ -4,14 +4,14 @@ import { createServer, type AddressInfo } from "node:net";
 import { once } from "node:events";
 import { DialFailed } from "../../core/host/contract";
 import { openHost } from "../../core/host/ssh";
-import { execText, inlineScript } from "./inline-script";
-import { digest } from "./digest";
-import { rejection } from "./rejection";
-import { sshScene } from "./ssh-scene";
-import { freePort } from "./free-port";
+import { execText, createInlineScript } from "./inline-script";
+import { hashStream } from "./digest";
+import { captureRejection } from "./rejection";
+import { setUpSshFixture } from "./ssh-scene";
+import { allocatePort } from "./free-port";
 import { startSshd } from "./sshd";
 
-const scene = sshScene();
+const scene = setUpSshFixture();
 const { open, path } = scene;
 
 describe("dial", () => {
@@ -21,34 +21,34 @@ describe("dial", () => {
     const socket = await scene.zk1.dial((server.address() as AddressInfo).port, "127.0.0.1");
     const content = randomBytes(3_000_000);
     socket.end(content);
-    expect(await digest(socket)).toBe(createHash("sha256").update(content).digest("hex"));
+    expect(await hashStream(socket)).toBe(createHash("sha256").update(content).digest("hex"));
     server.close();
   });
 
   test("a closed port fails as `refused`", async () => {
-    const error = await rejection(scene.zk1.dial(await freePort(), "127.0.0.1"));
+    const error = await captureRejection(scene.zk1.dial(await allocatePort(), "127.0.0.1"));
     expect(error).toBeInstanceOf(DialFailed);
     expect(error).toMatchObject({ kind: "refused", host: "zk1" });
   });
 
   test("an sshd that does not allow forwarding fails as `forbidden`", async () => {
     const strict = await startSshd(["AllowTcpForwarding no"]);
-    const access = await openHost("zk9", { connection: strict.connection });
-    const error = await rejection(access.dial(22));
+    const host = await openHost("zk9", { connection: strict.connection });
+    const error = await captureRejection(host.dial(22));
     expect(error).toMatchObject({ kind: "forbidden", host: "zk9" });
     expect(error.message).toContain("AllowTcpForwarding");
-    await access.close();
+    await host.close();
     await strict.stop();
   });
 });
 
 describe("spawn", () => {
-  const locker = inlineScript('exec flock -n "$1" sh -c "echo locked; cat"');
+  const locker = createInlineScript('exec flock -n "$1" sh -c "echo locked; cat"');
 
   test("keeps the program running until it is released", async () => {
     const held = await scene.zk1.spawn(locker, [path("lock")]);
     expect(held.firstLine).toBe("locked");
-    const taken = await rejection(scene.zk1.spawn(locker, [path("lock")]));
+    const taken = await captureRejection(scene.zk1.spawn(locker, [path("lock")]));
     expect(taken).toMatchObject({ exitCode: 1, host: "zk1" });
     await held.release();
     expect(held.lost?.aborted).toBe(false);

@@ -14,12 +14,12 @@ import {
 } from "node:fs";
 import { CommandFailed, Refusal } from "../../core/engine/errors";
 import { execText } from "./inline-script";
-import { digest } from "./digest";
-import { rejection } from "./rejection";
+import { hashStream } from "./digest";
+import { captureRejection } from "./rejection";
 import { buffer } from "node:stream/consumers";
-import { sshScene } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-scene";
 
-const scene = sshScene();
+const scene = setUpSshFixture();
 const { open, path } = scene;
 
 describe("files", () => {
@@ -37,23 +37,23 @@ describe("files", () => {
   });
 
   test("works the same with sudo, for an empty file too", async () => {
-    const access = await open({}, {}, true);
-    await access.writeFile(path("empty"), "");
-    expect(await access.readFile(path("empty"))).toEqual(Buffer.alloc(0));
-    await access.writeFile(path("via sudo"), "ü\n");
-    expect((await access.readFile(path("via sudo")))?.toString()).toBe("ü\n");
+    const host = await open({}, {}, true);
+    await host.writeFile(path("empty"), "");
+    expect(await host.readFile(path("empty"))).toEqual(Buffer.alloc(0));
+    await host.writeFile(path("via sudo"), "ü\n");
+    expect((await host.readFile(path("via sudo")))?.toString()).toBe("ü\n");
   });
 
   test("reading a missing file returns undefined, and reading a directory fails", async () => {
     await expect(scene.zk1.readFile(path("missing"))).resolves.toBeUndefined();
     await expect(scene.zk1.readFile("/missing/dir/file")).resolves.toBeUndefined();
-    await expect(rejection(scene.zk1.readFile("/etc"))).resolves.toBeInstanceOf(CommandFailed);
-    await expect(rejection(scene.zk1.readStream(path("missing")))).resolves.toBeInstanceOf(CommandFailed);
+    await expect(captureRejection(scene.zk1.readFile("/etc"))).resolves.toBeInstanceOf(CommandFailed);
+    await expect(captureRejection(scene.zk1.readStream(path("missing")))).resolves.toBeInstanceOf(CommandFailed);
   });
 
   test("refuses to read a file above 64 MiB whole", async () => {
     await scene.zk1.run(["truncate", "-s", "65M", path("large")]);
-    await expect(rejection(scene.zk1.readFile(path("large")))).resolves.toBeInstanceOf(Refusal);
+    await expect(captureRejection(scene.zk1.readFile(path("large")))).resolves.toBeInstanceOf(Refusal);
   });
 
   test("a link is followed, not replaced; a directory is left alone", async () => {
@@ -61,8 +61,8 @@ describe("files", () => {
     symlinkSync(path("real"), path("link"));
     await scene.zk1.writeFile(path("link"), "new");
     expect(readFileSync(path("real"), "utf8")).toBe("new");
-    await expect(rejection(scene.zk1.writeFile("/etc", "x"))).resolves.toMatchObject({ exitCode: 21 });
-    await expect(rejection(scene.zk1.writeFile("relative", "x"))).resolves.toBeInstanceOf(Refusal);
+    await expect(captureRejection(scene.zk1.writeFile("/etc", "x"))).resolves.toMatchObject({ exitCode: 21 });
+    await expect(captureRejection(scene.zk1.writeFile("relative", "x"))).resolves.toBeInstanceOf(Refusal);
   });
 
   test.each([
@@ -122,19 +122,19 @@ describe("files", () => {
   test("streams of any size arrive whole, in both directions, from any offset", async () => {
     const block = randomBytes(1024 * 1024);
     const hash = createHash("sha256");
-    async function* blocks() {
+    async function* generateBlocks() {
       for (let i = 0; i < 32; i++) {
         const chunk = block.subarray(0, block.length - i);
         hash.update(chunk);
         yield chunk;
       }
     }
-    const written = await scene.zk1.writeStream(path("big"), blocks());
+    const written = await scene.zk1.writeStream(path("big"), generateBlocks());
     expect(written.sha256).toBe(hash.digest("hex"));
     expect(written.bytes).toBe(statSync(path("big")).size);
     for (const start of [0, 1, 5_000_000, written.bytes, written.bytes + 1]) {
-      const there = await digest(createReadStream(path("big"), { start }));
-      expect(await digest(await scene.zk1.readStream(path("big"), { start }))).toBe(there);
+      const expectedHash = await hashStream(createReadStream(path("big"), { start }));
+      expect(await hashStream(await scene.zk1.readStream(path("big"), { start }))).toBe(expectedHash);
     }
   });
 
@@ -147,11 +147,11 @@ describe("files", () => {
   });
 
   test("a failing source stream leaves no file behind", async () => {
-    async function* broken() {
+    async function* generateAndFail() {
       yield Buffer.alloc(3_000_000);
       throw new Error("the source broke");
     }
-    await expect(rejection(scene.zk1.writeStream(path("never"), broken()))).resolves.toMatchObject({
+    await expect(captureRejection(scene.zk1.writeStream(path("never"), generateAndFail()))).resolves.toMatchObject({
       message: "the source broke",
     });
     await execText(scene.zk1, "while ls -A $1 | grep -q pulumi; do sleep 0.01; done", [scene.sshd.directory]);
@@ -159,7 +159,7 @@ describe("files", () => {
   });
 
   test("a failed write names the host", async () => {
-    const error = await rejection(scene.zk1.writeFile("/proc/nothing/here", "x"));
+    const error = await captureRejection(scene.zk1.writeFile("/proc/nothing/here", "x"));
     expect(error).toBeInstanceOf(CommandFailed);
     expect(error.message).toContain("zk1: ");
   });

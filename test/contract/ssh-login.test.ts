@@ -12,21 +12,21 @@ import { Server, type AuthContext } from "ssh2";
 import { HostUnreachable } from "../../core/engine/errors";
 import type { Connection } from "../../core/host/contract";
 import { openHost } from "../../core/host/ssh";
-import { makeKey, publicKey } from "./sshd";
+import { generateKeyPair, readPublicKey } from "./sshd";
 
 const directory = mkdtempSync(join(tmpdir(), "ssh-login-"));
 let server: Server;
 let connection: Connection;
-let accepts: (context: AuthContext) => boolean | "later";
+let decideAuth: (context: AuthContext) => boolean | "later";
 let tried: string[];
 
 beforeAll(async () => {
-  makeKey(join(directory, "host"));
+  generateKeyPair(join(directory, "host"));
   server = new Server({ hostKeys: [readFileSync(join(directory, "host"))] }, (client) => {
     client.on("error", () => {});
     client.on("authentication", (context) => {
       tried.push(context.method);
-      const verdict = accepts(context);
+      const verdict = decideAuth(context);
       if (verdict === true) context.accept();
       else if (verdict === false) context.reject(["password", "keyboard-interactive", "publickey"]);
     });
@@ -46,7 +46,7 @@ beforeAll(async () => {
   connection = {
     host: "127.0.0.1",
     port,
-    hostKey: publicKey(join(directory, "host.pub")),
+    hostKey: readPublicKey(join(directory, "host.pub")),
     dialErrorLimit: 1,
   };
 });
@@ -60,10 +60,10 @@ afterAll(() => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-async function attempt(change: Partial<Connection>): Promise<Error | undefined> {
+async function tryLogin(change: Partial<Connection>): Promise<Error | undefined> {
   try {
-    const access = await openHost("zk1", { connection: { ...connection, ...change } });
-    await access.run(["true"]).finally(() => access.close());
+    const host = await openHost("zk1", { connection: { ...connection, ...change } });
+    await host.run(["true"]).finally(() => host.close());
     return undefined;
   } catch (error) {
     return error as Error;
@@ -71,13 +71,13 @@ async function attempt(change: Partial<Connection>): Promise<Error | undefined> 
 }
 
 test("logs in with a password, without trying another method first", async () => {
-  accepts = (context) => context.method === "password" && context.password === "s3cret";
-  await expect(attempt({ password: "s3cret" })).resolves.toBeUndefined();
+  decideAuth = (context) => context.method === "password" && context.password === "s3cret";
+  await expect(tryLogin({ password: "s3cret" })).resolves.toBeUndefined();
   expect(tried).toEqual(["password"]);
 });
 
 test("falls back to keyboard-interactive if the server does not accept the password method", async () => {
-  accepts = (context) => {
+  decideAuth = (context) => {
     if (context.method !== "keyboard-interactive") return false;
     context.prompt([{ prompt: "Password: ", echo: false }], (answers) => {
       if (answers[0] === "s3cret") context.accept();
@@ -85,28 +85,28 @@ test("falls back to keyboard-interactive if the server does not accept the passw
     });
     return "later";
   };
-  await expect(attempt({ password: "s3cret" })).resolves.toBeUndefined();
+  await expect(tryLogin({ password: "s3cret" })).resolves.toBeUndefined();
   expect(tried).toEqual(["password", "keyboard-interactive"]);
 });
 
 test("tries the key before the password", async () => {
-  makeKey(join(directory, "user"));
-  accepts = (context) => context.method === "password";
+  generateKeyPair(join(directory, "user"));
+  decideAuth = (context) => context.method === "password";
   const privateKey = readFileSync(join(directory, "user"), "utf8");
-  await expect(attempt({ privateKey, password: "s3cret" })).resolves.toBeUndefined();
+  await expect(tryLogin({ privateKey, password: "s3cret" })).resolves.toBeUndefined();
   expect(tried).toEqual(["publickey", "password"]);
 });
 
 test("a missing agent does not prevent a password login", async () => {
-  accepts = (context) => context.method === "password";
+  decideAuth = (context) => context.method === "password";
   const agentSocketPath = join(directory, "no-agent");
-  await expect(attempt({ agentSocketPath, password: "s3cret" })).resolves.toBeUndefined();
+  await expect(tryLogin({ agentSocketPath, password: "s3cret" })).resolves.toBeUndefined();
 });
 
 test("reports a missing agent if it was the only login method", async () => {
-  accepts = () => false;
+  decideAuth = () => false;
   const agentSocketPath = join(directory, "no-agent");
-  const error = await attempt({ agentSocketPath });
+  const error = await tryLogin({ agentSocketPath });
   expect(error).toBeInstanceOf(HostUnreachable);
   expect(error?.message).toContain(`the SSH agent at ${agentSocketPath} failed`);
 });
@@ -115,25 +115,25 @@ test("where the arguments name no key and no password, the operator's own keys a
   const { SSH_AUTH_SOCK } = process.env;
   const home = jest.spyOn(os, "homedir").mockReturnValue(directory);
   mkdirSync(join(directory, ".ssh"));
-  makeKey(join(directory, ".ssh/id_rsa"), "locked");
-  makeKey(join(directory, ".ssh/id_ed25519"));
+  generateKeyPair(join(directory, ".ssh/id_rsa"), "locked");
+  generateKeyPair(join(directory, ".ssh/id_ed25519"));
   try {
     delete process.env["SSH_AUTH_SOCK"];
-    accepts = (context) => context.method === "publickey";
-    await expect(attempt({})).resolves.toBeUndefined();
+    decideAuth = (context) => context.method === "publickey";
+    await expect(tryLogin({})).resolves.toBeUndefined();
     expect(tried).toEqual(["publickey", "publickey"]);
 
-    accepts = () => false;
+    decideAuth = () => false;
     process.env["SSH_AUTH_SOCK"] = join(directory, "no-agent");
-    expect((await attempt({}))?.message).toContain(`the SSH agent at ${directory}/no-agent failed`);
-    const named = await attempt({ privateKeyFile: "~/.ssh/id_ed25519", password: "s3cret" });
+    expect((await tryLogin({}))?.message).toContain(`the SSH agent at ${directory}/no-agent failed`);
+    const named = await tryLogin({ privateKeyFile: "~/.ssh/id_ed25519", password: "s3cret" });
     expect(named?.message).toContain("(tried ~/.ssh/id_ed25519, password, keyboard-interactive)");
 
     delete process.env["SSH_AUTH_SOCK"];
-    const locked = await attempt({ privateKeyFile: "~/.ssh/id_rsa" });
+    const locked = await tryLogin({ privateKeyFile: "~/.ssh/id_rsa" });
     expect(locked?.message).toMatch(/connection.privateKeyFile: found text that cannot be read: Encrypted/);
     home.mockReturnValue("/nowhere");
-    expect((await attempt({}))?.message).toContain("found no login method: no key in ~/.ssh");
+    expect((await tryLogin({}))?.message).toContain("found no login method: no key in ~/.ssh");
   } finally {
     home.mockRestore();
     if (SSH_AUTH_SOCK !== undefined) process.env["SSH_AUTH_SOCK"] = SSH_AUTH_SOCK;
@@ -141,8 +141,8 @@ test("where the arguments name no key and no password, the operator's own keys a
 });
 
 test("a wrong password appears in no message", async () => {
-  accepts = () => false;
-  const error = await attempt({ password: "s3cret" });
+  decideAuth = () => false;
+  const error = await tryLogin({ password: "s3cret" });
   expect(error?.message).toMatch(/refuses the login of root \(tried password, keyboard-interactive\)/);
   expect(error?.message).not.toContain("s3cret");
 });

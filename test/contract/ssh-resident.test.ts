@@ -4,15 +4,15 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Deadline } from "../../core/host/deadline";
-import { execText, inlineScript } from "./inline-script";
-import { sshScene } from "./ssh-scene";
+import { execText, createInlineScript } from "./inline-script";
+import { setUpSshFixture } from "./ssh-scene";
 
-const scene = sshScene();
-const folder = mkdtempSync(join(tmpdir(), "resident-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+const scene = setUpSshFixture();
+const directory = mkdtempSync(join(tmpdir(), "resident-"));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 test("readRange returns the range, stops at the end of the file, and returns undefined for a missing file", async () => {
-  const [path, bytes] = [join(folder, "a log"), randomBytes(3_000_000)];
+  const [path, bytes] = [join(directory, "a log"), randomBytes(3_000_000)];
   writeFileSync(path, bytes);
   for (const [start, length] of [
     [5, 2_000_000],
@@ -23,15 +23,15 @@ test("readRange returns the range, stops at the end of the file, and returns und
       (await scene.zk1.readRange(path, { start, length }))?.equals(bytes.subarray(start, start + length)),
     ).toBe(true);
   expect(await scene.zk1.readRange(`${path}.gone`, { start: 0, length: 1 })).toBeUndefined();
-  await expect(scene.zk1.readRange(folder, { start: 0, length: 1 })).rejects.toThrow("Is a directory");
+  await expect(scene.zk1.readRange(directory, { start: 0, length: 1 })).rejects.toThrow("Is a directory");
 });
 
 test("after a warm-up, scripts are run by one shell, and behave as before", async () => {
   const host = scene.zk1;
-  const sessionOf = async () => (await execText(host, "ps -o sid= -p $$")).stdout;
-  expect(await sessionOf()).not.toBe(await sessionOf());
+  const readSessionId = async () => (await execText(host, "ps -o sid= -p $$")).stdout;
+  expect(await readSessionId()).not.toBe(await readSessionId());
   await host.warmUp();
-  expect(await sessionOf()).toBe(await sessionOf());
+  expect(await readSessionId()).toBe(await readSessionId());
 
   const odd = `it's "$(odd)" \\ ) %s 中\n`;
   expect(await execText(host, 'printf %s "$1"; cat; echo said >&2', [odd])).toEqual({
@@ -40,17 +40,17 @@ test("after a warm-up, scripts are run by one shell, and behave as before", asyn
     stderr: "said",
   });
   await expect(execText(host, "echo why >&2; exit 3")).rejects.toMatchObject({ exitCode: 3, output: "why" });
-  const atOnce = [sessionOf(), execText(host, "exit 4").catch(() => "failed"), sessionOf()];
-  expect(await Promise.all(atOnce)).toEqual([await sessionOf(), "failed", await sessionOf()]);
+  const atOnce = [readSessionId(), execText(host, "exit 4").catch(() => "failed"), readSessionId()];
+  expect(await Promise.all(atOnce)).toEqual([await readSessionId(), "failed", await readSessionId()]);
   const brief =
     'ps -o sid= -p $$; case $(ps -e -o args=) in *"$1"*) echo "is in a list of processes" ;; esac';
   expect(
     (
-      await host.exec(inlineScript(brief, { runsUserCommand: true }), [randomBytes(8).toString("hex")], {
+      await host.exec(createInlineScript(brief, { runsUserCommand: true }), [randomBytes(8).toString("hex")], {
         isBrief: true,
       })
     ).stdout,
-  ).toBe(await sessionOf());
+  ).toBe(await readSessionId());
 });
 
 test("a brief command is stopped at its own timeout, and the shell keeps running", async () => {
@@ -78,9 +78,9 @@ test("a brief command may take longer than a script if its time limit says so", 
 });
 
 test("the warm shell runs no scripts once a later run has taken the host lock", async () => {
-  const turnOf = (owner: string) => scene.zk1.inTurn({ file: join(folder, "turn"), owner });
-  const first = turnOf("first");
+  const lockAs = (owner: string) => scene.zk1.withHostLock({ file: join(directory, "turn"), owner });
+  const first = lockAs("first");
   await first.warmUp();
-  await turnOf("second").run(["true"]);
+  await lockAs("second").run(["true"]);
   await expect(execText(first, "echo done")).rejects.toThrow("another run has started on this host: second");
 });

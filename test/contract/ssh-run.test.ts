@@ -4,16 +4,16 @@
  */
 import { existsSync, readFileSync } from "node:fs";
 import { CommandFailed, HostUnreachable } from "../../core/engine/errors";
-import { execText, inlineScript } from "./inline-script";
-import { rejection } from "./rejection";
-import { sshScene } from "./ssh-scene";
+import { execText, createInlineScript } from "./inline-script";
+import { captureRejection } from "./rejection";
+import { setUpSshFixture } from "./ssh-scene";
 
-const scene = sshScene();
+const scene = setUpSshFixture();
 const { open, path } = scene;
 
 describe("run", () => {
-  const marker = () => path("pwned");
-  const awkward = () => [
+  const getMarkerPath = () => path("pwned");
+  const listAwkwardArguments = () => [
     "",
     " ",
     "two words",
@@ -22,9 +22,9 @@ describe("run", () => {
     "a\nb\n",
     "\ttab",
     "ünïcödé 電話 🦓",
-    `$(touch ${marker()})`,
-    `\`touch ${marker()}\``,
-    `; touch ${marker()}`,
+    `$(touch ${getMarkerPath()})`,
+    `\`touch ${getMarkerPath()}\``,
+    `; touch ${getMarkerPath()}`,
     "$HOME",
     "*",
     "~",
@@ -37,12 +37,12 @@ describe("run", () => {
   ];
 
   test.each([false, true])("passes every argument unchanged (sudo: %s)", async (sudo) => {
-    const access = await open({}, {}, sudo);
-    const { stdout } = await access.run(["printf", "%s\\0", ...awkward()]);
-    expect(stdout.split("\0").slice(0, -1)).toEqual(awkward());
-    const script = await execText(access, 'printf "%s\\0" "$@"', awkward());
-    expect(script.stdout.split("\0").slice(0, -1)).toEqual(awkward());
-    expect(existsSync(marker())).toBe(false);
+    const host = await open({}, {}, sudo);
+    const { stdout } = await host.run(["printf", "%s\\0", ...listAwkwardArguments()]);
+    expect(stdout.split("\0").slice(0, -1)).toEqual(listAwkwardArguments());
+    const script = await execText(host, 'printf "%s\\0" "$@"', listAwkwardArguments());
+    expect(script.stdout.split("\0").slice(0, -1)).toEqual(listAwkwardArguments());
+    expect(existsSync(getMarkerPath())).toBe(false);
   });
 
   test("a nested bash does not print the login banner", async () => {
@@ -51,19 +51,19 @@ describe("run", () => {
   });
 
   test("with sudo the program runs below sudo", async () => {
-    const access = await open({}, {}, true);
-    expect((await execText(access, 'printf %s "$SUDO_COMMAND"')).stdout).toContain("sh -c");
+    const host = await open({}, {}, true);
+    expect((await execText(host, 'printf %s "$SUDO_COMMAND"')).stdout).toContain("sh -c");
   });
 
   test("an unaccepted exit code fails with the host, the command, the code and the output", async () => {
-    const error = await rejection(execText(scene.zk1, "echo out; echo oops >&2; exit 3"));
+    const error = await captureRejection(execText(scene.zk1, "echo out; echo oops >&2; exit 3"));
     expect(error).toBeInstanceOf(CommandFailed);
     expect(error).toMatchObject({ host: "zk1", exitCode: 3 });
     expect(error.message).toMatch(/^zk1: inline\.sh ended with exit code 3: oops \[command-failed\]$/);
   });
 
   test("a user's command that fails is reported with both of its streams", async () => {
-    const error = await rejection(scene.zk1.userCommand("echo the cause; echo a warning >&2; exit 3"));
+    const error = await captureRejection(scene.zk1.userCommand("echo the cause; echo a warning >&2; exit 3"));
     expect(error.message).toMatch(/exit code 3: the cause\na warning/);
   });
 
@@ -72,7 +72,7 @@ describe("run", () => {
     await expect(execText(scene.zk1, "kill -9 $$", [], { accept: "any" })).resolves.toMatchObject({
       code: 137,
     });
-    await expect(rejection(scene.zk1.run(["no-such-program"]))).resolves.toMatchObject({ exitCode: 127 });
+    await expect(captureRejection(scene.zk1.run(["no-such-program"]))).resolves.toMatchObject({ exitCode: 127 });
   });
 
   test("standard input reaches the program, closed when there is none", async () => {
@@ -82,14 +82,14 @@ describe("run", () => {
   });
 
   test("standard input appears in no error", async () => {
-    const error = await rejection(execText(scene.zk1, "cat > /dev/null; exit 1", [], { stdin: "hunter2" }));
+    const error = await captureRejection(execText(scene.zk1, "cat > /dev/null; exit 1", [], { stdin: "hunter2" }));
     expect(error.message).not.toContain("hunter2");
   });
 
   test("a command that times out is abandoned, and reported as possibly still running", async () => {
     const pidFile = path("sleeper");
     const began = performance.now();
-    const error = await rejection(
+    const error = await captureRejection(
       execText(scene.zk1, `echo $$ > ${pidFile}; exec sleep 60`, [], { timeoutMs: 300 }),
     );
     expect(error).toBeInstanceOf(HostUnreachable);
@@ -102,18 +102,18 @@ describe("run", () => {
     const results = await Promise.all(
       Array.from({ length: 30 }, (_, i) => scene.zk1.run(["echo", String(i)])),
     );
-    expect(results.map((each) => each.stdout.trim())).toEqual(results.map((_, i) => String(i)));
+    expect(results.map((result) => result.stdout.trim())).toEqual(results.map((_, i) => String(i)));
   });
 
   test("waiting for a free channel times out", async () => {
-    const access = await open();
+    const host = await open();
     const held = await Promise.all(
-      Array.from({ length: 8 }, () => access.spawn(inlineScript("echo on; cat"), [])),
+      Array.from({ length: 8 }, () => host.spawn(createInlineScript("echo on; cat"), [])),
     );
-    const error = await rejection(access.run(["true"], { timeoutMs: 100 }));
+    const error = await captureRejection(host.run(["true"], { timeoutMs: 100 }));
     expect(error.message).toMatch(/no free channel for `true` within 100 ms/);
     await held[0]?.release();
-    await expect(access.run(["true"])).resolves.toMatchObject({ code: 0 });
+    await expect(host.run(["true"])).resolves.toMatchObject({ code: 0 });
     await Promise.all(held.map((holder) => holder.release()));
   });
 });

@@ -2,10 +2,10 @@
 import { join } from "node:path";
 import type { Connection, Host } from "../../core/host/contract";
 import { openHost, type OpenHostOptions } from "../../core/host/ssh";
-import { closeSpares } from "../../core/host/ssh/spare";
+import { closeConnectionPool } from "../../core/host/ssh/spare";
 import { startSshd, type Sshd } from "./sshd";
 
-export interface SshScene {
+export interface SshFixture {
   readonly sshd: Sshd;
   /** Opened with sshd's own connection. */
   readonly zk1: Host;
@@ -16,11 +16,11 @@ export interface SshScene {
 }
 
 /** Registers hooks that start sshd before the file's first test and stop it after the last. */
-export function sshScene(): SshScene {
+export function setUpSshFixture(): SshFixture {
   let sshd: Sshd;
   let zk1: Host;
   const opened: Host[] = [];
-  const scene: SshScene = {
+  const scene: SshFixture = {
     get sshd() {
       return sshd;
     },
@@ -28,9 +28,9 @@ export function sshScene(): SshScene {
       return zk1;
     },
     async open(change = {}, options = {}, sudo = false) {
-      const access = await openHost("zk1", { connection: { ...sshd.connection, ...change }, sudo }, options);
-      opened.push(access);
-      return access;
+      const host = await openHost("zk1", { connection: { ...sshd.connection, ...change }, sudo }, options);
+      opened.push(host);
+      return host;
     },
     path: (name) => join(sshd.directory, name),
   };
@@ -39,8 +39,8 @@ export function sshScene(): SshScene {
     zk1 = await scene.open();
   });
   afterAll(async () => {
-    await Promise.all(opened.map((each) => each.close()));
-    await closeSpares();
+    await Promise.all(opened.map((host) => host.close()));
+    await closeConnectionPool();
     await sshd.stop();
   });
   return scene;

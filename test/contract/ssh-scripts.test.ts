@@ -3,14 +3,14 @@ import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { connect } from "node:net";
 import { CommandFailed } from "../../core/engine/errors";
-import { listen } from "../../core/host/listen";
+import { openTemporaryListeners } from "../../core/host/listen";
 import { defineScript, type ScriptOptions } from "../../core/host/script";
-import { freePort } from "./free-port";
-import { inlineScript } from "./inline-script";
-import { rejection } from "./rejection";
-import { sshScene } from "./ssh-scene";
+import { allocatePort } from "./free-port";
+import { createInlineScript } from "./inline-script";
+import { captureRejection } from "./rejection";
+import { setUpSshFixture } from "./ssh-scene";
 
-const scene = sshScene();
+const scene = setUpSshFixture();
 
 const definePrintParams = (options?: ScriptOptions) =>
   defineScript<{ dataDir: string; isForced: boolean; args: readonly (string | number)[] }>(
@@ -46,29 +46,29 @@ describe.each([false, true])("warmed up: %s", (isWarm) => {
   );
 
   test.each(["exec", "query"] as const)("%s names the script that failed", async (method) => {
-    const error = await rejection((await openHost())[method](inlineScript("echo why >&2; exit 3"), []));
+    const error = await captureRejection((await openHost())[method](createInlineScript("echo why >&2; exit 3"), []));
     expect(error).toBeInstanceOf(CommandFailed);
     expect(error.message).toMatch(/^zk1: inline\.sh ended with exit code 3: why/);
   });
 
   test("query keeps set -e effective", async () => {
-    const querying = (await openHost()).query(inlineScript("set -e; false; echo reached"), []);
+    const querying = (await openHost()).query(createInlineScript("set -e; false; echo reached"), []);
     await expect(querying).rejects.toMatchObject({ exitCode: 1 });
   });
 
   test("query returns exactly what the script printed, also after an early exit", async () => {
-    const { stdout } = await (await openHost()).query(inlineScript("printf partial; exit 0; echo more"), []);
+    const { stdout } = await (await openHost()).query(createInlineScript("printf partial; exit 0; echo more"), []);
     expect(stdout).toBe("partial");
   });
 });
 
 test("query returns the output for an accepted exit code", async () => {
-  const result = await scene.zk1.query(inlineScript("echo none; exit 4"), [], { accept: [0, 4] });
+  const result = await scene.zk1.query(createInlineScript("echo none; exit 4"), [], { accept: [0, 4] });
   expect(result).toMatchObject({ code: 4, stdout: "none\n" });
 });
 
 test("query rejects incomplete output, even if the exit code is accepted", async () => {
-  const querying = scene.zk1.query(inlineScript("echo first; kill -KILL $$"), [], { accept: "any" });
+  const querying = scene.zk1.query(createInlineScript("echo first; kill -KILL $$"), [], { accept: "any" });
   await expect(querying).rejects.toMatchObject({ output: "its output is incomplete" });
 });
 
@@ -81,7 +81,7 @@ test("a script that runs a user's command is hidden from the process list", asyn
 });
 
 test("a script that runs a user's command is ended when it times out", async () => {
-  const running = scene.zk1.exec(inlineScript("sleep 60", { runsUserCommand: true }), [], {
+  const running = scene.zk1.exec(createInlineScript("sleep 60", { runsUserCommand: true }), [], {
     timeoutMs: 1000,
   });
   await expect(running).rejects.toMatchObject({ exitCode: 124 });
@@ -89,7 +89,7 @@ test("a script that runs a user's command is ended when it times out", async () 
 
 test("spawn passes arguments and input, and the script runs until it is released", async () => {
   const ended = scene.path("ended");
-  const script = inlineScript('read -r word; echo "got $word"; cat > /dev/null; : > "$1"');
+  const script = createInlineScript('read -r word; echo "got $word"; cat > /dev/null; : > "$1"');
   const held = await scene.zk1.spawn(script, [ended], "input\n");
   expect(held.firstLine).toBe("got input");
   expect(existsSync(ended)).toBe(false);
@@ -98,8 +98,8 @@ test("spawn passes arguments and input, and the script runs until it is released
 });
 
 test("listen accepts connections on a free port, and skips a port that is taken", async () => {
-  const port = await freePort();
-  const listening = await listen(scene.zk1, [port, scene.sshd.connection.port!]);
+  const port = await allocatePort();
+  const listening = await openTemporaryListeners(scene.zk1, [port, scene.sshd.connection.port!]);
   expect(listening.ports).toEqual([port]);
   await once(connect(port, "127.0.0.1").resume(), "close");
   await listening.release();

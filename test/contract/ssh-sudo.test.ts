@@ -2,17 +2,17 @@
 import { readFileSync } from "node:fs";
 import { openHost } from "../../core/host/ssh";
 import { execText } from "./inline-script";
-import { rejection } from "./rejection";
+import { captureRejection } from "./rejection";
 import { PLAIN_USER, startSshd } from "./sshd";
 
-async function withSudo<T>(sudoers: string, act: (whoAmI: Promise<string>) => Promise<T>): Promise<T> {
+async function withSudo<T>(sudoers: string, action: (whoAmI: Promise<string>) => Promise<T>): Promise<T> {
   const sshd = await startSshd([], sudoers);
   const connection = { ...sshd.connection, user: PLAIN_USER };
-  const access = await openHost("zk1", { connection, sudo: true });
+  const host = await openHost("zk1", { connection, sudo: true });
   try {
-    return await act(execText(access, "id -un", [], { accept: "any" }).then(({ stdout }) => stdout));
+    return await action(execText(host, "id -un", [], { accept: "any" }).then(({ stdout }) => stdout));
   } finally {
-    await access.close();
+    await host.close();
     await sshd.stop();
   }
 }
@@ -30,7 +30,7 @@ test.each([
     "NOPASSWD: /usr/bin/sh, /bin/sh",
   ],
 ])("%j: %s", async (sudoers, found, next) => {
-  const { message } = await withSudo(sudoers, rejection);
+  const { message } = await withSudo(sudoers, captureRejection);
   expect(message).toContain(`zk1: found that ${found}; expected that ops may run`);
   expect(message).toContain(next);
 });

@@ -4,43 +4,43 @@
  */
 import { existsSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { CommandFailed } from "../../core/engine/errors";
-import type { Host, TurnOptions } from "../../core/host/contract";
-import { until } from "../lab/wait";
+import type { Host, HostLockOptions } from "../../core/host/contract";
+import { pollUntil } from "../lab/wait";
 import { execText } from "./inline-script";
-import { rejection } from "./rejection";
-import { sshScene } from "./ssh-scene";
+import { captureRejection } from "./rejection";
+import { setUpSshFixture } from "./ssh-scene";
 
-const scene = sshScene();
+const scene = setUpSshFixture();
 const { open, path } = scene;
 
 /** Opens a new connection, as another process would. */
-async function runOf(owner: string, file: string, more: Partial<TurnOptions> = {}, sudo = false) {
+async function openAsRun(owner: string, file: string, overrides: Partial<HostLockOptions> = {}, sudo = false) {
   const opened = await open({}, {}, sudo);
-  return { opened, host: opened.inTurn({ file: path(file), owner, ...more }) };
+  return { opened, host: opened.withHostLock({ file: path(file), owner, ...overrides }) };
 }
 
 /**
  * Starts a command and closes its connection, as if the operator's process was killed. The command waits for a write to
  * the FIFO `gate`, and then appends a line to the log.
  */
-async function beginAndBeKilled({ opened, host }: { opened: Host; host: Host }, gate: string) {
+async function startCommandAndDisconnect({ opened, host }: { opened: Host; host: Host }, gate: string) {
   await scene.zk1.run(["mkfifo", gate]);
-  const begun = rejection(
+  const begun = captureRejection(
     execText(host, 'echo > "$1.begun"; read -r _ < "$1"; echo first >> "$1.log"', [gate]),
   );
-  await until("the command has begun", async () => (existsSync(`${gate}.begun`) ? undefined : "not yet"));
+  await pollUntil("the command has begun", async () => (existsSync(`${gate}.begun`) ? undefined : "not yet"));
   await opened.close();
   await begun;
 }
 
 test("a killed run's command finishes before the next run does anything", async () => {
   const gate = path("gate-1");
-  await beginAndBeKilled(await runOf("first", "turn-1"), gate);
-  const said: string[] = [];
-  const { host } = await runOf("second", "turn-1", { say: (line) => said.push(line) });
+  await startCommandAndDisconnect(await openAsRun("first", "turn-1"), gate);
+  const logLines: string[] = [];
+  const { host } = await openAsRun("second", "turn-1", { log: (line) => logLines.push(line) });
   const second = execText(host, 'echo second >> "$1"', [`${gate}.log`]);
-  await until("it says what it waits for", async () => (said.length > 0 ? undefined : "nothing said"));
-  expect(said).toEqual([
+  await pollUntil("it says what it waits for", async () => (logLines.length > 0 ? undefined : "nothing said"));
+  expect(logLines).toEqual([
     expect.stringMatching(
       /^zk1 {2}waiting for a command of an earlier run that is still running: \d+ sh -c echo/,
     ),
@@ -52,9 +52,9 @@ test("a killed run's command finishes before the next run does anything", async 
 
 test("a command that does not end is reported, and nothing is changed", async () => {
   const gate = path("gate-2");
-  await beginAndBeKilled(await runOf("first", "turn-2"), gate);
-  const { host } = await runOf("second", "turn-2", { lockTimeoutSeconds: 0.2 });
-  const error = await rejection(host.writeFile(path("untouched"), "second"));
+  await startCommandAndDisconnect(await openAsRun("first", "turn-2"), gate);
+  const { host } = await openAsRun("second", "turn-2", { lockTimeoutSeconds: 0.2 });
+  const error = await captureRejection(host.writeFile(path("untouched"), "second"));
   expect(error).toMatchObject({ code: "earlier-command-running" });
   expect(error.message).toMatch(
     /^zk1: a command of an earlier run is still running after 0.2 s: \d+ sh -c echo.*done nothing on that host/s,
@@ -66,18 +66,18 @@ test("a command that does not end is reported, and nothing is changed", async ()
 
 test("no file is read while a command of an earlier run is still running", async () => {
   const gate = path("gate-0");
-  await beginAndBeKilled(await runOf("first", "turn-0"), gate);
-  const said: string[] = [];
-  const { host } = await runOf("second", "turn-0", { say: (line) => said.push(line) });
+  await startCommandAndDisconnect(await openAsRun("first", "turn-0"), gate);
+  const logLines: string[] = [];
+  const { host } = await openAsRun("second", "turn-0", { log: (line) => logLines.push(line) });
   const [read, streamed] = [host.readFile(`${gate}.log`), host.readStream(`${gate}.begun`)];
-  await until("it says what it waits for", async () => (said.length > 0 ? undefined : "nothing said"));
+  await pollUntil("it says what it waits for", async () => (logLines.length > 0 ? undefined : "nothing said"));
   writeFileSync(gate, "go\n");
   expect(String(await read)).toBe("first\n");
   for await (const chunk of await streamed) expect(String(chunk)).toBe("\n");
 });
 
 test("once a later run has the lock, the earlier run's commands and writes are refused", async () => {
-  const [first, second] = [await runOf("first", "turn-3"), await runOf("second", "turn-3")];
+  const [first, second] = [await openAsRun("first", "turn-3"), await openAsRun("second", "turn-3")];
   const file = path("one file");
   await first.host.writeFile(file, "first");
   await second.host.run(["true"]);
@@ -85,44 +85,44 @@ test("once a later run has the lock, the earlier run's commands and writes are r
     first.host.run(["rm", file]),
     execText(first.host, 'rm "$1"', [file]),
     first.host.writeFile(file, "late"),
-    first.host.writeStream(file, chunksOf("late")),
+    first.host.writeStream(file, toStream("late")),
   ];
-  for (const error of await Promise.all(refused.map(rejection))) {
+  for (const error of await Promise.all(refused.map(captureRejection))) {
     expect(error).toBeInstanceOf(CommandFailed);
     expect(error.message).toContain("another run has started on this host: second");
   }
   expect(readFileSync(file, "utf8")).toBe("first");
   expect(readdirSync(path(".")).filter((name) => name.startsWith(".one file"))).toEqual([]);
-  const turn = readFileSync(path("turn-3"), "utf8");
-  await first.opened.inTurn({ file: path("turn-3"), owner: "a" }).run(["true"]);
-  expect(readFileSync(path("turn-3"), "utf8")).toBe(turn.replace("second", "a     "));
+  const lockContent = readFileSync(path("turn-3"), "utf8");
+  await first.opened.withHostLock({ file: path("turn-3"), owner: "a" }).run(["true"]);
+  expect(readFileSync(path("turn-3"), "utf8")).toBe(lockContent.replace("second", "a     "));
   await expect(first.host.readFile(file)).resolves.toEqual(Buffer.from("first"));
 });
 
 test("a daemon that a command started does not keep the host lock", async () => {
-  const first = await runOf("first", "turn-4");
+  const first = await openAsRun("first", "turn-4");
   const { stdout } = await execText(first.host, "setsid sleep 60 > /dev/null 2>&1 < /dev/null & echo $!");
-  const second = await runOf("second", "turn-4", { lockTimeoutSeconds: 0.2 });
+  const second = await openAsRun("second", "turn-4", { lockTimeoutSeconds: 0.2 });
   await second.host.run(["kill", stdout.trim()]);
 });
 
 test.each([false, true])("commands behave the same under the host lock (sudo: %s)", async (sudo) => {
-  const { host } = await runOf("first", `turn-5-${sudo}`, {}, sudo);
+  const { host } = await openAsRun("first", `turn-5-${sudo}`, {}, sudo);
   await expect(host.run(["cat"], { stdin: "ü\0" })).resolves.toMatchObject({ code: 0, stdout: "ü\0" });
   await expect(execText(host, "exit 3", [], { accept: [3] })).resolves.toMatchObject({ code: 3 });
   await expect(execText(host, "kill -TERM $$", [], { accept: "any" })).resolves.toMatchObject({ code: 143 });
   await expect(host.run(["printf", "%s|", "a b", "'", "$(x)"])).resolves.toMatchObject({
     stdout: "a b|'|$(x)|",
   });
-  await expect(rejection(host.run(["false"]))).resolves.toMatchObject({
+  await expect(captureRejection(host.run(["false"]))).resolves.toMatchObject({
     message: expect.stringContaining("false") as string,
   });
   const file = path(`in a turn ${sudo}`);
   await host.writeFile(file, "once");
-  await host.writeStream(file, chunksOf("twice"));
+  await host.writeStream(file, toStream("twice"));
   expect(readFileSync(file, "utf8")).toBe("twice");
 });
 
-async function* chunksOf(text: string) {
+async function* toStream(text: string) {
   yield Buffer.from(text);
 }

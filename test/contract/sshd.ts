@@ -12,7 +12,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Connection } from "../../core/host/contract";
 import { findAssets } from "../lab/assets";
-import { freePort } from "./free-port";
+import { allocatePort } from "./free-port";
 
 export interface Sshd {
   readonly connection: Connection;
@@ -42,31 +42,31 @@ export async function startSshd(settings: readonly string[] = [], sudoers = ""):
   const directory = mkdtempSync(join(tmpdir(), "sshd-"));
   // sshd reads the public key as the user who logs in.
   chmodSync(directory, 0o755);
-  for (const name of ["host", "user"]) makeKey(join(directory, name));
-  const port = await freePort();
-  writeFileSync(join(directory, "config"), config(directory, port, settings));
+  for (const name of ["host", "user"]) generateKeyPair(join(directory, name));
+  const port = await allocatePort();
+  writeFileSync(join(directory, "config"), renderSshdConfig(directory, port, settings));
   mkdirSync(join(directory, "home"));
   writeFileSync(join(directory, "home/.bashrc"), NOISY_BASHRC);
   mkdirSync(join(directory, "etc/sudoers.d"), { recursive: true });
   writeFileSync(join(directory, "etc/sudoers.d/test"), sudoers, { mode: 0o440 });
 
-  let listener = await listen(directory);
+  let listener = await spawnListener(directory);
   const connection: Connection = {
     host: "127.0.0.1",
     port,
     user: "root",
     privateKey: readFileSync(join(directory, "user"), "utf8"),
-    hostKey: publicKey(join(directory, "host.pub")),
+    hostKey: readPublicKey(join(directory, "host.pub")),
     dialErrorLimit: 1,
     perDialTimeout: 5,
   };
   const signalSessions = (signal: NodeJS.Signals) => {
-    for (const pid of descendants(listener.pid as number)) signalQuietly(pid, signal);
+    for (const pid of listSshdDescendants(listener.pid as number)) signalQuietly(pid, signal);
   };
   const kill = async () => {
     if (listener.exitCode !== null || listener.signalCode !== null) return;
     const exit = once(listener, "exit");
-    const sessions = descendants(listener.pid as number);
+    const sessions = listSshdDescendants(listener.pid as number);
     listener.kill("SIGKILL");
     for (const pid of sessions) signalQuietly(pid, "SIGKILL");
     await exit;
@@ -78,7 +78,7 @@ export async function startSshd(settings: readonly string[] = [], sudoers = ""):
     signalSessions,
     kill,
     restart: async () => {
-      listener = await listen(directory);
+      listener = await spawnListener(directory);
     },
     stop: async () => {
       await kill();
@@ -91,16 +91,16 @@ export async function startSshd(settings: readonly string[] = [], sudoers = ""):
 const NOISY_BASHRC = `echo "Welcome to this host"; echo "something is deprecated" >&2; printf "\\001 1 "`;
 
 /** Generates an Ed25519 key pair at `path` and `path.pub`. */
-export function makeKey(path: string, passphrase = ""): void {
+export function generateKeyPair(path: string, passphrase = ""): void {
   execFileSync("ssh-keygen", ["-q", "-t", "ed25519", "-N", passphrase, "-C", "", "-f", path]);
 }
 
 /** Reads a public key in the form of the `hostKey` argument: type and base64. */
-export function publicKey(path: string): string {
+export function readPublicKey(path: string): string {
   return readFileSync(path, "utf8").trim();
 }
 
-function config(directory: string, port: number, settings: readonly string[]): string {
+function renderSshdConfig(directory: string, port: number, settings: readonly string[]): string {
   return [
     // sshd takes the first of two equal keywords.
     ...settings,
@@ -119,17 +119,17 @@ function config(directory: string, port: number, settings: readonly string[]): s
   ].join("\n");
 }
 
-async function listen(directory: string): Promise<ChildProcess> {
+async function spawnListener(directory: string): Promise<ChildProcess> {
   const base = join(findAssets().labPackages, "base");
-  const argv = ["--mount", "sh", "-c", OVER_THIS_MACHINE, "sh", base, directory, join(directory, "config")];
+  const argv = ["--mount", "sh", "-c", MOUNT_AND_START_SSHD, "sh", base, directory, join(directory, "config")];
   const child = spawn("unshare", argv, { stdio: ["ignore", "ignore", "pipe"] });
-  let said = "";
+  let stderr = "";
   await new Promise<void>((resolve, reject) => {
     child.stderr.on("data", (chunk: Buffer) => {
-      said += chunk.toString();
-      if (said.includes("Server listening on")) resolve();
+      stderr += chunk.toString();
+      if (stderr.includes("Server listening on")) resolve();
     });
-    child.on("exit", () => reject(new Error(`sshd did not start: ${said}`)));
+    child.on("exit", () => reject(new Error(`sshd did not start: ${stderr}`)));
   });
   return child;
 }
@@ -138,7 +138,7 @@ async function listen(directory: string): Promise<ChildProcess> {
  * $1: the unpacked packages, $2: a directory, $3: sshd's configuration. sshd drops its privileges to the account
  * `sshd`. The script replaces itself with sshd, so this process is the listener.
  */
-const OVER_THIS_MACHINE = `
+const MOUNT_AND_START_SSHD = `
 set -e
 cp /etc/passwd /etc/shadow "$2/etc"
 grep -q "^sshd:" /etc/passwd || echo "sshd:x:901:65534::/run/sshd:/usr/sbin/nologin" >> "$2/etc/passwd"
@@ -150,12 +150,12 @@ mount --bind "$2/home" /root
 exec /usr/sbin/sshd -D -e -f "$3"`;
 
 /** The sshd processes below `pid`. They serve the connections. */
-function descendants(pid: number): number[] {
-  const children = processes().filter((each) => each.parent === pid && each.name.startsWith("sshd"));
-  return children.flatMap((each) => [each.pid, ...descendants(each.pid)]);
+function listSshdDescendants(pid: number): number[] {
+  const children = listProcesses().filter((candidate) => candidate.parent === pid && candidate.name.startsWith("sshd"));
+  return children.flatMap((candidate) => [candidate.pid, ...listSshdDescendants(candidate.pid)]);
 }
 
-function processes(): { pid: number; parent: number; name: string }[] {
+function listProcesses(): { pid: number; parent: number; name: string }[] {
   return readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name))
     .flatMap((name) => {

@@ -7,9 +7,9 @@ import { once } from "node:events";
 import { createServer } from "node:net";
 import { startScript } from "../../core/zookeeper/server/start-server";
 import { stopServer } from "../../core/zookeeper/server/stop-server";
-import { shellHost } from "../unit/shell";
+import { createShellHost } from "../unit/shell";
 
-const host = shellHost("zk1");
+const host = createShellHost("zk1");
 /** Holds a gigabyte. Prints its port once it listens. */
 const LARGE = `
 const held = Array.from({ length: 1024 }, () => Buffer.alloc(2 ** 20, 1));

@@ -3,15 +3,15 @@ import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { checkout } from "../lab/layout";
-import { capture } from "../lab/shell";
+import { getCheckoutDir } from "../lab/layout";
+import { runAndCapture } from "../lab/shell";
 
-const folders: string[] = [];
-afterAll(() => folders.forEach((folder) => rmSync(folder, { recursive: true, force: true })));
+const directories: string[] = [];
+afterAll(() => directories.forEach((directory) => rmSync(directory, { recursive: true, force: true })));
 
 test("each tier includes the one before, and the release tier has every end-to-end file once", async () => {
-  const { stdout } = await evaluate(`
-    const { listTierParts, TIERS } = await import("${scriptUrl("tiers/parts.mjs")}");
+  const { stdout } = await evaluateModule(`
+    const { listTierParts, TIERS } = await import("${toScriptUrl("tiers/parts.mjs")}");
     console.log(JSON.stringify(Object.keys(TIERS).map((tier) => listTierParts(tier).map(({ command }) => command))));`);
   const [check = [], test = [], ci = [], release = []] = JSON.parse(stdout) as string[][];
   expect([test.slice(0, check.length), ci.slice(0, test.length), release.slice(0, ci.length)]).toEqual([
@@ -19,7 +19,7 @@ test("each tier includes the one before, and the release tier has every end-to-e
     test,
     ci,
   ]);
-  const files = readdirSync(join(checkout(), "test/e2e")).flatMap(
+  const files = readdirSync(join(getCheckoutDir(), "test/e2e")).flatMap(
     (file) => /^[^.]+(?=.*\.test\.ts$)/.exec(file) ?? [],
   );
   expect(release.flatMap((command) => /(?<=test:journeys -- ).*/.exec(command) ?? []).sort()).toEqual(
@@ -28,7 +28,7 @@ test("each tier includes the one before, and the release tier has every end-to-e
 });
 
 test("a failed quick check ends the set-up, and no lab part begins", async () => {
-  const { code, lines } = await run([
+  const { code, lines } = await runFakeParts([
     { name: "types", tier: "check", runs: "quick", command: "echo no such name; exit 2" },
     { name: "set-up", tier: "test", runs: "set-up", command: "sleep 600" },
     { name: "move", tier: "test", runs: "lab", command: "true" },
@@ -39,7 +39,7 @@ test("a failed quick check ends the set-up, and no lab part begins", async () =>
 });
 
 test("a failed lab part keeps its log and does not stop other parts, and each tier reports when it finished", async () => {
-  const { code, lines, logs } = await run([
+  const { code, lines, logs } = await runFakeParts([
     { name: "types", tier: "check", runs: "quick", command: "true" },
     { name: "move", tier: "test", runs: "lab", command: "echo lost; false" },
     { name: "faults", tier: "ci", runs: "lab", command: "true" },
@@ -52,12 +52,12 @@ test("a failed lab part keeps its log and does not stop other parts, and each ti
 });
 
 test("there is at most one lab for each core", async () => {
-  const parts = Array.from({ length: 12 }, (_, at) => ({
-    name: `move-${at}`,
+  const parts = Array.from({ length: 12 }, (_, index) => ({
+    name: `move-${index}`,
     runs: "lab",
     command: "echo $PULUMI_ZOOKEEPER_LAB",
   }));
-  const { code, logs } = await run(parts, { keepLogs: true });
+  const { code, logs } = await runFakeParts(parts, { keepLogs: true });
   const labs = new Set(parts.map(({ name }) => readFileSync(join(logs, `${name}.log`), "utf8")));
   expect(code).toBe(0);
   expect([...labs].join("")).toMatch(/^(\d\n)+$/);
@@ -65,15 +65,15 @@ test("there is at most one lab for each core", async () => {
 });
 
 test("a part that hangs times out", async () => {
-  const { lines } = await run([{ name: "contract", runs: "alone", command: "sleep 600", minutes: 0.001 }]);
+  const { lines } = await runFakeParts([{ name: "contract", runs: "alone", command: "sleep 600", minutes: 0.001 }]);
   expect(lines).toContainEqual(expect.stringContaining("given up after 0.001 min"));
   expect(lines.at(-1)).toBe("0 passed, 1 failed");
 });
 
 test("an unknown name of an end-to-end test is refused with all names", async () => {
-  const { code, stderr } = await capture([
+  const { code, stderr } = await runAndCapture([
     process.execPath,
-    join(checkout(), "scripts/test.mjs"),
+    join(getCheckoutDir(), "scripts/test.mjs"),
     "journeys",
     "fault",
   ]);
@@ -83,20 +83,20 @@ test("an unknown name of an end-to-end test is refused with all names", async ()
   ]);
 });
 
-async function run(parts: readonly object[], options = { keepLogs: false }) {
+async function runFakeParts(parts: readonly object[], options = { keepLogs: false }) {
   const all = parts.map((part) => ({ minutes: 1, ...part }));
-  const { code, stdout } = await evaluate(`
-    const { runParts } = await import("${scriptUrl("tiers/schedule.mjs")}");
+  const { code, stdout } = await evaluateModule(`
+    const { runParts } = await import("${toScriptUrl("tiers/schedule.mjs")}");
     process.exitCode = (await runParts(${JSON.stringify(all)}, ${JSON.stringify(options)})) ? 0 : 1;`);
   const [logs = ""] = /(?<=Their logs are in ).*/.exec(stdout) ?? [];
-  folders.push(logs);
+  directories.push(logs);
   return { code, lines: stdout.trimEnd().split("\n"), logs };
 }
 
-function evaluate(program: string) {
-  return capture([process.execPath, "--input-type=module", "--eval", program]);
+function evaluateModule(program: string) {
+  return runAndCapture([process.execPath, "--input-type=module", "--eval", program]);
 }
 
-function scriptUrl(path: string): string {
-  return pathToFileURL(join(checkout(), "scripts", path)).href;
+function toScriptUrl(path: string): string {
+  return pathToFileURL(join(getCheckoutDir(), "scripts", path)).href;
 }

@@ -7,21 +7,21 @@ import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { execute } from "../../core/engine/execute";
 import { Journal } from "../../core/engine/journal";
-import { moveTo, type ActiveSide } from "../../core/engine/operation";
+import { createMoveOperation, type ActiveSide } from "../../core/engine/operation";
 import { z } from "zod";
-import { defineEnsembleStep, handlersOf, runsOnce } from "../../core/zookeeper/steps/definition/define-step";
+import { defineEnsembleStep, indexHandlersByKind, alwaysApply } from "../../core/zookeeper/steps/definition/define-step";
 import { OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { serviceHandlers } from "../../core/zookeeper/steps/service/kinds";
 import { treeHandlers } from "../../core/zookeeper/steps/tree/kinds";
 import { planTreeMove } from "../../core/migration/plan/tree";
-import { clock, MemoryStore } from "../unit/engine/scene";
+import { fixedClock, MemoryStore } from "../unit/engine/scene";
 import { fakeEnsemble, FakeRuntime } from "../unit/runtime";
-import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
+import { createLoopbackDialler, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
 jest.mock("../../core/zookeeper/steps/tree/keep-dump", () => ({
-  isKept: async () => false,
-  async keepDump(_runtime: unknown, _file: unknown, dump: AsyncIterable<Buffer>) {
+  hasSavedDump: async () => false,
+  async saveDump(_runtime: unknown, _file: unknown, dump: AsyncIterable<Buffer>) {
     let bytes = 0;
     for await (const part of dump) bytes += part.length;
     return { path: "nowhere", bytes };
@@ -55,12 +55,12 @@ beforeEach(async () => {
 });
 
 async function connect({ port }: ZooKeeper): Promise<ZooKeeperClient> {
-  const client = await connectZooKeeper({ host: loopback(), port });
+  const client = await connectZooKeeper({ host: createLoopbackDialler(), port });
   await client.addAuth("digest", Buffer.from(OWNER));
   return client;
 }
 
-interface Command {
+interface MoveOptions {
   /** What happens after the first copy, just before the writers stop. */
   readonly meanwhile?: () => Promise<unknown>;
   /** The argument `strategy.digests`. */
@@ -70,37 +70,37 @@ interface Command {
 /**
  * Plans and runs a move. A move that fails is undone, so each command starts from scratch. @returns the error, or ""
  */
-async function up({ meanwhile, digests }: Command = {}): Promise<string> {
+async function runMove({ meanwhile, digests }: MoveOptions = {}): Promise<string> {
   const runtime = Object.assign(new FakeRuntime(["old", "new"]), { secret: () => digests });
-  const ensembles = { source: ensembleAt("source", "old", old), target: ensembleAt("target", "new", next) };
-  runtime.having({ ensemble: (side) => ensembles[side], treeRoots: () => [root] });
-  for (const host of runtime.hosts.values()) host.dial = (port) => loopback().dial(port);
+  const ensembles = { source: createEnsemble("source", "old", old), target: createEnsemble("target", "new", next) };
+  runtime.withArguments({ ensemble: (side) => ensembles[side], treeRoots: () => [root] });
+  for (const host of runtime.hosts.values()) host.dial = (port) => createLoopbackDialler().dial(port);
   const fence = defineEnsembleStep({
     role: "fence",
     params: z.object({}),
     describe: () => ({ action: "fence" }),
     kind: "fake.fence",
-    observe: runsOnce("fenced", "not fenced yet"),
+    observe: alwaysApply("fenced", "not fenced yet"),
     apply: async () => void (await meanwhile?.()),
   });
   const steps = [fence.step({ ensemble: ensembles.source }, { id: "fence", params: {} })];
   const plan = planTreeMove({
-    operation: moveTo("target"),
+    operation: createMoveOperation("target"),
     from: ensembles.source,
     to: ensembles.target,
     roots: [root],
     excluded: [],
     fence: { check: [], stop: [{ phase: "fence", steps }] },
   });
-  const journal = await Journal.begin(new MemoryStore(), { run: "run-1", owner: "ana", plan }, clock);
-  const handlers = { ...serviceHandlers, ...treeHandlers, ...handlersOf([fence]) };
-  return execute({ plan, journal, handlers, runtime, progress: { say: () => undefined } }).then(
+  const journal = await Journal.begin(new MemoryStore(), { run: "run-1", owner: "ana", plan }, fixedClock);
+  const handlers = { ...serviceHandlers, ...treeHandlers, ...indexHandlersByKind([fence]) };
+  return execute({ plan, journal, handlers, runtime, progress: { log: () => undefined } }).then(
     () => "",
     (error: Error) => error.message,
   );
 }
 
-function ensembleAt(side: ActiveSide, name: string, { port }: ZooKeeper) {
+function createEnsemble(side: ActiveSide, name: string, { port }: ZooKeeper) {
   return fakeEnsemble(side, [name], { clientPort: port });
 }
 
@@ -108,17 +108,17 @@ function ensembleAt(side: ActiveSide, name: string, { port }: ZooKeeper) {
  * Expects the move to succeed: both sides have these children with the same data and ACLs, and no sequence number is
  * reused.
  */
-async function follow(children: readonly string[], command?: Command): Promise<void> {
-  expect(await up(command)).toBe("");
+async function expectMoveToSucceed(children: readonly string[], command?: MoveOptions): Promise<void> {
+  expect(await runMove(command)).toBe("");
   expect((await target.getChildren(root)).children.toSorted()).toEqual(children);
   for (const path of children.map((name) => `${root}/${name}`)) {
     expect((await target.getData(path)).data).toEqual((await source.getData(path)).data);
     expect((await target.getACL(path)).acl).toEqual((await source.getACL(path)).acl);
   }
-  const [there, here] = await Promise.all(
+  const [targetPath, sourcePath] = await Promise.all(
     [target, source].map((client) => client.create(`${root}/n-`, null, { mode: "persistentSequential" })),
   );
-  expect(Number(there?.slice(-10))).toBeGreaterThanOrEqual(Number(here?.slice(-10)));
+  expect(Number(targetPath?.slice(-10))).toBeGreaterThanOrEqual(Number(sourcePath?.slice(-10)));
 }
 
 const writeLate = (acl = OPEN_ACL) => source.create(`${root}/late`, Buffer.from("written late"), { acl });
@@ -127,10 +127,10 @@ test.each([
   ["keeps the copy out", OWNER_ACL, "NoAuth"],
   ["hides its digest", [...OWNER_ACL, { perms: 1, scheme: "world", id: "anyone" }], "the server hides"],
 ])("a new ACL %s: with the owner's digest, the znode arrives with it", async (_what, acl, found) => {
-  const failed = await up({ meanwhile: () => writeLate(acl) });
+  const failed = await runMove({ meanwhile: () => writeLate(acl) });
 
   expect(failed).toMatch(new RegExp(`/late: found .*${found}.* to strategy.digests, and run pulumi up`));
-  await follow(["before", "late"], { digests: OWNER });
+  await expectMoveToSucceed(["before", "late"], { digests: OWNER });
 });
 
 test.each([
@@ -139,7 +139,7 @@ test.each([
 ])("the target has an ephemeral %s: once its client has ended, the copy is whole", async (_what, name) => {
   const client = await connect(next);
   await source.create(`${root}/gone`, null);
-  const failed = await up({
+  const failed = await runMove({
     async meanwhile() {
       await Promise.all([writeLate(), source.delete(`${root}/gone`)]);
       await client.create(`${root}/${name}`, null, { mode: "ephemeral" });
@@ -148,20 +148,20 @@ test.each([
   await client.close();
 
   expect(failed).toMatch(new RegExp(`/${name}: found an ephemeral znode.*Stop that client`));
-  await follow(["before", "late"]);
+  await expectMoveToSucceed(["before", "late"]);
 });
 
 test("a znode has the name that is used to raise counters: once it is deleted, the move succeeds", async () => {
   const taken = `${root}/pulumi-zookeeper-sequence`;
-  const failed = await up({ meanwhile: () => Promise.all([writeLate(), source.create(taken, null)]) });
+  const failed = await runMove({ meanwhile: () => Promise.all([writeLate(), source.create(taken, null)]) });
 
   expect(failed).toMatch(/pulumi-zookeeper-sequence: found a znode of this name.*Delete it on both sides/);
   for (const client of [source, target]) if (await client.exists(taken)) await client.delete(taken);
-  await follow(["before", "late"]);
+  await expectMoveToSucceed(["before", "late"]);
 });
 
 test("the target does not know the scheme of an ACL: once it has that provider, the znode arrives with it", async () => {
-  const failed = await up({
+  const failed = await runMove({
     meanwhile: () => writeLate([...OPEN_ACL, { perms: 31, scheme: "sasl", id: "app" }]),
   });
 
@@ -173,5 +173,5 @@ test("the target does not know the scheme of an ACL: once it has that provider, 
   next = await startZooKeeper("3.7.1", { settings: SASL, before });
   await without.stop();
   target = await connect(next);
-  await follow(["before", "late"]);
+  await expectMoveToSucceed(["before", "late"]);
 });

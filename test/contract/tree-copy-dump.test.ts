@@ -4,22 +4,22 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { Refusal } from "../../core/engine/errors";
-import { compareTrees, dumpTree, namespaceOn, loadTree, removeTree } from "../../core/zookeeper/tree";
+import { compareTrees, dumpTree, createNamespace, loadTree, removeTree } from "../../core/zookeeper/tree";
 import type { MultiOp, ZooKeeperClient } from "../../core/zookeeper/protocol/client";
-import { connectZooKeeper, serverAt } from "../../core/zookeeper/protocol/client/connect";
-import { capture } from "../lab/shell";
-import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
+import { connectZooKeeper, createConnector } from "../../core/zookeeper/protocol/client/connect";
+import { runAndCapture } from "../lab/shell";
+import { createLoopbackDialler, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
 jest.setTimeout(60_000);
-const here = loopback();
+const here = createLoopbackDialler();
 const ROOTS = ["/kept", "/other"];
 let server: ZooKeeper;
 let client: ZooKeeperClient;
 let dump: Buffer;
 
-const endpoint = (chroot?: string) =>
-  namespaceOn({ name: "zk", servers: [serverAt({ host: here, port: server.port })], chroot });
-const again = (bytes: Buffer) =>
+const createTestNamespace = (chroot?: string) =>
+  createNamespace({ name: "zk", servers: [createConnector({ host: here, port: server.port })], chroot });
+const toStreamFactory = (bytes: Buffer) =>
   async function* () {
     yield bytes;
   };
@@ -49,7 +49,7 @@ beforeAll(async () => {
     { perms: 31, scheme: "ip", id: "127.0.0.1" },
   ]);
   const chunks: Buffer[] = [];
-  for await (const chunk of dumpTree(endpoint(), ROOTS)) chunks.push(chunk);
+  for await (const chunk of dumpTree(createTestNamespace(), ROOTS)) chunks.push(chunk);
   dump = Buffer.concat(chunks);
 });
 
@@ -59,9 +59,9 @@ afterAll(async () => {
 });
 
 test("a dump loads under another root as the same tree, including counters and ACLs", async () => {
-  const contents = await loadTree("the dump", again(dump), endpoint("/restored"));
+  const contents = await loadTree("the dump", toStreamFactory(dump), createTestNamespace("/restored"));
   expect(contents).toMatchObject({ from: "zk", roots: ROOTS, znodes: 1508 });
-  const compared = await compareTrees({ source: endpoint(), target: endpoint("/restored"), roots: ROOTS });
+  const compared = await compareTrees({ source: createTestNamespace(), target: createTestNamespace("/restored"), roots: ROOTS });
   expect(compared).toMatchObject({ equal: true, znodes: 1508 });
   const mode = { mode: "persistentSequential" } as const;
   const [made, expected] = [
@@ -72,7 +72,7 @@ test("a dump loads under another root as the same tree, including counters and A
 });
 
 test("refuses to load over existing znodes", async () => {
-  const error = await loadTree("the dump", again(dump), endpoint()).catch((refused: Error) => refused);
+  const error = await loadTree("the dump", toStreamFactory(dump), createTestNamespace()).catch((refused: Error) => refused);
   expect(error).toBeInstanceOf(Refusal);
   expect((error as Error).message).toMatch(
     /zk: \/kept: found a znode with 5 children; expected nothing there/,
@@ -84,7 +84,7 @@ test("a dump that was cut off or changed is refused, and nothing of it is writte
   const changed = gzipSync(text.replace('"data":"', '"data":"AAAA'));
   const shorter = gzipSync(text.split("\n").slice(0, -2).join("\n"));
   for (const damaged of [dump.subarray(0, dump.length - 20), changed, shorter, Buffer.from("no dump")]) {
-    const error = await loadTree("the dump", again(damaged), endpoint("/damaged")).catch(
+    const error = await loadTree("the dump", toStreamFactory(damaged), createTestNamespace("/damaged")).catch(
       (refused: Error) => refused,
     );
     expect(error).toBeInstanceOf(Refusal);
@@ -94,29 +94,29 @@ test("a dump that was cut off or changed is refused, and nothing of it is writte
 });
 
 test("a dump ends when its reader stops", async () => {
-  for await (const chunk of dumpTree(endpoint(), ROOTS)) {
+  for await (const chunk of dumpTree(createTestNamespace(), ROOTS)) {
     expect(chunk.length).toBeGreaterThan(0);
     break;
   }
-  expect(await removeTree(endpoint(), ["/restored"])).toBeGreaterThan(1508);
+  expect(await removeTree(createTestNamespace(), ["/restored"])).toBeGreaterThan(1508);
 });
 
 test("`pulumi-zookeeper load` restores a dump once its roots are free", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "dump-"));
-  const file = join(folder, "set-aside.dump.gz");
+  const directory = mkdtempSync(join(tmpdir(), "dump-"));
+  const file = join(directory, "set-aside.dump.gz");
   writeFileSync(file, dump);
   const cli = ["--import", "tsx", join(__dirname, "../../cli/pulumi-zookeeper.ts")];
   const load = () =>
-    capture([process.execPath, ...cli, "load", file, "--server", `127.0.0.1:${server.port}`]);
+    runAndCapture([process.execPath, ...cli, "load", file, "--server", `127.0.0.1:${server.port}`]);
   try {
     const refused = await load();
     expect(refused.code).toBe(1);
     expect(refused.stderr).toMatch(/^127\.0\.0\.1:\d+: \/kept: found a znode .*\n.*\n$/);
     await client.delete("/other/alive");
-    await removeTree(endpoint(), ROOTS);
+    await removeTree(createTestNamespace(), ROOTS);
     expect(await load()).toMatchObject({ code: 0, stdout: expect.stringMatching(/loaded 1508 znodes/) });
     expect(await client.exists("/kept/g4/299")).toBeDefined();
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 });

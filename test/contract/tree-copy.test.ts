@@ -2,7 +2,7 @@
 import {
   compareTrees,
   copyTree,
-  namespaceOn,
+  createNamespace,
   removeTree,
   surveyTree,
   type Namespace,
@@ -11,13 +11,13 @@ import type { CopyOptions } from "../../core/zookeeper/tree/options";
 import { Refusal } from "../../core/engine/errors";
 import { DialFailed } from "../../core/host/contract";
 import { OPEN_ACL, type MultiOp, type ZooKeeperClient } from "../../core/zookeeper/protocol/client";
-import { connectZooKeeper, serverAt } from "../../core/zookeeper/protocol/client/connect";
-import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
+import { connectZooKeeper, createConnector } from "../../core/zookeeper/protocol/client/connect";
+import { createLoopbackDialler, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
 const OWNER = "owner:secret";
 const OWNER_ACL = [{ perms: 31, scheme: "digest", id: "owner:Vj++wdU3sMAbt+g9TyKj1BT+usI=" }];
 jest.setTimeout(60_000);
-const here = loopback();
+const here = createLoopbackDialler();
 
 let old: ZooKeeper;
 let next: ZooKeeper;
@@ -35,48 +35,48 @@ afterAll(async () => {
   await Promise.all([old.stop(), next.stop()]);
 });
 
-function endpoint(server: ZooKeeper, options: { chroot?: string; digest?: string } = {}): Namespace {
+function createTestNamespace(server: ZooKeeper, options: { chroot?: string; digest?: string } = {}): Namespace {
   const { chroot, digest } = options;
   const digests = digest === undefined ? [] : [digest];
-  return namespaceOn({
+  return createNamespace({
     name: server.version,
-    servers: [serverAt({ host: here, port: server.port })],
+    servers: [createConnector({ host: here, port: server.port })],
     chroot,
     digest: () => digests,
   });
 }
 
-const copy = (roots: string[], options: CopyOptions = {}) =>
-  copyTree({ source: endpoint(old), target: endpoint(next), roots, options: { readers: 4, ...options } });
-const compare = (roots: string[], options = {}) =>
-  compareTrees({ source: endpoint(old), target: endpoint(next), roots, options: { readers: 4, ...options } });
+const copyRoots = (roots: string[], options: CopyOptions = {}) =>
+  copyTree({ source: createTestNamespace(old), target: createTestNamespace(next), roots, options: { readers: 4, ...options } });
+const compareRoots = (roots: string[], options = {}) =>
+  compareTrees({ source: createTestNamespace(old), target: createTestNamespace(next), roots, options: { readers: 4, ...options } });
 
 test("a server that cannot be reached is left out, and is not asked again", async () => {
-  let asked = 0;
+  let dialCount = 0;
   const dead: typeof here = {
     ...here,
     dial: async () => {
-      asked++;
+      dialCount++;
       throw new DialFailed("zk-old1", "unanswered", {
         reason: "no answer from 10.0.0.1:2181",
         fix: "Check that host.",
       });
     },
   };
-  const all = namespaceOn({
+  const all = createNamespace({
     name: "zk",
-    servers: [dead, here, here].map((host) => serverAt({ host, port: old.port })),
+    servers: [dead, here, here].map((host) => createConnector({ host, port: old.port })),
   });
   for (let session = 1; session <= 3; session++) await all.open().then((client) => client.close());
-  expect(asked).toBe(1);
-  const none = namespaceOn({
+  expect(dialCount).toBe(1);
+  const none = createNamespace({
     name: "zk",
-    servers: [dead, { ...dead }].map((host) => serverAt({ host, port: old.port })),
+    servers: [dead, { ...dead }].map((host) => createConnector({ host, port: old.port })),
   });
   for (let time = 1; time <= 2; time++) await expect(none.open()).rejects.toThrow("no answer from 10.0.0.1");
 });
 
-async function rejection(work: Promise<unknown>): Promise<Error> {
+async function captureRejection(work: Promise<unknown>): Promise<Error> {
   return work.then(
     () => Promise.reject(new Error("it did not reject")),
     (error: Error) => error,
@@ -84,7 +84,7 @@ async function rejection(work: Promise<unknown>): Promise<Error> {
 }
 
 /** Creates a tree of three levels, with 1 + 8 + 8 × 100 znodes and several kinds of data. */
-async function seed(client: ZooKeeperClient, root: string): Promise<void> {
+async function seedTree(client: ZooKeeperClient, root: string): Promise<void> {
   const operations: MultiOp[] = [{ kind: "create", path: root, data: Buffer.from("root") }];
   for (let group = 0; group < 8; group++) {
     operations.push({ kind: "create", path: `${root}/g${group}`, data: group % 2 ? null : Buffer.alloc(0) });
@@ -99,26 +99,26 @@ async function seed(client: ZooKeeperClient, root: string): Promise<void> {
 }
 
 test("copies a whole tree, which compares equal, and a second run writes nothing", async () => {
-  await seed(source, "/whole");
+  await seedTree(source, "/whole");
   await source.create("/whole/g0/ephemeral", null, { mode: "ephemeral" });
-  const told: number[] = [];
-  const result = await copy(["/whole"], { progress: ({ znodes }) => told.push(znodes) });
+  const progressCounts: number[] = [];
+  const result = await copyRoots(["/whole"], { progress: ({ znodes }) => progressCounts.push(znodes) });
   expect(result).toMatchObject({ znodes: 809, created: 809, ephemerals: 1, extras: 0, ahead: [] });
-  expect(told.at(-1)).toBe(809);
-  const compared = await compare(["/whole"]);
+  expect(progressCounts.at(-1)).toBe(809);
+  const compared = await compareRoots(["/whole"]);
   expect(compared).toMatchObject({ znodes: 809, equal: true, differences: [] });
   expect((await target.getData("/whole/g1")).data).toBeNull();
   expect((await target.getData("/whole/g2")).data).toEqual(Buffer.alloc(0));
   const before = await target.exists("/whole/g0");
-  const again = await copy(["/whole"]);
+  const again = await copyRoots(["/whole"]);
   expect(again).toMatchObject({ znodes: 809, created: 0, changed: 0, aclsChanged: 0, sequencePairs: 0 });
   expect(await target.exists("/whole/g0")).toEqual(before);
   await source.delete("/whole/g0/ephemeral");
 });
 
 test("a second run copies only the differences, and removes extra znodes only when asked", async () => {
-  await seed(source, "/differs");
-  await copy(["/differs"]);
+  await seedTree(source, "/differs");
+  await copyRoots(["/differs"]);
   await target.multi([
     { kind: "delete", path: "/differs/g1/ü5" },
     { kind: "setData", path: "/differs/g2/ü6", data: Buffer.from("9.9") },
@@ -126,22 +126,22 @@ test("a second run copies only the differences, and removes extra znodes only wh
     { kind: "create", path: "/differs/g3/ü7/more/still", data: null },
   ]);
   await target.setACL("/differs/g4", [{ perms: 1, scheme: "ip", id: "127.0.0.1" }, ...OPEN_ACL]);
-  const { differences } = await compare(["/differs"]);
+  const { differences } = await compareRoots(["/differs"]);
   expect(differences.map(({ kind, path }) => `${kind} ${path}`).sort()).toEqual([
     "acl /differs/g4",
     "data /differs/g2/ü6",
     "extra /differs/g3/ü7/more",
     "missing /differs/g1/ü5",
   ]);
-  const kept = await copy(["/differs"]);
+  const kept = await copyRoots(["/differs"]);
   expect(kept).toMatchObject({ created: 1, changed: 1, aclsChanged: 1, extras: 1, removed: 0 });
   expect(kept.ahead.slice().sort()).toEqual(["/differs/g1", "/differs/g3/ü7"]);
   expect(await target.exists("/differs/g3/ü7/more/still")).toBeDefined();
-  const removed = await copy(["/differs"], { removeExtras: true });
+  const removed = await copyRoots(["/differs"], { removeExtras: true });
   expect(removed).toMatchObject({ created: 0, changed: 0, extras: 0, removed: 2 });
   // A child was deleted and created again, so the parent has had one child more than in the source. No sequence number
   // is reused.
-  expect(await compare(["/differs"])).toMatchObject({ equal: true });
+  expect(await compareRoots(["/differs"])).toMatchObject({ equal: true });
 });
 
 describe("sequence counters", () => {
@@ -160,9 +160,9 @@ describe("sequence counters", () => {
   });
 
   test("are copied, so the next child gets the same number as on the source", async () => {
-    const result = await copy(["/queue"]);
+    const result = await copyRoots(["/queue"]);
     expect(result.sequencePairs).toBe(1201);
-    expect(await compare(["/queue"])).toMatchObject({ equal: true });
+    expect(await compareRoots(["/queue"])).toMatchObject({ equal: true });
     for (const parent of ["/queue", "/queue/done"]) {
       const made = await target.create(`${parent}/n-`, null, { mode: "persistentSequential" });
       expect(made).toBe(await source.create(`${parent}/n-`, null, { mode: "persistentSequential" }));
@@ -171,16 +171,16 @@ describe("sequence counters", () => {
 
   test("are also raised on a parent that already exists", async () => {
     await source.create("/queue/n-", null, { mode: "ephemeralSequential" });
-    const { differences } = await compare(["/queue"]);
+    const { differences } = await compareRoots(["/queue"]);
     expect(differences).toEqual([
       { kind: "sequence", path: "/queue", expected: "next number 8 or above", found: "next number 7" },
     ]);
-    expect(await copy(["/queue"])).toMatchObject({ created: 0, ephemerals: 1, sequencePairs: 1 });
-    expect(await compare(["/queue"])).toMatchObject({ equal: true });
+    expect(await copyRoots(["/queue"])).toMatchObject({ created: 0, ephemerals: 1, sequencePairs: 1 });
+    expect(await compareRoots(["/queue"])).toMatchObject({ equal: true });
   });
 
   test("the survey counts the ephemeral child", async () => {
-    expect(await surveyTree(endpoint(old), ["/queue"])).toMatchObject({ ephemerals: 1 });
+    expect(await surveyTree(createTestNamespace(old), ["/queue"])).toMatchObject({ ephemerals: 1 });
   });
 });
 
@@ -202,7 +202,7 @@ describe("ACLs", () => {
   });
 
   test("are kept, parents included, with the owner's digest", async () => {
-    const sides = [endpoint(old, { digest: OWNER }), endpoint(next, { digest: OWNER })] as const;
+    const sides = [createTestNamespace(old, { digest: OWNER }), createTestNamespace(next, { digest: OWNER })] as const;
     const request = { source: sides[0], target: sides[1], roots: ["/closed/child"] };
     expect(await copyTree(request)).toMatchObject({ created: 1 });
     expect(await compareTrees(request)).toMatchObject({ equal: true });
@@ -214,13 +214,13 @@ describe("ACLs", () => {
   });
 
   test("that would block the copy are set at the end", async () => {
-    expect(await copy(["/open"])).toMatchObject({ created: 2, sequencePairs: 1 });
-    expect(await compare(["/open"])).toMatchObject({ equal: true });
+    expect(await copyRoots(["/open"])).toMatchObject({ created: 2, sequencePairs: 1 });
+    expect(await compareRoots(["/open"])).toMatchObject({ equal: true });
     expect((await target.getACL("/open")).acl).toEqual(READ_ONLY);
   });
 
   test("that deny access stop the copy with the path, and without the secret", async () => {
-    const error = await rejection(copy(["/closed"]));
+    const error = await captureRejection(copyRoots(["/closed"]));
     expect(error.message).toMatch(/3\.4\.14.*\/closed: found NoAuth.*strategy\.digests/);
     expect(error.message).not.toContain("secret");
   });
@@ -233,18 +233,18 @@ describe("ACLs", () => {
     await source.create("/hidden", null, { acl: readable });
     const masked = (await source.getACL("/hidden")).acl;
     expect(masked).toContainEqual({ perms: 31, scheme: "digest", id: "owner:x" });
-    const error = await rejection(copy(["/hidden"]));
+    const error = await captureRejection(copyRoots(["/hidden"]));
     expect(error.message).toMatch(/\/hidden: found an ACL with a digest that the server hides/);
     expect(await target.exists("/hidden")).toBeUndefined();
-    expect((await surveyTree(endpoint(old), ["/hidden"])).masked).toEqual(["/hidden"]);
+    expect((await surveyTree(createTestNamespace(old), ["/hidden"])).masked).toEqual(["/hidden"]);
   });
 });
 
 test("copies between chroots, and creates the target's chroot", async () => {
-  await seed(source, "/chroot");
+  await seedTree(source, "/chroot");
   const request = {
-    source: endpoint(old, { chroot: "/chroot" }),
-    target: endpoint(next, { chroot: "/some/where" }),
+    source: createTestNamespace(old, { chroot: "/chroot" }),
+    target: createTestNamespace(next, { chroot: "/some/where" }),
     roots: ["/"],
   };
   expect(await copyTree(request)).toMatchObject({ created: 809 });
@@ -259,11 +259,11 @@ test("excluded znodes are neither copied nor removed", async () => {
     { kind: "create", path: "/locked/lock/zookeeper", data: null },
   ]);
   const excluded = (path: string) => path.startsWith("/locked/lock/");
-  expect(await copy(["/locked"], { excluded })).toMatchObject({ created: 2 });
+  expect(await copyRoots(["/locked"], { excluded })).toMatchObject({ created: 2 });
   await target.create("/locked/lock/mine", null);
-  expect(await copy(["/locked"], { excluded, removeExtras: true })).toMatchObject({ removed: 0 });
+  expect(await copyRoots(["/locked"], { excluded, removeExtras: true })).toMatchObject({ removed: 0 });
   expect(await target.exists("/locked/lock/mine")).toBeDefined();
-  const compared = await compare(["/locked"], { excluded });
+  const compared = await compareRoots(["/locked"], { excluded });
   expect(compared).toMatchObject({ equal: true, znodes: 2 });
 });
 
@@ -271,24 +271,24 @@ test("znodes near the request size limit are sent separately", async () => {
   await source.create("/large", null);
   for (let count = 0; count < 6; count++)
     await source.create(`/large/${count}`, Buffer.alloc(900_000, count));
-  expect(await copy(["/large"])).toMatchObject({ created: 7, bytes: 5_400_000 });
-  expect(await compare(["/large"])).toMatchObject({ equal: true, bytes: 5_400_000 });
+  expect(await copyRoots(["/large"])).toMatchObject({ created: 7, bytes: 5_400_000 });
+  expect(await compareRoots(["/large"])).toMatchObject({ equal: true, bytes: 5_400_000 });
 });
 
 test("refuses a missing, nested or malformed root", async () => {
-  const missing = await rejection(copy(["/nowhere", "/whole"]));
+  const missing = await captureRejection(copyRoots(["/nowhere", "/whole"]));
   expect(missing).toBeInstanceOf(Refusal);
   expect(missing.message).toMatch(/3\.4\.14: \/nowhere: found no such znode/);
-  expect((await rejection(copy(["/a", "/a/b"]))).message).toMatch(/root \/a\/b: found it within \/a/);
-  expect((await rejection(copy(["/a/"]))).message).toMatch(/found no path/);
+  expect((await captureRejection(copyRoots(["/a", "/a/b"]))).message).toMatch(/root \/a\/b: found it within \/a/);
+  expect((await captureRejection(copyRoots(["/a/"]))).message).toMatch(/found no path/);
 });
 
 test("removes a tree, unless it contains an ephemeral znode", async () => {
-  await seed(target, "/gone");
+  await seedTree(target, "/gone");
   const client = await connectZooKeeper({ host: here, port: next.port });
   await client.create("/gone/g1/ü1/alive", null, { mode: "ephemeral" });
-  expect((await rejection(removeTree(endpoint(next), ["/gone"]))).message).toMatch(/1 ephemeral znode/);
+  expect((await captureRejection(removeTree(createTestNamespace(next), ["/gone"]))).message).toMatch(/1 ephemeral znode/);
   await client.close();
-  expect(await removeTree(endpoint(next), ["/gone", "/not-there"])).toBe(809);
+  expect(await removeTree(createTestNamespace(next), ["/gone", "/not-there"])).toBe(809);
   expect(await target.exists("/gone")).toBeUndefined();
 });

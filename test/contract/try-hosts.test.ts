@@ -2,29 +2,29 @@
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { tryHosts } from "../../core/migration/preflight/try-hosts";
 import type { Host } from "../../core/host/contract";
-import { rejection } from "./rejection";
-import { sshScene } from "./ssh-scene";
+import { captureRejection } from "./rejection";
+import { setUpSshFixture } from "./ssh-scene";
 import { PLAIN_USER } from "./sshd";
 
-const scene = sshScene();
+const scene = setUpSshFixture();
 
-function rehearseOn(host: Host): Promise<void> {
+function probeHost(host: Host): Promise<void> {
   return tryHosts({ host: () => host, hostNames: [host.name] });
 }
 
 test("accepts a host that meets all requirements", async () => {
-  await expect(rehearseOn(scene.zk1)).resolves.toBeUndefined();
+  await expect(probeHost(scene.zk1)).resolves.toBeUndefined();
 });
 
 test("refuses a login that is not root", async () => {
-  const { message } = await rejection(rehearseOn(await scene.open({ user: PLAIN_USER })));
+  const { message } = await captureRejection(probeHost(await scene.open({ user: PLAIN_USER })));
   expect(message).toContain(
     "zk1: found a login as ops, who is not root; expected root, or a user with sudo. Set hosts.zk1.sudo: true",
   );
 });
 
 test("refuses a user whose sudo asks for a password", async () => {
-  const { message } = await rejection(rehearseOn(await scene.open({ user: PLAIN_USER }, {}, true)));
+  const { message } = await captureRejection(probeHost(await scene.open({ user: PLAIN_USER }, {}, true)));
   expect(message).toContain("zk1: found that sudo asks ops for a password");
 });
 
@@ -36,7 +36,7 @@ test("refuses a tool that lacks a required option", async () => {
   );
   chmodSync(scene.path("bin/dd"), 0o755);
   writeFileSync(scene.path("home/.bashrc"), `PATH=${scene.path("bin")}:$PATH\n`);
-  const { message } = await rejection(rehearseOn(await scene.open()));
+  const { message } = await captureRejection(probeHost(await scene.open()));
   expect(message).toContain(
     "zk1: found that its tools fail: dd: invalid status flag: 'none'; expected GNU coreutils 8.20",
   );

@@ -1,12 +1,12 @@
 /** Staging a real 3.4.14 that no client has used, which has neither a snapshot nor a log. */
 import { mkdtempSync, readdirSync } from "node:fs";
 import { stage } from "../../core/zookeeper/steps/seed/stage";
-import { limitsOf } from "../../core/zookeeper/steps/seed/unfit";
-import { contextOf, fakeEnsemble, FakeRuntime, type FakeHost } from "../unit/runtime";
-import { sshScene } from "./ssh-scene";
+import { getServerLimits } from "../../core/zookeeper/steps/seed/unfit";
+import { createTestContext, fakeEnsemble, FakeRuntime, type FakeHost } from "../unit/runtime";
+import { setUpSshFixture } from "./ssh-scene";
 import { startZooKeeper } from "./zookeeper";
 
-const scene = sshScene();
+const scene = setUpSshFixture();
 
 test("stages the empty tree, also when the step is repeated", async () => {
   const zookeeper = await startZooKeeper("3.4.14");
@@ -16,11 +16,11 @@ test("stages the empty tree, also when the step is repeated", async () => {
     expect(readdirSync(`${dataDir}/version-2`)).toEqual([]);
     const from = fakeEnsemble("source", [name], { clientPort: zookeeper.port, dataDir, dataLogDir: dataDir });
     const to = fakeEnsemble("target", [name], { dataDir: mkdtempSync(scene.path("target-")) });
-    const runtime = new FakeRuntime([]).having({ ensemble: (side) => (side === "source" ? from : to) });
+    const runtime = new FakeRuntime([]).withArguments({ ensemble: (side) => (side === "source" ? from : to) });
     runtime.hosts.set(name, scene.zk1 as FakeHost);
     const fromTraits = { juteMaxBuffer: from.juteMaxBuffer, extendedTypes: false };
-    const params = { donor: name, servers: [name], limits: limitsOf(to, false), fromTraits };
-    const context = contextOf(stage.step({ from, to }, { params }), runtime);
+    const params = { donor: name, servers: [name], limits: getServerLimits(to, false), fromTraits };
+    const context = createTestContext(stage.step({ from, to }, { params }), runtime);
 
     const staged = await stage.handler.apply(context);
 

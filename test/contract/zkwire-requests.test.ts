@@ -2,14 +2,14 @@
 import { Code, KeeperError, OPEN_ACL, type MultiOp } from "../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { MultiFailed } from "../../core/zookeeper/protocol/client/errors";
-import { rejection } from "./rejection";
-import { zkwireScene } from "./zkwire-scene";
-import { loopback, startZooKeeper } from "./zookeeper";
+import { captureRejection } from "./rejection";
+import { setUpZooKeeperFixture } from "./zkwire-scene";
+import { createLoopbackDialler, startZooKeeper } from "./zookeeper";
 
-const here = loopback();
+const here = createLoopbackDialler();
 
 describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
-  const scene = zkwireScene(version);
+  const scene = setUpZooKeeperFixture(version);
 
   test("creates, reads, changes, deletes", async () => {
     await expect(scene.client.create("/node", Buffer.from("ü\0"))).resolves.toBe("/node");
@@ -38,7 +38,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
   });
 
   test("errors name the host, the operation, the path and the server's error code", async () => {
-    const error = await rejection(scene.client.getData("/missing"));
+    const error = await captureRejection(scene.client.getData("/missing"));
     expect(error).toBeInstanceOf(KeeperError);
     expect(error).toMatchObject({
       keeperCode: Code.noNode,
@@ -49,17 +49,17 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     expect(error.message).toBe("here: getData /missing: NoNode (-101) [request-refused]");
     await scene.client.create("/full", null);
     await scene.client.create("/full/child", null);
-    await expect(rejection(scene.client.create("/full", null))).resolves.toMatchObject({
+    await expect(captureRejection(scene.client.create("/full", null))).resolves.toMatchObject({
       keeperCode: Code.nodeExists,
     });
-    await expect(rejection(scene.client.delete("/full"))).resolves.toMatchObject({
+    await expect(captureRejection(scene.client.delete("/full"))).resolves.toMatchObject({
       keeperCode: Code.notEmpty,
     });
-    await expect(rejection(scene.client.setData("/full", null, 7))).resolves.toMatchObject({
+    await expect(captureRejection(scene.client.setData("/full", null, 7))).resolves.toMatchObject({
       keeperCode: Code.badVersion,
     });
     expect((await scene.client.getChildren("/full")).children).toEqual(["child"]);
-    await expect(rejection(scene.client.create("relative", null))).resolves.toBeInstanceOf(TypeError);
+    await expect(captureRejection(scene.client.create("relative", null))).resolves.toBeInstanceOf(TypeError);
   });
 
   test("creates sequential and ephemeral znodes", async () => {
@@ -74,7 +74,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     // user:password, as DigestAuthenticationProvider.generateDigest prints it
     const acl = [{ perms: 31, scheme: "digest", id: "user:tpUq/4Pn5A64fVZyQ0gOJ8ZWqkY=" }];
     await scene.client.create("/closed", Buffer.from("x"), { acl });
-    await expect(rejection(scene.client.getData("/closed"))).resolves.toMatchObject({
+    await expect(captureRejection(scene.client.getData("/closed"))).resolves.toMatchObject({
       keeperCode: Code.noAuth,
     });
     const owner = await scene.open();
@@ -83,14 +83,14 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     await expect(owner.setACL("/closed", OPEN_ACL, 0)).resolves.toMatchObject({ aversion: 1 });
     expect((await scene.client.getData("/closed")).data?.toString()).toBe("x");
     const invalid = [{ perms: 31, scheme: "nonsense", id: "x" }];
-    await expect(rejection(scene.client.create("/x", null, { acl: invalid }))).resolves.toMatchObject({
+    await expect(captureRejection(scene.client.create("/x", null, { acl: invalid }))).resolves.toMatchObject({
       keeperCode: Code.invalidAcl,
     });
   });
 
   test("a wrong identity scheme is an error, not a hang", async () => {
     const other = await scene.open();
-    await expect(rejection(other.addAuth("nonsense", Buffer.from("x")))).resolves.toMatchObject({
+    await expect(captureRejection(other.addAuth("nonsense", Buffer.from("x")))).resolves.toMatchObject({
       keeperCode: Code.authFailed,
     });
   });
@@ -111,7 +111,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
       { kind: "check" },
       { kind: "delete" },
     ]);
-    const error = await rejection(
+    const error = await captureRejection(
       scene.client.multi([
         { kind: "create", path: "/multi/never", data: null },
         { kind: "check", path: "/multi", version: 9 },
@@ -143,7 +143,7 @@ describe("features of newer versions", () => {
     const made = await client.create2("/two", Buffer.from("x"));
     expect(made).toMatchObject({ path: "/two", stat: { version: 0, dataLength: 1 } });
     await expect(client.create("/container", null, { mode: "container" })).resolves.toBe("/container");
-    await expect(rejection(client.create("/ttl", null, { mode: { ttlMs: 1000 } }))).resolves.toMatchObject({
+    await expect(captureRejection(client.create("/ttl", null, { mode: { ttlMs: 1000 } }))).resolves.toMatchObject({
       keeperCode: Code.unimplemented,
     });
     await client.close();

@@ -1,20 +1,20 @@
 /** A real ZooKeeper server for one group of tests, and its clients. They are closed after the group's last test. */
 import type { ConnectOptions, ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
-import { loopback, startZooKeeper, type Version, type ZooKeeper } from "./zookeeper";
+import { createLoopbackDialler, startZooKeeper, type Version, type ZooKeeper } from "./zookeeper";
 
-export interface ZkwireScene {
+export interface ZooKeeperFixture {
   readonly server: ZooKeeper;
   readonly client: ZooKeeperClient;
   open(options?: ConnectOptions): Promise<ZooKeeperClient>;
 }
 
 /** Registers hooks that start the server before the group's first test and stop it after the last. */
-export function zkwireScene(version: Version): ZkwireScene {
+export function setUpZooKeeperFixture(version: Version): ZooKeeperFixture {
   let server: ZooKeeper;
   let client: ZooKeeperClient;
   const opened: ZooKeeperClient[] = [];
-  const scene: ZkwireScene = {
+  const scene: ZooKeeperFixture = {
     get server() {
       return server;
     },
@@ -22,7 +22,7 @@ export function zkwireScene(version: Version): ZkwireScene {
       return client;
     },
     async open(options = {}) {
-      const session = await connectZooKeeper({ host: loopback(), port: server.port }, options);
+      const session = await connectZooKeeper({ host: createLoopbackDialler(), port: server.port }, options);
       opened.push(session);
       return session;
     },
@@ -32,7 +32,7 @@ export function zkwireScene(version: Version): ZkwireScene {
     client = await scene.open();
   });
   afterAll(async () => {
-    await Promise.all(opened.map((each) => each.close()));
+    await Promise.all(opened.map((openedClient) => openedClient.close()));
     await server.stop();
   });
   return scene;

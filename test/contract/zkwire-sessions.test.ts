@@ -12,25 +12,25 @@ import {
 } from "../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { RequestTimedOut, SessionExpired } from "../../core/zookeeper/protocol/client/errors";
-import { rejection } from "./rejection";
+import { captureRejection } from "./rejection";
 import { startSshd } from "./sshd";
-import { zkwireScene } from "./zkwire-scene";
-import { loopback, startZooKeeper } from "./zookeeper";
+import { setUpZooKeeperFixture } from "./zkwire-scene";
+import { createLoopbackDialler, startZooKeeper } from "./zookeeper";
 
-const here = loopback();
+const here = createLoopbackDialler();
 
 describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
-  const scene = zkwireScene(version);
+  const scene = setUpZooKeeperFixture(version);
 
   test("closing a session deletes its ephemeral znodes at once", async () => {
     const other = await scene.open();
     await other.create("/ephemeral", null, { mode: "ephemeral" });
-    await expect(rejection(other.create("/ephemeral/x", null))).resolves.toMatchObject({
+    await expect(captureRejection(other.create("/ephemeral/x", null))).resolves.toMatchObject({
       keeperCode: Code.noChildrenForEphemerals,
     });
     await other.close();
     await expect(scene.client.exists("/ephemeral")).resolves.toBeUndefined();
-    await expect(rejection(other.exists("/"))).resolves.toBeInstanceOf(ConnectionLost);
+    await expect(captureRejection(other.exists("/"))).resolves.toBeInstanceOf(ConnectionLost);
   });
 
   test("resumes a session on another connection with its id and password, until it is closed", async () => {
@@ -42,7 +42,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     expect(second.session.sessionId).toBe(sessionId);
     await expect(scene.client.exists("/mine")).resolves.toMatchObject({ ephemeralOwner: sessionId });
     await second.close();
-    await expect(rejection(scene.open({ resume: { sessionId, password } }))).resolves.toBeInstanceOf(
+    await expect(captureRejection(scene.open({ resume: { sessionId, password } }))).resolves.toBeInstanceOf(
       SessionExpired,
     );
   });
@@ -64,7 +64,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     await scene.client.create("/large", large);
     const copies = await Promise.all([1, 2, 3, 4].map(() => scene.client.getData("/large")));
     for (const { data } of copies) expect(data?.equals(large)).toBe(true);
-    const error = await rejection(scene.client.setData("/large", Buffer.alloc(1_048_576)));
+    const error = await captureRejection(scene.client.setData("/large", Buffer.alloc(1_048_576)));
     expect(error).toBeInstanceOf(RequestTooLarge);
     await expect(scene.client.exists("/large")).resolves.toMatchObject({ dataLength: 1_000_000 });
   });
@@ -72,8 +72,8 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
   test("a request above the server's limit closes the connection and fails the pending requests", async () => {
     const careless = await scene.open({ maxRequestBytes: 10_000_000 });
     const [write, read] = await Promise.all([
-      rejection(careless.create("/huge", Buffer.alloc(2_000_000))),
-      rejection(careless.exists("/")),
+      captureRejection(careless.create("/huge", Buffer.alloc(2_000_000))),
+      captureRejection(careless.exists("/")),
     ]);
     expect(write).toBeInstanceOf(ConnectionLost);
     expect(read).toBeInstanceOf(ConnectionLost);
@@ -91,9 +91,9 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
   test("with a hanging server, requests time out and then the connection is dropped", async () => {
     const slow = await scene.open({ requestTimeoutMs: 200, sessionTimeoutMs: 1500 });
     const began = performance.now();
-    const [late, lost] = await scene.server.whileItHangs(async () => [
-      await rejection(slow.exists("/")),
-      await rejection(untilLost(slow)),
+    const [late, lost] = await scene.server.whileFrozen(async () => [
+      await captureRejection(slow.exists("/")),
+      await captureRejection(requestUntilConnectionLost(slow)),
     ]);
     expect(late).toBeInstanceOf(RequestTimedOut);
     expect(late?.message).toMatch(/^here: no answer to exists \/ within 200 ms/);
@@ -108,7 +108,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     const large = randomBytes(500_000);
     await remote.create("/via-ssh", large);
     expect((await remote.getData("/via-ssh")).data?.equals(large)).toBe(true);
-    const pending = rejection(untilLost(remote));
+    const pending = captureRejection(requestUntilConnectionLost(remote));
     await sshd.kill();
     expect(await pending).toBeInstanceOf(ConnectionLost);
     expect((await pending).message).toMatch(/^zk1: .*the SSH connection was/);
@@ -119,7 +119,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
 
 test("a server without a quorum closes the connection, and the error mentions the quorum", async () => {
   const alone = await startZooKeeper("3.7.1", { alone: true });
-  const error = await rejection(connectZooKeeper({ host: here, port: alone.port }));
+  const error = await captureRejection(connectZooKeeper({ host: here, port: alone.port }));
   expect(error).toBeInstanceOf(ConnectionLost);
   expect(error.message).toContain("quorum");
   await alone.stop();
@@ -128,13 +128,13 @@ test("a server without a quorum closes the connection, and the error mentions th
 test("detects from the first bytes that a peer is not ZooKeeper", async () => {
   const web = createServer((socket) => socket.end("HTTP/1.1 400 Bad Request\r\n\r\n")).listen(0, "127.0.0.1");
   await once(web, "listening");
-  const error = await rejection(connectZooKeeper({ host: here, port: (web.address() as AddressInfo).port }));
+  const error = await captureRejection(connectZooKeeper({ host: here, port: (web.address() as AddressInfo).port }));
   expect(error.message).toMatch(/^here: no session: the answer is not from a ZooKeeper server/);
   web.close();
 });
 
 /** Sends requests until the connection is lost, and rejects with that error. */
-async function untilLost(client: ZooKeeperClient): Promise<never> {
+async function requestUntilConnectionLost(client: ZooKeeperClient): Promise<never> {
   for (;;) {
     await client.exists("/").catch((error: Error) => {
       if (!(error instanceof RequestTimedOut)) throw error;

@@ -10,14 +10,14 @@ import { join } from "node:path";
 import type { JsonObject } from "../../core/engine/step";
 import type { Host } from "../../core/host/contract";
 import type { RuntimeContext } from "../../core/zookeeper/steps/definition/runtime";
-import { copySet } from "../../core/zookeeper/steps/seed/copy-set";
+import { copyFileSet } from "../../core/zookeeper/steps/seed/copy-set";
 import { distribute } from "../../core/zookeeper/steps/seed/distribute";
 import { compactOffline } from "../../core/zookeeper/steps/seed/offline-start";
-import { until } from "../lab/wait";
-import { freePort } from "./free-port";
-import { releaseOf } from "./zookeeper";
-import { leaderOf, type Peer } from "../../core/zookeeper/relay/peers";
-import { peerAt, type Place } from "./peers";
+import { pollUntil } from "../lab/wait";
+import { allocatePort } from "./free-port";
+import { locateRelease } from "./zookeeper";
+import { findLeaderPeer, type Peer } from "../../core/zookeeper/relay/peers";
+import { createPeer, type PeerAddress } from "./peers";
 import { fakeEnsemble } from "../unit/runtime";
 import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/config/setting-values";
 
@@ -30,7 +30,7 @@ export interface EnsembleOptions {
   readonly env?: Readonly<Record<string, string>>;
 }
 
-interface Member extends Peer, Place {
+interface Member extends Peer, PeerAddress {
   readonly host: Host;
   readonly id: number;
   readonly folder: string;
@@ -46,19 +46,19 @@ export class Ensemble {
   ) {}
 
   /** Configures an ensemble, but does not start it. */
-  static async lay(options: EnsembleOptions): Promise<Ensemble> {
+  static async create(options: EnsembleOptions): Promise<Ensemble> {
     const folder = mkdtempSync(join(tmpdir(), `zookeeper-${options.version}-`));
     // The release is copied, because the set-up keeps it in the home directory, and SSH sessions see a different home.
     const home = join(folder, "release");
-    cpSync(releaseOf(options.version, folder), home, { recursive: true });
+    cpSync(locateRelease(options.version, folder), home, { recursive: true });
     const servers: Member[] = [];
     const peers: string[] = [];
     for (const id of [1, 2, 3]) {
-      const [clientPort, port, electionPort] = [await freePort(), await freePort(), await freePort()];
+      const [clientPort, port, electionPort] = [await allocatePort(), await allocatePort(), await allocatePort()];
       const own = join(folder, String(id));
       const quorum = { address: "127.0.0.1", port };
       const place = { clientPort, quorum, dataLogDir: join(own, "data") };
-      servers.push({ id, folder: own, host: options.host, ...place, ...peerAt(options.host, place) });
+      servers.push({ id, folder: own, host: options.host, ...place, ...createPeer(options.host, place) });
       peers.push(`server.${id}=127.0.0.1:${port}:${electionPort}`);
     }
     for (const { id, folder: own, clientPort } of servers) {
@@ -66,7 +66,7 @@ export class Ensemble {
       writeFileSync(join(own, "data/myid"), `${id}\n`);
       writeFileSync(join(own, "log4j.properties"), LOG4J);
       writeFileSync(join(own, "logback.xml"), LOGBACK);
-      writeFileSync(join(own, "zoo.cfg"), [...settings(own, clientPort), ...peers, ""].join("\n"));
+      writeFileSync(join(own, "zoo.cfg"), [...listSettings(own, clientPort), ...peers, ""].join("\n"));
     }
     return new Ensemble(options, folder, home, servers);
   }
@@ -74,8 +74,8 @@ export class Ensemble {
   /** Starts those servers that are not running. Resolves when one of them leads and the others follow it. */
   async start(servers = this.servers): Promise<this> {
     for (const server of servers) if (!server.process) this.launch(server);
-    await until(`${this.options.version} has a leader`, async () => {
-      const modes = await Promise.all(servers.map(modeOf));
+    await pollUntil(`${this.options.version} has a leader`, async () => {
+      const modes = await Promise.all(servers.map(queryMode));
       const isLed =
         modes.includes("leader") && modes.every((mode) => mode === "leader" || mode === "follower");
       return isLed ? undefined : `modes are ${modes.join(", ")}`;
@@ -84,11 +84,11 @@ export class Ensemble {
   }
 
   async leader(): Promise<Member> {
-    const leader = await leaderOf(this.servers);
+    const leader = await findLeaderPeer(this.servers);
     return this.servers.find((server) => server === leader?.peer) ?? Promise.reject(new Error("no leader"));
   }
 
-  async end(server: Member, signal: NodeJS.Signals = "SIGKILL"): Promise<void> {
+  async stopServer(server: Member, signal: NodeJS.Signals = "SIGKILL"): Promise<void> {
     const { process } = server;
     server.process = undefined;
     // A process that has already exited emits no further event.
@@ -101,13 +101,13 @@ export class Ensemble {
   /** Stops the followers first, as a fence does. @returns the server that led */
   async stopInOrder(): Promise<Member> {
     const leader = await this.leader();
-    for (const server of this.servers) if (server !== leader) await this.end(server, "SIGTERM");
-    await this.end(leader, "SIGTERM");
+    for (const server of this.servers) if (server !== leader) await this.stopServer(server, "SIGTERM");
+    await this.stopServer(leader, "SIGTERM");
     return leader;
   }
 
   async remove(): Promise<void> {
-    await Promise.all(this.servers.map((server) => this.end(server)));
+    await Promise.all(this.servers.map((server) => this.stopServer(server)));
     rmSync(this.folder, { recursive: true, force: true });
   }
 
@@ -121,7 +121,7 @@ export class Ensemble {
     const classPath = [folder, join(this.home, "lib", "*"), join(this.home, `zookeeper-${version}.jar`)];
     const log = openSync(join(folder, "log"), "a");
     const main = "org.apache.zookeeper.server.quorum.QuorumPeerMain";
-    const args = [...SMALL, ...jvm, "-cp", classPath.join(":"), main, join(folder, "zoo.cfg")];
+    const args = [...SMALL_JVM_OPTIONS, ...jvm, "-cp", classPath.join(":"), main, join(folder, "zoo.cfg")];
     server.process = spawn("java", args, { stdio: ["ignore", log, log], env: { ...process.env, ...env } });
   }
 }
@@ -131,7 +131,7 @@ export class Ensemble {
  * @param newer the ensemble that runs the newer version
  * @returns the zxid of the last transaction in the copy
  */
-export async function seed(
+export async function seedEnsemble(
   from: Ensemble,
   to: Ensemble,
   newer: Ensemble,
@@ -147,8 +147,8 @@ export async function seed(
     containers,
     acceptDataLoss: false,
   };
-  const copied = await copySet(
-    { from: host, folders: { dataDir, dataLogDir: dataDir }, on: host, folder },
+  const copied = await copyFileSet(
+    { from: host, directories: { dataDir, dataLogDir: dataDir }, on: host, folder },
     { where: first?.folder ?? "", limits },
   );
   const { lastZxid, trustEmpty } = copied.set;
@@ -163,26 +163,26 @@ export async function seed(
   for (const { dataLogDir } of to.servers) {
     // As in a rollback, so that the staging directory is outside the directory that is written.
     const ensemble = (side: "source" | "target") =>
-      fakeEnsemble(side, ["here"], { dataDir: side === "target" ? to.folder : dataLogDir, dataLogDir }).on({
+      fakeEnsemble(side, ["here"], { dataDir: side === "target" ? to.folder : dataLogDir, dataLogDir }).withHosts({
         hostNames: ["here"],
         host: () => host,
       });
     const move = { from: ensemble("target"), to: ensemble("source") };
     await distribute.handler.apply({
-      step: distribute.step(move, { params: { servers: ["here"], limits, follows: true } }),
+      step: distribute.step(move, { params: { servers: ["here"], limits, isReplicating: true } }),
       runtime: { host: () => host, ensemble } as unknown as RuntimeContext,
       run: "run-1",
       applied: false,
       result: (id) => results[id] ?? {},
       has: (id) => id in results,
-      say: () => undefined,
+      log: () => undefined,
     });
   }
   rmSync(folder, { recursive: true });
   return lastZxid;
 }
 
-const SMALL = [
+const SMALL_JVM_OPTIONS = [
   "-Xms64m",
   "-Xmx128m",
   "-XX:+UseSerialGC",
@@ -193,7 +193,7 @@ const SMALL = [
   "-Dzookeeper.forceSync=no",
 ];
 
-function settings(folder: string, clientPort: number): string[] {
+function listSettings(folder: string, clientPort: number): string[] {
   return [
     "tickTime=1000",
     "initLimit=20",
@@ -206,7 +206,7 @@ function settings(folder: string, clientPort: number): string[] {
   ];
 }
 
-async function modeOf({ server }: Peer): Promise<string> {
+async function queryMode({ server }: Peer): Promise<string> {
   const answer = await server.status({ quick: true });
   return answer.kind === "serving" ? answer.mode : answer.kind;
 }

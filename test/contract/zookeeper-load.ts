@@ -33,7 +33,7 @@ export class Load {
     private readonly clients: ZooKeeperClient[],
     private readonly options: LoadOptions,
   ) {
-    this.goOn();
+    this.startWriters();
   }
 
   /** Starts writing with one session on each port. */
@@ -62,25 +62,25 @@ export class Load {
   /** Continues on other servers after {@link stop}, in the same sessions, like clients that know both ensembles. */
   async moveTo(ports: readonly number[]): Promise<void> {
     this.ports = ports;
-    await Promise.all(this.clients.map((_, at) => this.reconnect(at)));
-    this.goOn();
+    await Promise.all(this.clients.map((_, index) => this.reconnect(index)));
+    this.startWriters();
   }
 
-  private goOn(): void {
+  private startWriters(): void {
     this.stopped = false;
-    this.running = this.clients.map((_, at) => this.write(at, `/load-${at}`));
+    this.running = this.clients.map((_, index) => this.write(index, `/load-${index}`));
   }
 
-  private async write(at: number, root: string): Promise<void> {
-    const mine: string[] = [];
-    for (let turn = 0; !this.stopped; turn++) {
-      const client = this.clients[at] as ZooKeeperClient;
+  private async write(index: number, root: string): Promise<void> {
+    const ownPaths: string[] = [];
+    for (let round = 0; !this.stopped; round++) {
+      const client = this.clients[index] as ZooKeeperClient;
       try {
-        if (turn === 0) await this.prepare(client, root);
-        await this.act(client, root, mine, turn);
+        if (round === 0) await this.prepare(client, root);
+        await this.sendNextRequest(client, root, ownPaths, round);
         this.acknowledged++;
       } catch (error) {
-        if (!(error instanceof KeeperError)) await this.reconnect(at);
+        if (!(error instanceof KeeperError)) await this.reconnect(index);
       }
       if (this.options.pauseMs) await pause(this.options.pauseMs);
     }
@@ -93,14 +93,14 @@ export class Load {
   }
 
   /** Tries one server after the other until one accepts the session. @throws SessionExpired if the session has ended */
-  private async reconnect(at: number): Promise<void> {
-    const { sessionId, password, lastZxid } = (this.clients[at] as ZooKeeperClient).session;
-    (this.clients[at] as ZooKeeperClient).session.abandon();
-    for (let turn = at; !this.ended; turn++) {
-      const port = this.ports[turn % this.ports.length] as number;
+  private async reconnect(index: number): Promise<void> {
+    const { sessionId, password, lastZxid } = (this.clients[index] as ZooKeeperClient).session;
+    (this.clients[index] as ZooKeeperClient).session.abandon();
+    for (let round = index; !this.ended; round++) {
+      const port = this.ports[round % this.ports.length] as number;
       try {
         const resume = { sessionId, password };
-        this.clients[at] = await connectZooKeeper(
+        this.clients[index] = await connectZooKeeper(
           { host: this.host, port },
           {
             ...SESSION,
@@ -116,22 +116,22 @@ export class Load {
     }
   }
 
-  private async act(client: ZooKeeperClient, root: string, mine: string[], turn: number): Promise<void> {
-    const data = Buffer.alloc(turn % 200, "x");
-    const latest = mine[mine.length - 1] ?? root;
-    const keep = (path: string) => void (mine.push(path), this.made.add(path));
-    switch (turn % 11) {
+  private async sendNextRequest(client: ZooKeeperClient, root: string, ownPaths: string[], round: number): Promise<void> {
+    const data = Buffer.alloc(round % 200, "x");
+    const latest = ownPaths[ownPaths.length - 1] ?? root;
+    const recordPath = (path: string) => void (ownPaths.push(path), this.made.add(path));
+    switch (round % 11) {
       case 0:
       case 1:
-        return keep(await client.create(`${root}/n-`, data, { mode: "persistentSequential" }));
+        return recordPath(await client.create(`${root}/n-`, data, { mode: "persistentSequential" }));
       case 2:
-        return keep(await client.create(`${root}/e-`, data, { mode: "ephemeralSequential" }));
+        return recordPath(await client.create(`${root}/e-`, data, { mode: "ephemeralSequential" }));
       case 3:
         return void (await client.setData(latest, data));
       case 4:
-        return void (await client.setACL(latest, turn % 2 ? OPEN_ACL : [...OPEN_ACL, ...DIGEST]));
+        return void (await client.setACL(latest, round % 2 ? OPEN_ACL : [...OPEN_ACL, ...DIGEST]));
       case 5: {
-        const [first] = mine.length > 20 ? mine.splice(0, 1) : [];
+        const [first] = ownPaths.length > 20 ? ownPaths.splice(0, 1) : [];
         if (first === undefined) return;
         this.made.delete(first);
         return client.delete(first);
@@ -140,7 +140,7 @@ export class Load {
         const { version } = (await client.exists(latest)) ?? { version: 0 };
         await client.multi([
           { kind: "create", path: `${root}/queue/m-`, data, mode: "persistentSequential" },
-          { kind: "check", path: latest, version: turn % 3 ? version : version + 1 },
+          { kind: "check", path: latest, version: round % 3 ? version : version + 1 },
           { kind: "setData", path: latest, data: Buffer.from("multi") },
           { kind: "create", path: `${root}/queue/m-`, data: null, mode: "ephemeralSequential" },
         ]);
@@ -150,11 +150,11 @@ export class Load {
         return void (await client.create(root, null)); // exists already, so this transaction fails
       case 8:
         if (!this.options.knowsCreate2) return;
-        return keep((await client.create2(`${root}/c-`, data, { mode: "persistentSequential" })).path);
+        return recordPath((await client.create2(`${root}/c-`, data, { mode: "persistentSequential" })).path);
       case 9:
-        return keep(await client.create(`${root}/a-${turn}`, data, { acl: [...OPEN_ACL, ...DIGEST] }));
+        return recordPath(await client.create(`${root}/a-${round}`, data, { acl: [...OPEN_ACL, ...DIGEST] }));
       default:
-        return keep(await client.create(`${root}/${"ü".repeat(turn % 7)}-${turn}`, null));
+        return recordPath(await client.create(`${root}/${"ü".repeat(round % 7)}-${round}`, null));
     }
   }
 }

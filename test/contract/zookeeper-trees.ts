@@ -2,7 +2,7 @@
 import { crc32 } from "node:zlib";
 import type { SnapshotVisitor } from "../../core/zookeeper/protocol/files/snapshot";
 import type { ZnodeView } from "../../core/zookeeper/protocol/files/znode";
-import { leaderOf, type Peer } from "../../core/zookeeper/relay/peers";
+import { findLeaderPeer, type Peer } from "../../core/zookeeper/relay/peers";
 import { readServedTree } from "../../core/zookeeper/relay/served-tree";
 
 export interface Tree {
@@ -12,8 +12,8 @@ export interface Tree {
   readonly order: readonly string[];
 }
 
-export async function treeOf({ servers }: { readonly servers: readonly Peer[] }): Promise<Tree> {
-  const leader = await leaderOf(servers);
+export async function readComparableTree({ servers }: { readonly servers: readonly Peer[] }): Promise<Tree> {
+  const leader = await findLeaderPeer(servers);
   if (!leader) throw new Error("no leader");
   const reader = new TreeReader();
   await readServedTree(leader.peer, reader);
@@ -21,12 +21,12 @@ export async function treeOf({ servers }: { readonly servers: readonly Peer[] })
 }
 
 /** Describes up to ten differences between the trees. */
-export function differences(before: Tree, after: Tree): string[] {
+export function listDifferences(before: Tree, after: Tree): string[] {
   const paths = new Set([...before.znodes.keys(), ...after.znodes.keys()]);
   const differing = [...paths].filter((path) => before.znodes.get(path) !== after.znodes.get(path));
   const lines = differing.map((path) => `${path}: ${before.znodes.get(path)} → ${after.znodes.get(path)}`);
-  const at = before.order.findIndex((path, index) => path !== after.order[index]);
-  if (at >= 0) lines.push(`changed in another order: ${before.order[at]}, ${after.order[at]}`);
+  const mismatch = before.order.findIndex((path, index) => path !== after.order[index]);
+  if (mismatch >= 0) lines.push(`changed in another order: ${before.order[mismatch]}, ${after.order[mismatch]}`);
   return lines.slice(0, 10);
 }
 
@@ -36,7 +36,7 @@ class TreeReader implements SnapshotVisitor {
   private readonly changed: { readonly path: string; readonly mzxid: bigint }[] = [];
 
   onAcl(key: number, list: Buffer): void {
-    this.acls.set(key, list.equals(OPEN) ? "open" : String(crc32(list)));
+    this.acls.set(key, list.equals(OPEN_ACL_BYTES) ? "open" : String(crc32(list)));
   }
 
   onNode(node: ZnodeView): void {
@@ -62,4 +62,4 @@ class TreeReader implements SnapshotVisitor {
 }
 
 /** The serialized ACL that grants all permissions to world:anyone. */
-const OPEN = Buffer.from("000000010000001f00000005776f726c6400000006616e796f6e65", "hex");
+const OPEN_ACL_BYTES = Buffer.from("000000010000001f00000005776f726c6400000006616e796f6e65", "hex");

@@ -18,10 +18,10 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Dialler } from "../../core/host/contract";
-import { directlyTo } from "../../core/host/direct";
+import { createDirectDialler } from "../../core/host/direct";
 import { findAssets } from "../lab/assets";
-import { until } from "../lab/wait";
-import { freePort } from "./free-port";
+import { pollUntil } from "../lab/wait";
+import { allocatePort } from "./free-port";
 
 export type Version = "3.4.14" | "3.7.1";
 
@@ -31,7 +31,7 @@ export interface ZooKeeper {
   readonly metricsPort: number;
   readonly directory: string;
   /** Freezes the server while `action` runs. */
-  whileItHangs<T>(act: () => Promise<T>): Promise<T>;
+  whileFrozen<T>(action: () => Promise<T>): Promise<T>;
   stop(): Promise<void>;
 }
 
@@ -53,8 +53,8 @@ export async function startZooKeeper(
   { settings = [], jvm = [], prometheus = false, alone = false, before }: ZooKeeperOptions = {},
 ): Promise<ZooKeeper> {
   const directory = mkdtempSync(join(tmpdir(), "zookeeper-"));
-  const release = releaseOf(version, directory);
-  const [port, metricsPort] = [await freePort(), await freePort()];
+  const release = locateRelease(version, directory);
+  const [port, metricsPort] = [await allocatePort(), await allocatePort()];
   mkdirSync(join(directory, "data"));
   if (alone) writeFileSync(join(directory, "data", "myid"), "1\n");
   await before?.(join(directory, "data"));
@@ -70,7 +70,7 @@ export async function startZooKeeper(
     `clientPort=${port}`,
     "clientPortAddress=127.0.0.1",
     ...(prometheus ? provider : []),
-    ...(alone ? await absentPeers() : []),
+    ...(alone ? await listAbsentPeerSettings() : []),
     ...settings,
   ];
   writeFileSync(join(directory, "zoo.cfg"), `${lines.join("\n")}\n`);
@@ -93,13 +93,13 @@ export async function startZooKeeper(
   child.stdout.pipe(log, { end: false });
   child.stderr.pipe(log, { end: false });
   const exit = once(child, "exit");
-  const over = () => child.exitCode !== null || child.signalCode !== null;
+  const hasExited = () => child.exitCode !== null || child.signalCode !== null;
 
-  while (!(await answers(port, alone ? "not currently serving" : "Mode:"))) {
-    if (over()) {
-      const said = readFileSync(join(directory, "log"), "utf8");
+  while (!(await isAnswering(port, alone ? "not currently serving" : "Mode:"))) {
+    if (hasExited()) {
+      const logText = readFileSync(join(directory, "log"), "utf8");
       rmSync(directory, { recursive: true });
-      throw new Error(`ZooKeeper ${version} did not start: ${said}`);
+      throw new Error(`ZooKeeper ${version} did not start: ${logText}`);
     }
     await delay(20);
   }
@@ -108,13 +108,13 @@ export async function startZooKeeper(
     port,
     metricsPort,
     directory,
-    whileItHangs: async (act) => {
+    whileFrozen: async (action) => {
       child.kill("SIGSTOP");
       try {
-        await until("every thread of the server stands still", async () =>
-          threadStates(child.pid).every((state) => state === "T") ? undefined : "some still run",
+        await pollUntil("every thread of the server stands still", async () =>
+          readThreadStates(child.pid).every((state) => state === "T") ? undefined : "some still run",
         );
-        return await act();
+        return await action();
       } finally {
         child.kill("SIGCONT");
       }
@@ -123,7 +123,7 @@ export async function startZooKeeper(
       // A stopped process would never see the signal.
       child.kill("SIGCONT");
       child.kill("SIGKILL");
-      if (!over()) await exit;
+      if (!hasExited()) await exit;
       log.end();
       rmSync(directory, { recursive: true, force: true });
     },
@@ -131,7 +131,7 @@ export async function startZooKeeper(
 }
 
 /** `T` means stopped. A signal needs a moment to arrive, and meanwhile other threads still run. */
-function threadStates(pid: number | undefined): string[] {
+function readThreadStates(pid: number | undefined): string[] {
   return readdirSync(`/proc/${pid}/task`).map((thread) => {
     const stat = readFileSync(`/proc/${pid}/task/${thread}/stat`, "utf8");
     return stat.slice(stat.lastIndexOf(")") + 2)[0] ?? "";
@@ -139,8 +139,8 @@ function threadStates(pid: number | undefined): string[] {
 }
 
 /** This machine as a host that can only `dial`, directly over TCP. Replaces SSH in tests that do not test SSH. */
-export function loopback(): Dialler {
-  return directlyTo("127.0.0.1", "here");
+export function createLoopbackDialler(): Dialler {
+  return createDirectDialler("127.0.0.1", "here");
 }
 
 const LOG4J = `log4j.rootLogger=WARN, OUT
@@ -149,14 +149,14 @@ log4j.appender.OUT.layout=org.apache.log4j.PatternLayout
 log4j.appender.OUT.layout.ConversionPattern=%d %p %c - %m%n
 `;
 
-async function absentPeers(): Promise<string[]> {
+async function listAbsentPeerSettings(): Promise<string[]> {
   const lines = ["initLimit=10", "syncLimit=5"];
-  for (const id of [1, 2, 3]) lines.push(`server.${id}=127.0.0.1:${await freePort()}:${await freePort()}`);
+  for (const id of [1, 2, 3]) lines.push(`server.${id}=127.0.0.1:${await allocatePort()}:${await allocatePort()}`);
   return lines;
 }
 
 /** Returns the directory of a release, from the set-up's cache or unpacked into `directory`. */
-export function releaseOf(version: string, directory: string): string {
+export function locateRelease(version: string, directory: string): string {
   const { source, target } = findAssets();
   if (version === target.version) {
     execFileSync("tar", ["-xzf", target.release, "-C", directory]);
@@ -169,7 +169,7 @@ export function releaseOf(version: string, directory: string): string {
  * `srvr` is the only word that every version answers by default. If a 3.7.1 is asked before it has opened its database,
  * it throws a NullPointerException and leaves the connection open forever. So we do not wait long here.
  */
-async function answers(port: number, expected: string): Promise<boolean> {
+async function isAnswering(port: number, expected: string): Promise<boolean> {
   const socket = connect(port, "127.0.0.1");
   try {
     socket.setTimeout(500, () => socket.destroy(new Error("no answer")));

@@ -8,27 +8,27 @@ import { Duplex } from "node:stream";
 import { CommandFailed } from "../../core/engine/errors";
 import { DialFailed, type Host, type Script } from "../../core/host/contract";
 import type { Arguments } from "../lab/arguments";
-import { openZooKeeper, type ZooKeeperSession } from "../lab/zookeeper-session";
-import { preview } from "./direct/discovered";
+import { openNativeSession, type ZooKeeperSession } from "../lab/zookeeper-session";
+import { runPreview } from "./direct/discovered";
 import { Scene } from "./direct/scene";
 import type * as ssh from "../../core/host/ssh";
-import { query } from "../lab/clickhouse";
-import { withRole } from "../lab/layout";
+import { queryClickHouse } from "../lab/clickhouse";
+import { filterByRole } from "../lab/layout";
 
-type Blindness = "fails" | "answers nothing";
+type FailureMode = "fails" | "answers nothing";
 
 const observations = new Set<string>();
-let blind: { readonly to: string; readonly how: Blindness } | undefined;
+let injectedFailure: { readonly to: string; readonly how: FailureMode } | undefined;
 
 jest.mock("../../core/host/ssh", () => {
   const real = jest.requireActual<typeof ssh>("../../core/host/ssh");
   return {
     ...real,
-    openHost: async (...args: Parameters<typeof real.openHost>) => watched(await real.openHost(...args)),
+    openHost: async (...args: Parameters<typeof real.openHost>) => interceptHost(await real.openHost(...args)),
   };
 });
 
-const silence = () =>
+const createEmptyStream = () =>
   new Duplex({
     read() {
       this.push(null);
@@ -40,7 +40,7 @@ const NO_OUTPUT = { code: 0, stdout: "", stderr: "" };
 type AnyScript = Script<unknown, unknown>;
 
 /** The empty result of each `Host` method that reads from a host. */
-const NOTHING: Readonly<Record<string, (script: AnyScript) => unknown>> = {
+const EMPTY_RESULTS: Readonly<Record<string, (script: AnyScript) => unknown>> = {
   run: () => NO_OUTPUT,
   exec: (script) => script.parse(NO_OUTPUT),
   query(script) {
@@ -49,31 +49,31 @@ const NOTHING: Readonly<Record<string, (script: AnyScript) => unknown>> = {
   userCommand: () => NO_OUTPUT,
   readFile: () => undefined,
   readRange: () => undefined,
-  readStream: silence,
-  dial: silence,
+  readStream: createEmptyStream,
+  dial: createEmptyStream,
   spawn: () => ({ firstLine: "", release: async () => undefined }),
 };
 
 /** Names an observation so that the same script, file or port counts once for all hosts of a role. */
-function nameOf(host: Host, method: string, what: unknown): string {
+function nameObservation(host: Host, method: string, what: unknown): string {
   if (typeof what === "object" && what !== null && "render" in what)
-    return nameOf(host, method, (what as AnyScript).name);
+    return nameObservation(host, method, (what as AnyScript).name);
   const text = typeof what === "number" ? `${what}` : String(what).replace(/tmp\.\w+|\d\w*/g, "N");
   return `${host.name.replace(/\d+$/, "")} ${method} ${text}`;
 }
 
-function watched(host: Host): Host {
+function interceptHost(host: Host): Host {
   return new Proxy(host, {
     get(_, method: string) {
       const own: unknown = Reflect.get(host, method);
       if (typeof own !== "function") return own;
-      const nothing = NOTHING[method];
+      const nothing = EMPTY_RESULTS[method];
       if (!nothing) return own.bind(host) as unknown;
       return async (...args: unknown[]) => {
-        const name = nameOf(host, method, args[0]);
-        if (!blind) observations.add(name);
-        if (blind?.to !== name) return own.apply(host, args) as unknown;
-        if (blind.how === "answers nothing") return nothing(args[0] as AnyScript);
+        const name = nameObservation(host, method, args[0]);
+        if (!injectedFailure) observations.add(name);
+        if (injectedFailure?.to !== name) return own.apply(host, args) as unknown;
+        if (injectedFailure.how === "answers nothing") return nothing(args[0] as AnyScript);
         if (method === "dial") throw new DialFailed(host.name, "failed", { reason: "made to fail", fix: "" });
         throw new CommandFailed(host.name, method, { code: 1, output: "made to fail" });
       };
@@ -85,34 +85,34 @@ let scene: Scene;
 let client: ZooKeeperSession;
 beforeAll(async () => {
   const sourceSettings = ["maxSessionTimeout=90000", "skipACL=yes", "fancy=1"];
-  scene = await Scene.bare({ scenario: "clickhouse", znodes: 50, metrics: false, sourceSettings });
+  scene = await Scene.openWithoutTarget({ scenario: "clickhouse", znodes: 50, metrics: false, sourceSettings });
   // Creates system.query_log now, so that the table does not appear between two previews.
-  for (const host of withRole(scene.lab.specs, "clickhouse")) await query(host, "SYSTEM FLUSH LOGS");
-  client = await openZooKeeper(scene.lab.inventory.old);
-  await scene.on("zk-old1", "sed -i '1i # Managed by Puppet' /opt/zookeeper-3.4.14/conf/zoo.cfg");
+  for (const host of filterByRole(scene.lab.specs, "clickhouse")) await queryClickHouse(host, "SYSTEM FLUSH LOGS");
+  client = await openNativeSession(scene.lab.inventory.old);
+  await scene.runOnHost("zk-old1", "sed -i '1i # Managed by Puppet' /opt/zookeeper-3.4.14/conf/zoo.cfg");
 });
 afterAll(async () => {
   await client?.close();
   await scene?.close();
 });
 
-function written(): Arguments {
-  return scene.arguments((args) => {
+function buildRawArgs(): Arguments {
+  return scene.buildRawArgs((args) => {
     for (const key of ["clientPort", "dataDir", "dataLogDir"]) delete args.source[key];
     Object.assign(args, { consumers: args["lab consumers"], acceptForeignClients: true });
   });
 }
 
 /** Matches a summary line which reports a failed observation, and which may therefore replace other lines. */
-const ADMITS = /could not|cannot|not tested|not ruled out|whoever else|by snapshot, with a longer pause/;
+const REPORTS_GAP_PATTERN = /could not|cannot|not tested|not ruled out|whoever else|by snapshot, with a longer pause/;
 
 test("no failed observation makes a preview pass with fewer findings", async () => {
-  const seeing = await preview(written());
-  expect(seeing.refused).toBe("");
-  for (const said of ["NOT a consumer", "skipACL=yes", "fancy", "Puppet"])
-    expect(seeing.summary).toContain(said);
+  const baseline = await runPreview(buildRawArgs());
+  expect(baseline.refused).toBe("");
+  for (const output of ["NOT a consumer", "skipACL=yes", "fancy", "Puppet"])
+    expect(baseline.summary).toContain(output);
   expect(observations.size).toBeGreaterThan(30);
-  const linesOf = (summary: string) => summary.split("\n").map((line) => line.replace(/ +/g, " "));
+  const splitNormalizedLines = (summary: string) => summary.split("\n").map((line) => line.replace(/ +/g, " "));
 
   const outcomes: Record<string, string[]> = {
     refused: [],
@@ -122,11 +122,11 @@ test("no failed observation makes a preview pass with fewer findings", async () 
   };
   for (const to of observations)
     for (const how of ["fails", "answers nothing"] as const) {
-      blind = { to, how };
-      const { refused, summary } = await preview(written());
-      const lost = linesOf(seeing.summary).filter((line) => !linesOf(summary).includes(line));
-      const added = linesOf(summary).filter((line) => !linesOf(seeing.summary).includes(line));
-      const admits = added.some((line) => ADMITS.test(line));
+      injectedFailure = { to, how };
+      const { refused, summary } = await runPreview(buildRawArgs());
+      const lost = splitNormalizedLines(baseline.summary).filter((line) => !splitNormalizedLines(summary).includes(line));
+      const added = splitNormalizedLines(summary).filter((line) => !splitNormalizedLines(baseline.summary).includes(line));
+      const admits = added.some((line) => REPORTS_GAP_PATTERN.test(line));
       const outcome = refused
         ? "refused"
         : admits

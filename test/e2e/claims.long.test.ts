@@ -6,15 +6,15 @@ import { formatProblem } from "../../core/engine/errors";
 import type { MigrationArgs } from "../../core/migration/state/args";
 import { previewMigration } from "../../core/migration/operations/preview";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
-import { serviceCommand } from "../../core/zookeeper/server/ensemble-of";
+import { formatServiceCommand } from "../../core/zookeeper/server/ensemble-of";
 import type { Arguments } from "../lab/arguments";
 import { BRIDGE_ADDRESS, ZK_CLIENT_PORT, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
-import { modeOf, untilQuorum } from "../lab/old-zookeeper";
+import { queryServerMode, waitForLabQuorum } from "../lab/old-zookeeper";
 import { dialDirectly } from "./direct/dial";
-import { betweenSteps } from "./direct/faults";
-import { after } from "./direct/places";
-import { OLD_SERVER, Scene } from "./direct/scene";
-import { readTree, withZooKeeper, write } from "./direct/tree";
+import { runWithFaultBetweenSteps } from "./direct/faults";
+import { afterStep } from "./direct/places";
+import { SOURCE_SERVER_SCRIPT, Scene } from "./direct/scene";
+import { readTree, withZooKeeper, createZnodes } from "./direct/tree";
 
 const ZOO_CFG = "/opt/zookeeper-3.4.14/conf/zoo.cfg";
 
@@ -25,72 +25,72 @@ beforeAll(async () => {
 afterAll(() => scene?.close());
 beforeEach(() => scene.reset());
 
-const oldServers = () => scene.lab.inventory.old;
-const newServers = () => scene.lab.inventory.new;
+const getSourceConnectString = () => scene.lab.inventory.old;
+const getTargetConnectString = () => scene.lab.inventory.new;
 
-function moving(strategy: "live" | "snapshot", change?: (args: Arguments) => void): MigrationArgs {
-  return scene.args((args) => {
+function buildArgs(strategy: "live" | "snapshot", change?: (args: Arguments) => void): MigrationArgs {
+  return scene.buildArgs((args) => {
     args["strategy"] = strategy;
     change?.(args);
   });
 }
 
 /** Returns the reasons for the refusal, or "accepted". */
-async function preview(args: MigrationArgs): Promise<string> {
-  const shown = await previewMigration(args, { say: () => undefined });
+async function previewAsText(args: MigrationArgs): Promise<string> {
+  const shown = await previewMigration(args, { log: () => undefined });
   return "problems" in shown ? shown.problems.map(formatProblem).join("\n") : "accepted";
 }
 
-const onOld = (script: string) =>
-  Promise.all(scene.lab.oldEnsemble.map(({ name }) => scene.on(name, script)));
-const onNew = (script: string) => Promise.all(scene.newEnsemble.map(({ name }) => scene.on(name, script)));
+const runOnSourceHosts = (script: string) =>
+  Promise.all(scene.lab.oldEnsemble.map(({ name }) => scene.runOnHost(name, script)));
+const runOnTargetHosts = (script: string) => Promise.all(scene.newEnsemble.map(({ name }) => scene.runOnHost(name, script)));
 
 test("undeclared members are reported, even if zoo.cfg no longer lists them", async () => {
-  const leader = await scene.oldLeader();
+  const leader = await scene.findSourceLeader();
   const [follower, missing] = scene.lab.oldEnsemble.filter(({ name }) => name !== leader);
-  const only = (...names: string[]) =>
-    moving("snapshot", ({ source }) => {
+  const buildArgsWithSourceHosts = (...names: string[]) =>
+    buildArgs("snapshot", ({ source }) => {
       source.hosts = Object.fromEntries(
         Object.entries(source.hosts).filter(([name]) => names.includes(name)),
       );
     });
 
-  const alone = await preview(only(leader));
+  const alone = await previewAsText(buildArgsWithSourceHosts(leader));
   for (const { address } of [follower!, missing!])
     expect(alone).toContain(`=${address}:2888:3888, a member that is not in source.hosts`);
-  expect((await scene.forward(only(leader, follower!.name))).failed).toContain(`=${missing!.address}:`);
+  expect((await scene.migrate(buildArgsWithSourceHosts(leader, follower!.name))).failed).toContain(`=${missing!.address}:`);
 
-  await onOld(`sed -i '/=${missing!.address}:/d' ${ZOO_CFG}`);
-  expect(await preview(only(leader, follower!.name))).toContain(`followed from ${missing!.address},`);
+  await runOnSourceHosts(`sed -i '/=${missing!.address}:/d' ${ZOO_CFG}`);
+  expect(await previewAsText(buildArgsWithSourceHosts(leader, follower!.name))).toContain(`followed from ${missing!.address},`);
 });
 
 test("a containerized server whose data is not in the declared directory is refused", async () => {
-  const leader = await scene.oldLeader();
+  const leader = await scene.findSourceLeader();
   const follower = scene.lab.oldEnsemble.find(({ name }) => name !== leader)!;
   const { name, address } = follower;
-  const inContainer = (enter: string, config: string) =>
-    scene.on(
+  const startInContainer = (enter: string, config: string) =>
+    scene.runOnHost(
       name,
       `printf '${config}' > /srv/zoo.cfg; mkdir -p /conf /srv/data; rm -f ${ZK_DATA_DIR}/zookeeper_server.pid
-      ${enter} unshare -m sh -c 'mount --bind /srv /conf; ${OLD_SERVER} start /conf/zoo.cfg' >/dev/null 2>&1`,
+      ${enter} unshare -m sh -c 'mount --bind /srv /conf; ${SOURCE_SERVER_SCRIPT} start /conf/zoo.cfg' >/dev/null 2>&1`,
     );
 
   // Only other hosts can reach the containerized server. From its own host, it looks like a member that is down.
-  await scene.on(name, `${OLD_SERVER} stop`);
-  await scene.on(name, PUBLISH_BY_NAT, address, address.replace(/\d+$/, "249"));
+  await scene.runOnHost(name, `${SOURCE_SERVER_SCRIPT} stop`);
+  await scene.runOnHost(name, PUBLISH_BY_NAT, address, address.replace(/\d+$/, "249"));
   try {
-    await inContainer(
+    await startInContainer(
       "nsenter --net=/run/netns/container",
       `dataDir=/srv/data\\nclientPort=${ZK_CLIENT_PORT}\\n`,
     );
-    await untilQuorum([follower]);
-    const { failed } = await scene.forward(moving("snapshot"));
+    await waitForLabQuorum([follower]);
+    const { failed } = await scene.migrate(buildArgs("snapshot"));
     expect(failed).toContain(`${name}: found an answer at ${address}:${ZK_CLIENT_PORT}, asked from zk-`);
     expect(failed).toContain("[server-not-visible]");
-    expect(await modeOf(scene.lab.host(leader).spec)).toBe("leader");
+    expect(await queryServerMode(scene.lab.host(leader).spec)).toBe("leader");
   } finally {
     // A reset does not restore the host's network configuration.
-    await scene.on(name, "ip link del docker0");
+    await scene.runOnHost(name, "ip link del docker0");
   }
 });
 
@@ -106,37 +106,37 @@ nft "table ip docker { chain publish { type nat hook prerouting priority -100; i
 
 test("servers configured by zookeeper.properties migrate and roll back live, and reject local clients while replicating", async () => {
   const file = "/etc/kafka/zookeeper.properties";
-  await onOld(`${OLD_SERVER} stop; mkdir -p /etc/kafka; mv ${ZOO_CFG} ${file}; ${OLD_SERVER} start ${file}`);
-  await untilQuorum(scene.lab.oldEnsemble);
-  const onFile = ({ source }: Arguments) =>
-    Object.assign(source, { start: `${OLD_SERVER} start ${file}`, stop: `${OLD_SERVER} stop ${file}` });
-  const withoutLogs = moving("live", (args) => delete onFile(args)["dataLogDir"]);
-  expect(await preview(withoutLogs)).toContain(`${file}: found dataLogDir=${ZK_DATA_LOG_DIR}`);
+  await runOnSourceHosts(`${SOURCE_SERVER_SCRIPT} stop; mkdir -p /etc/kafka; mv ${ZOO_CFG} ${file}; ${SOURCE_SERVER_SCRIPT} start ${file}`);
+  await waitForLabQuorum(scene.lab.oldEnsemble);
+  const usePropertiesFile = ({ source }: Arguments) =>
+    Object.assign(source, { start: `${SOURCE_SERVER_SCRIPT} start ${file}`, stop: `${SOURCE_SERVER_SCRIPT} stop ${file}` });
+  const withoutLogs = buildArgs("live", (args) => delete usePropertiesFile(args)["dataLogDir"]);
+  expect(await previewAsText(withoutLogs)).toContain(`${file}: found dataLogDir=${ZK_DATA_LOG_DIR}`);
 
-  const args = moving("live", onFile);
-  const gotIn: string[] = [];
-  const connectOn = (name: string) => async () =>
-    gotIn.push(
-      await scene.on(name, 'bash --norc -c "$1" bash "$2"', CONNECT, scene.lab.host(name).spec.address),
+  const args = buildArgs("live", usePropertiesFile);
+  const acceptedAddresses: string[] = [];
+  const createConnectProbe = (name: string) => async () =>
+    acceptedAddresses.push(
+      await scene.runOnHost(name, 'bash --norc -c "$1" bash "$2"', CONNECT, scene.lab.host(name).spec.address),
     );
 
-  const there = await betweenSteps(
-    (onStep) => scene.forward(args, onStep),
-    after("zk.verifyTree"),
-    connectOn("zk-new2"),
+  const migration = await runWithFaultBetweenSteps(
+    (onStep) => scene.migrate(args, onStep),
+    afterStep("zk.verifyTree"),
+    createConnectProbe("zk-new2"),
   );
-  expect([there.failed, gotIn]).toEqual(["", [""]]);
-  await write(newServers(), "/after", 3);
-  const tree = await readTree(newServers());
-  const back = await betweenSteps(
-    (onStep) => scene.back(args, onStep),
-    after("zk.verifyTree"),
-    connectOn("zk-old2"),
+  expect([migration.failed, acceptedAddresses]).toEqual(["", [""]]);
+  await createZnodes(getTargetConnectString(), "/after", 3);
+  const tree = await readTree(getTargetConnectString());
+  const back = await runWithFaultBetweenSteps(
+    (onStep) => scene.moveBack(args, onStep),
+    afterStep("zk.verifyTree"),
+    createConnectProbe("zk-old2"),
   );
-  expect([back.failed, gotIn]).toEqual(["", ["", ""]]);
-  expect(await readTree(oldServers())).toEqual(tree);
-  await connectOn("zk-old2")();
-  expect(gotIn[2]).toContain("127.0.0.1");
+  expect([back.failed, acceptedAddresses]).toEqual(["", ["", ""]]);
+  expect(await readTree(getSourceConnectString())).toEqual(tree);
+  await createConnectProbe("zk-old2")();
+  expect(acceptedAddresses[2]).toContain("127.0.0.1");
 });
 
 /** Prints each local address on which root can connect to the client port. Argument: $1 the host's address. */
@@ -145,7 +145,7 @@ const CONNECT = `for address in "$1" 127.0.0.1 127.0.1.1 ::1; do
 done`;
 
 test("a migration, a rollback and a second migration by snapshot need no permission on / or /zookeeper", async () => {
-  await write(oldServers(), "/app", 1);
+  await createZnodes(getSourceConnectString(), "/app", 1);
   const admin = await connectZooKeeper({
     host: dialDirectly(scene.lab.oldEnsemble[0]),
     port: ZK_CLIENT_PORT,
@@ -153,33 +153,33 @@ test("a migration, a rollback and a second migration by snapshot need no permiss
   for (const path of ["/zookeeper/quota", "/zookeeper", "/"])
     await admin.setACL(path, [{ perms: 31, scheme: "digest", id: "admin:x1nq8J5GOJVPY6zgzhtTtA9izLc=" }]);
   await admin.close();
-  const args = moving("snapshot");
-  const children = (servers: string) => withZooKeeper(servers, (session) => session.children("/app"));
+  const args = buildArgs("snapshot");
+  const listAppChildren = (servers: string) => withZooKeeper(servers, (session) => session.children("/app"));
 
-  expect(await scene.forward(args)).toMatchObject({ failed: "" });
-  await write(newServers(), "/app/after", 1);
-  expect(await scene.back(args)).toMatchObject({ failed: "" });
-  expect(await children(oldServers())).toContain("after");
-  expect(await scene.forward(args)).toMatchObject({ failed: "" });
-  expect(await children(newServers())).toContain("after");
+  expect(await scene.migrate(args)).toMatchObject({ failed: "" });
+  await createZnodes(getTargetConnectString(), "/app/after", 1);
+  expect(await scene.moveBack(args)).toMatchObject({ failed: "" });
+  expect(await listAppChildren(getSourceConnectString())).toContain("after");
+  expect(await scene.migrate(args)).toMatchObject({ failed: "" });
+  expect(await listAppChildren(getTargetConnectString())).toContain("after");
 });
 
 test("a target that others use is not overwritten, running or not, until its data directories are renamed", async () => {
-  const args = moving("snapshot");
-  await onNew(serviceCommand(args.target, "start"));
-  await untilQuorum(scene.newEnsemble);
-  expect(await preview(args)).toBe("accepted");
+  const args = buildArgs("snapshot");
+  await runOnTargetHosts(formatServiceCommand(args.target, "start"));
+  await waitForLabQuorum(scene.newEnsemble);
+  expect(await previewAsText(args)).toBe("accepted");
 
-  await withZooKeeper(newServers(), async () => {
-    expect(await preview(args)).toContain(`found clients of the target: ${BRIDGE_ADDRESS};`);
+  await withZooKeeper(getTargetConnectString(), async () => {
+    expect(await previewAsText(args)).toContain(`found clients of the target: ${BRIDGE_ADDRESS};`);
   });
-  await write(newServers(), "/theirs", 1);
+  await createZnodes(getTargetConnectString(), "/theirs", 1);
   const refusal = /znodes that this migration did not put there: \/theirs;.*kind: tree/;
-  expect((await scene.forward(args)).failed).toMatch(refusal);
-  expect(await readTree(newServers())).toHaveProperty(["/theirs/n0"]);
+  expect((await scene.migrate(args)).failed).toMatch(refusal);
+  expect(await readTree(getTargetConnectString())).toHaveProperty(["/theirs/n0"]);
 
-  await onNew(serviceCommand(args.target, "stop"));
-  expect(await preview(args)).toMatch(refusal);
-  await onNew(`for dir in ${ZK_DATA_DIR} ${ZK_DATA_LOG_DIR}; do mv $dir/version-2 $dir/theirs; done`);
-  expect(await preview(args)).toBe("accepted");
+  await runOnTargetHosts(formatServiceCommand(args.target, "stop"));
+  expect(await previewAsText(args)).toMatch(refusal);
+  await runOnTargetHosts(`for dir in ${ZK_DATA_DIR} ${ZK_DATA_LOG_DIR}; do mv $dir/version-2 $dir/theirs; done`);
+  expect(await previewAsText(args)).toBe("accepted");
 });

@@ -7,17 +7,17 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { formatProblem } from "../../core/engine/errors";
 import type { MigrationArgs } from "../../core/migration/state/args";
-import { migrationId } from "../../core/migration/state/args";
+import { getMigrationId } from "../../core/migration/state/args";
 import { previewMigration } from "../../core/migration/operations/preview";
 import type { Arguments } from "../lab/arguments";
-import { CLICKHOUSE_SERVICE, query, untilWritable } from "../lab/clickhouse";
+import { CLICKHOUSE_SERVICE, queryClickHouse, waitForWritableTables } from "../lab/clickhouse";
 import { ENSEMBLE_FILES, METRIKA_XML } from "../lab/clickhouse-config";
 import type { HostSpec } from "../lab/layout";
-import { until } from "../lab/wait";
-import { betweenSteps, diesAt, withoutFirewall } from "./direct/faults";
-import { after } from "./direct/places";
-import { expectRowsOf, insertRow } from "./direct/rows";
-import { OLD_SERVER, Scene, tell } from "./direct/scene";
+import { pollUntil } from "../lab/wait";
+import { runWithFaultBetweenSteps, crashAt, withoutFirewall } from "./direct/faults";
+import { afterStep } from "./direct/places";
+import { expectWriterRows, insertRow } from "./direct/rows";
+import { SOURCE_SERVER_SCRIPT, Scene, captureRun } from "./direct/scene";
 
 const ZOOKEEPER_XML = ENSEMBLE_FILES["config.d"];
 const CONFIG_D = "/etc/clickhouse-server/config.d";
@@ -25,150 +25,150 @@ const FENCED = /stop \((leader|standalone)|block ClickHouse/;
 
 let scene: Scene;
 let ck1: HostSpec, ck2: HostSpec;
-let old: string, folder: string;
+let old: string, directory: string;
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), "clickhouse-configurations-"));
+  directory = mkdtempSync(join(tmpdir(), "clickhouse-configurations-"));
   scene = await Scene.open("clickhouse-single", { clickhouseVersion: "25.8", clickhouseLayout: "config.d" });
   [ck1, ck2] = scene.lab.clickhouse as [HostSpec, HostSpec];
   old = scene.lab.oldEnsemble[0]!.address;
 });
 beforeEach(async () => {
   await scene.reset();
-  await untilWritable(scene.lab.clickhouse);
+  await waitForWritableTables(scene.lab.clickhouse);
 });
 afterAll(async () => {
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
   await scene.close();
 });
 
-function args(consumer: object = {}, migration: object = {}): MigrationArgs {
-  return scene.args((input) => {
+function buildArgs(consumer: object = {}, migration: object = {}): MigrationArgs {
+  return scene.buildArgs((input) => {
     input.consumers = input["lab consumers"] as Arguments["consumers"];
     Object.assign(input.consumers["clickhouse"]!, consumer);
-    Object.assign(input, { reports: folder }, migration);
+    Object.assign(input, { reports: directory }, migration);
   });
 }
 
 /** Returns the reasons for the refusal, or the preview's summary. */
-async function preview(migration = args()): Promise<string> {
-  const { said, failed } = await tell(async (say) => {
-    const shown = await previewMigration(migration, { say: () => undefined });
-    if ("problems" in shown) shown.problems.forEach((one) => say(`REFUSED ${formatProblem(one)}`));
-    if ("summary" in shown) shown.summary.forEach((fact) => say(fact.join("  ")));
+async function previewAsText(migration = buildArgs()): Promise<string> {
+  const { output: said, failed } = await captureRun(async (log) => {
+    const shown = await previewMigration(migration, { log: () => undefined });
+    if ("problems" in shown) shown.problems.forEach((problem) => log(`REFUSED ${formatProblem(problem)}`));
+    if ("summary" in shown) shown.summary.forEach((fact) => log(fact.join("  ")));
   });
   return `${said}${failed}`;
 }
 
-const put = ({ name }: HostSpec, path: string, text: string) =>
-  scene.on(name, 'printf %s "$2" >"$1"', path, text);
-const read = ({ name }: HostSpec, path: string) => scene.on(name, 'cat "$1"', path);
-const onBoth = <T>(act: (host: HostSpec) => Promise<T>) => Promise.all([ck1, ck2].map(act));
-const reload = () => onBoth((host) => query(host, "SYSTEM RELOAD CONFIG"));
-const pids = () => onBoth((host) => read(host, "/run/clickhouse-server.pid"));
-const node = (address: string, port = 2181) => `<node><host>${address}</host><port>${port}</port></node>`;
-const xml = (content: string) => `<clickhouse>${content}</clickhouse>\n`;
-const rules = () => onBoth(({ name }) => scene.on(name, "nft list tables"));
-const sessionsOf = (host: HostSpec) =>
-  query(host, "SELECT name, host, port FROM system.zookeeper_connection ORDER BY name");
+const writeHostFile = ({ name }: HostSpec, path: string, text: string) =>
+  scene.runOnHost(name, 'printf %s "$2" >"$1"', path, text);
+const readHostFile = ({ name }: HostSpec, path: string) => scene.runOnHost(name, 'cat "$1"', path);
+const mapBothReplicas = <T>(act: (host: HostSpec) => Promise<T>) => Promise.all([ck1, ck2].map(act));
+const reloadConfigs = () => mapBothReplicas((host) => queryClickHouse(host, "SYSTEM RELOAD CONFIG"));
+const readServerPids = () => mapBothReplicas((host) => readHostFile(host, "/run/clickhouse-server.pid"));
+const formatNodeXml = (address: string, port = 2181) => `<node><host>${address}</host><port>${port}</port></node>`;
+const formatConfigXml = (content: string) => `<clickhouse>${content}</clickhouse>\n`;
+const listFirewallTables = () => mapBothReplicas(({ name }) => scene.runOnHost(name, "nft list tables"));
+const queryZooKeeperConnections = (host: HostSpec) =>
+  queryClickHouse(host, "SELECT name, host, port FROM system.zookeeper_connection ORDER BY name");
 
-async function restart(host: HostSpec): Promise<void> {
-  await scene.on(host.name, `${CLICKHOUSE_SERVICE} restart`);
-  await until(`${host.name} answers`, () => query(host, "SELECT 1").then(() => undefined));
+async function restartClickHouse(host: HostSpec): Promise<void> {
+  await scene.runOnHost(host.name, `${CLICKHOUSE_SERVICE} restart`);
+  await pollUntil(`${host.name} answers`, () => queryClickHouse(host, "SELECT 1").then(() => undefined));
 }
 
-async function expectUp(migration: MigrationArgs): Promise<string> {
-  const { said, failed } = await scene.up(migration);
+async function expectUpSucceeds(migration: MigrationArgs): Promise<string> {
+  const { output: said, failed } = await scene.up(migration);
   expect(failed).toBe("");
   return said;
 }
 
 /** Runs `act` under inserts and SELECTs that are never paused or retried, and expects that none of them fails. */
-async function underLoad(act: () => Promise<unknown>): Promise<void> {
-  let [rows, going] = [0, true];
+async function withUnpausedLoad(act: () => Promise<unknown>): Promise<void> {
+  let [rows, isRunning] = [0, true];
   const errors: string[] = [];
-  const repeat = async (one: () => Promise<unknown>) => {
-    while (going) await one().catch((error: Error) => errors.push(error.message));
+  const repeatStatement = async (runStatement: () => Promise<unknown>) => {
+    while (isRunning) await runStatement().catch((error: Error) => errors.push(error.message));
   };
   const insert = `INSERT INTO lab.audit (writer, id) SELECT 'load', sleep(0.1) + `;
   const load = Promise.all([
-    repeat(() => query(ck1, `${insert}${rows}`, 140_000).then(() => rows++)),
-    repeat(() => query(ck2, "SELECT count(), sleep(0.1) FROM lab.audit")),
+    repeatStatement(() => queryClickHouse(ck1, `${insert}${rows}`, 140_000).then(() => rows++)),
+    repeatStatement(() => queryClickHouse(ck2, "SELECT count(), sleep(0.1) FROM lab.audit")),
   ]);
-  await act().finally(() => ((going = false), load));
+  await act().finally(() => ((isRunning = false), load));
   expect(errors).toEqual([]);
-  await expectRowsOf(scene.lab.clickhouse, "load", rows);
+  await expectWriterRows(scene.lab.clickhouse, "load", rows);
 }
 
 describe("the loaded configuration is queried from the server", () => {
   test("a metrika.xml that nothing includes is refused as configPath, and otherwise left alone", async () => {
-    const stale = `<yandex><zookeeper-servers>${node(old)}</zookeeper-servers></yandex>`;
-    await onBoth((host) => put(host, METRIKA_XML, stale));
-    expect(await preview(args({ configPath: METRIKA_XML }))).toContain(
+    const stale = `<yandex><zookeeper-servers>${formatNodeXml(old)}</zookeeper-servers></yandex>`;
+    await mapBothReplicas((host) => writeHostFile(host, METRIKA_XML, stale));
+    expect(await previewAsText(buildArgs({ configPath: METRIKA_XML }))).toContain(
       `REFUSED ck1:${METRIKA_XML}: found that ClickHouse does not load this file; it takes its ZooKeeper nodes from ${ZOOKEEPER_XML} (zookeeper)`,
     );
-    expect(await preview()).toContain(`Edits  ck1, ck2 ${ZOOKEEPER_XML}`);
-    await expectUp(args());
-    expect(await read(ck1, METRIKA_XML)).toBe(stale);
+    expect(await previewAsText()).toContain(`Edits  ck1, ck2 ${ZOOKEEPER_XML}`);
+    await expectUpSucceeds(buildArgs());
+    expect(await readHostFile(ck1, METRIKA_XML)).toBe(stale);
   });
 
   test("auxiliary ensembles on the source are repointed too, even if hidden, addressed by name, or using an identity", async () => {
     const identity = "<identity>clickhouse:s3cret</identity>";
     const files = {
-      [ZOOKEEPER_XML]: xml(`<zookeeper>${node(old)}${identity}</zookeeper>`),
-      [`${CONFIG_D}/second.xml`]: xml(
-        `<auxiliary_zookeepers><second>${node("zk-old1")}${identity}</second>` +
-          `<hidden hide_in_preprocessed="true">${node(old)}${identity}</hidden></auxiliary_zookeepers>`,
+      [ZOOKEEPER_XML]: formatConfigXml(`<zookeeper>${formatNodeXml(old)}${identity}</zookeeper>`),
+      [`${CONFIG_D}/second.xml`]: formatConfigXml(
+        `<auxiliary_zookeepers><second>${formatNodeXml("zk-old1")}${identity}</second>` +
+          `<hidden hide_in_preprocessed="true">${formatNodeXml(old)}${identity}</hidden></auxiliary_zookeepers>`,
       ),
     };
     const names = ["default", "hidden", "second"];
-    for (const [path, text] of Object.entries(files)) await onBoth((host) => put(host, path, text));
-    await reload();
-    await untilWritable(scene.lab.clickhouse);
+    for (const [path, text] of Object.entries(files)) await mapBothReplicas((host) => writeHostFile(host, path, text));
+    await reloadConfigs();
+    await waitForWritableTables(scene.lab.clickhouse);
     for (const name of names) {
       const path = `${name === "default" ? "" : `${name}:`}/${name}/t`;
       const engine = `ReplicatedMergeTree('${path}', '{replica}') ORDER BY id`;
       for (const host of [ck1, ck2])
-        await query(host, `CREATE TABLE lab.${name}_t (id UInt64) ENGINE = ${engine}`);
+        await queryClickHouse(host, `CREATE TABLE lab.${name}_t (id UInt64) ENGINE = ${engine}`);
     }
     const insertEverywhere = (id: number) =>
-      Promise.all(names.map((name) => query(ck1, `INSERT INTO lab.${name}_t VALUES (${id})`)));
-    const before = await pids();
+      Promise.all(names.map((name) => queryClickHouse(ck1, `INSERT INTO lab.${name}_t VALUES (${id})`)));
+    const before = await readServerPids();
 
-    const said = await expectUp(args({ element: "zookeeper" }));
+    const said = await expectUpSucceeds(buildArgs({ element: "zookeeper" }));
     const target = scene.newEnsemble.map(({ address }) => address);
-    const hosts = (await sessionsOf(ck2)).split("\n").map((row) => row.split("\t")[1]);
+    const hosts = (await queryZooKeeperConnections(ck2)).split("\n").map((row) => row.split("\t")[1]);
     expect(hosts.filter((host) => target.includes(host ?? ""))).toHaveLength(names.length);
     await insertEverywhere(1);
 
-    await expectUp(args({}, { active: "source" }));
+    await expectUpSucceeds(buildArgs({}, { active: "source" }));
     await insertEverywhere(2);
-    for (const [path, text] of Object.entries(files)) expect(await read(ck1, path)).toBe(text.trim());
+    for (const [path, text] of Object.entries(files)) expect(await readHostFile(ck1, path)).toBe(text.trim());
     for (const name of names) {
-      await query(ck2, `SYSTEM SYNC REPLICA lab.${name}_t`);
-      expect(await query(ck2, `SELECT count() FROM lab.${name}_t`)).toBe("2");
+      await queryClickHouse(ck2, `SYSTEM SYNC REPLICA lab.${name}_t`);
+      expect(await queryClickHouse(ck2, `SELECT count() FROM lab.${name}_t`)).toBe("2");
     }
-    expect(await pids()).toEqual(before);
-    const journal = await scene.on("zk-old1", "cat /var/lib/pulumi-zookeeper/migration-*/journal.jsonl");
+    expect(await readServerPids()).toEqual(before);
+    const journal = await scene.runOnHost("zk-old1", "cat /var/lib/pulumi-zookeeper/migration-*/journal.jsonl");
     expect(said + journal).not.toContain("s3cret");
   });
 
   test("a replica on another ensemble is refused, and so are nodes that no file has", async () => {
     const other =
       'mkdir -p /tmp/other; printf "dataDir=/tmp/other\\nclientPort=2182\\n" >/tmp/other.cfg; "$1" start /tmp/other.cfg';
-    await scene.on("zk-old1", other, OLD_SERVER);
-    await put(ck1, ZOOKEEPER_XML, xml(`<zookeeper>${node(old, 2182)}</zookeeper>`));
-    await until("ck1 is on the other ensemble", async () => {
-      await query(ck1, "SYSTEM RELOAD CONFIG");
-      return (await sessionsOf(ck1)).endsWith("2182") ? undefined : "not yet";
+    await scene.runOnHost("zk-old1", other, SOURCE_SERVER_SCRIPT);
+    await writeHostFile(ck1, ZOOKEEPER_XML, formatConfigXml(`<zookeeper>${formatNodeXml(old, 2182)}</zookeeper>`));
+    await pollUntil("ck1 is on the other ensemble", async () => {
+      await queryClickHouse(ck1, "SYSTEM RELOAD CONFIG");
+      return (await queryZooKeeperConnections(ck1)).endsWith("2182") ? undefined : "not yet";
     });
-    await put(ck2, "/etc/clickhouse-server/hosts.xml", xml(`<first>${old}</first>`));
+    await writeHostFile(ck2, "/etc/clickhouse-server/hosts.xml", formatConfigXml(`<first>${old}</first>`));
     const included =
       '<include_from>/etc/clickhouse-server/hosts.xml</include_from><zookeeper><node><host incl="first"/></node></zookeeper>';
-    await put(ck2, ZOOKEEPER_XML, xml(included));
-    await query(ck2, "SYSTEM RELOAD CONFIG");
+    await writeHostFile(ck2, ZOOKEEPER_XML, formatConfigXml(included));
+    await queryClickHouse(ck2, "SYSTEM RELOAD CONFIG");
 
-    const said = await preview();
+    const said = await previewAsText();
     expect(said).toContain(
       `REFUSED ck1: found that it uses ${old}:2182, which is not a server of the source`,
     );
@@ -176,17 +176,17 @@ describe("the loaded configuration is queried from the server", () => {
   });
 
   test("an unhealthy cluster and a user who cannot see the tables are refused with advice", async () => {
-    await query(ck1, "CREATE USER blind");
-    await query(ck1, "GRANT SELECT ON system.* TO blind");
-    expect(await preview(args({ query: { user: "blind" } }))).toMatch(
+    await queryClickHouse(ck1, "CREATE USER blind");
+    await queryClickHouse(ck1, "GRANT SELECT ON system.* TO blind");
+    expect(await previewAsText(buildArgs({ query: { user: "blind" } }))).toMatch(
       /REFUSED ck1: .*SHOW TABLES.*GRANT SHOW ON \*\.\* TO blind/,
     );
-    await scene.on("ck2", `${CLICKHOUSE_SERVICE} stop`);
-    await until("ck1 misses ck2", async () => {
-      const active = await query(ck1, "SELECT max(active_replicas) FROM system.replicas");
+    await scene.runOnHost("ck2", `${CLICKHOUSE_SERVICE} stop`);
+    await pollUntil("ck1 misses ck2", async () => {
+      const active = await queryClickHouse(ck1, "SELECT max(active_replicas) FROM system.replicas");
       return active === "1" ? undefined : `${active} are active`;
     });
-    const said = await preview();
+    const said = await previewAsText();
     expect(said).toMatch(
       /ck1: found lab\.\w+ has 1 of 2 replicas active, like 2 more tables.*SYSTEM DROP REPLICA/,
     );
@@ -194,17 +194,17 @@ describe("the loaded configuration is queried from the server", () => {
   });
 
   test("the preview derives the impact on writers from the settings and the query log", async () => {
-    await onBoth((host) => query(host, "SYSTEM FLUSH LOGS"));
-    const quiet = await preview();
+    await mapBothReplicas((host) => queryClickHouse(host, "SYSTEM FLUSH LOGS"));
+    const quiet = await previewAsText();
     expect(quiet).toContain("inserts wait and do not fail, for up to 143 s (async inserts: 120 s)");
     expect(quiet).toContain("system.query_log shows none since yesterday, so no writers.pause is needed");
 
-    await query(ck1, "CREATE SETTINGS PROFILE hasty SETTINGS insert_keeper_max_retries = 0");
-    await query(ck2, "INSERT INTO lab.audit (writer, id) SETTINGS insert_quorum = 2 VALUES ('quorum', 1)");
-    await query(ck1, "CREATE TABLE lab.everywhere ON CLUSTER lab_cluster (id UInt8) ENGINE = Memory");
-    await query(ck1, "ALTER TABLE lab.events ADD COLUMN more UInt8");
-    await onBoth((host) => query(host, "SYSTEM FLUSH LOGS"));
-    const busy = await preview();
+    await queryClickHouse(ck1, "CREATE SETTINGS PROFILE hasty SETTINGS insert_keeper_max_retries = 0");
+    await queryClickHouse(ck2, "INSERT INTO lab.audit (writer, id) SETTINGS insert_quorum = 2 VALUES ('quorum', 1)");
+    await queryClickHouse(ck1, "CREATE TABLE lab.everywhere ON CLUSTER lab_cluster (id UInt8) ENGINE = Memory");
+    await queryClickHouse(ck1, "ALTER TABLE lab.events ADD COLUMN more UInt8");
+    await mapBothReplicas((host) => queryClickHouse(host, "SYSTEM FLUSH LOGS"));
+    const busy = await previewAsText();
     expect(busy).toContain(
       "inserts with the settings of hasty fail, since insert_keeper_max_retries is 0 there",
     );
@@ -216,81 +216,81 @@ describe("the loaded configuration is queried from the server", () => {
 
 describe("the prerequisites of the cutover are checked before the fence", () => {
   test("a file in config.d that does not parse or load is refused", async () => {
-    await put(
+    await writeHostFile(
       ck2,
       `${CONFIG_D}/drop.xml`,
       "<clickhouse><max_table_size_to_drop>0</max_table_size_to_drop><clickhouse>",
     );
-    expect(await preview()).toMatch(
+    expect(await previewAsText()).toMatch(
       new RegExp(`REFUSED ck2:${CONFIG_D}/drop.xml: found .*Repair or remove the file`),
     );
 
-    await put(ck2, `${CONFIG_D}/drop.xml`, xml("<max_table_size_to_drop>never</max_table_size_to_drop>"));
-    const { said, failed } = await scene.up(args());
+    await writeHostFile(ck2, `${CONFIG_D}/drop.xml`, formatConfigXml("<max_table_size_to_drop>never</max_table_size_to_drop>"));
+    const { output: said, failed } = await scene.up(buildArgs());
     expect(failed).toMatch(/ck2: found that SYSTEM RELOAD CONFIG fails: .*never/);
     expect(said).not.toMatch(FENCED);
   });
 
   test("a user who may not reload is refused, but can roll back", async () => {
     const grants = ["SELECT ON system.*", "SHOW ON *.*", "ALL ON default.*"];
-    await query(ck1, "CREATE USER mover");
-    for (const grant of grants) await query(ck1, `GRANT ${grant} TO mover`);
+    await queryClickHouse(ck1, "CREATE USER mover");
+    for (const grant of grants) await queryClickHouse(ck1, `GRANT ${grant} TO mover`);
     const mover = { query: { user: "mover" } };
-    const { said, failed } = await scene.up(args(mover));
+    const { output: said, failed } = await scene.up(buildArgs(mover));
     expect(failed).toContain("GRANT SYSTEM RELOAD CONFIG ON *.* TO mover");
     expect(said).not.toMatch(FENCED);
 
-    await query(ck1, "GRANT SYSTEM RELOAD CONFIG ON *.* TO mover");
-    await expectUp(args(mover));
-    await query(ck1, "REVOKE SYSTEM RELOAD CONFIG ON *.* FROM mover");
-    await underLoad(() => expectUp(args(mover, { active: "source" })));
+    await queryClickHouse(ck1, "GRANT SYSTEM RELOAD CONFIG ON *.* TO mover");
+    await expectUpSucceeds(buildArgs(mover));
+    await queryClickHouse(ck1, "REVOKE SYSTEM RELOAD CONFIG ON *.* FROM mover");
+    await withUnpausedLoad(() => expectUpSucceeds(buildArgs(mover, { active: "source" })));
   });
 
   test("the HTTPS certificate is verified", async () => {
     const make =
       "cd /etc/clickhouse-server; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ck " +
       '-addext "subjectAltName=IP:$1" -keyout key.pem -out cert.pem 2>/dev/null; chmod 644 key.pem; cat cert.pem';
-    const caFile = join(folder, "ca.pem");
-    writeFileSync(caFile, (await onBoth(({ name, address }) => scene.on(name, make, address))).join("\n"));
+    const caFile = join(directory, "ca.pem");
+    writeFileSync(caFile, (await mapBothReplicas(({ name, address }) => scene.runOnHost(name, make, address))).join("\n"));
     const files =
       "<certificateFile>/etc/clickhouse-server/cert.pem</certificateFile><privateKeyFile>/etc/clickhouse-server/key.pem</privateKeyFile>";
     const https = `<https_port>8443</https_port><openSSL><server>${files}<verificationMode>none</verificationMode></server></openSSL>`;
-    await onBoth(async (host) => {
-      await put(host, `${CONFIG_D}/https.xml`, xml(https));
-      await restart(host);
+    await mapBothReplicas(async (host) => {
+      await writeHostFile(host, `${CONFIG_D}/https.xml`, formatConfigXml(https));
+      await restartClickHouse(host);
     });
-    await untilWritable(scene.lab.clickhouse);
+    await waitForWritableTables(scene.lab.clickhouse);
 
-    expect(await preview(args({ query: { https: true } }))).toMatch(
+    expect(await previewAsText(buildArgs({ query: { https: true } }))).toMatch(
       /REFUSED ck1: .*self.signed.*query\.caFile/,
     );
-    expect(await preview(args({ query: { https: true, caFile, serverName: "other.example.com" } }))).toMatch(
+    expect(await previewAsText(buildArgs({ query: { https: true, caFile, serverName: "other.example.com" } }))).toMatch(
       /REFUSED ck1: .*other\.example\.com/,
     );
-    await expectUp(args({ query: { https: true, caFile } }));
+    await expectUpSucceeds(buildArgs({ query: { https: true, caFile } }));
   });
 });
 
 describe("the canary", () => {
-  const leftBehind = () =>
-    query(
+  const findCanaryLeftovers = () =>
+    queryClickHouse(
       ck2,
       "SELECT name FROM system.tables WHERE name LIKE 'pulumi%' UNION ALL SELECT table FROM system.dropped_tables " +
         "UNION ALL SELECT name FROM system.zookeeper WHERE path = '/clickhouse' AND name LIKE 'pulumi%'",
     );
 
   test("runs again at once after a kill, and leaves nothing", async () => {
-    const migration = args({ query: { cluster: "lab_cluster" } });
-    expect((await scene.forward(migration)).failed).toBe("");
-    expect((await scene.up(migration, diesAt(after("ck.canary")))).failed).toContain("dies here");
+    const migration = buildArgs({ query: { cluster: "lab_cluster" } });
+    expect((await scene.migrate(migration)).failed).toBe("");
+    expect((await scene.up(migration, crashAt(afterStep("ck.canary")))).failed).toContain("dies here");
     // Recreates the canary table that a kill in the middle of the step would leave behind.
-    const name = `pulumi_zookeeper_canary_${migrationId(migration).replace("migration-", "")}_0badf00d`;
-    await query(
+    const name = `pulumi_zookeeper_canary_${getMigrationId(migration).replace("migration-", "")}_0badf00d`;
+    await queryClickHouse(
       ck2,
       `CREATE TABLE ${name} (id UInt8) ENGINE = ReplicatedMergeTree('/clickhouse/${name}', 'ck2') ORDER BY id`,
     );
-    await expectUp(migration);
-    expect(await leftBehind()).toBe("");
+    await expectUpSucceeds(migration);
+    expect(await findCanaryLeftovers()).toBe("");
   });
 
   test.each([
@@ -298,75 +298,75 @@ describe("the canary", () => {
     ["two shards", "{replica}"],
   ])("works in a Replicated database with %s", async (_, shard) => {
     for (const host of [ck1, ck2])
-      await query(
+      await queryClickHouse(
         host,
         `CREATE DATABASE rdb ENGINE = Replicated('/clickhouse/rdb', '${shard}', '{replica}')`,
       );
-    await expectUp(args({ query: { database: "rdb", cluster: "lab_cluster" } }));
+    await expectUpSucceeds(buildArgs({ query: { database: "rdb", cluster: "lab_cluster" } }));
     // The other replica finishes its DROP a moment later.
-    await until("nothing is left", async () => (await leftBehind()) || undefined);
+    await pollUntil("nothing is left", async () => (await findCanaryLeftovers()) || undefined);
   });
 });
 
 describe("the configuration edit takes effect immediately", () => {
   test("after a kill just after the edit, the rollback keeps what the server wrote to the target", async () => {
-    const migration = args();
-    const { failed } = await scene.up(migration, diesAt(after("ck.edit")));
+    const migration = buildArgs();
+    const { failed } = await scene.up(migration, crashAt(afterStep("ck.edit")));
     expect(failed).toContain("dies here");
     await insertRow(scene.lab.clickhouse, "after the edit", 1);
-    const before = await pids();
-    await underLoad(async () => expect((await scene.destroy(migration)).failed).toBe(""));
-    await expectRowsOf(scene.lab.clickhouse, "after the edit", 1);
-    expect(await pids()).toEqual(before);
-    expect(await rules()).toEqual(["", ""]);
+    const before = await readServerPids();
+    await withUnpausedLoad(async () => expect((await scene.destroy(migration)).failed).toBe(""));
+    await expectWriterRows(scene.lab.clickhouse, "after the edit", 1);
+    expect(await readServerPids()).toEqual(before);
+    expect(await listFirewallTables()).toEqual(["", ""]);
   });
 });
 
 describe("fence consumersOnly", () => {
-  const shared = (more: object = {}) => args({}, { fence: "consumersOnly", ...more });
+  const buildConsumersOnlyArgs = (more: object = {}) => buildArgs({}, { fence: "consumersOnly", ...more });
 
   test("a migration and a rollback stop no server and fail no insert or SELECT", async () => {
-    const before = await pids();
-    await underLoad(async () => {
-      expect(await expectUp(shared())).toContain("block ClickHouse's connections to the old servers");
-      expect(await sessionsOf(ck1)).not.toContain(old);
-      await expectUp(shared({ active: "source" }));
+    const before = await readServerPids();
+    await withUnpausedLoad(async () => {
+      expect(await expectUpSucceeds(buildConsumersOnlyArgs())).toContain("block ClickHouse's connections to the old servers");
+      expect(await queryZooKeeperConnections(ck1)).not.toContain(old);
+      await expectUpSucceeds(buildConsumersOnlyArgs({ active: "source" }));
     });
-    expect(await pids()).toEqual(before);
-    expect(await rules()).toEqual(["", ""]);
+    expect(await readServerPids()).toEqual(before);
+    expect(await listFirewallTables()).toEqual(["", ""]);
   });
 
   test("a rollback keeps the writes of a host that rebooted and lost its firewall rules before it was repointed", async () => {
-    expect((await scene.forward(shared())).failed).toBe("");
+    expect((await scene.migrate(buildConsumersOnlyArgs())).failed).toBe("");
     await scene.lab.host("ck1").kill();
     await scene.lab.host("ck1").start();
-    await until("ck1 takes a row", () => insertRow(scene.lab.clickhouse, "booted", 1).then(() => undefined));
-    expect((await scene.up(shared())).failed).toMatch(
+    await pollUntil("ck1 takes a row", () => insertRow(scene.lab.clickhouse, "booted", 1).then(() => undefined));
+    expect((await scene.up(buildConsumersOnlyArgs())).failed).toMatch(
       /ck1 \(connected to .*\) was started after it was fenced/,
     );
-    await expectUp(shared({ active: "source" }));
-    await expectRowsOf(scene.lab.clickhouse, "booted", 1);
-    expect(await rules()).toEqual(["", ""]);
+    await expectUpSucceeds(buildConsumersOnlyArgs({ active: "source" }));
+    await expectWriterRows(scene.lab.clickhouse, "booted", 1);
+    expect(await listFirewallTables()).toEqual(["", ""]);
   });
 
   test("inserts resume if the move fails after the fence", async () => {
-    await underLoad(async () => {
-      const { failed } = await betweenSteps(
-        (onStep) => scene.forward(shared(), onStep),
-        after("zk.awaitNoWrites"),
+    await withUnpausedLoad(async () => {
+      const { failed } = await runWithFaultBetweenSteps(
+        (onStep) => scene.migrate(buildConsumersOnlyArgs(), onStep),
+        afterStep("zk.awaitNoWrites"),
         () => scene.lab.host("zk-new1").kill(),
       );
       expect(failed).toContain("the source serves again");
     });
-    expect(await rules()).toEqual(["", ""]);
+    expect(await listFirewallTables()).toEqual(["", ""]);
   });
 
   test("a host without a firewall is stopped instead, and the preview says so", async () => {
     await withoutFirewall(scene.lab.host("ck2"), async () => {
-      expect(await preview(shared())).toMatch(
+      expect(await previewAsText(buildConsumersOnlyArgs())).toMatch(
         /ck2: stopped while writes are paused.*firewall cannot be used/,
       );
-      expect(await expectUp(shared())).toMatch(/^ck2 +stop ClickHouse/m);
+      expect(await expectUpSucceeds(buildConsumersOnlyArgs())).toMatch(/^ck2 +stop ClickHouse/m);
     });
   });
 });

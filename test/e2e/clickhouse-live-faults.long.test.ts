@@ -4,9 +4,9 @@
  * state that the previous test left.
  */
 import type { Arguments } from "../lab/arguments";
-import { expectRowsOf, insertRow } from "./direct/rows";
+import { expectWriterRows, insertRow } from "./direct/rows";
 import { Scene } from "./direct/scene";
-import { CLICKHOUSE_LOSSES, moveLosing } from "./faults/clickhouse-host";
+import { CLICKHOUSE_HOST_FAULTS, moveWithLostClickHouseHost } from "./faults/clickhouse-host";
 
 describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) => {
   let scene: Scene;
@@ -17,15 +17,15 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
 
   let rows = 0;
 
-  test.each(CLICKHOUSE_LOSSES)("%s %s on the way to the %s", async (name, fault, to, place) => {
-    const args = scene.args((args) => {
+  test.each(CLICKHOUSE_HOST_FAULTS)("%s %s on the way to the %s", async (name, fault, to, point) => {
+    const args = scene.buildArgs((args) => {
       args.consumers = args["lab consumers"] as Arguments["consumers"];
       args["active"] = to;
     });
     await insertRow(scene.lab.clickhouse, "faults", ++rows);
-    expect(await moveLosing(scene, args, { name, fault, place })).toMatch(
+    expect(await moveWithLostClickHouseHost(scene, args, { name, fault, place: point })).toMatch(
       /replicate from \S+ until caught up/,
     );
-    await expectRowsOf(scene.lab.clickhouse, "faults", rows);
+    await expectWriterRows(scene.lab.clickhouse, "faults", rows);
   });
 });

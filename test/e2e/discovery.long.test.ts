@@ -2,51 +2,51 @@
 import { observeStatus } from "../../core/migration/operations/status";
 import type { Arguments } from "../lab/arguments";
 import { BRIDGE_ADDRESS, ZK_CLIENT_PORT, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
-import { fourLetterWord, modeOf, untilQuorum } from "../lab/old-zookeeper";
-import { until } from "../lab/wait";
-import { discover, preview } from "./direct/discovered";
-import { OLD_SERVER, Scene } from "./direct/scene";
-import { readTree, withZooKeeper, write } from "./direct/tree";
-import { closeSpares } from "../../core/host/ssh/spare";
+import { sendLabFourLetterWord, queryServerMode, waitForLabQuorum } from "../lab/old-zookeeper";
+import { pollUntil } from "../lab/wait";
+import { discoverArgs, runPreview } from "./direct/discovered";
+import { SOURCE_SERVER_SCRIPT, Scene } from "./direct/scene";
+import { readTree, withZooKeeper, createZnodes } from "./direct/tree";
+import { closeConnectionPool } from "../../core/host/ssh/spare";
 
 const CONF = "/opt/zookeeper-3.4.14/conf";
 
 let scene: Scene;
 beforeAll(async () => {
-  scene = await Scene.bare({ scenario: "zookeeper", znodes: 50, systemd: true, metrics: false });
+  scene = await Scene.openWithoutTarget({ scenario: "zookeeper", znodes: 50, systemd: true, metrics: false });
 });
 afterAll(() => scene?.close());
 beforeEach(() => scene.reset());
 
-const onOld = (script: string, ...args: string[]) =>
-  Promise.all(scene.lab.oldEnsemble.map(({ name }) => scene.on(name, script, ...args)));
+const runOnSourceHosts = (script: string, ...args: string[]) =>
+  Promise.all(scene.lab.oldEnsemble.map(({ name }) => scene.runOnHost(name, script, ...args)));
 
 /** Builds arguments whose source has only its hosts and the fields of `source`. */
-function written(source: object = {}, more: object = {}): Arguments {
-  const args = scene.arguments();
+function buildRawArgs(source: object = {}, more: object = {}): Arguments {
+  const args = scene.buildRawArgs();
   return { ...args, ...more, source: { hosts: args.source.hosts, ...source } };
 }
 
-const BY_SCRIPT = { start: `${OLD_SERVER} start`, stop: `${OLD_SERVER} stop` };
+const SCRIPT_COMMANDS = { start: `${SOURCE_SERVER_SCRIPT} start`, stop: `${SOURCE_SERVER_SCRIPT} stop` };
 
-async function restartOld(change: string): Promise<void> {
-  await onOld(`${OLD_SERVER} stop; ${change}`);
-  await untilQuorum(scene.lab.oldEnsemble);
+async function stopSourceAndRun(change: string): Promise<void> {
+  await runOnSourceHosts(`${SOURCE_SERVER_SCRIPT} stop; ${change}`);
+  await waitForLabQuorum(scene.lab.oldEnsemble);
 }
 
-const UNIT = `printf '[Service]\\nExecStart=${OLD_SERVER} start-foreground\\nRestart=always\\n' >/etc/systemd/system/zk.service
+const UNIT = `printf '[Service]\\nExecStart=${SOURCE_SERVER_SCRIPT} start-foreground\\nRestart=always\\n' >/etc/systemd/system/zk.service
   printf '[Service]\\nExecStart=/bin/sleep 1000\\n' >/etc/systemd/system/other.service
   systemctl daemon-reload; systemctl start zk other`;
 
 test("servers in systemd units migrate with their settings, survive a power cut of the target, and roll back", async () => {
-  await restartOld(`printf 'tickTime=3000\\nmaxSessionTimeout=120000\\nfancy=1\\n' >>${CONF}/zoo.cfg
+  await stopSourceAndRun(`printf 'tickTime=3000\\nmaxSessionTimeout=120000\\nfancy=1\\n' >>${CONF}/zoo.cfg
     echo 'JVMFLAGS="$JVMFLAGS -Djute.maxbuffer=4194304 -Dzookeeper.skipACL=yes"' >>${CONF}/java.env; ${UNIT}`);
-  expect((await preview(written(BY_SCRIPT))).refused).toContain("[supervisor-restarts-server]");
-  expect((await preview(written({ stop: "systemctl stop other" }))).refused).toMatch(
+  expect((await runPreview(buildRawArgs(SCRIPT_COMMANDS))).refused).toContain("[supervisor-restarts-server]");
+  expect((await runPreview(buildRawArgs({ stop: "systemctl stop other" }))).refused).toMatch(
     /^source\.stop on zk-old1: .* does not run in other/,
   );
 
-  const { refused, summary } = await preview(written());
+  const { refused, summary } = await runPreview(buildRawArgs());
   expect(refused).toBe("");
   for (const found of [
     `dataLogDir ${ZK_DATA_LOG_DIR}`,
@@ -55,37 +55,37 @@ test("servers in systemd units migrate with their settings, survive a power cut 
     "are not inherited: fancy",
   ])
     expect(summary).toContain(found);
-  await scene.install((await discover(written({}, { strategy: "live" }))).target);
-  expect((await scene.forward(await discover(written({}, { strategy: "live" })))).failed).toBe("");
-  await write(scene.lab.inventory.new, "/after", 3);
+  await scene.installTarget((await discoverArgs(buildRawArgs({}, { strategy: "live" }))).target);
+  expect((await scene.migrate(await discoverArgs(buildRawArgs({}, { strategy: "live" })))).failed).toBe("");
+  await createZnodes(scene.lab.inventory.new, "/after", 3);
   const tree = await readTree(scene.lab.inventory.new);
-  expect(await observeStatus(await discover(written()))).toMatchObject({ level: "ok", active: "target" });
+  expect(await observeStatus(await discoverArgs(buildRawArgs()))).toMatchObject({ level: "ok", active: "target" });
 
   const fresh = scene.newEnsemble.map(({ name }) => scene.lab.host(name));
   await Promise.all(fresh.map((host) => host.kill()));
   await Promise.all(fresh.map((host) => host.start()));
-  await untilQuorum(scene.newEnsemble);
+  await waitForLabQuorum(scene.newEnsemble);
   expect(await readTree(scene.lab.inventory.new)).toEqual(tree);
-  expect(await fourLetterWord(scene.newEnsemble[0]!, "conf")).toMatch(
+  expect(await sendLabFourLetterWord(scene.newEnsemble[0]!, "conf")).toMatch(
     /tickTime=3000.*maxSessionTimeout=120000/s,
   );
-  expect(await scene.on("zk-new1", "ps -ww -o args= -C java")).toContain("-Djute.maxbuffer=4194304");
+  expect(await scene.runOnHost("zk-new1", "ps -ww -o args= -C java")).toContain("-Djute.maxbuffer=4194304");
 
-  await scene.on("zk-new2", "systemctl stop zookeeper");
-  const { level, findings } = await observeStatus(await discover(written()));
+  await scene.runOnHost("zk-new2", "systemctl stop zookeeper");
+  const { level, findings } = await observeStatus(await discoverArgs(buildRawArgs()));
   expect([level, findings]).toMatchObject(["warning", [{ text: "zk-new2: stopped; it should serve" }]]);
-  await scene.on("zk-new2", "systemctl start zookeeper");
-  await untilQuorum(scene.newEnsemble);
+  await scene.runOnHost("zk-new2", "systemctl start zookeeper");
+  await waitForLabQuorum(scene.newEnsemble);
 
   // Reloads the modules to act as a new process, which knows only what is stored on the hosts.
-  let args = await discover(written());
+  let args = await discoverArgs(buildRawArgs());
   await jest.isolateModulesAsync(async () => {
-    args = await (await import("./direct/discovered")).discover(written());
-    await (await import("../../core/host/ssh/spare")).closeSpares();
+    args = await (await import("./direct/discovered")).discoverArgs(buildRawArgs());
+    await (await import("../../core/host/ssh/spare")).closeConnectionPool();
   });
   expect((await scene.destroy(args)).failed).toBe("");
   expect(await readTree(scene.lab.inventory.old)).toEqual(tree);
-  expect(await onOld("systemctl is-active zk")).toEqual(["active", "active", "active"]);
+  expect(await runOnSourceHosts("systemctl is-active zk")).toEqual(["active", "active", "active"]);
 });
 
 /** Imitates Docker's bridge without its proxy, so that only NAT rules publish the ports. $1 is the host's address. */
@@ -108,64 +108,64 @@ const CONTAINER = `#!/bin/sh
 case $1 in
   start) setsid nsenter --net=/run/netns/c unshare -m sh -c '
       mount --bind ${ZK_DATA_DIR} /data; mount --bind ${ZK_DATA_LOG_DIR} /datalog; mount --bind /srv/conf /conf
-      echo $$ >/run/container.pid; ZOOCFGDIR=/conf exec ${OLD_SERVER} start-foreground' >/dev/null 2>&1 </dev/null & ;;
+      echo $$ >/run/container.pid; ZOOCFGDIR=/conf exec ${SOURCE_SERVER_SCRIPT} start-foreground' >/dev/null 2>&1 </dev/null & ;;
   stop) pid=$(cat /run/container.pid); kill "$pid" 2>/dev/null; while kill -0 "$pid" 2>/dev/null; do sleep 0.05; done ;;
 esac`;
 
 test("servers in containers migrate and roll back live", async () => {
   const { oldEnsemble, inventory } = scene.lab;
   try {
-    await Promise.all(oldEnsemble.map(({ name, address }) => scene.on(name, NETWORK, address)));
-    await onOld(
+    await Promise.all(oldEnsemble.map(({ name, address }) => scene.runOnHost(name, NETWORK, address)));
+    await runOnSourceHosts(
       'printf "%s\\n" "$1" >/usr/local/bin/container; chmod +x /usr/local/bin/container',
       CONTAINER,
     );
-    await restartOld(`mkdir /data /datalog /conf; cp -r ${CONF} /srv/conf
+    await stopSourceAndRun(`mkdir /data /datalog /conf; cp -r ${CONF} /srv/conf
       sed -i 's|^dataDir=.*|dataDir=/data|; s|^dataLogDir=.*|dataLogDir=/datalog|; $a quorumListenOnAllIPs=true' /srv/conf/zoo.cfg
       container start`);
-    const wanted = written({ start: "container start", stop: "container stop" }, { strategy: "live" });
-    expect(await preview(wanted)).toEqual({
+    const wanted = buildRawArgs({ start: "container start", stop: "container stop" }, { strategy: "live" });
+    expect(await runPreview(wanted)).toEqual({
       refused: "",
       summary: expect.stringContaining(`dataDir ${ZK_DATA_DIR}`),
     });
     await withZooKeeper(inventory.old, async () => {
-      expect((await preview(wanted)).refused).toContain(
+      expect((await runPreview(wanted)).refused).toContain(
         `${BRIDGE_ADDRESS}: found 1 connection to the source`,
       );
     });
 
-    const args = await discover(wanted);
-    await scene.install(args.target);
-    expect(await scene.forward(args)).toMatchObject({ failed: "", said: expect.stringContaining("follow") });
-    expect(await Promise.all(oldEnsemble.map(modeOf))).toEqual(
+    const args = await discoverArgs(wanted);
+    await scene.installTarget(args.target);
+    expect(await scene.migrate(args)).toMatchObject({ failed: "", output: expect.stringContaining("follow") });
+    expect(await Promise.all(oldEnsemble.map(queryServerMode))).toEqual(
       Array(3).fill(expect.stringContaining("ECONNREFUSED")),
     );
-    await write(inventory.new, "/after", 3);
+    await createZnodes(inventory.new, "/after", 3);
     const tree = await readTree(inventory.new);
-    expect(await scene.destroy(args)).toMatchObject({ failed: "", said: expect.stringContaining("follow") });
+    expect(await scene.destroy(args)).toMatchObject({ failed: "", output: expect.stringContaining("follow") });
     expect(await readTree(inventory.old)).toEqual(tree);
   } finally {
     // A reset does not restore a host's network configuration.
-    await onOld("ip link del docker0");
+    await runOnSourceHosts("ip link del docker0");
   }
 });
 
 test("a client on a source host is reported, whichever address it connects to", async () => {
   for (const address of ["127.0.0.1", scene.lab.oldEnsemble[1]!.address]) {
     const connect = `exec 3<>/dev/tcp/${address}/${ZK_CLIENT_PORT}; exec -a billing sleep 600`;
-    await scene.on("zk-old1", 'setsid bash --norc -c "$1" >/dev/null 2>&1 &', connect);
+    await scene.runOnHost("zk-old1", 'setsid bash --norc -c "$1" >/dev/null 2>&1 &', connect);
   }
-  await until("both are connected", async () => {
-    const { refused } = await preview(written(BY_SCRIPT));
+  await pollUntil("both are connected", async () => {
+    const { refused } = await runPreview(buildRawArgs(SCRIPT_COMMANDS));
     return refused.includes("billing of the user root on zk-old1: found 2 connections") ? undefined : refused;
   });
 });
 
 test("a source that uses SASL is refused until the target has a JAAS file", async () => {
-  await restartOld(`echo 'Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_app="hunter2"; };' >/etc/jaas.conf
+  await stopSourceAndRun(`echo 'Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_app="hunter2"; };' >/etc/jaas.conf
     echo authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider >>${CONF}/zoo.cfg
-    echo 'JVMFLAGS="$JVMFLAGS -Djava.security.auth.login.config=/etc/jaas.conf"' >>${CONF}/java.env; ${OLD_SERVER} start`);
-  const { refused } = await preview(written(BY_SCRIPT));
+    echo 'JVMFLAGS="$JVMFLAGS -Djava.security.auth.login.config=/etc/jaas.conf"' >>${CONF}/java.env; ${SOURCE_SERVER_SCRIPT} start`);
+  const { refused } = await runPreview(buildRawArgs(SCRIPT_COMMANDS));
   expect(refused).toMatch(/no file \/etc\/jaas.conf.*\[security-file-missing\]$/);
   expect(refused).not.toContain("hunter2");
 });
@@ -173,25 +173,25 @@ test("a source that uses SASL is refused until the target has a JAAS file", asyn
 test.each(["drop", "reject with tcp reset"])(
   "a firewall (%s) between the target hosts is detected before anything is installed",
   async (verdict) => {
-    await scene.on(
+    await scene.runOnHost(
       "zk-new2",
       `nft "table inet own { chain in { type filter hook input priority 0; iifname != lo tcp dport 4181 ${verdict}; }; }"`,
     );
-    const { refused } = await preview(written(BY_SCRIPT));
+    const { refused } = await runPreview(buildRawArgs(SCRIPT_COMMANDS));
     expect(refused).toContain(`zk-new1: found no connection to ${scene.newEnsemble[1]!.address}:4181`);
   },
 );
 
 test("the preview reports why Java does not start, and that sshd allows too few sessions", async () => {
-  await scene.on("zk-new1", "echo export JAVA_TOOL_OPTIONS=-XX:+Nonsense >>/root/.bashrc");
-  expect((await preview(written(BY_SCRIPT))).refused).toContain(
+  await scene.runOnHost("zk-new1", "echo export JAVA_TOOL_OPTIONS=-XX:+Nonsense >>/root/.bashrc");
+  expect((await runPreview(buildRawArgs(SCRIPT_COMMANDS))).refused).toContain(
     "zk-new1: found a Java that does not start: Unrecognized VM option",
   );
-  await scene.on("zk-new1", "sed -i '$d' /root/.bashrc");
-  await scene.on("zk-old3", "sed -i 's/^MaxSessions.*/MaxSessions 2/' /etc/ssh/sshd_config");
+  await scene.runOnHost("zk-new1", "sed -i '$d' /root/.bashrc");
+  await scene.runOnHost("zk-old3", "sed -i 's/^MaxSessions.*/MaxSessions 2/' /etc/ssh/sshd_config");
   await scene.lab.host("zk-old3").kill();
   await scene.lab.host("zk-old3").start();
-  await untilQuorum(scene.lab.oldEnsemble);
-  await closeSpares();
-  expect((await preview(written(BY_SCRIPT))).refused).toContain("[ssh-sessions-too-few]");
+  await waitForLabQuorum(scene.lab.oldEnsemble);
+  await closeConnectionPool();
+  expect((await runPreview(buildRawArgs(SCRIPT_COMMANDS))).refused).toContain("[ssh-sessions-too-few]");
 });

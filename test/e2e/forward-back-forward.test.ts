@@ -9,15 +9,15 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Load } from "../lab/load/process";
-import { METRIKA_XML, untilWritable } from "../lab/clickhouse";
-import { modeOf } from "../lab/old-zookeeper";
+import { METRIKA_XML, waitForWritableTables } from "../lab/clickhouse";
+import { queryServerMode } from "../lab/old-zookeeper";
 import { PulumiStack } from "../lab/pulumi";
-import { clientsOf, serversOf } from "./harness/connections";
-import { ended, only } from "./harness/expect";
-import { findOn } from "./harness/disks";
-import { withOldFiles } from "./harness/old-files";
+import { listConnectedClients, listConnectedServers } from "./harness/connections";
+import { expectSuccess, toTargetOptions } from "./harness/expect";
+import { findFilesOnHosts } from "./harness/disks";
+import { withServerOnCopiedFiles } from "./harness/old-files";
 import { useStage } from "./harness/stage";
-import { differences, isEphemeral, nextNumber, readTree } from "./harness/tree";
+import { diffTrees, isEphemeral, probeNextSequenceNumber, readTree } from "./harness/tree";
 
 /** The published procedure moves CDH's ensemble, which is 3.4.5. */
 const stage = useStage({ znodes: 3_000, sourceVersion: "3.4.5", metrics: true, strategy: "snapshot" });
@@ -25,24 +25,24 @@ const stage = useStage({ znodes: 3_000, sourceVersion: "3.4.5", metrics: true, s
 let load: Load;
 let originals: string[];
 beforeAll(async () => {
-  originals = await metrikas();
+  originals = await hashMetrikaFiles();
   stage.configure(undefined, { withLoad: true });
   load = await stage.startLoad();
 });
 
 test("a migration preserves every persistent znode and its next sequence number", async () => {
-  await load.untilWriting();
-  const modes = await Promise.all(stage.old.map(modeOf));
+  await load.waitForWrites();
+  const modes = await Promise.all(stage.old.map(queryServerMode));
   const leader = stage.lab.host(stage.old[modes.indexOf("leader")]?.name ?? "no leader");
 
   // Moves only the data. The consumer stays fenced, so neither side receives writes.
-  ended(await stage.pulumi.up(only("ZooKeeperEnsemble", "ZkDataMigration")));
+  expectSuccess(await stage.pulumi.up(toTargetOptions("ZooKeeperEnsemble", "ZkDataMigration")));
   const target = `${stage.new[0]?.address}:2181`;
   const after = await readTree(target);
-  await withOldFiles(leader, stage.lab.inventory.source.home, async (source) => {
+  await withServerOnCopiedFiles(leader, stage.lab.inventory.source.home, async (source) => {
     const before = await readTree(source);
     expect(before.size).toBeGreaterThan(3_000);
-    expect(differences(before, after)).toEqual([]);
+    expect(diffTrees(before, after)).toEqual([]);
     expect([...after.values()].filter(({ stat }) => isEphemeral(stat))).toEqual([]);
     const parents = [
       "/",
@@ -51,12 +51,12 @@ test("a migration preserves every persistent znode and its next sequence number"
       "/clickhouse/tables/01-01/metrics/log",
     ];
     for (const parent of parents) {
-      expect([parent, await nextNumber(target, parent)]).toEqual([parent, await nextNumber(source, parent)]);
+      expect([parent, await probeNextSequenceNumber(target, parent)]).toEqual([parent, await probeNextSequenceNumber(source, parent)]);
     }
   });
 
-  ended(await stage.pulumi.up());
-  await expectComplete("new");
+  expectSuccess(await stage.pulumi.up());
+  await expectNoWritesLost("new");
 });
 
 test("active: source rolls back, and a second migration works from an outdated Pulumi state", async () => {
@@ -64,42 +64,42 @@ test("active: source rolls back, and a second migration works from an outdated P
   writeFileSync(backup, await stage.pulumi.export());
 
   stage.configure((config) => (config.active = "source"), { withLoad: true });
-  ended(await stage.pulumi.up());
-  await expectComplete("old");
-  report("back by active: source", await stage.pulumi.outputs());
-  expect(await metrikas()).toEqual(originals);
+  expectSuccess(await stage.pulumi.up());
+  await expectNoWritesLost("old");
+  logWritePause("back by active: source", await stage.pulumi.outputs());
+  expect(await hashMetrikaFiles()).toEqual(originals);
 
   // The outdated state still records the target as active.
-  ended(await stage.pulumi.run(["stack", "import", "--file", backup]));
-  expect(await activeSide()).toBe("target");
-  ended(await stage.pulumi.refresh());
-  expect(await activeSide()).toBe("source");
+  expectSuccess(await stage.pulumi.run(["stack", "import", "--file", backup]));
+  expect(await readActiveSide()).toBe("target");
+  expectSuccess(await stage.pulumi.refresh());
+  expect(await readActiveSide()).toBe("source");
   stage.configure(undefined, { withLoad: true });
-  ended(await stage.pulumi.up());
-  await expectComplete("new");
+  expectSuccess(await stage.pulumi.up());
+  await expectNoWritesLost("new");
 });
 
 test("after Pulumi's state is lost, up adopts the existing migration and restarts nothing", async () => {
-  const before = await processes();
+  const before = await listServerProcesses();
   expect(before).not.toContain("");
-  await PulumiStack.create(stage.pulumi.folder, stage.config({ withLoad: true }));
-  expect(ended(await stage.pulumi.up())).toContain("5 created");
+  await PulumiStack.create(stage.pulumi.folder, stage.buildConfig({ withLoad: true }));
+  expect(expectSuccess(await stage.pulumi.up())).toContain("5 created");
   expect(await stage.pulumi.outputs()).toMatchObject({ activeSide: "target" });
-  expect(await processes()).toEqual(before);
+  expect(await listServerProcesses()).toEqual(before);
 });
 
 test("destroy rolls back, restores the configuration files and leaves no temporary files", async () => {
   const began = Date.now();
-  const destroyed = ended(await stage.pulumi.destroy());
-  console.log(`destroy took ${((Date.now() - began) / 1000).toFixed(1)} s\n${timelines(destroyed)}`);
+  const destroyed = expectSuccess(await stage.pulumi.destroy());
+  console.log(`destroy took ${((Date.now() - began) / 1000).toFixed(1)} s\n${extractTimelines(destroyed)}`);
   expect(destroyed).toMatch(/DONE +the source is active/);
-  await expectComplete("old");
-  expect(await metrikas()).toEqual(originals);
-  expect(await findOn(stage.lab, LEFT_OVERS)).toEqual([]);
+  await expectNoWritesLost("old");
+  expect(await hashMetrikaFiles()).toEqual(originals);
+  expect(await findFilesOnHosts(stage.lab, LEFTOVERS_EXPRESSION)).toEqual([]);
 });
 
 /** Returns the pid and start time of the server on each target and ClickHouse host. */
-function processes(): Promise<string[]> {
+function listServerProcesses(): Promise<string[]> {
   const find = "ps -eo pid,lstart,args | grep -E '[Q]uorumPeerMain|[c]lickhouse-server' | cut -c1-40";
   return Promise.all(
     [...stage.new, ...stage.clickhouse].map(
@@ -109,7 +109,7 @@ function processes(): Promise<string[]> {
 }
 
 /** The active side of the migration in Pulumi's state. */
-async function activeSide(): Promise<unknown> {
+async function readActiveSide(): Promise<unknown> {
   const { deployment } = JSON.parse(await stage.pulumi.export()) as {
     deployment: { resources: readonly { urn: string; outputs?: Record<string, unknown> }[] };
   };
@@ -120,13 +120,13 @@ async function activeSide(): Promise<unknown> {
  * Expects every acknowledged write on the given ensemble and on both replicas, which must be connected only to that
  * ensemble. The load resumes afterwards.
  */
-async function expectComplete(side: "old" | "new"): Promise<void> {
-  await load.untilWriting();
-  await expectOn(side);
-  await stage.expectComplete(side);
+async function expectNoWritesLost(side: "old" | "new"): Promise<void> {
+  await load.waitForWrites();
+  await expectConnectedOnlyTo(side);
+  await stage.expectNoWritesLost(side);
 }
 
-function metrikas(): Promise<string[]> {
+function hashMetrikaFiles(): Promise<string[]> {
   return Promise.all(
     stage.clickhouse.map(
       async ({ name }) => (await stage.lab.host(name).exec(["sha256sum", METRIKA_XML])).stdout,
@@ -137,32 +137,32 @@ function metrikas(): Promise<string[]> {
 /**
  * Expects that both replicas are writable and use only the given ensemble, and that the other ensemble has no clients.
  */
-async function expectOn(side: "old" | "new"): Promise<void> {
-  await untilWritable(stage.clickhouse);
+async function expectConnectedOnlyTo(side: "old" | "new"): Promise<void> {
+  await waitForWritableTables(stage.clickhouse);
   const [on, off] = side === "new" ? [stage.new, stage.old] : [stage.old, stage.new];
   const wanted = on.map(({ address }) => address);
   for (const { name } of stage.clickhouse) {
-    const servers = await serversOf(stage.lab.host(name));
+    const servers = await listConnectedServers(stage.lab.host(name));
     expect([name, servers.length > 0, servers.filter((server) => !wanted.includes(server))]).toEqual([
       name,
       true,
       [],
     ]);
   }
-  for (const { name } of off) expect([name, await clientsOf(stage.lab.host(name))]).toEqual([name, []]);
+  for (const { name } of off) expect([name, await listConnectedClients(stage.lab.host(name))]).toEqual([name, []]);
 }
 
 /**
  * A `find` expression for the provider's locks, staging directories and partial files, except the journal's directory.
  */
-const LEFT_OVERS = `\\( -name '.*pulumi*' -o -name '*.tmp' -o -name '.*.part*' \\) \
+const LEFTOVERS_EXPRESSION = `\\( -name '.*pulumi*' -o -name '*.tmp' -o -name '.*.part*' \\) \
   -not -path './var/lib/pulumi-zookeeper*' -not -path './var/lib/clickhouse/*'`;
 
-function report(what: string, outputs: Record<string, unknown>): void {
+function logWritePause(what: string, outputs: Record<string, unknown>): void {
   console.log(`${what}: write pause ${JSON.stringify(outputs["writePauseSeconds"])} s`);
 }
 
-function timelines(output: string): string {
+function extractTimelines(output: string): string {
   return output
     .split("\n")
     .filter((line) => /(fence|copy|compact) \d/.test(line))

@@ -4,12 +4,12 @@
  */
 import type { MigrationArgs } from "../../core/migration/state/args";
 import type { Arguments } from "../lab/arguments";
-import { BRIDGE_ADDRESS, withRole } from "../lab/layout";
-import { modeOf } from "../lab/old-zookeeper";
-import { until } from "../lab/wait";
-import { expectNoTraces, forwardedNow } from "./clients/forwarded";
-import { KAFKA_CONFIG, kafkaLog, startKafka, Witness } from "./clients/real-clients";
-import { discover, preview } from "./direct/discovered";
+import { BRIDGE_ADDRESS, filterByRole } from "../lab/layout";
+import { queryServerMode } from "../lab/old-zookeeper";
+import { pollUntil } from "../lab/wait";
+import { expectNoLeftovers, listForwardedClients } from "./clients/forwarded";
+import { KAFKA_CONFIG, readKafkaLog, startKafka, Witness } from "./clients/real-clients";
+import { discoverArgs, runPreview } from "./direct/discovered";
 import { Scene } from "./direct/scene";
 import { withZooKeeper } from "./direct/tree";
 import { testWrongClaims } from "./direct/wrong-claims";
@@ -19,26 +19,26 @@ let java: Witness;
 let kazoos: Witness[] = [];
 beforeAll(async () => {
   // ZooKeeper 3.6.4 does not answer the four-letter word `cons` by default.
-  scene = await Scene.bare({ scenario: "apps", sourceVersion: "3.6.4", systemd: true, metrics: false });
+  scene = await Scene.openWithoutTarget({ scenario: "apps", sourceVersion: "3.6.4", systemd: true, metrics: false });
   const { old } = scene.lab.inventory;
   await startKafka(scene, old);
-  java = await Witness.java(scene, old);
-  kazoos = await Promise.all([Witness.kazoo(scene, old), Witness.kazoo(scene, "127.0.0.1:2181", "zk-old2")]);
+  java = await Witness.startJava(scene, old);
+  kazoos = await Promise.all([Witness.startKazoo(scene, old), Witness.startKazoo(scene, "127.0.0.1:2181", "zk-old2")]);
 }, 900_000);
 afterAll(() => {
   for (const witness of [java, ...kazoos]) witness?.kill();
   return scene?.close();
 });
 
-const brokers = () => withRole(scene.lab.specs, "app");
+const listBrokers = () => filterByRole(scene.lab.specs, "app");
 
-function written(more: object = {}): Arguments {
-  return scene.arguments((args) => Object.assign(args, { forwardClientPort: true }, more));
+function buildRawArgs(more: object = {}): Arguments {
+  return scene.buildRawArgs((args) => Object.assign(args, { forwardClientPort: true }, more));
 }
 
-function withKafka(more: object = {}): Arguments {
-  const { connection } = written().source.hosts["zk-old1"]!;
-  const hosts = brokers().map(({ name, address: host }) => {
+function buildArgsWithKafka(more: object = {}): Arguments {
+  const { connection } = buildRawArgs().source.hosts["zk-old1"]!;
+  const hosts = listBrokers().map(({ name, address: host }) => {
     const { hostKey } = scene.lab.inventory.hosts[name]!;
     return [name, { connection: { ...connection, host, hostKey } }] as const;
   });
@@ -49,34 +49,34 @@ function withKafka(more: object = {}): Arguments {
     restart: "systemctl restart kafka",
     stop: "systemctl stop kafka",
   };
-  return written({ consumers: { kafka }, ...more });
+  return buildRawArgs({ consumers: { kafka }, ...more });
 }
 
-async function up(wanted: Arguments): Promise<{ args: MigrationArgs; said: string }> {
-  expect((await preview(wanted)).refused).toBe("");
-  const args = await discover(wanted);
-  await scene.install(args.target);
-  const { failed, said } = await scene.up(args);
+async function previewAndUp(wanted: Arguments): Promise<{ args: MigrationArgs; output: string }> {
+  expect((await runPreview(wanted)).refused).toBe("");
+  const args = await discoverArgs(wanted);
+  await scene.installTarget(args.target);
+  const { failed, output: said } = await scene.up(args);
   expect(failed).toBe("");
-  return { args, said };
+  return { args, output: said };
 }
 
 test("the refusal of unknown clients suggests forwarding first, and the forwarding trial leaves no rules", async () => {
-  expect((await preview(written({ forwardClientPort: false }))).refused).toMatch(
+  expect((await runPreview(buildRawArgs({ forwardClientPort: false }))).refused).toMatch(
     /will be stopped\. Set forwardClientPort: true/,
   );
-  expect((await preview(withKafka())).refused).toBe("");
-  await expectNoTraces(scene);
+  expect((await runPreview(buildArgsWithKafka())).refused).toBe("");
+  await expectNoLeftovers(scene);
 });
 
-describe("wrong arguments", () => testWrongClaims(withKafka, { areOfKafka: true }));
+describe("wrong arguments", () => testWrongClaims(buildArgsWithKafka, { areOfKafka: true }));
 
 test("after up, status lists every forwarded client by address and session", async () => {
-  const { args } = await up(written());
-  const addresses = [BRIDGE_ADDRESS, "127.0.0.1", ...brokers().map(({ address }) => address)];
-  await until("all six sessions are listed", async () => {
-    const clients = (await forwardedNow(args)).filter(({ session }) => session);
-    return clients.length === 6 && addresses.every((one) => clients.some(({ address }) => address === one))
+  const { args } = await previewAndUp(buildRawArgs());
+  const addresses = [BRIDGE_ADDRESS, "127.0.0.1", ...listBrokers().map(({ address }) => address)];
+  await pollUntil("all six sessions are listed", async () => {
+    const clients = (await listForwardedClients(args)).filter(({ session }) => session);
+    return clients.length === 6 && addresses.every((expectedAddress) => clients.some(({ address }) => address === expectedAddress))
       ? undefined
       : JSON.stringify(clients);
   });
@@ -86,32 +86,32 @@ test("an old host that reboots forwards again, and its server stays down", async
   const host = scene.lab.host("zk-old1");
   await host.kill();
   await host.start();
-  await until("its address answers", async () =>
-    /leader|follower/.test(await modeOf(host.spec)) ? undefined : "not yet",
+  await pollUntil("its address answers", async () =>
+    /leader|follower/.test(await queryServerMode(host.spec)) ? undefined : "not yet",
   );
-  await until(
+  await pollUntil(
     "its server has exited",
-    async () => (await scene.on("zk-old1", "pgrep -x java || true")) || undefined,
+    async () => (await scene.runOnHost("zk-old1", "pgrep -x java || true")) || undefined,
   );
 });
 
 test("a rollback leaves no rule behind", async () => {
-  await up(written({ active: "source" }));
-  await expectNoTraces(scene);
+  await previewAndUp(buildRawArgs({ active: "source" }));
+  await expectNoLeftovers(scene);
 });
 
 test("after a second migration, every client still has its first session", async () => {
-  await up(written());
-  for (const kazoo of kazoos) await kazoo.expectWell("end kazoo");
-  await java.expectWell("end curator");
-  for (const { name } of brokers()) expect(kafkaLog(scene, name)).not.toContain("Session expired");
+  await previewAndUp(buildRawArgs());
+  for (const kazoo of kazoos) await kazoo.expectNoFaults("end kazoo");
+  await java.expectNoFaults("end curator");
+  for (const { name } of listBrokers()) expect(readKafkaLog(scene, name)).not.toContain("Session expired");
 });
 
 test("finalized is refused while the brokers come through the old addresses", async () => {
-  const { refused } = await preview(written({ finalized: true }));
-  for (const { address } of brokers())
+  const { refused } = await runPreview(buildRawArgs({ finalized: true }));
+  for (const { address } of listBrokers())
     expect(refused).toMatch(new RegExp(`found ${address} through .*old-addresses-in-use`));
-  expect((await scene.up(await discover(written({ finalized: true })))).failed).toContain(
+  expect((await scene.up(await discoverArgs(buildRawArgs({ finalized: true })))).failed).toContain(
     "old-addresses-in-use",
   );
 });
@@ -120,42 +120,42 @@ async function expectRepointed(active: "target" | "source"): Promise<void> {
   const controller = await withZooKeeper(scene.lab.inventory.old, async (session) =>
     /"brokerid":(\d)/.exec(String((await session.get("/kafka/controller")).data)),
   );
-  const { said } = await up(withKafka({ active }));
+  const { output: said } = await previewAndUp(buildArgsWithKafka({ active }));
   expect(said.match(/app\d(?= +restart \()/g)).toEqual([
     `app${3 - Number(controller?.[1])}`,
     `app${controller?.[1]}`,
   ]);
   expect(said).not.toContain("systemctl stop kafka");
   const servers = scene.lab.inventory[active === "target" ? "new" : "old"];
-  for (const { name } of brokers()) {
-    expect(String(scene.lab.host(name).peek(KAFKA_CONFIG))).toContain(`zookeeper.connect=${servers}/kafka\n`);
-    expect(kafkaLog(scene, name)).not.toContain("Proceeding to do an unclean shutdown");
+  for (const { name } of listBrokers()) {
+    expect(String(scene.lab.host(name).readFile(KAFKA_CONFIG))).toContain(`zookeeper.connect=${servers}/kafka\n`);
+    expect(readKafkaLog(scene, name)).not.toContain("Proceeding to do an unclean shutdown");
   }
-  await java.untilInSync();
+  await java.waitForInSyncReplicas();
 }
 
 test("Kafka is repointed one broker at a time, the controller last", () => expectRepointed("target"));
 
 test("a rollback repoints Kafka in the same order, while the target hosts forward", async () => {
   await expectRepointed("source");
-  await expectNoTraces(scene);
+  await expectNoLeftovers(scene);
 });
 
 test("another migration repoints Kafka in the same order, and no message is lost", async () => {
   await expectRepointed("target");
-  await java.expectWell("end kafka");
+  await java.expectNoFaults("end kafka");
 });
 
 test("finalized removes the forwarding once no client uses it", async () => {
-  const args = await discover(withKafka());
-  await until(
+  const args = await discoverArgs(buildArgsWithKafka());
+  await pollUntil(
     "nobody comes",
-    async () => ((await forwardedNow(args)).length > 0 ? "somebody does" : undefined),
+    async () => ((await listForwardedClients(args)).length > 0 ? "somebody does" : undefined),
     90_000,
   );
-  expect((await preview(withKafka({ finalized: true }))).summary).toContain(
+  expect((await runPreview(buildArgsWithKafka({ finalized: true }))).summary).toContain(
     "came through the old addresses in the last week",
   );
-  await up(withKafka({ finalized: true }));
-  await expectNoTraces(scene);
+  await previewAndUp(buildArgsWithKafka({ finalized: true }));
+  await expectNoLeftovers(scene);
 });

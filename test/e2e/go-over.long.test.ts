@@ -4,12 +4,12 @@
  * the state that the previous test left.
  */
 import type { MigrationArgs } from "../../core/migration/state/args";
-import { METRIKA_XML, untilWritable } from "../lab/clickhouse";
+import { METRIKA_XML, waitForWritableTables } from "../lab/clickhouse";
 import type { Arguments } from "../lab/arguments";
-import { modeOf } from "../lab/old-zookeeper";
-import { diesAt, withoutFirewall } from "./direct/faults";
-import { after } from "./direct/places";
-import { expectRowsOf, insertRow } from "./direct/rows";
+import { queryServerMode } from "../lab/old-zookeeper";
+import { crashAt, withoutFirewall } from "./direct/faults";
+import { afterStep } from "./direct/places";
+import { expectWriterRows, insertRow } from "./direct/rows";
 import { Scene } from "./direct/scene";
 
 let scene: Scene;
@@ -17,10 +17,10 @@ beforeAll(async () => {
   scene = await Scene.open("clickhouse", { clickhouseVersion: "18.16" });
 });
 afterAll(() => scene?.close());
-beforeEach(() => untilWritable(scene.lab.clickhouse));
+beforeEach(() => waitForWritableTables(scene.lab.clickhouse));
 
-function args(change: (input: Arguments) => void = () => undefined): MigrationArgs {
-  return scene.args((input) => {
+function buildArgs(change: (input: Arguments) => void = () => undefined): MigrationArgs {
+  return scene.buildArgs((input) => {
     input.consumers = input["lab consumers"] as Arguments["consumers"];
     input["strategy"] = "live";
     change(input);
@@ -28,65 +28,65 @@ function args(change: (input: Arguments) => void = () => undefined): MigrationAr
 }
 
 let rows = 0;
-const insert = () => insertRow(scene.lab.clickhouse, "over", ++rows);
+const insertNextRow = () => insertRow(scene.lab.clickhouse, "over", ++rows);
 
-const expectRows = () => expectRowsOf(scene.lab.clickhouse, "over", rows);
+const expectRows = () => expectWriterRows(scene.lab.clickhouse, "over", rows);
 
 test("a run that dies before the restart is resumed, and destroy rolls back live", async () => {
-  const startOf = () => scene.on("ck1", "stat -c %Y /proc/$(cat /run/clickhouse-server.pid)");
-  const before = await startOf();
-  await insert();
-  const moved = await scene.up(args(), diesAt(after("ck.edit")));
+  const readClickHouseStartTime = () => scene.runOnHost("ck1", "stat -c %Y /proc/$(cat /run/clickhouse-server.pid)");
+  const before = await readClickHouseStartTime();
+  await insertNextRow();
+  const moved = await scene.up(buildArgs(), crashAt(afterStep("ck.edit")));
   expect(moved.failed).toContain("dies here");
-  expect(await startOf()).toBe(before);
+  expect(await readClickHouseStartTime()).toBe(before);
 
-  expect(await scene.up(args())).toMatchObject({ failed: "" });
-  expect(await startOf()).not.toBe(before);
-  await insert();
+  expect(await scene.up(buildArgs())).toMatchObject({ failed: "" });
+  expect(await readClickHouseStartTime()).not.toBe(before);
+  await insertNextRow();
   await expectRows();
-  const back = await scene.destroy(args());
+  const back = await scene.destroy(buildArgs());
   expect(back).toMatchObject({ failed: "" });
-  expect(back.said).toMatch(/replicate from zk-new\d until caught up/);
+  expect(back.output).toMatch(/replicate from zk-new\d until caught up/);
   await expectRows();
 });
 
 test("a rollback before the repointing makes the replicas writable on the source again", async () => {
-  expect((await scene.forward(args())).failed).toBe("");
-  expect(await scene.up(args((input) => (input["active"] = "source")))).toMatchObject({ failed: "" });
-  await untilWritable(scene.lab.clickhouse);
-  await insert();
+  expect((await scene.migrate(buildArgs())).failed).toBe("");
+  expect(await scene.up(buildArgs((input) => (input["active"] = "source")))).toMatchObject({ failed: "" });
+  await waitForWritableTables(scene.lab.clickhouse);
+  await insertNextRow();
   await expectRows();
-  expect(await scene.on("ck1", `cat ${METRIKA_XML}`)).not.toContain(scene.newEnsemble[0]?.address ?? "none");
+  expect(await scene.runOnHost("ck1", `cat ${METRIKA_XML}`)).not.toContain(scene.newEnsemble[0]?.address ?? "none");
 });
 
 test("by default, the rollback moves by snapshot if an old host has no firewall, and says so", async () => {
-  const byDefault = args((input) => delete input["strategy"]);
+  const byDefault = buildArgs((input) => delete input["strategy"]);
   expect(await scene.up(byDefault)).toMatchObject({ failed: "" });
-  await insert();
+  await insertNextRow();
   const back = await withoutFirewall(scene.lab.host("zk-old2"), () =>
     scene.up({ ...byDefault, active: "source" }),
   );
   expect(back.failed).toBe("");
-  expect(back.said).toContain("live replication is not possible: rolling back by snapshot instead");
+  expect(back.output).toContain("live replication is not possible: rolling back by snapshot instead");
   await expectRows();
 });
 
 test("nothing is undone if a target server goes down after the operator crashed during the repointing", async () => {
-  const died = await scene.up(args(), diesAt(after("ck.edit")));
+  const died = await scene.up(buildArgs(), crashAt(afterStep("ck.edit")));
   expect(died.failed).toContain("dies here");
   await scene.lab.host("zk-new2").kill();
-  const { said, failed } = await scene.up(args());
+  const { output: said, failed } = await scene.up(buildArgs());
   expect(said).not.toMatch(/starting over|undoing/);
   await scene.lab.host("zk-new2").start();
-  if (failed !== "") expect(await scene.up(args())).toMatchObject({ failed: "" });
-  await insert();
+  if (failed !== "") expect(await scene.up(buildArgs())).toMatchObject({ failed: "" });
+  await insertNextRow();
   await expectRows();
-  expect(await Promise.all(scene.lab.oldEnsemble.map(modeOf))).not.toContain("leader");
+  expect(await Promise.all(scene.lab.oldEnsemble.map(queryServerMode))).not.toContain("leader");
 });
 
 test("a rollback by snapshot that is killed after its test write passes verification again", async () => {
-  const back = { ...args(), strategy: "snapshot", active: "source" } as const;
-  expect((await scene.up(back, diesAt(after("zk.verifyTree")))).failed).toContain("dies here");
-  expect(await scene.up(back)).toMatchObject({ failed: "", said: expect.stringContaining("verify: znodes") });
+  const back = { ...buildArgs(), strategy: "snapshot", active: "source" } as const;
+  expect((await scene.up(back, crashAt(afterStep("zk.verifyTree")))).failed).toContain("dies here");
+  expect(await scene.up(back)).toMatchObject({ failed: "", output: expect.stringContaining("verify: znodes") });
   await expectRows();
 });

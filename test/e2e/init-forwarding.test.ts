@@ -3,13 +3,13 @@
  * only the source's addresses and is never reconfigured keeps its session throughout. Each test continues from the
  * state that the previous test left.
  */
-import { traces } from "../lab/forwarding";
+import { findForwardingLeftovers } from "../lab/forwarding";
 import { BRIDGE_ADDRESS } from "../lab/layout";
-import { initOptionsOf } from "../lab/stack-config";
-import { until } from "../lab/wait";
-import { openZooKeeper, type ZooKeeperSession } from "../lab/zookeeper-session";
+import { buildInitOptions } from "../lab/stack-config";
+import { pollUntil } from "../lab/wait";
+import { openNativeSession, type ZooKeeperSession } from "../lab/zookeeper-session";
 import { withZooKeeper } from "./direct/tree";
-import { ended } from "./harness/expect";
+import { expectSuccess } from "./harness/expect";
 import { useStage } from "./harness/stage";
 
 const LOCK = "/lock";
@@ -18,7 +18,7 @@ const stage = useStage({ scenario: "zookeeper", znodes: 50 });
 
 let client: ZooKeeperSession;
 beforeAll(async () => {
-  client = await openZooKeeper(stage.lab.inventory.old);
+  client = await openNativeSession(stage.lab.inventory.old);
   await client.create(LOCK, "held", "ephemeral");
 });
 // Jest runs afterAll hooks in the order of their definition, so the lab is already gone. Closing needs no server.
@@ -26,9 +26,9 @@ afterAll(() => client?.close());
 
 test("init finds the ensemble, and recommends forwarding for the client that it cannot identify", async () => {
   stage.pulumi.configure({ reports: undefined });
-  const { code, stdout, stderr } = await stage.cli(
+  const { code, stdout, stderr } = await stage.runCli(
     "init",
-    ...initOptionsOf(stage.lab.inventory),
+    ...buildInitOptions(stage.lab.inventory),
     "--accept-host-keys",
   );
 
@@ -38,7 +38,7 @@ test("init finds the ensemble, and recommends forwarding for the client that it 
 
 test("after pulumi up, the client's session writes to the target through the old addresses", async () => {
   const settings = [`reports=${stage.pulumi.reports}`, "options.forwardClientPort=true"];
-  ended(
+  expectSuccess(
     await stage.pulumi.run([
       "config",
       "set-all",
@@ -47,27 +47,27 @@ test("after pulumi up, the client's session writes to the target through the old
     ]),
   );
 
-  expect(ended(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
+  expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
 
-  await expectSessionOn("new", "/written-while-forwarded");
-  expect(await stage.cli("status")).toMatchObject({
+  await expectSessionSurvived("new", "/written-while-forwarded");
+  expect(await stage.runCli("status")).toMatchObject({
     code: 0,
     stdout: expect.stringMatching(new RegExp(`Forwarded +${BRIDGE_ADDRESS} through`)),
   });
 });
 
 test("after pulumi destroy, the same session is back on the source with its writes, and no forwarding is left", async () => {
-  ended(await stage.pulumi.destroy());
+  expectSuccess(await stage.pulumi.destroy());
 
-  await expectSessionOn("old", "/written-after-rollback");
+  await expectSessionSurvived("old", "/written-after-rollback");
   expect(await client.get("/written-while-forwarded")).toMatchObject({ ephemeral: true });
-  expect(await traces(stage.lab)).toEqual([]);
+  expect(await findForwardingLeftovers(stage.lab)).toEqual([]);
 });
 
 /** Writes `path` with the client, and reads it and the lock from that ensemble with a separate session. */
-async function expectSessionOn(side: "old" | "new", path: string): Promise<void> {
+async function expectSessionSurvived(side: "old" | "new", path: string): Promise<void> {
   // The C client never replaces an expired session, so a successful request proves that it still has the first one.
-  await until("the client has reconnected", () => client.get(LOCK).then(() => undefined, String));
+  await pollUntil("the client has reconnected", () => client.get(LOCK).then(() => undefined, String));
   await client.create(path, "", "ephemeral");
   await withZooKeeper(stage.lab.inventory[side], async (reader) => {
     await reader.sync("/");

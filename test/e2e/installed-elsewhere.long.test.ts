@@ -6,18 +6,18 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { devDependencies } from "../../package.json";
-import { checkout } from "../lab/layout";
-import { must } from "../lab/shell";
-import { programIn } from "./harness/program";
+import { getCheckoutDir } from "../lab/layout";
+import { runOrThrow } from "../lab/shell";
+import { initProgramStack } from "./harness/program";
 
-const folder = mkdtempSync(join(tmpdir(), "elsewhere-"));
+const directory = mkdtempSync(join(tmpdir(), "elsewhere-"));
 let tarball = "";
 
 beforeAll(async () => {
-  const packOutput = await must(["npm", "pack", "--silent", "--pack-destination", folder, checkout()]);
-  tarball = join(folder, packOutput.trim().split("\n").at(-1) ?? "");
+  const packOutput = await runOrThrow(["npm", "pack", "--silent", "--pack-destination", directory, getCheckoutDir()]);
+  tarball = join(directory, packOutput.trim().split("\n").at(-1) ?? "");
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 /** The tsconfig.json of `pulumi new typescript`. */
 const TSCONFIG = {
@@ -42,10 +42,10 @@ const ENSEMBLE = `new ZooKeeperEnsemble("zk", {
   distribution: { path: "release.tar.gz", sha512: "${"0".repeat(128)}" },
 });
 `;
-const ANSWER = /hosts: found an empty map; expected at least one host/;
+const VALIDATION_ERROR = /hosts: found an empty map; expected at least one host/;
 
 test("the package loads with npm, CommonJS and the TypeScript settings of Pulumi's template", async () => {
-  const program = write("npm", {
+  const program = writeProject("npm", {
     "package.json": {
       dependencies: { "@pulumi/pulumi": devDependencies["@pulumi/pulumi"], "pulumi-zookeeper": tarball },
       devDependencies: { "@types/node": "^18", typescript: devDependencies.typescript },
@@ -58,12 +58,12 @@ test("the package loads with npm, CommonJS and the TypeScript settings of Pulumi
       runtime: { name: "nodejs", options: { typescript: false } },
     },
   });
-  await must(["npm", "install", "--prefix", program, "--prefer-offline", "--no-audit", "--no-fund"]);
-  await must([join(program, "node_modules/.bin/tsc"), "-p", program]);
-  expect(await preview(program)).toMatch(ANSWER);
+  await runOrThrow(["npm", "install", "--prefix", program, "--prefer-offline", "--no-audit", "--no-fund"]);
+  await runOrThrow([join(program, "node_modules/.bin/tsc"), "-p", program]);
+  expect(await previewProgram(program)).toMatch(VALIDATION_ERROR);
 
   // Other languages use the plugin that ships with the package, which Pulumi finds by name.
-  const other = write("npm/other", {
+  const other = writeProject("npm/other", {
     "package.json": { main: "index.js" },
     "index.js": `const { ComponentResource } = require("@pulumi/pulumi");
       const hosts = { zk1: { connection: { host: "127.0.0.1" } } };
@@ -76,11 +76,11 @@ test("the package loads with npm, CommonJS and the TypeScript settings of Pulumi
       plugins: { providers: [{ name: "zookeeper", path: "../node_modules/.bin" }] },
     },
   });
-  expect(await preview(other)).toMatch(ANSWER);
+  expect(await previewProgram(other)).toMatch(VALIDATION_ERROR);
 });
 
 test("the package loads with pnpm as a transitive dependency of an ES module", async () => {
-  const own = write("own", {
+  const own = writeProject("own", {
     "package.json": {
       name: "own",
       version: "1.0.0",
@@ -89,16 +89,16 @@ test("the package loads with pnpm as a transitive dependency of an ES module", a
     },
     "index.js": `const { ZooKeeperEnsemble } = require("pulumi-zookeeper");\nexports.install = () => ${ENSEMBLE}`,
   });
-  const program = write("pnpm", {
+  const program = writeProject("pnpm", {
     "package.json": {
       type: "module",
       main: "index.js",
-      dependencies: { "@pulumi/pulumi": devDependencies["@pulumi/pulumi"], own: await packed(own) },
+      dependencies: { "@pulumi/pulumi": devDependencies["@pulumi/pulumi"], own: await packProject(own) },
     },
     "index.js": `import { install } from "own";\ninstall();\n`,
     "Pulumi.yaml": { name: "elsewhere", runtime: { name: "nodejs", options: { typescript: false } } },
   });
-  await must([
+  await runOrThrow([
     "npm",
     "exec",
     "--yes",
@@ -109,25 +109,25 @@ test("the package loads with pnpm as a transitive dependency of an ES module", a
     program,
     "--prefer-offline",
   ]);
-  expect(await preview(program)).toMatch(ANSWER);
+  expect(await previewProgram(program)).toMatch(VALIDATION_ERROR);
 });
 
 /** Writes a project's files, strings verbatim and other values as JSON, which is also valid for Pulumi.yaml. */
-function write(name: string, files: Readonly<Record<string, unknown>>): string {
+function writeProject(name: string, files: Readonly<Record<string, unknown>>): string {
   for (const [file, content] of Object.entries(files)) {
-    const path = join(folder, name, file);
+    const path = join(directory, name, file);
     mkdirSync(dirname(path), { recursive: true });
     writeFileSync(path, typeof content === "string" ? content : JSON.stringify(content));
   }
-  return join(folder, name);
+  return join(directory, name);
 }
 
-async function packed(own: string): Promise<string> {
-  return join(folder, (await must(["npm", "pack", "--silent", "--pack-destination", folder, own])).trim());
+async function packProject(own: string): Promise<string> {
+  return join(directory, (await runOrThrow(["npm", "pack", "--silent", "--pack-destination", directory, own])).trim());
 }
 
-async function preview(program: string): Promise<string> {
-  const pulumi = await programIn(program);
+async function previewProgram(program: string): Promise<string> {
+  const pulumi = await initProgramStack(program);
   const { stdout, stderr } = await pulumi("preview");
   return stdout + stderr;
 }

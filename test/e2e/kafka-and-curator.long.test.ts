@@ -1,9 +1,9 @@
 /** Curator's recipes and two Kafka brokers that know both ensembles, through a live move and a live rollback. */
-import { until } from "../lab/wait";
+import { pollUntil } from "../lab/wait";
 import { restartBroker, startKafka, Witness } from "./clients/real-clients";
-import { discover, preview } from "./direct/discovered";
-import { betweenSteps } from "./direct/faults";
-import { after } from "./direct/places";
+import { discoverArgs, runPreview } from "./direct/discovered";
+import { runWithFaultBetweenSteps } from "./direct/faults";
+import { afterStep } from "./direct/places";
 import { Scene } from "./direct/scene";
 import { withZooKeeper } from "./direct/tree";
 
@@ -11,25 +11,25 @@ let scene: Scene;
 let witness: Witness;
 beforeAll(async () => {
   const sourceSettings = ["4lw.commands.whitelist=*"];
-  scene = await Scene.bare({
+  scene = await Scene.openWithoutTarget({
     scenario: "apps",
     sourceVersion: "3.6.4",
     sourceSettings,
     systemd: true,
     metrics: false,
   });
-  await scene.restartOld({ flags: "-Dznode.container.checkIntervalMs=1000" });
+  await scene.restartSource({ flags: "-Dznode.container.checkIntervalMs=1000" });
   const both = `${scene.lab.inventory.old},${scene.lab.inventory.new}`;
   await startKafka(scene, both);
-  witness = await Witness.java(scene, both);
+  witness = await Witness.startJava(scene, both);
 }, 900_000);
 afterAll(() => {
   witness?.kill();
   return scene?.close();
 });
 
-const written = () =>
-  scene.arguments((args) => {
+const buildRawArgs = () =>
+  scene.buildRawArgs((args) => {
     Object.assign(args, { strategy: "live", acceptForeignClients: true });
     args.target["startsWithData"] = true;
   });
@@ -37,17 +37,17 @@ const written = () =>
 /** Restarts each broker, and expects the partition leaders to take it back into their in-sync replicas. */
 async function expectBrokersWork(): Promise<void> {
   for (const name of ["app1", "app2"]) {
-    await witness.untilInSync();
+    await witness.waitForInSyncReplicas();
     await restartBroker(scene, name);
   }
-  await witness.untilInSync();
+  await witness.waitForInSyncReplicas();
 }
 
 /** Waits until the leader deletes an empty container znode. The witness keeps recreating the same 50 containers. */
 function expectContainersDeleted(side: "old" | "new"): Promise<void> {
   return withZooKeeper(scene.lab.inventory[side], async (session) => {
     const before = await session.children("/curator/once").catch((): string[] => []);
-    await until("an empty container is deleted", async () => {
+    await pollUntil("an empty container is deleted", async () => {
       const now = await session.children("/curator/once").catch((): string[] => []);
       before.push(...now);
       return before.some((name) => !now.includes(name)) ? undefined : `${now.length} are there`;
@@ -58,13 +58,13 @@ function expectContainersDeleted(side: "old" | "new"): Promise<void> {
 test.each(["target", "source"] as const)(
   "a move to the %s succeeds while a broker is restarted",
   async (active) => {
-    const wanted = { ...written(), active };
-    if (active === "target") expect((await preview(wanted)).refused).toBe("");
-    const args = await discover(wanted);
-    if (active === "target") await scene.install(args.target);
-    const { failed, said } = await betweenSteps(
+    const wanted = { ...buildRawArgs(), active };
+    if (active === "target") expect((await runPreview(wanted)).refused).toBe("");
+    const args = await discoverArgs(wanted);
+    if (active === "target") await scene.installTarget(args.target);
+    const { failed, output: said } = await runWithFaultBetweenSteps(
       (onStep) => scene.up(args, onStep),
-      after("zk.replicate"),
+      afterStep("zk.replicate"),
       () => restartBroker(scene, "app2"),
     );
     expect(failed).toBe("");
@@ -75,6 +75,6 @@ test.each(["target", "source"] as const)(
 );
 
 test("nothing that was acknowledged is lost, and no lock had two holders", async () => {
-  await witness.expectWell("end curator");
-  await witness.expectWell("end kafka");
+  await witness.expectNoFaults("end curator");
+  await witness.expectNoFaults("end kafka");
 });

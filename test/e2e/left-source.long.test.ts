@@ -3,22 +3,22 @@
  * deleted. The tests follow the advice in each message. They share one lab, and each continues from the state that the
  * previous test left.
  */
-import { readDrift, ensureEnsemble } from "../../core/migration/operations/install";
+import { readEnsembleDrift, ensureEnsemble } from "../../core/migration/operations/install";
 import type { MigrationArgs } from "../../core/migration/state/args";
 import { repointOrRollBack } from "../../core/migration/operations/move";
 import { previewMigration } from "../../core/migration/operations/preview";
-import { standBy } from "../../core/migration/operations/standby";
+import { runStandby } from "../../core/migration/operations/standby";
 import { formatProblem } from "../../core/engine/errors";
-import { serviceCommand } from "../../core/zookeeper/server/ensemble-of";
+import { formatServiceCommand } from "../../core/zookeeper/server/ensemble-of";
 import { undoGuard } from "../../core/zookeeper/steps/undo/undo-guard";
-import { query, untilWritable } from "../lab/clickhouse";
+import { queryClickHouse, waitForWritableTables } from "../lab/clickhouse";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
-import { modeOf, untilQuorum } from "../lab/old-zookeeper";
-import { until } from "../lab/wait";
-import { diesAt, withoutFirewall } from "./direct/faults";
-import { after } from "./direct/places";
-import { OLD_SERVER, Scene, tell, type OnStep } from "./direct/scene";
-import { readTree, withZooKeeper, write } from "./direct/tree";
+import { queryServerMode, waitForLabQuorum } from "../lab/old-zookeeper";
+import { pollUntil } from "../lab/wait";
+import { crashAt, withoutFirewall } from "./direct/faults";
+import { afterStep } from "./direct/places";
+import { SOURCE_SERVER_SCRIPT, Scene, captureRun, type StepListener } from "./direct/scene";
+import { readTree, withZooKeeper, createZnodes } from "./direct/tree";
 
 const METRIKA = "/etc/clickhouse-server/metrika.xml";
 
@@ -28,142 +28,142 @@ beforeAll(async () => {
 });
 afterAll(() => scene?.close());
 
-const old = () => scene.lab.oldEnsemble;
-const onEach = (hosts: readonly HostSpec[], script: string) =>
-  Promise.all(hosts.map(({ name }) => scene.on(name, script)));
+const listSourceHosts = () => scene.lab.oldEnsemble;
+const runOnHosts = (hosts: readonly HostSpec[], script: string) =>
+  Promise.all(hosts.map(({ name }) => scene.runOnHost(name, script)));
 
 /** Builds migration arguments with ClickHouse as the consumer. */
-function args(change: Readonly<Record<string, unknown>> = {}): MigrationArgs {
-  return scene.args((input) => {
+function buildArgs(change: Readonly<Record<string, unknown>> = {}): MigrationArgs {
+  return scene.buildArgs((input) => {
     input.consumers = input["lab consumers"] as typeof input.consumers;
     Object.assign(input, { strategy: "auto", ...change });
   });
 }
 
 /** Returns the reasons for the refusal, or "accepted" followed by the summary. */
-async function preview(wanted: MigrationArgs): Promise<string> {
-  const { said, failed } = await tell(async (say) => {
-    const shown = await previewMigration(wanted, { say });
+async function previewAsText(wanted: MigrationArgs): Promise<string> {
+  const { output: said, failed } = await captureRun(async (log) => {
+    const shown = await previewMigration(wanted, { log });
     if ("problems" in shown) throw new Error(shown.problems.map(formatProblem).join("\n"));
-    say("summary" in shown ? shown.summary.flat().join("\n") : "nothing to do");
+    log("summary" in shown ? shown.summary.flat().join("\n") : "nothing to do");
   });
   return failed === "" ? `accepted\n${said}` : failed;
 }
 
-async function expectKept(paths: readonly string[], side: "old" | "new"): Promise<void> {
+async function expectPathsExist(paths: readonly string[], side: "old" | "new"): Promise<void> {
   expect(Object.keys(await readTree(scene.lab.inventory[side]))).toEqual(expect.arrayContaining([...paths]));
 }
 
 /** Waits until no server runs on the hosts. A server that started successfully would never exit, so this times out. */
-async function expectDown(hosts: readonly HostSpec[]): Promise<void> {
-  const running = async () => (await onEach(hosts, "pgrep -x java || true")).join("") || undefined;
-  await until("every server has exited", running, 30_000);
+async function expectServersDown(hosts: readonly HostSpec[]): Promise<void> {
+  const listJavaPids = async () => (await runOnHosts(hosts, "pgrep -x java || true")).join("") || undefined;
+  await pollUntil("every server has exited", listJavaPids, 30_000);
 }
 
 /** Imitates a configuration management agent, which rewrites `myid` and runs the start command. */
-function agentRuns(): Promise<unknown> {
+function runConfigAgent(): Promise<unknown> {
   return Promise.all(
-    old().map(({ name }, at) =>
-      scene.on(name, `echo ${at + 1} >${ZK_DATA_DIR}/myid; ${OLD_SERVER} start || true`),
+    listSourceHosts().map(({ name }, index) =>
+      scene.runOnHost(name, `echo ${index + 1} >${ZK_DATA_DIR}/myid; ${SOURCE_SERVER_SCRIPT} start || true`),
     ),
   );
 }
 
-async function reboot(hosts: readonly HostSpec[]): Promise<void> {
+async function rebootHosts(hosts: readonly HostSpec[]): Promise<void> {
   await Promise.all(hosts.map(({ name }) => scene.lab.host(name).kill()));
   await Promise.all(hosts.map(({ name }) => scene.lab.host(name).start()));
 }
 
 /** Runs `standby` until the source replicates, and then simulates a crash. */
-async function standByOnce(): Promise<void> {
+async function runStandbyAndCrash(): Promise<void> {
   let isPrepared = false;
-  const step: OnStep = (event) => (isPrepared ||= after("zk.replicate").isAt(event));
+  const step: StepListener = (event) => (isPrepared ||= afterStep("zk.replicate").isAt(event));
   // Crashes on the next log line, by which time all steps are in the journal.
-  const say = () => {
+  const log = () => {
     if (isPrepared) throw new Error("the operator's process dies here");
   };
-  const { failed } = await tell(() => standBy(args(), { say, show: () => undefined, step }));
+  const { failed } = await captureRun(() => runStandby(buildArgs(), { log, show: () => undefined, step }));
   expect(failed).toContain("dies here");
 }
 
 describe("a target that clients have written to is not undone", () => {
   test("strategy auto does not fall back to a snapshot after a live move was reviewed", async () => {
-    const told = await withoutFirewall(scene.lab.host("zk-new2"), () =>
-      scene.forward({ ...args(), reviewed: "live" }),
+    const result = await withoutFirewall(scene.lab.host("zk-new2"), () =>
+      scene.migrate({ ...buildArgs(), reviewed: "live" }),
     );
-    expect(told.failed).toMatch(/zk-new2.*use strategy snapshot.*the source serves again, untouched/s);
-    expect(told.said).not.toContain("stop (leader)");
+    expect(result.failed).toMatch(/zk-new2.*use strategy snapshot.*the source serves again, untouched/s);
+    expect(result.output).not.toContain("stop (leader)");
   });
 
   test("the rollback copies a write that reached the target just before the operator crashed", async () => {
-    const bySnapshot = args({ strategy: "snapshot" });
-    expect((await scene.forward(bySnapshot, diesAt(after("zk.awaitQuorum")))).failed).toContain("dies here");
-    const written = await write(scene.lab.inventory.new, "/early", 10);
+    const bySnapshot = buildArgs({ strategy: "snapshot" });
+    expect((await scene.migrate(bySnapshot, crashAt(afterStep("zk.awaitQuorum")))).failed).toContain("dies here");
+    const written = await createZnodes(scene.lab.inventory.new, "/early", 10);
 
     const rollback = await scene.up({ ...bySnapshot, active: "source" });
 
     expect(rollback).toMatchObject({
       failed: "",
-      said: expect.stringContaining("clients have written there (create /early)"),
+      output: expect.stringContaining("clients have written there (create /early)"),
     });
-    await expectKept(written, "old");
-    await untilWritable(scene.lab.clickhouse);
+    await expectPathsExist(written, "old");
+    await waitForWritableTables(scene.lab.clickhouse);
   });
 
   test("an abandoned target is not started by a refresh or an update", async () => {
-    const target = scene.target((one) => delete one["startsWithData"]);
-    expect(await readDrift(target)).toEqual([]);
-    const { said } = await tell((say) => ensureEnsemble(target, { say }));
+    const target = scene.buildTargetArgs((ensemble) => delete ensemble["startsWithData"]);
+    expect(await readEnsembleDrift(target)).toEqual([]);
+    const { output: said } = await captureRun((log) => ensureEnsemble(target, { log }));
     expect(said).toContain("left stopped: zk-new1, zk-new2, zk-new3; a move has left them");
-    await expectDown(scene.newEnsemble);
+    await expectServersDown(scene.newEnsemble);
   });
 
   test("a write that arrives after the undo's first check keeps the source stopped, and the rollback copies it", async () => {
     // With ClickHouse stopped, the target receives no writes, so the move can still be undone.
-    await onEach(scene.lab.clickhouse, "clickhouse-service stop");
-    const alone = scene.args((input) => (input["strategy"] = "live"));
-    expect(await scene.forward(alone)).toMatchObject({ failed: "" });
+    await runOnHosts(scene.lab.clickhouse, "clickhouse-service stop");
+    const alone = scene.buildArgs((input) => (input["strategy"] = "live"));
+    expect(await scene.migrate(alone)).toMatchObject({ failed: "" });
     let written: string[] = [];
     const { undo } = undoGuard.handler;
     jest.spyOn(undoGuard.handler, "undo").mockImplementationOnce(async (context) => {
-      written = await write(scene.lab.inventory.new, "/late", 10);
-      await expectDown(old());
+      written = await createZnodes(scene.lab.inventory.new, "/late", 10);
+      await expectServersDown(listSourceHosts());
       return undo?.(context);
     });
 
-    const rollback = await scene.back(alone);
+    const rollback = await scene.moveBack(alone);
 
-    expect(rollback).toMatchObject({ failed: "", said: expect.stringContaining("(create /late)") });
-    await expectKept(written, "old");
-    await onEach(scene.lab.clickhouse, "clickhouse-service start");
-    await untilWritable(scene.lab.clickhouse);
+    expect(rollback).toMatchObject({ failed: "", output: expect.stringContaining("(create /late)") });
+    await expectPathsExist(written, "old");
+    await runOnHosts(scene.lab.clickhouse, "clickhouse-service start");
+    await waitForWritableTables(scene.lab.clickhouse);
   });
 
   test("the rollback copies the files of a target that took writes and lost its quorum before any repointing", async () => {
-    const bySnapshot = args({ strategy: "snapshot" });
-    expect(await scene.forward(bySnapshot)).toMatchObject({ failed: "" });
-    const written = await write(scene.lab.inventory.new, "/by-hand", 10);
-    await onEach(scene.newEnsemble, serviceCommand(scene.target(), "stop"));
+    const bySnapshot = buildArgs({ strategy: "snapshot" });
+    expect(await scene.migrate(bySnapshot)).toMatchObject({ failed: "" });
+    const written = await createZnodes(scene.lab.inventory.new, "/by-hand", 10);
+    await runOnHosts(scene.newEnsemble, formatServiceCommand(scene.buildTargetArgs(), "stop"));
 
     expect(await scene.up({ ...bySnapshot, active: "source" })).toMatchObject({ failed: "" });
 
-    await expectKept(written, "old");
-    await untilWritable(scene.lab.clickhouse);
+    await expectPathsExist(written, "old");
+    await waitForWritableTables(scene.lab.clickhouse);
   });
 });
 
 describe("a source that other clients share", () => {
-  const shared = (change = {}) => args({ strategy: "snapshot", fence: "consumersOnly", ...change });
-  const back = (change = {}) => shared({ active: "source", ...change });
+  const buildConsumersOnlyArgs = (change = {}) => buildArgs({ strategy: "snapshot", fence: "consumersOnly", ...change });
+  const buildRollbackArgs = (change = {}) => buildConsumersOnlyArgs({ active: "source", ...change });
   let written: string[];
 
   test("is not stopped for a rollback while those clients are connected, even with acceptForeignClients", async () => {
-    expect(await preview(shared({ onFailure: "rollBack" }))).toContain(
+    expect(await previewAsText(buildConsumersOnlyArgs({ onFailure: "rollBack" }))).toContain(
       "onFailure: rollBack stops the source",
     );
-    expect(await scene.up(shared())).toMatchObject({ failed: "" });
+    expect(await scene.up(buildConsumersOnlyArgs())).toMatchObject({ failed: "" });
     await withZooKeeper(scene.lab.inventory.old, async (other) => {
-      const { failed, said } = await scene.up(back({ acceptForeignClients: true }));
+      const { failed, output: said } = await scene.up(buildRollbackArgs({ acceptForeignClients: true }));
       expect(failed).toContain("[foreign-clients]");
       expect(said).toBe("");
       await other.children("/");
@@ -173,130 +173,130 @@ describe("a source that other clients share", () => {
   test("serves those clients again if the rollback fails", async () => {
     const before = await readTree(scene.lab.inventory.old);
     const full = `mkdir ${ZK_DATA_DIR}/.pulumi-zookeeper-staging && mount -t tmpfs -o ro full ${ZK_DATA_DIR}/.pulumi-zookeeper-staging`;
-    await onEach(scene.newEnsemble, full);
-    const { failed } = await scene.back(back());
-    await onEach(scene.newEnsemble, `umount ${ZK_DATA_DIR}/.pulumi-zookeeper-staging`);
+    await runOnHosts(scene.newEnsemble, full);
+    const { failed } = await scene.moveBack(buildRollbackArgs());
+    await runOnHosts(scene.newEnsemble, `umount ${ZK_DATA_DIR}/.pulumi-zookeeper-staging`);
     expect(failed).not.toBe("");
-    await untilQuorum(old());
+    await waitForLabQuorum(listSourceHosts());
     expect(await readTree(scene.lab.inventory.old)).toEqual(before);
   });
 
   test("is neither overwritten nor deleted after their writes, even if it is stopped and its former leader missed them", async () => {
-    const leader = await scene.oldLeader();
-    const others = old().filter(({ name }) => name !== leader);
-    await scene.on(leader, `${OLD_SERVER} stop`);
-    await untilQuorum(others);
-    written = await write(others.map(({ address }) => `${address}:2181`).join(","), "/others", 10);
-    await onEach(others, `${OLD_SERVER} stop`);
+    const leader = await scene.findSourceLeader();
+    const others = listSourceHosts().filter(({ name }) => name !== leader);
+    await scene.runOnHost(leader, `${SOURCE_SERVER_SCRIPT} stop`);
+    await waitForLabQuorum(others);
+    written = await createZnodes(others.map(({ address }) => `${address}:2181`).join(","), "/others", 10);
+    await runOnHosts(others, `${SOURCE_SERVER_SCRIPT} stop`);
 
-    expect((await scene.up(back())).failed).toContain("create /others in the source's logs since the fence");
-    expect(() => shared({ finalized: true, cleanUpSource: true })).toThrow("other clients would be deleted");
-    const disguised = args({ finalized: true, cleanUpSource: true });
+    expect((await scene.up(buildRollbackArgs())).failed).toContain("create /others in the source's logs since the fence");
+    expect(() => buildConsumersOnlyArgs({ finalized: true, cleanUpSource: true })).toThrow("other clients would be deleted");
+    const disguised = buildArgs({ finalized: true, cleanUpSource: true });
     const refusal = /cleanUpSource: .*left running for other clients, and create \/others/;
-    expect(await preview(disguised)).toMatch(refusal);
+    expect(await previewAsText(disguised)).toMatch(refusal);
     expect((await scene.up(disguised)).failed).toMatch(refusal);
 
-    await onEach(old(), `${OLD_SERVER} start`);
-    await untilQuorum(old());
-    await expectKept(written, "old");
+    await runOnHosts(listSourceHosts(), `${SOURCE_SERVER_SCRIPT} start`);
+    await waitForLabQuorum(listSourceHosts());
+    await expectPathsExist(written, "old");
   });
 
   test("is overwritten by a rollback once the loss is accepted, and keeps their writes in a backup", async () => {
-    expect(await scene.up(back({ acceptDataLoss: true }))).toMatchObject({ failed: "" });
-    const backups = await onEach(old(), `grep -rl /others/n9 ${ZK_DATA_LOG_DIR}/version-2.aside-* || true`);
+    expect(await scene.up(buildRollbackArgs({ acceptDataLoss: true }))).toMatchObject({ failed: "" });
+    const backups = await runOnHosts(listSourceHosts(), `grep -rl /others/n9 ${ZK_DATA_LOG_DIR}/version-2.aside-* || true`);
     expect(backups.filter(Boolean).length).toBeGreaterThanOrEqual(2);
-    await untilWritable(scene.lab.clickhouse);
+    await waitForWritableTables(scene.lab.clickhouse);
   });
 });
 
 describe("an abandoned source stays down", () => {
-  const insert = (at: number, id: number) =>
-    query(scene.lab.clickhouse[at]!, `INSERT INTO lab.events VALUES (today(), 'agent', ${id}, '')`);
+  const insertEvent = (index: number, id: number) =>
+    queryClickHouse(scene.lab.clickhouse[index]!, `INSERT INTO lab.events VALUES (today(), 'agent', ${id}, '')`);
 
   test("the preview warns of configuration management", async () => {
     const header = "<!-- This file is managed by Puppet. Local changes will be lost. -->";
-    await onEach(
+    await runOnHosts(
       scene.lab.clickhouse,
       `{ echo '${header}'; cat ${METRIKA}; } >/root/wanted.xml && cat /root/wanted.xml >${METRIKA}`,
     );
-    await onEach(old(), `sed -i '1i # Ansible managed' ${scene.lab.inventory.source.home}/conf/zoo.cfg`);
-    const shown = await preview(args());
+    await runOnHosts(listSourceHosts(), `sed -i '1i # Ansible managed' ${scene.lab.inventory.source.home}/conf/zoo.cfg`);
+    const shown = await previewAsText(buildArgs());
     expect(shown).toContain(`ck1, ck2: ${METRIKA} looks managed (a comment names Puppet)`);
     expect(shown).toMatch(/zk-old1, zk-old2, zk-old3: \S+zoo.cfg looks managed \(a comment names Ansible\)/);
   });
 
   test("when an agent restores myid and a consumer's file, and starts everything", async () => {
-    expect(await scene.up(args())).toMatchObject({ failed: "" });
-    await agentRuns();
-    await expectDown(old());
-    await scene.on("ck2", `cat /root/wanted.xml >${METRIKA}`);
-    await insert(0, 1);
+    expect(await scene.up(buildArgs())).toMatchObject({ failed: "" });
+    await runConfigAgent();
+    await expectServersDown(listSourceHosts());
+    await scene.runOnHost("ck2", `cat /root/wanted.xml >${METRIKA}`);
+    await insertEvent(0, 1);
 
-    const [consumer] = args().consumers;
-    const repaired = await tell((say) =>
-      repointOrRollBack({ consumer: consumer!, migration: args() }, { say }),
+    const [consumer] = buildArgs().consumers;
+    const repaired = await captureRun((log) =>
+      repointOrRollBack({ consumer: consumer!, migration: buildArgs() }, { log }),
     );
 
-    expect(repaired).toMatchObject({ failed: "", said: expect.stringContaining("was changed since") });
-    await untilWritable(scene.lab.clickhouse);
+    expect(repaired).toMatchObject({ failed: "", output: expect.stringContaining("was changed since") });
+    await waitForWritableTables(scene.lab.clickhouse);
   });
 
   test("unless it is re-enabled by hand, which the preview reports with advice that works", async () => {
-    await onEach(old(), `rm -r ${ZK_DATA_LOG_DIR}/version-2/log.7ffffffffffffff[ef]; ${OLD_SERVER} start`);
-    await untilQuorum(old());
-    const refusal = await preview(args());
+    await runOnHosts(listSourceHosts(), `rm -r ${ZK_DATA_LOG_DIR}/version-2/log.7ffffffffffffff[ef]; ${SOURCE_SERVER_SCRIPT} start`);
+    await waitForLabQuorum(listSourceHosts());
+    const refusal = await previewAsText(buildArgs());
     expect(refusal).toMatch(/found the old ensemble serving again.*No client has written there yet/);
 
-    await onEach(old(), /on each of its hosts: (.*); then run/.exec(refusal)?.[1] ?? "false");
-    await agentRuns();
+    await runOnHosts(listSourceHosts(), /on each of its hosts: (.*); then run/.exec(refusal)?.[1] ?? "false");
+    await runConfigAgent();
 
-    await expectDown(old());
-    expect(await preview(args())).toMatch(/^accepted/);
+    await expectServersDown(listSourceHosts());
+    expect(await previewAsText(buildArgs())).toMatch(/^accepted/);
   });
 
   test("when its hosts reboot during standby and lose the firewall rule", async () => {
-    await standByOnce();
-    expect(await preview(args())).toMatch(/^accepted/);
-    await reboot(old());
-    await agentRuns();
-    await expectDown(old());
+    await runStandbyAndCrash();
+    expect(await previewAsText(buildArgs())).toMatch(/^accepted/);
+    await rebootHosts(listSourceHosts());
+    await runConfigAgent();
+    await expectServersDown(listSourceHosts());
   });
 
   test("and a write that reaches it during standby is reported and not deleted", async () => {
-    await standByOnce();
-    await onEach(old(), "nft flush ruleset");
-    await write(scene.lab.inventory.old, "/stray", 3);
-    expect(await preview(args())).toMatch(/serving again, and create \/stray in the source's logs/);
+    await runStandbyAndCrash();
+    await runOnHosts(listSourceHosts(), "nft flush ruleset");
+    await createZnodes(scene.lab.inventory.old, "/stray", 3);
+    expect(await previewAsText(buildArgs())).toMatch(/serving again, and create \/stray in the source's logs/);
 
-    const cleaning = args({ finalized: true, cleanUpSource: true });
+    const cleaning = buildArgs({ finalized: true, cleanUpSource: true });
     expect((await scene.up(cleaning)).failed).toMatch(/cleanUpSource: .*create \/stray/);
 
-    await expectDown(old());
-    expect(await onEach(old(), `grep -sl /stray ${ZK_DATA_LOG_DIR}/version-2/log.* | wc -l`)).toEqual([
+    await expectServersDown(listSourceHosts());
+    expect(await runOnHosts(listSourceHosts(), `grep -sl /stray ${ZK_DATA_LOG_DIR}/version-2/log.* | wc -l`)).toEqual([
       "1",
       "1",
       "1",
     ]);
-    expect(await scene.up(args({ active: "source", acceptDataLoss: true }))).toMatchObject({ failed: "" });
+    expect(await scene.up(buildArgs({ active: "source", acceptDataLoss: true }))).toMatchObject({ failed: "" });
   });
 
   test("after standby and finalized, with its data removed", async () => {
-    await untilWritable(scene.lab.clickhouse);
-    expect(await scene.up(args())).toMatchObject({ failed: "" });
-    await standByOnce();
+    await waitForWritableTables(scene.lab.clickhouse);
+    expect(await scene.up(buildArgs())).toMatchObject({ failed: "" });
+    await runStandbyAndCrash();
 
-    expect(await scene.up(args({ finalized: true, cleanUpSource: true }))).toMatchObject({ failed: "" });
+    expect(await scene.up(buildArgs({ finalized: true, cleanUpSource: true }))).toMatchObject({ failed: "" });
 
-    await reboot(old());
-    await agentRuns();
-    await expectDown(old());
+    await rebootHosts(listSourceHosts());
+    await runConfigAgent();
+    await expectServersDown(listSourceHosts());
     expect(
-      await onEach(
-        old(),
+      await runOnHosts(
+        listSourceHosts(),
         `find ${ZK_DATA_DIR} ${ZK_DATA_LOG_DIR} -path '*version-2*' -type f ! -name README | wc -l`,
       ),
     ).toEqual(["1", "1", "1"]);
-    expect(await Promise.all(scene.newEnsemble.map(modeOf))).toContain("leader");
-    await insert(1, 2);
+    expect(await Promise.all(scene.newEnsemble.map(queryServerMode))).toContain("leader");
+    await insertEvent(1, 2);
   });
 });

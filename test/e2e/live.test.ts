@@ -8,18 +8,18 @@ import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import type { LabHost } from "../lab/host";
-import { checkout, ZK_CLIENT_PORT } from "../lab/layout";
+import { getCheckoutDir, ZK_CLIENT_PORT } from "../lab/layout";
 import { STACK_NAME } from "../lab/stack-config";
 import type { Load } from "../lab/load/process";
-import { until } from "../lab/wait";
+import { pollUntil } from "../lab/wait";
 import { withoutFirewall } from "./direct/faults";
-import { ended } from "./harness/expect";
+import { expectSuccess } from "./harness/expect";
 import { useStage } from "./harness/stage";
 
 const stage = useStage({ targetVersion: "3.9.4", metrics: true });
-const configure = (active: "source" | "target") =>
+const setActiveSide = (active: "source" | "target") =>
   stage.configure((config) => (config["active"] = active), { withLoad: true });
-beforeAll(() => configure("target"));
+beforeAll(() => setActiveSide("target"));
 
 let load: Load;
 const started: ChildProcess[] = [];
@@ -27,52 +27,52 @@ afterEach(() => started.splice(0).forEach((child) => child.kill("SIGKILL")));
 
 test("if a host has no firewall, the preview says that the data will move by snapshot", async () => {
   const preview = await withoutFirewall(stage.lab.host("zk-old2"), () => stage.pulumi.preview());
-  expect(ended(preview)).toMatch(/Warning +by snapshot, with a longer pause than live, because of zk-old2: /);
+  expect(expectSuccess(preview)).toMatch(/Warning +by snapshot, with a longer pause than live, because of zk-old2: /);
 });
 
 test("a live migration loses no acknowledged write", async () => {
   // Without a new preview, `up` would stick to the previous test's preview and move by snapshot.
-  expect(ended(await stage.pulumi.preview())).not.toContain("by snapshot");
+  expect(expectSuccess(await stage.pulumi.preview())).not.toContain("by snapshot");
   load = await stage.startLoad();
-  await load.untilWriting();
-  const there = ended(await stage.pulumi.up());
-  expect(there).toMatch(/replicate from zk-old\d until caught up/);
-  expect(there).toMatch(/\d+ transactions came out the same; \d+ sessions ended/);
-  await stage.expectComplete("new");
+  await load.waitForWrites();
+  const upOutput = expectSuccess(await stage.pulumi.up());
+  expect(upOutput).toMatch(/replicate from zk-old\d until caught up/);
+  expect(upOutput).toMatch(/\d+ transactions came out the same; \d+ sessions ended/);
+  await stage.expectNoWritesLost("new");
   const { writePauseSeconds } = await stage.pulumi.outputs();
   console.log(`writes were paused, in seconds: ${JSON.stringify(writePauseSeconds)}`);
 });
 
 test("standby keeps the rollback ready, even after a kill, and the rollback then begins at the fence", async () => {
-  const first = standby();
-  await printed(first, READY);
+  const first = startStandby();
+  await waitForOutput(first, READY);
   first.child.kill("SIGKILL");
-  await load.untilWriting();
-  const second = standby();
-  await printed(second, READY);
+  await load.waitForWrites();
+  const second = startStandby();
+  await waitForOutput(second, READY);
   expect(second.output).toMatch(/resuming: move to the source/);
-  expect(ended(await stage.pulumi.preview())).toMatch(/\d+ unchanged/);
-  await reboot("zk-old2");
+  expect(expectSuccess(await stage.pulumi.preview())).toMatch(/\d+ unchanged/);
+  await rebootHost("zk-old2");
 
-  configure("source");
-  const back = ended(await stage.pulumi.up());
+  setActiveSide("source");
+  const back = expectSuccess(await stage.pulumi.up());
   expect(back).toMatch(/resuming: move to the source/);
   expect(back).not.toMatch(/into one snapshot/);
   expect([await second.done, second.output]).toEqual([
     1,
     expect.stringMatching(/another one may have begun/),
   ]);
-  await stage.expectComplete("old");
+  await stage.expectNoWritesLost("old");
 
-  const last = standby();
+  const last = startStandby();
   expect([await last.done, last.output]).toEqual([0, expect.stringMatching(/the data is on the source/)]);
 });
 
 /** Starts `pulumi-zookeeper standby` in a child process, and collects its output. */
-function standby() {
-  const cli = join(checkout(), "dist/cli/pulumi-zookeeper.js");
+function startStandby() {
+  const cli = join(getCheckoutDir(), "dist/cli/pulumi-zookeeper.js");
   const env = { ...process.env, ...stage.pulumi.env };
-  const child = spawn(process.execPath, [cli, "standby", "--stack", STACK_NAME], { cwd: checkout(), env });
+  const child = spawn(process.execPath, [cli, "standby", "--stack", STACK_NAME], { cwd: getCheckoutDir(), env });
   started.push(child);
   const run = { child, output: "", done: once(child, "exit").then(([code]: unknown[]) => code) };
   for (const stream of [child.stdout, child.stderr])
@@ -80,30 +80,30 @@ function standby() {
   return run;
 }
 
-function printed(run: { readonly output: string }, pattern: RegExp): Promise<void> {
-  const observe = async () => (pattern.test(run.output) ? undefined : `it has printed:\n${run.output}`);
-  return until(`standby prints ${pattern}`, observe, 180_000);
+function waitForOutput(run: { readonly output: string }, pattern: RegExp): Promise<void> {
+  const checkOutput = async () => (pattern.test(run.output) ? undefined : `it has printed:\n${run.output}`);
+  return pollUntil(`standby prints ${pattern}`, checkOutput, 180_000);
 }
 
 /**
  * Reboots a host with ZooKeeper's boot service disabled, so that `standby` has to restart the server and close its
  * port.
  */
-async function reboot(name: string): Promise<void> {
+async function rebootHost(name: string): Promise<void> {
   const host = stage.lab.host(name);
   await host.exec(["touch", "/etc/lab/boot.d/zookeeper.disabled"]);
   await host.kill();
   await host.start();
-  await until(`${name} follows again, closed to clients`, () => lacks(host), 180_000);
+  await pollUntil(`${name} follows again, closed to clients`, () => findStandbyProblem(host), 180_000);
 }
 
-async function lacks(host: LabHost): Promise<string | undefined> {
-  const { code } = await host.exec(["sh", "-c", CLOSED]);
-  const { stdout } = await host.exec(["bash", "-c", ASK]);
+async function findStandbyProblem(host: LabHost): Promise<string | undefined> {
+  const { code } = await host.exec(["sh", "-c", CHECK_PORT_CLOSED_COMMAND]);
+  const { stdout } = await host.exec(["bash", "-c", SRVR_COMMAND]);
   return code === 0 && stdout.includes("Mode: ") ? undefined : `nft ended with ${code}, srvr says ${stdout}`;
 }
 
-const CLOSED = `nft list table inet pulumi_zookeeper_${ZK_CLIENT_PORT}`;
-const ASK = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT} && echo srvr >&3 && cat <&3`;
+const CHECK_PORT_CLOSED_COMMAND = `nft list table inet pulumi_zookeeper_${ZK_CLIENT_PORT}`;
+const SRVR_COMMAND = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT} && echo srvr >&3 && cat <&3`;
 
 const READY = /ready: the source follows/;

@@ -5,15 +5,15 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { ROWS } from "../../core/monitoring/dashboard/panels";
-import { RECORDINGS } from "../../core/monitoring/recording";
+import { DASHBOARD_ROWS } from "../../core/monitoring/dashboard/panels";
+import { RECORDING_RULES } from "../../core/monitoring/recording";
 import { CLICKHOUSE_SERVICE } from "../lab/clickhouse";
-import { until } from "../lab/wait";
-import { both } from "../unit/monitoring/args";
-import { everyQuery, namesAnswered, namesIn } from "../unit/monitoring/names";
+import { pollUntil } from "../lab/wait";
+import { BOTH_SIDES } from "../unit/monitoring/args";
+import { listAllQueries, parseMetricNames, findQueryMetricNames } from "../unit/monitoring/names";
 import { Prometheus, PROMETHEUS_HOST } from "./direct/prometheus";
-import { OLD_SERVER, Scene } from "./direct/scene";
-import { withZooKeeper, write } from "./direct/tree";
+import { SOURCE_SERVER_SCRIPT, Scene } from "./direct/scene";
+import { withZooKeeper, createZnodes } from "./direct/tree";
 
 let scene: Scene;
 let prometheus: Prometheus;
@@ -23,50 +23,50 @@ beforeAll(async () => {
   files = mkdtempSync(join(tmpdir(), "monitoring-"));
   scene = await Scene.open("clickhouse", { metrics: true });
   // ClickHouse itself is not needed; one of its hosts runs Prometheus.
-  await Promise.all(scene.lab.clickhouse.map(({ name }) => scene.on(name, `${CLICKHOUSE_SERVICE} stop`)));
-  await scene.install(scene.target());
+  await Promise.all(scene.lab.clickhouse.map(({ name }) => scene.runOnHost(name, `${CLICKHOUSE_SERVICE} stop`)));
+  await scene.installTarget(scene.buildTargetArgs());
   prometheus = new Prometheus(scene, files);
   prometheus.install();
   // The generated monitoring files include the textfile script for hosts without a metrics port.
-  await prometheus.deliver("source");
-  await Promise.all(scene.lab.oldEnsemble.map(({ name }) => prometheus.bringTextfileScript(name)));
+  await prometheus.deployMonitoring("source");
+  await Promise.all(scene.lab.oldEnsemble.map(({ name }) => prometheus.installTextfileScript(name)));
   // The disk must exist, and be monitored, before it fills up.
-  await scene.on(smallDiskHost(), MOUNT_SMALL_DISK);
+  await scene.runOnHost(getSmallDiskHost(), MOUNT_SMALL_DISK);
   await prometheus.startExporters();
-  await untilCounts({ "up == 1": 9, "zookeeper_srvr_up == 1": 3 });
+  await waitForSeriesCounts({ "up == 1": 9, "zookeeper_srvr_up == 1": 3 });
 });
 afterAll(async () => {
   await scene?.close();
   rmSync(files, { recursive: true, force: true });
 });
 
-async function untilCounts(wanted: Readonly<Record<string, number>>): Promise<void> {
+async function waitForSeriesCounts(wanted: Readonly<Record<string, number>>): Promise<void> {
   for (const [expr, count] of Object.entries(wanted)) {
-    await until(expr, async () => {
-      const seen = await prometheus.count(expr);
+    await pollUntil(expr, async () => {
+      const seen = await prometheus.countSeries(expr);
       return seen === count ? undefined : `${seen} of ${count}`;
     });
   }
 }
 
 /** Waits for `seconds` of Prometheus's time, so that any pending alert can fire. */
-async function untilWatchedFor(seconds: number): Promise<void> {
+async function waitForScrapes(seconds: number): Promise<void> {
   const began = Date.now() / 1000;
-  await untilCounts({ [`vector(time()) > ${began + seconds}`]: 1 });
+  await waitForSeriesCounts({ [`vector(time()) > ${began + seconds}`]: 1 });
 }
 
 test("a healthy migration fires only the announced alerts", async () => {
-  await untilWatchedFor(5);
-  expect([...(await prometheus.fired("1h"))]).toEqual([]);
+  await waitForScrapes(5);
+  expect([...(await prometheus.listFiredAlerts("1h"))]).toEqual([]);
 
-  expect(await scene.forward()).toMatchObject({ failed: "" });
-  await prometheus.deliver("target");
-  await write(scene.lab.inventory.new, "/after", 50);
+  expect(await scene.migrate()).toMatchObject({ failed: "" });
+  await prometheus.deployMonitoring("target");
+  await createZnodes(scene.lab.inventory.new, "/after", 50);
 
   // Outlasts the longest `for` of the alerts on clients, writes and stopped servers: five minutes, shortened to 30 s.
-  await untilWatchedFor(35);
-  expect([...(await prometheus.fired("1h", ',announced=""'))]).toEqual([]);
-  expect([...(await prometheus.fired("3s"))]).toEqual([]);
+  await waitForScrapes(35);
+  expect([...(await prometheus.listFiredAlerts("1h", ',announced=""'))]).toEqual([]);
+  expect([...(await prometheus.listFiredAlerts("3s"))]).toEqual([]);
 });
 
 test("every metric in the rules and the dashboard is exported by the servers", async () => {
@@ -82,66 +82,66 @@ test("every metric in the rules and the dashboard is exported by the servers", a
     'count by (__name__) (last_over_time({__name__=~"zookeeper_srvr_.+"}[1h]))',
   );
   const known = new Set([
-    ...namesAnswered(answers),
+    ...parseMetricNames(answers),
     ...kept.map(({ metric }) => metric["__name__"] ?? ""),
-    ...RECORDINGS.map(({ record }) => record),
+    ...RECORDING_RULES.map(({ record }) => record),
     "up",
   ]);
   expect(known.size).toBeGreaterThan(300);
-  const unknown = everyQuery(both).flatMap(([place, expr]) =>
-    namesIn(expr).flatMap((name) => (known.has(name) ? [] : [`${place}: ${name}`])),
+  const unknown = listAllQueries(BOTH_SIDES).flatMap(([place, expr]) =>
+    findQueryMetricNames(expr).flatMap((name) => (known.has(name) ? [] : [`${place}: ${name}`])),
   );
   expect(unknown).toEqual([]);
 });
 
 test("every query of the dashboard answers with data", async () => {
   const silent: string[] = [];
-  for (const { title, queries } of ROWS.flatMap(({ charts }) => charts)) {
+  for (const { title, queries } of DASHBOARD_ROWS.flatMap(({ charts }) => charts)) {
     for (const { expr } of queries) {
       // Looks back to the start of the test, to include what the old servers answered before the cutover.
       const seen = `last_over_time((${expr.replaceAll("$ensemble", ".*")})[1h:2s])`;
-      if ((await prometheus.count(seen)) === 0) silent.push(`${title}: ${expr}`);
+      if ((await prometheus.countSeries(seen)) === 0) silent.push(`${title}: ${expr}`);
     }
   }
   expect(silent).toEqual([]);
 });
 
 test("files that promtool rejects are replaced by the previous files, which stay in effect", async () => {
-  const before = await scene.on(PROMETHEUS_HOST, "cat /etc/prometheus/zookeeper/prometheus.yml");
-  const refused = prometheus.deliver("target", (args) => (args["scrapeInterval"] = "1 parsec"));
+  const before = await scene.runOnHost(PROMETHEUS_HOST, "cat /etc/prometheus/zookeeper/prometheus.yml");
+  const refused = prometheus.deployMonitoring("target", (args) => (args["scrapeInterval"] = "1 parsec"));
   await expect(refused).rejects.toThrow(/promtool refuses it: [^]*parsec[^]*previous files are restored/);
-  expect(await scene.on(PROMETHEUS_HOST, "cat /etc/prometheus/zookeeper/prometheus.yml")).toBe(before);
+  expect(await scene.runOnHost(PROMETHEUS_HOST, "cat /etc/prometheus/zookeeper/prometheus.yml")).toBe(before);
   // Prometheus was not reloaded. The rules of the refused delivery are gone, and the old ones are still evaluated.
-  await prometheus.deliver("target");
-  expect(await prometheus.count("zookeeper:servers:count")).toBeGreaterThan(0);
+  await prometheus.deployMonitoring("target");
+  expect(await prometheus.countSeries("zookeeper:servers:count")).toBeGreaterThan(0);
 });
 
 test("alerts fire if the source is started again and a client connects to it", async () => {
   const old = scene.lab.oldEnsemble;
-  await Promise.all(old.map(({ name }) => scene.startAllTheSame(name, `${OLD_SERVER} start`)));
-  await untilCounts({ "zookeeper_srvr_up == 1": 3 });
+  await Promise.all(old.map(({ name }) => scene.startDisabledServer(name, `${SOURCE_SERVER_SCRIPT} start`)));
+  await waitForSeriesCounts({ "zookeeper_srvr_up == 1": 3 });
   const alerts = await withZooKeeper(scene.lab.inventory.old, async (session) => {
     await session.create("/left-behind", "");
-    return prometheus.untilFiring({ ZooKeeperStoppedServerRuns: 3, ZooKeeperClientOnUnusedEnsemble: 1 });
+    return prometheus.waitUntilFiring({ ZooKeeperStoppedServerRuns: 3, ZooKeeperClientOnUnusedEnsemble: 1 });
   });
   expect(alerts.get("ZooKeeperStoppedServerRuns")).toEqual(old.map(({ name }) => name).sort());
   expect(alerts.get("ZooKeeperClientOnUnusedEnsemble")).toHaveLength(1);
-  await Promise.all(old.map(({ name }) => scene.on(name, `${OLD_SERVER} stop`)));
+  await Promise.all(old.map(({ name }) => scene.runOnHost(name, `${SOURCE_SERVER_SCRIPT} stop`)));
 });
 
 test("an alert fires if a server's disk fills up", async () => {
-  const full = smallDiskHost();
-  await scene.on(full, "dd if=/dev/zero of=/srv/disk/log bs=1M count=15 status=none");
-  const alerts = await prometheus.untilFiring({ HostDiskAlmostFull: 1 });
+  const full = getSmallDiskHost();
+  await scene.runOnHost(full, "dd if=/dev/zero of=/srv/disk/log bs=1M count=15 status=none");
+  const alerts = await prometheus.waitUntilFiring({ HostDiskAlmostFull: 1 });
   expect(alerts.get("HostDiskAlmostFull")).toEqual([full]);
-  await scene.on(full, "umount /srv/disk");
+  await scene.runOnHost(full, "umount /srv/disk");
 });
 
 test("alerts fire if a server loses power", async () => {
-  const leader = await scene.newLeader();
+  const leader = await scene.findTargetLeader();
   const killed = scene.newEnsemble.find(({ name }) => name !== leader)!.name;
   await scene.lab.host(killed).kill();
-  const alerts = await prometheus.untilFiring({
+  const alerts = await prometheus.waitUntilFiring({
     ZooKeeperServerDown: 1,
     HostNotAnswering: 1,
     ZooKeeperFollowersOutOfSync: 1,
@@ -152,7 +152,7 @@ test("alerts fire if a server loses power", async () => {
   expect(alerts.has("ZooKeeperQuorumLost")).toBe(false);
 });
 
-const smallDiskHost = () => scene.newEnsemble[0]!.name;
+const getSmallDiskHost = () => scene.newEnsemble[0]!.name;
 
 /** A separate small disk: an overlay over 16 MiB of memory. */
 const MOUNT_SMALL_DISK = `

@@ -6,15 +6,15 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { migration } from "../../core/resources/migration";
-import { repoint } from "../../core/resources/repoint";
+import { migrationLifecycle } from "../../core/resources/migration";
+import { repointLifecycle } from "../../core/resources/repoint";
 import type { Report } from "../../core/report/model";
 import { setProgressSink } from "../../core/migration/session/progress";
-import { untilWritable } from "../lab/clickhouse";
-import { modeOf } from "../lab/old-zookeeper";
+import { waitForWritableTables } from "../lab/clickhouse";
+import { queryServerMode } from "../lab/old-zookeeper";
 import type { Arguments } from "../lab/arguments";
-import { Scene, tell } from "./direct/scene";
-import { readTree, withZooKeeper, write } from "./direct/tree";
+import { Scene, captureRun } from "./direct/scene";
+import { readTree, withZooKeeper, createZnodes } from "./direct/tree";
 
 const LOG = "/var/tmp/commands.log";
 const METRIKA = "/etc/clickhouse-server/metrika.xml";
@@ -27,28 +27,28 @@ beforeAll(async () => {
 afterAll(() => scene?.close());
 beforeEach(async () => {
   reports = mkdtempSync(join(tmpdir(), "reports-"));
-  await scene.on("ck1", `rm -f ${LOG}`);
-  await untilWritable(scene.lab.clickhouse);
+  await scene.runOnHost("ck1", `rm -f ${LOG}`);
+  await waitForWritableTables(scene.lab.clickhouse);
 });
 afterEach(() => rmSync(reports, { recursive: true, force: true }));
 
-const note = (text: string) => ({ run: `echo ${text} >> ${LOG}`, on: "ck1" });
-const noted = () => scene.on("ck1", `cat ${LOG} 2>/dev/null || true`);
+const buildLoggingCommand = (text: string) => ({ run: `echo ${text} >> ${LOG}`, on: "ck1" });
+const readCommandLog = () => scene.runOnHost("ck1", `cat ${LOG} 2>/dev/null || true`);
 
 /** Builds arguments for ClickHouse with two writers and one check, whose commands each append a line to the log. */
-function night(change: (args: Arguments) => void = () => undefined): Arguments {
-  return scene.arguments((args) => {
+function buildRawArgs(change: (args: Arguments) => void = () => undefined): Arguments {
+  return scene.buildRawArgs((args) => {
     const lab = args["lab consumers"] as Arguments["consumers"];
     args.consumers = {
       clickhouse: {
         ...lab["clickhouse"],
         writers: {
-          pause: [note("pause-offline"), note("pause-real-time")],
-          resume: [note("resume-offline"), note("resume-real-time")],
+          pause: [buildLoggingCommand("pause-offline"), buildLoggingCommand("pause-real-time")],
+          resume: [buildLoggingCommand("resume-offline"), buildLoggingCommand("resume-real-time")],
         },
       },
     };
-    args["verify"] = { clickhouse: [note("checked")] };
+    args["verify"] = { clickhouse: [buildLoggingCommand("checked")] };
     args["onCall"] = [{ name: "Li Wei", contact: "+86 10 5555 0100" }];
     args["reports"] = reports;
     change(args);
@@ -56,56 +56,56 @@ function night(change: (args: Arguments) => void = () => undefined): Arguments {
 }
 
 /** Builds a check that fails while ClickHouse is configured for the target, unless /var/tmp/fixed exists. */
-const failsOnTheTarget = () => ({
+const buildCheckThatFailsOnTarget = () => ({
   run: `! grep -q '<host>${scene.newEnsemble[0]?.address ?? ""}</host>' ${METRIKA} || test -e /var/tmp/fixed`,
   on: "ck1",
 });
 
-const up = (args: Arguments) =>
-  withLines(async () => {
-    await migration.create({ ...args });
-    await repoint.create({ consumer: consumerOf(args), migration: args });
+const createResources = (args: Arguments) =>
+  captureProgress(async () => {
+    await migrationLifecycle.create({ ...args });
+    await repointLifecycle.create({ consumer: getClickHouseConsumer(args), migration: args });
   });
 
-const revert = (args: Arguments) =>
-  withLines(async () => {
+const updateResourcesToSource = (args: Arguments) =>
+  captureProgress(async () => {
     const back = { ...args, active: "source" };
-    await migration.update("", {}, back);
-    await repoint.update("", {}, { consumer: consumerOf(args), migration: back });
+    await migrationLifecycle.update("", {}, back);
+    await repointLifecycle.update("", {}, { consumer: getClickHouseConsumer(args), migration: back });
   });
 
-const destroy = (args: Arguments) =>
-  withLines(async () => {
-    await repoint.delete("", { consumer: consumerOf(args), migration: args });
-    await migration.delete("", { ...args });
+const deleteResources = (args: Arguments) =>
+  captureProgress(async () => {
+    await repointLifecycle.delete("", { consumer: getClickHouseConsumer(args), migration: args });
+    await migrationLifecycle.delete("", { ...args });
   });
 
-const consumerOf = ({ consumers }: Arguments) => ({ name: "clickhouse", ...consumers["clickhouse"] });
+const getClickHouseConsumer = ({ consumers }: Arguments) => ({ name: "clickhouse", ...consumers["clickhouse"] });
 
-function withLines(act: () => Promise<unknown>) {
-  return tell(async (say) => {
-    setProgressSink(({ text }) => say(text));
+function captureProgress(act: () => Promise<unknown>) {
+  return captureRun(async (log) => {
+    setProgressSink(({ text }) => log(text));
     await act();
   });
 }
 
-function reportsWritten(): Report[] {
+function readReports(): Report[] {
   return readdirSync(reports)
     .filter((name) => name.endsWith(".json") && !name.startsWith("plan-"))
     .sort()
     .map((name) => JSON.parse(readFileSync(join(reports, name), "utf8")) as Report);
 }
 
-const servesOld = async () => (await Promise.all(scene.lab.oldEnsemble.map(modeOf))).includes("standalone");
+const isSourceServing = async () => (await Promise.all(scene.lab.oldEnsemble.map(queryServerMode))).includes("standalone");
 
 test("checks run before the fence and after each repointing, and writers pause in order and resume in reverse", async () => {
-  const args = night();
+  const args = buildRawArgs();
 
-  expect(await up(args)).toMatchObject({ failed: "" });
+  expect(await createResources(args)).toMatchObject({ failed: "" });
 
-  const there = "checked pause-offline pause-real-time checked resume-real-time resume-offline";
-  expect((await noted()).split("\n").join(" ")).toBe(there);
-  const [forward] = reportsWritten();
+  const expectedLog = "checked pause-offline pause-real-time checked resume-real-time resume-offline";
+  expect((await readCommandLog()).split("\n").join(" ")).toBe(expectedLog);
+  const [forward] = readReports();
   expect(forward).toMatchObject({ outcome: "done", onCall: [["Li Wei", "+86 10 5555 0100"]] });
   expect(forward?.verifications.map(({ shows }) => shows)).toEqual(
     expect.arrayContaining(["the business's own check passes", "ClickHouse's own work goes through"]),
@@ -126,14 +126,14 @@ test("checks run before the fence and after each repointing, and writers pause i
   );
   expect(page).not.toContain(readFileSync(scene.lab.inventory.hosts["ck1"]!.keyPath, "utf8").split("\n")[1]);
 
-  const written = await write(scene.lab.inventory.new, "/since", 5);
-  expect(await destroy(args)).toMatchObject({ failed: "" });
+  const written = await createZnodes(scene.lab.inventory.new, "/since", 5);
+  expect(await deleteResources(args)).toMatchObject({ failed: "" });
 
-  expect((await noted()).split("\n").slice(6).join(" ")).toBe(
+  expect((await readCommandLog()).split("\n").slice(6).join(" ")).toBe(
     "pause-offline pause-real-time checked resume-real-time resume-offline",
   );
   expect(Object.keys(await readTree(scene.lab.inventory.old))).toEqual(expect.arrayContaining(written));
-  const back = reportsWritten()[1];
+  const back = readReports()[1];
   expect(back).toMatchObject({ outcome: "done" });
   expect(back?.runs.map(({ operation }) => operation)).toEqual([
     "move to the source",
@@ -142,53 +142,53 @@ test("checks run before the fence and after each repointing, and writers pause i
 });
 
 test("a check that fails before the fence stops the migration, and the report says so", async () => {
-  const args = night((one) => (one["verify"] = { clickhouse: [{ run: "echo 0 rows; exit 3", on: "ck2" }] }));
+  const args = buildRawArgs((input) => (input["verify"] = { clickhouse: [{ run: "echo 0 rows; exit 3", on: "ck2" }] }));
 
-  const { failed, said } = await up(args);
+  const { failed, output: said } = await createResources(args);
 
   expect(failed).toContain("ck2: echo 0 rows; exit 3 ended with exit code 3: 0 rows");
   expect(failed).toContain("[move-undone]");
   expect(said).not.toMatch(/pause writers|stop \(/);
-  expect(await noted()).toBe("");
-  expect(await servesOld()).toBe(true);
-  expect(reportsWritten()).toMatchObject([{ outcome: "undone", error: expect.stringContaining("0 rows") }]);
+  expect(await readCommandLog()).toBe("");
+  expect(await isSourceServing()).toBe(true);
+  expect(readReports()).toMatchObject([{ outcome: "undone", error: expect.stringContaining("0 rows") }]);
 });
 
 test("with onFailure: rollBack, a failed check rolls back the data and the consumer automatically", async () => {
-  const args = night((one) => {
-    one["verify"] = { clickhouse: [failsOnTheTarget()] };
-    one["onFailure"] = "rollBack";
+  const args = buildRawArgs((input) => {
+    input["verify"] = { clickhouse: [buildCheckThatFailsOnTarget()] };
+    input["onFailure"] = "rollBack";
   });
 
-  const { failed } = await up(args);
+  const { failed } = await createResources(args);
 
   expect(failed).toContain("[rolled-back]");
   expect(failed).toContain("Fix the cause and run pulumi up again.");
-  expect(await servesOld()).toBe(true);
-  await untilWritable(scene.lab.clickhouse);
-  expect((await noted()).split("\n").slice(-2).join(" ")).toBe("resume-real-time resume-offline");
-  expect(await scene.on("ck1", `cat ${METRIKA}`)).not.toContain(scene.newEnsemble[0]?.address ?? "none");
-  expect(reportsWritten().at(-1)).toMatchObject({ error: expect.stringContaining("Rolled back") });
+  expect(await isSourceServing()).toBe(true);
+  await waitForWritableTables(scene.lab.clickhouse);
+  expect((await readCommandLog()).split("\n").slice(-2).join(" ")).toBe("resume-real-time resume-offline");
+  expect(await scene.runOnHost("ck1", `cat ${METRIKA}`)).not.toContain(scene.newEnsemble[0]?.address ?? "none");
+  expect(readReports().at(-1)).toMatchObject({ error: expect.stringContaining("Rolled back") });
 
-  expect(await revert(args)).toMatchObject({ failed: "" });
+  expect(await updateResourcesToSource(args)).toMatchObject({ failed: "" });
 });
 
 test("if a pause command fails, the writers are resumed and the source is untouched", async () => {
-  const args = night((one) => {
-    const { writers } = one.consumers["clickhouse"] as { writers: { pause: unknown[] } };
-    writers.pause = [note("pause-offline"), { run: "echo no such job; exit 1", on: "ck1" }];
+  const args = buildRawArgs((input) => {
+    const { writers } = input.consumers["clickhouse"] as { writers: { pause: unknown[] } };
+    writers.pause = [buildLoggingCommand("pause-offline"), { run: "echo no such job; exit 1", on: "ck1" }];
   });
 
-  const { failed, said } = await up(args);
+  const { failed, output: said } = await createResources(args);
 
   expect(failed).toContain("no such job");
   expect(failed).toContain("[move-undone]");
   expect(said).not.toMatch(/stop \((leader|follower)\)/);
-  expect((await noted()).split("\n").join(" ")).toBe("checked pause-offline resume-real-time resume-offline");
+  expect((await readCommandLog()).split("\n").join(" ")).toBe("checked pause-offline resume-real-time resume-offline");
 });
 
 test("an ineffective pause is detected by the changing zxid, and the writers are resumed", async () => {
-  const args = night((one) => (one["fence"] = "consumersOnly"));
+  const args = buildRawArgs((input) => (input["fence"] = "consumersOnly"));
   const writer = { stopped: false };
   const writing = withZooKeeper(scene.lab.inventory.old, async (session) => {
     await session.create("/busy", "");
@@ -199,42 +199,42 @@ test("an ineffective pause is detected by the changing zxid, and the writers are
     }
   });
 
-  const { failed } = await up({ ...args, acceptForeignClients: true }).finally(() => (writer.stopped = true));
+  const { failed } = await createResources({ ...args, acceptForeignClients: true }).finally(() => (writer.stopped = true));
   await writing;
 
   expect(failed).toMatch(/zxid.*still|writes.*pause/i);
-  expect((await noted()).split("\n").slice(-2).join(" ")).toBe("resume-real-time resume-offline");
-  await untilWritable(scene.lab.clickhouse);
+  expect((await readCommandLog()).split("\n").slice(-2).join(" ")).toBe("resume-real-time resume-offline");
+  await waitForWritableTables(scene.lab.clickhouse);
 });
 
 test("after a failed restart or check, ClickHouse 18.16 stays fenced, both options are shown, and up resumes after the fix", async () => {
   await scene.close();
   scene = await Scene.open("clickhouse-single", { clickhouseVersion: "18.16" });
-  const withCheck = (one: Arguments) =>
-    (one["verify"] = { clickhouse: [failsOnTheTarget(), note("checked")] });
-  const args = night(withCheck);
-  const again = () =>
-    withLines(() => repoint.update("", {}, { consumer: consumerOf(args), migration: args }));
-  const wrong = night((one) => {
-    withCheck(one);
-    Object.assign(one.consumers["clickhouse"]!, { restart: "echo no such unit >&2; exit 5" });
+  const addFailingCheck = (input: Arguments) =>
+    (input["verify"] = { clickhouse: [buildCheckThatFailsOnTarget(), buildLoggingCommand("checked")] });
+  const args = buildRawArgs(addFailingCheck);
+  const retryRepoint = () =>
+    captureProgress(() => repointLifecycle.update("", {}, { consumer: getClickHouseConsumer(args), migration: args }));
+  const wrong = buildRawArgs((input) => {
+    addFailingCheck(input);
+    Object.assign(input.consumers["clickhouse"]!, { restart: "echo no such unit >&2; exit 5" });
   });
 
-  expect((await up(wrong)).failed).toMatch(/no such unit.*clickhouse stays fenced.*pulumi up again/s);
-  expect(await servesOld()).toBe(false);
+  expect((await createResources(wrong)).failed).toMatch(/no such unit.*clickhouse stays fenced.*pulumi up again/s);
+  expect(await isSourceServing()).toBe(false);
 
   // The restart is corrected in the arguments.
-  const { failed, said } = await again();
+  const { failed, output: said } = await retryRepoint();
   expect(said + failed).not.toContain("no such unit");
   expect(failed).toMatch(/clickhouse stays fenced.*pulumi up again.*pulumi destroy/s);
-  expect(await noted()).toBe("checked\npause-offline\npause-real-time");
-  expect(reportsWritten()).toMatchObject([
+  expect(await readCommandLog()).toBe("checked\npause-offline\npause-real-time");
+  expect(readReports()).toMatchObject([
     { outcome: "not finished", error: expect.stringContaining("[consumer-stays-fenced]") },
   ]);
 
-  await scene.on("ck1", "touch /var/tmp/fixed");
-  expect(await again()).toMatchObject({ failed: "" });
-  expect((await noted()).split("\n").slice(3).join(" ")).toBe("checked resume-real-time resume-offline");
-  expect(reportsWritten()).toMatchObject([{ outcome: "done" }]);
-  await untilWritable(scene.lab.clickhouse);
+  await scene.runOnHost("ck1", "touch /var/tmp/fixed");
+  expect(await retryRepoint()).toMatchObject({ failed: "" });
+  expect((await readCommandLog()).split("\n").slice(3).join(" ")).toBe("checked resume-real-time resume-offline");
+  expect(readReports()).toMatchObject([{ outcome: "done" }]);
+  await waitForWritableTables(scene.lab.clickhouse);
 });

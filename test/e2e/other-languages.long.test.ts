@@ -15,16 +15,16 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse, stringify } from "yaml";
-import { labArguments } from "../lab/arguments";
-import { checkout } from "../lab/layout";
-import { must, type Output } from "../lab/shell";
-import { programIn } from "./harness/program";
+import { buildLabArguments } from "../lab/arguments";
+import { getCheckoutDir } from "../lab/layout";
+import { runOrThrow, type Output } from "../lab/shell";
+import { initProgramStack } from "./harness/program";
 import { useStage } from "./harness/stage";
 
 const stage = useStage({ scenario: "clickhouse-single" });
-beforeAll(async () => (await stage.startLoad()).untilWriting());
-const folder = mkdtempSync(join(tmpdir(), "other-languages-"));
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+beforeAll(async () => (await stage.startLoad()).waitForWrites());
+const directory = mkdtempSync(join(tmpdir(), "other-languages-"));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 const SDK = "sdks/zookeeper";
 
@@ -32,11 +32,11 @@ const SDK = "sdks/zookeeper";
  * Installs a program's dependencies. `host` is the language host's directory.
  * @returns extra directories for PATH
  */
-const INSTALL: Readonly<Record<string, (program: string, host: string) => Promise<string[]>>> = {
+const DEPENDENCY_INSTALLERS: Readonly<Record<string, (program: string, host: string) => Promise<string[]>>> = {
   async python(program) {
-    await must(["python3", "-m", "venv", join(program, "venv")]);
+    await runOrThrow(["python3", "-m", "venv", join(program, "venv")]);
     const requirements = join(program, "requirements.txt");
-    await must([
+    await runOrThrow([
       join(program, "venv/bin/pip"),
       "install",
       "--quiet",
@@ -49,7 +49,7 @@ const INSTALL: Readonly<Record<string, (program: string, host: string) => Promis
     return [join(program, "venv/bin")];
   },
   async go(program, host) {
-    await must(["env", `PATH=${host}:${process.env.PATH}`, "go", "-C", program, "mod", "tidy"]);
+    await runOrThrow(["env", `PATH=${host}:${process.env.PATH}`, "go", "-C", program, "mod", "tidy"]);
     return [];
   },
 };
@@ -61,30 +61,30 @@ const languages = process.env.OTHER_LANGUAGES?.split(",") ?? ["python", "yaml", 
 test.each(languages)(
   "a %s program migrates and rolls back without losing an acknowledged write",
   async (language) => {
-    const pulumi = await install(language);
+    const pulumi = await installExample(language);
 
-    expectDone(await pulumi("up", "--yes", "--skip-preview"));
+    expectExitCodeZero(await pulumi("up", "--yes", "--skip-preview"));
     const outputs = JSON.parse((await pulumi("stack", "output", "--json")).stdout) as Record<string, unknown>;
     expect(outputs).toMatchObject({ activeSide: "target", connectString: stage.lab.inventory.new });
-    await stage.expectComplete("new");
+    await stage.expectNoWritesLost("new");
 
-    expectDone(await pulumi("destroy", "--yes", "--skip-preview"));
-    await stage.expectComplete("old");
+    expectExitCodeZero(await pulumi("destroy", "--yes", "--skip-preview"));
+    await stage.expectNoWritesLost("old");
   },
 );
 
 /** @returns a function that runs `pulumi` on the example, configured for the lab */
-async function install(language: string): Promise<(...args: string[]) => Promise<Output>> {
-  const program = join(folder, language);
-  cpSync(join(checkout(), "examples", language), program, { recursive: true });
-  const host = lastLine(
-    await must([process.execPath, join(checkout(), "scripts/setup/language-host.mjs"), language]),
+async function installExample(language: string): Promise<(...args: string[]) => Promise<Output>> {
+  const program = join(directory, language);
+  cpSync(join(getCheckoutDir(), "examples", language), program, { recursive: true });
+  const host = getLastLine(
+    await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/setup/language-host.mjs"), language]),
   );
-  symlinkSync(await plugin(), join(program, "node_modules"));
-  if (language in INSTALL) await generateSdk(program, language);
-  const path = [...((await INSTALL[language]?.(program, host)) ?? []), host];
-  const pulumi = await programIn(program, ...path);
-  const { source, target, consumers } = labArguments(stage.lab.inventory, { withLoad: true });
+  symlinkSync(await installPlugin(), join(program, "node_modules"));
+  if (language in DEPENDENCY_INSTALLERS) await generateSdk(program, language);
+  const path = [...((await DEPENDENCY_INSTALLERS[language]?.(program, host)) ?? []), host];
+  const pulumi = await initProgramStack(program, ...path);
+  const { source, target, consumers } = buildLabArguments(stage.lab.inventory, { withLoad: true });
   const stackFile = join(program, "Pulumi.test.yaml");
   const config = { "move-zookeeper:source": source, "move-zookeeper:target": target };
   writeFileSync(
@@ -99,39 +99,39 @@ async function install(language: string): Promise<(...args: string[]) => Promise
 
 /** Imitates `pulumi package add`: fetches the plugin's schema and passes it to Pulumi's SDK generator. */
 async function generateSdk(program: string, language: string): Promise<void> {
-  const generator = lastLine(
-    await must([process.execPath, join(checkout(), "scripts/setup/sdk-generator.mjs")]),
+  const generator = getLastLine(
+    await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/setup/sdk-generator.mjs")]),
   );
-  const schema = join(folder, "schema.json");
+  const schema = join(directory, "schema.json");
   const environment = Object.entries(stage.pulumi.env).map(([name, value]) => `${name}=${value}`);
   const binary = join(program, "node_modules/.bin/pulumi-resource-zookeeper");
   writeFileSync(
     schema,
-    await must(["env", "-C", folder, ...environment, "pulumi", "package", "get-schema", binary]),
+    await runOrThrow(["env", "-C", directory, ...environment, "pulumi", "package", "get-schema", binary]),
   );
-  await must([generator, language, schema, join(program, SDK)]);
+  await runOrThrow([generator, language, schema, join(program, SDK)]);
 }
 
 /**
  * Installs the packed package once for all programs.
  * @returns the path of node_modules
  */
-async function plugin(): Promise<string> {
-  const shared = join(folder, "plugin");
+async function installPlugin(): Promise<string> {
+  const shared = join(directory, "plugin");
   const modules = join(shared, "node_modules");
   if (existsSync(modules)) return modules;
   mkdirSync(shared);
-  const packed = await must(["npm", "pack", "--silent", "--pack-destination", shared, checkout()]);
-  const tarball = join(shared, lastLine(packed));
-  await must(["npm", "install", "--prefix", shared, "--prefer-offline", "--no-audit", "--no-fund", tarball]);
+  const packed = await runOrThrow(["npm", "pack", "--silent", "--pack-destination", shared, getCheckoutDir()]);
+  const tarball = join(shared, getLastLine(packed));
+  await runOrThrow(["npm", "install", "--prefix", shared, "--prefer-offline", "--no-audit", "--no-fund", tarball]);
   return modules;
 }
 
-function lastLine(text: string): string {
+function getLastLine(text: string): string {
   return text.trim().split("\n").at(-1) ?? "";
 }
 
-function expectDone({ code, stdout, stderr }: Output): void {
+function expectExitCodeZero({ code, stdout, stderr }: Output): void {
   console.log(stdout + stderr);
   expect(code).toBe(0);
 }

@@ -3,13 +3,13 @@
  * timeline, and one `pulumi destroy` rolls both back with all later writes. None of the stack's secrets may leak.
  */
 import { join } from "node:path";
-import { METRIKA_XML, untilWritable } from "../lab/clickhouse";
+import { METRIKA_XML, waitForWritableTables } from "../lab/clickhouse";
 import type { Load } from "../lab/load/process";
 import { PegasusCluster } from "./direct/pegasus";
 import { FIRST_STEP } from "./direct/places";
-import { serversOf } from "./harness/connections";
-import { ended } from "./harness/expect";
-import { untilAt } from "./harness/journal";
+import { listConnectedServers } from "./harness/connections";
+import { expectSuccess } from "./harness/expect";
+import { waitForRunPoint } from "./harness/journal";
 import { plantSecrets, type Secrets } from "./harness/secrets";
 import { useStage } from "./harness/stage";
 
@@ -24,56 +24,56 @@ afterAll(() => secrets?.end());
 test("one up moves both, one destroy brings both back, and no secret is left or shown", async () => {
   const pegasus = new PegasusCluster(stage.lab);
   const before = await pegasus.observe();
-  const originals = [await pegasus.configs(), await metrikas()];
+  const originals = [await pegasus.hashConfigs(), await hashMetrikaFiles()];
   const load = await stage.startLoad();
-  await load.untilWriting();
+  await load.waitForWrites();
 
   // The saved plan includes the tree's rounded size, so the tree must not grow until the move has begun.
-  await load.give("pause");
+  await load.sendCommand("pause");
   const planFile = join(stage.pulumi.folder, "plan.json");
-  const review = ended(await stage.pulumi.preview(["--diff", "--save-plan", planFile]));
+  const review = expectSuccess(await stage.pulumi.preview(["--diff", "--save-plan", planFile]));
   const since = new Date();
   const up = stage.pulumi.start(["up", "--yes", "--skip-preview", "--diff", "--plan", planFile]);
-  await untilAt(stage.lab, FIRST_STEP, since);
-  await load.give("resume");
-  const text = ended(await up.done);
+  await waitForRunPoint(stage.lab, FIRST_STEP, since);
+  await load.sendCommand("resume");
+  const text = expectSuccess(await up.done);
   // Pulumi prints each line at once, and again at the end.
   expect(new Set(text.match(/fence [\d.]+ s, switch.*/g)).size).toBe(1);
   expect(text).toMatch(/WRITES RESUMED: clickhouse, after [\d.]+ s/);
   expect(text).toMatch(/WRITES RESUMED: pegasus, after [\d.]+ s/);
-  await pegasus.expectOn("new", before);
-  await expectComplete(load, "new");
-  secrets.expectNowhere([
+  await pegasus.expectHealthyOnEnsemble("new", before);
+  await expectNoWritesLost(load, "new");
+  secrets.expectNoLeaks([
     review,
     text,
     await stage.pulumi.export(),
     JSON.stringify(await stage.pulumi.outputs()),
   ]);
 
-  await pegasus.shell("create made_on_new -p 4");
+  await pegasus.runShell("create made_on_new -p 4");
   const withMore = await pegasus.observe();
-  secrets.expectNowhere([ended(await stage.pulumi.destroy(["--diff"]))]);
-  await pegasus.expectOn("old", withMore);
-  await expectComplete(load, "old");
-  expect([await pegasus.configs(), await metrikas()]).toEqual(originals);
+  secrets.expectNoLeaks([expectSuccess(await stage.pulumi.destroy(["--diff"]))]);
+  await pegasus.expectHealthyOnEnsemble("old", withMore);
+  await expectNoWritesLost(load, "old");
+  expect([await pegasus.hashConfigs(), await hashMetrikaFiles()]).toEqual(originals);
 });
 
-async function expectComplete(load: Load, side: "old" | "new"): Promise<void> {
-  await load.untilWriting();
-  await untilWritable(stage.clickhouse);
+async function expectNoWritesLost(load: Load, side: "old" | "new"): Promise<void> {
+  await load.waitForWrites();
+  await waitForWritableTables(stage.clickhouse);
   const wanted = stage[side].map(({ address }) => address);
   for (const { name } of stage.clickhouse) {
-    const servers = await serversOf(stage.lab.host(name));
+    const servers = await listConnectedServers(stage.lab.host(name));
     expect([name, servers.length > 0, servers.filter((server) => !wanted.includes(server))]).toEqual([
       name,
       true,
       [],
     ]);
   }
-  await stage.expectComplete(side);
+  await stage.expectNoWritesLost(side);
 }
 
-function metrikas(): Promise<string[]> {
+function hashMetrikaFiles(): Promise<string[]> {
   return Promise.all(
     stage.clickhouse.map(
       async ({ name }) => (await stage.lab.host(name).exec(["sha256sum", METRIKA_XML])).stdout,

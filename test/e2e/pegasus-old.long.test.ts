@@ -13,16 +13,16 @@ test.each([
   async (release, http) => {
     await pegasus.setRelease(release, { http });
     const before = await pegasus.observe();
-    const originals = await pegasus.configs();
+    const originals = await pegasus.hashConfigs();
 
     for (const method of ["copy", "recover"] as const) {
-      const args = pegasus.args(method);
+      const args = pegasus.buildArgs(method);
       expect(await pegasus.scene.up(args)).toMatchObject({ failed: "" });
-      await pegasus.expectOn("new", before);
+      await pegasus.expectHealthyOnEnsemble("new", before);
 
       expect(await pegasus.scene.up({ ...args, active: "source" })).toMatchObject({ failed: "" });
-      await pegasus.expectOn("old", before);
-      expect(await pegasus.configs()).toEqual(originals);
+      await pegasus.expectHealthyOnEnsemble("old", before);
+      expect(await pegasus.hashConfigs()).toEqual(originals);
     }
   },
 );

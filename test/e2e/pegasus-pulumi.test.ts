@@ -1,6 +1,6 @@
 /** Tests both Pegasus methods through Pulumi: the preview's text, the migration, and both ways to roll back. */
 import { PegasusCluster } from "./direct/pegasus";
-import { ended } from "./harness/expect";
+import { expectSuccess } from "./harness/expect";
 import { useStage } from "./harness/stage";
 
 const stage = useStage({ znodes: 300, scenario: "pegasus" });
@@ -8,13 +8,13 @@ const stage = useStage({ znodes: 300, scenario: "pegasus" });
 test("method recover is refused for what it would lose, and once accepted migrates with up and rolls back with destroy", async () => {
   const pegasus = new PegasusCluster(stage.lab);
   // The replicas of t1 were created with a different value, which a plain recovery would restore.
-  await pegasus.shell("use t1\nset_app_envs rocksdb.usage_scenario prefer_write");
+  await pegasus.runShell("use t1\nset_app_envs rocksdb.usage_scenario prefer_write");
   const before = await pegasus.observe();
   expect(before.tables.at(-1)).toContain("prefer_write");
-  const originals = await pegasus.configs();
-  await pegasus.shell("add_dup t1 other_cluster");
-  await pegasus.shell("add_backup_policy -p every_day -b local_service -a 3 -i 86400 -s 01:00 -c 3");
-  recover();
+  const originals = await pegasus.hashConfigs();
+  await pegasus.runShell("add_dup t1 other_cluster");
+  await pegasus.runShell("add_backup_policy -p every_day -b local_service -a 3 -i 86400 -s 01:00 -c 3");
+  configureRecovery();
 
   const refusal = await stage.pulumi.preview();
   expect(refusal.code).not.toBe(0);
@@ -22,10 +22,10 @@ test("method recover is refused for what it would lose, and once accepted migrat
   expect(refusal.output).toContain("1 backup policies: every_day");
   expect(refusal.output).toContain("set acceptLost: true");
 
-  recover({ acceptLost: true });
-  const text = ended(await stage.pulumi.preview()) + (await stage.plan());
-  expectClusterIn(text);
-  expectDiffIn(text);
+  configureRecovery({ acceptLost: true });
+  const text = expectSuccess(await stage.pulumi.preview()) + (await stage.readPlan());
+  expectClusterSummary(text);
+  expectHostsListDiff(text);
   expect(text).toMatch(/\+ +recover_from_replica_server = true/);
   expect(text).toMatch(/Edits .*config\.ini: hosts_list/);
   expect(text).toContain("method recover does not bring back 1 backup policies: every_day");
@@ -43,28 +43,28 @@ test("method recover is refused for what it would lose, and once accepted migrat
   );
   expect(text).toContain("NONE COMES BACK, since a recovery needs them stopped");
 
-  const moved = ended(await stage.pulumi.up());
-  await pegasus.expectOn("new", before);
+  const moved = expectSuccess(await stage.pulumi.up());
+  await pegasus.expectHealthyOnEnsemble("new", before);
   expect(moved).toMatch(
     /reads and writes were stopped for 5 s at most, .* then for [\d.]+ s, until the replica servers/,
   );
   // This wait belongs only to the plan of `destroy`.
   expect(moved).not.toContain("wait 1 s");
 
-  ended(await stage.pulumi.destroy());
-  await pegasus.expectOn("old", before);
-  expect(await pegasus.configs()).toEqual(originals);
+  expectSuccess(await stage.pulumi.destroy());
+  await pegasus.expectHealthyOnEnsemble("old", before);
+  expect(await pegasus.hashConfigs()).toEqual(originals);
 });
 
 test("method copy previews every step, migrates with up, and rolls back with active: source", async () => {
   const pegasus = new PegasusCluster(stage.lab);
   const before = await pegasus.observe();
-  const originals = await pegasus.configs();
+  const originals = await pegasus.hashConfigs();
   stage.configure();
 
-  const text = ended(await stage.pulumi.preview()) + (await stage.plan());
-  expectClusterIn(text);
-  expectDiffIn(text);
+  const text = expectSuccess(await stage.pulumi.preview()) + (await stage.readPlan());
+  expectClusterSummary(text);
+  expectHostsListDiff(text);
   for (const step of [
     "copy /pegasus/lab while its clients work",
     "set_meta_level blind",
@@ -79,16 +79,16 @@ test("method copy previews every step, migrates with up, and rolls back with act
   expect(text).toMatch(/reads and writes continue if a meta server leads again within 0 s/);
   expect(text).toContain("the primary's host starts it again after 5 s");
 
-  ended(await stage.pulumi.up());
-  await pegasus.expectOn("new", before);
+  expectSuccess(await stage.pulumi.up());
+  await pegasus.expectHealthyOnEnsemble("new", before);
 
   stage.configure((config) => (config["active"] = "source"));
-  ended(await stage.pulumi.up());
-  await pegasus.expectOn("old", before);
-  expect(await pegasus.configs()).toEqual(originals);
+  expectSuccess(await stage.pulumi.up());
+  await pegasus.expectHealthyOnEnsemble("old", before);
+  expect(await pegasus.hashConfigs()).toEqual(originals);
 });
 
-function recover(choices: Record<string, unknown> = {}): void {
+function configureRecovery(choices: Record<string, unknown> = {}): void {
   stage.configure((config) => {
     config["options"] = { strategy: { kind: "none" } };
     const { pegasus } = config["consumers"] as Record<string, Record<string, unknown>>;
@@ -97,13 +97,13 @@ function recover(choices: Record<string, unknown> = {}): void {
 }
 
 /** Expects the text to list the lab's nodes, tables and primary meta server. */
-function expectClusterIn(text: string): void {
+function expectClusterSummary(text: string): void {
   expect(text).toMatch(/primary meta pg-meta[12], level steady, root \/pegasus\/lab/);
   expect(text).toContain("3 replica servers: pg-rep1:34801 ALIVE, pg-rep2:34801 ALIVE, pg-rep3:34801 ALIVE");
   expect(text).toContain("3 tables, 16 partitions: stat, temp, t1");
 }
 
-function expectDiffIn(text: string): void {
+function expectHostsListDiff(text: string): void {
   const [before, after] = [stage.old, stage.new].map((side) =>
     side.map(({ address }) => `${address}:2181`).join(","),
   );

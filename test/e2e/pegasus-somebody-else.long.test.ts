@@ -7,224 +7,224 @@ import type { ActiveSide } from "../../core/engine/operation";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import type { HostSpec } from "../lab/layout";
 import { PEGASUS_ROOT } from "../lab/pegasus-hosts";
-import { until } from "../lab/wait";
+import { pollUntil } from "../lab/wait";
 import { dialDirectly } from "./direct/dial";
 import {
-  betweenSteps,
+  runWithFaultBetweenSteps,
   cutOffFromOperator,
-  diesAt,
-  expectSaid,
+  crashAt,
+  expectSuccessOrAdvice,
   reconnectToOperator,
-  within,
+  withCommandTimeout,
 } from "./direct/faults";
-import { after, BACKUP_META_STOPPED, PRIMARY_META_STOPPED, type Place } from "./direct/places";
-import { PegasusScene, type ClusterLook, type Method } from "./direct/pegasus";
-import type { OnStep } from "./direct/scene";
-import { faultsOf, impatient } from "./direct/pegasus-faults";
+import { afterStep, BACKUP_META_STOPPED, PRIMARY_META_STOPPED, type RunPoint } from "./direct/places";
+import { PegasusScene, type PegasusClusterState, type PegasusMethod } from "./direct/pegasus";
+import type { StepListener } from "./direct/scene";
+import { createPegasusFaults, buildShortTimeoutArgs } from "./direct/pegasus-faults";
 
-const SOMEBODY_ELSES = `${PEGASUS_ROOT}/somebody-elses`;
+const FOREIGN_ZNODE = `${PEGASUS_ROOT}/somebody-elses`;
 
 let pegasus: PegasusScene;
-let before: ClusterLook;
+let before: PegasusClusterState;
 let originals: string[];
 beforeAll(async () => {
   pegasus = await PegasusScene.open("pegasus-single");
   before = await pegasus.observe();
-  originals = await pegasus.configs();
+  originals = await pegasus.hashConfigs();
 });
 afterAll(() => pegasus?.close());
 
-const cut = faultsOf(() => pegasus);
-const by = (method: Method, active: ActiveSide) => impatient(pegasus, method, active);
+const faults = createPegasusFaults(() => pegasus);
+const buildArgs = (method: PegasusMethod, active: ActiveSide) => buildShortTimeoutArgs(pegasus, method, active);
 
-test.each<[Method, ActiveSide, Place]>([
-  ["copy", "target", after("tree.verifyCopy")],
-  ["copy", "source", after("pg.ensureStopped")],
+test.each<[PegasusMethod, ActiveSide, RunPoint]>([
+  ["copy", "target", afterStep("tree.verifyCopy")],
+  ["copy", "source", afterStep("pg.ensureStopped")],
   ["recover", "target", PRIMARY_META_STOPPED],
-  ["recover", "source", after("pg.ensureStopped")],
+  ["recover", "source", afterStep("pg.ensureStopped")],
 ])(
   "a table that is created on a meta which rebooted after the fence survives %s to the %s",
-  async (method, active, place) => {
-    const args = by(method, active);
+  async (method, active, point) => {
+    const args = buildArgs(method, active);
     const table = `by_${method}_to_${active}`;
-    const left = active === "target" ? "old" : "new";
+    const abandoned = active === "target" ? "old" : "new";
 
-    const told = await betweenSteps(
+    const result = await runWithFaultBetweenSteps(
       (onStep) => pegasus.scene.up(args, onStep),
-      place,
-      () => cut["loses its power"].begin("pg-meta2"),
+      point,
+      () => faults["loses its power"].begin("pg-meta2"),
     );
-    expectSaid(told, "pg-meta2");
-    await cut["loses its power"].end("pg-meta2");
+    expectSuccessOrAdvice(result, "pg-meta2");
+    await faults["loses its power"].end("pg-meta2");
     await pegasus.observe();
-    expect(await pegasus.shell("cluster_info")).toContain(pegasus.ensemble(left));
-    await make(table);
+    expect(await pegasus.runShell("cluster_info")).toContain(pegasus.getConnectString(abandoned));
+    await createTable(table);
 
-    expect(await within(pegasus.scene.up(args))).toMatchObject({ failed: "" });
-    await pegasus.expectOn(active === "target" ? "new" : "old", before);
+    expect(await withCommandTimeout(pegasus.scene.up(args))).toMatchObject({ failed: "" });
+    await pegasus.expectHealthyOnEnsemble(active === "target" ? "new" : "old", before);
   },
 );
 
 test("a run that starts over restores the original meta level, not the level that it set itself", async () => {
-  expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
-  const args = by("copy", "source");
-  const { primary, backup } = await pegasus.leader();
+  expect(await withCommandTimeout(pegasus.scene.up(buildArgs("copy", "target")))).toMatchObject({ failed: "" });
+  const args = buildArgs("copy", "source");
+  const { primary, backup } = await pegasus.findMetaRoles();
 
-  const told = await betweenSteps(
+  const result = await runWithFaultBetweenSteps(
     (onStep) => pegasus.scene.up(args, onStep),
-    after("pg.setBlind"),
+    afterStep("pg.setBlind"),
     () => cutOffFromOperator(pegasus.scene, primary),
   );
-  expect(told.failed).toContain(primary);
+  expect(result.failed).toContain(primary);
   await reconnectToOperator(pegasus.scene, primary);
-  await pegasus.service(backup, "start");
+  await pegasus.controlService(backup, "start");
 
-  const again = await within(pegasus.scene.up(args));
-  expect(again).toMatchObject({ failed: "", said: expect.stringContaining("starting over") });
-  await pegasus.expectOn("old", before);
+  const again = await withCommandTimeout(pegasus.scene.up(args));
+  expect(again).toMatchObject({ failed: "", output: expect.stringContaining("starting over") });
+  await pegasus.expectHealthyOnEnsemble("old", before);
 });
 
 test("if a meta is started after all were stopped, the run starts over and keeps its first backup", async () => {
-  expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
-  const args = by("copy", "source");
-  await make("after_the_move");
-  const { backup } = await pegasus.leader();
-  const dies = diesAt(PRIMARY_META_STOPPED);
-  expect((await within(pegasus.scene.up(args, dies))).failed).toContain("dies here");
-  await pegasus.service(backup, "start");
+  expect(await withCommandTimeout(pegasus.scene.up(buildArgs("copy", "target")))).toMatchObject({ failed: "" });
+  const args = buildArgs("copy", "source");
+  await createTable("after_the_move");
+  const { backup } = await pegasus.findMetaRoles();
+  const crash = crashAt(PRIMARY_META_STOPPED);
+  expect((await withCommandTimeout(pegasus.scene.up(args, crash))).failed).toContain("dies here");
+  await pegasus.controlService(backup, "start");
 
-  const again = await within(pegasus.scene.up(args));
-  expect(again).toMatchObject({ failed: "", said: expect.stringContaining("starting over") });
-  await pegasus.expectOn("old", before);
-  const first = await dumpBefore("zk-old1", "set-aside-*-2.dump.gz");
+  const again = await withCommandTimeout(pegasus.scene.up(args));
+  expect(again).toMatchObject({ failed: "", output: expect.stringContaining("starting over") });
+  await pegasus.expectHealthyOnEnsemble("old", before);
+  const first = await readFirstDump("zk-old1", "set-aside-*-2.dump.gz");
   // The first dump predates the first attempt, which had already copied the new table.
   expect(first).toContain('"app_name":"stat"');
   expect(first).not.toContain("after_the_move");
 });
 
 test("if a client writes to the abandoned ensemble, the same command copies its writes once it has stopped", async () => {
-  expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
-  const args = by("copy", "source");
-  const writer = await writeOn(pegasus.scene.newEnsemble[0]);
-  const stopped = await within(pegasus.scene.up(args));
+  expect(await withCommandTimeout(pegasus.scene.up(buildArgs("copy", "target")))).toMatchObject({ failed: "" });
+  const args = buildArgs("copy", "source");
+  const writer = await startForeignWriter(pegasus.scene.newEnsemble[0]);
+  const stopped = await withCommandTimeout(pegasus.scene.up(args));
   await writer.stop();
   expect(stopped.failed).toContain("the two sides differ after the copy");
 
-  expect(await within(pegasus.scene.up(args))).toMatchObject({ failed: "" });
-  await pegasus.expectOn("old", before);
+  expect(await withCommandTimeout(pegasus.scene.up(args))).toMatchObject({ failed: "" });
+  await pegasus.expectHealthyOnEnsemble("old", before);
   // The foreign znode was copied too, and a recovery would lose it.
-  expect((await within(pegasus.scene.up(by("recover", "target")))).failed).toContain(SOMEBODY_ELSES);
+  expect((await withCommandTimeout(pegasus.scene.up(buildArgs("recover", "target")))).failed).toContain(FOREIGN_ZNODE);
   const client = await connectZooKeeper({ host: dialDirectly(pegasus.lab.oldEnsemble[0]), port: 2181 });
-  await client.delete(SOMEBODY_ELSES).finally(() => client.close());
+  await client.delete(FOREIGN_ZNODE).finally(() => client.close());
 });
 
 test("if a meta is started before the recovery, the run starts over and keeps its first backup of the root", async () => {
-  const args = by("recover", "target");
-  const dies = diesAt(after("pg.edit", { host: "pg-meta2" }));
-  expect((await within(pegasus.scene.up(args, dies))).failed).toContain("dies here");
-  await pegasus.service("pg-meta1", "start");
+  const args = buildArgs("recover", "target");
+  const crash = crashAt(afterStep("pg.edit", { host: "pg-meta2" }));
+  expect((await withCommandTimeout(pegasus.scene.up(args, crash))).failed).toContain("dies here");
+  await pegasus.controlService("pg-meta1", "start");
 
-  const again = await within(pegasus.scene.up(args));
-  expect(again).toMatchObject({ failed: "", said: expect.stringContaining("starting over") });
-  await pegasus.expectOn("new", before);
-  expect(await dumpBefore("pg-meta1", "pegasus-root-*-2.dump.gz")).toContain('"app_name":"stat"');
+  const again = await withCommandTimeout(pegasus.scene.up(args));
+  expect(again).toMatchObject({ failed: "", output: expect.stringContaining("starting over") });
+  await pegasus.expectHealthyOnEnsemble("new", before);
+  expect(await readFirstDump("pg-meta1", "pegasus-root-*-2.dump.gz")).toContain('"app_name":"stat"');
 
-  const waits = diesAt(after("start for recovery"));
-  expect((await within(pegasus.scene.up(by("recover", "source"), waits))).failed).toContain("dies here");
+  const waits = crashAt(afterStep("start for recovery"));
+  expect((await withCommandTimeout(pegasus.scene.up(buildArgs("recover", "source"), waits))).failed).toContain("dies here");
   // The root is now empty, so treating a copy as complete would lose every table.
   for (const active of ["source", "target"] as const)
-    expect((await within(pegasus.scene.up(by("copy", active)))).failed).toContain("a recovery is half done");
-  expect(await within(pegasus.scene.up(by("recover", "source")))).toMatchObject({ failed: "" });
-  await pegasus.expectOn("old", before);
+    expect((await withCommandTimeout(pegasus.scene.up(buildArgs("copy", active)))).failed).toContain("a recovery is half done");
+  expect(await withCommandTimeout(pegasus.scene.up(buildArgs("recover", "source")))).toMatchObject({ failed: "" });
+  await pegasus.expectHealthyOnEnsemble("old", before);
 });
 
 // A recovery would be refused from here on, because it would restore the dropped table.
 test("a table that is dropped after it was recorded stops the repointing until acceptLost is set", async () => {
-  await make("to_be_dropped");
-  const told = await betweenSteps(
-    (onStep) => pegasus.scene.up(by("copy", "target"), onStep),
-    after("pg.record"),
-    () => pegasus.shell("drop to_be_dropped"),
+  await createTable("to_be_dropped");
+  const result = await runWithFaultBetweenSteps(
+    (onStep) => pegasus.scene.up(buildArgs("copy", "target"), onStep),
+    afterStep("pg.record"),
+    () => pegasus.runShell("drop to_be_dropped"),
   );
-  expect(told.failed).toMatch(/table to_be_dropped .* is gone.*acceptLost: true/);
+  expect(result.failed).toMatch(/table to_be_dropped .* is gone.*acceptLost: true/);
 
-  const accepting = pegasus.args("copy", (consumer) => (consumer["acceptLost"] = true));
-  expect(await within(pegasus.scene.up({ ...accepting, active: "target" }))).toMatchObject({ failed: "" });
+  const accepting = pegasus.buildArgs("copy", (consumer) => (consumer["acceptLost"] = true));
+  expect(await withCommandTimeout(pegasus.scene.up({ ...accepting, active: "target" }))).toMatchObject({ failed: "" });
   before = { ...(await pegasus.observe()), level: before.level };
-  await pegasus.expectOn("new", before);
+  await pegasus.expectHealthyOnEnsemble("new", before);
 });
 
 test("if too few replica servers are ALIVE in a rollback, the same command restores the meta level after the fix", async () => {
-  const args = by("copy", "source");
+  const args = buildArgs("copy", "source");
   const dead = ["pg-rep1", "pg-rep2"];
-  await Promise.all(dead.map(cut["loses its power"].begin));
-  await until("a freezed cluster", async () => {
-    const info = await pegasus.shell("cluster_info");
+  await Promise.all(dead.map(faults["loses its power"].begin));
+  await pollUntil("a freezed cluster", async () => {
+    const info = await pegasus.runShell("cluster_info");
     return info.includes(": freezed") ? undefined : info;
   });
 
-  const stopped = await within(pegasus.scene.up(args));
+  const stopped = await withCommandTimeout(pegasus.scene.up(args));
   expect(stopped.failed).toContain("not healthy 30 s after the metas started");
-  await Promise.all(dead.map(cut["loses its power"].end));
-  expect(await within(pegasus.scene.up(args))).toMatchObject({ failed: "" });
+  await Promise.all(dead.map(faults["loses its power"].end));
+  expect(await withCommandTimeout(pegasus.scene.up(args))).toMatchObject({ failed: "" });
 
   before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
-  await pegasus.expectOn("old", before);
+  await pegasus.expectHealthyOnEnsemble("old", before);
 });
 
 test("a table that is created after the rollback's copy survives, because the next migration finishes the rollback first", async () => {
-  expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
-  expect(await within(pegasus.scene.back(by("copy", "source")))).toMatchObject({ failed: "" });
-  await pegasus.service("pg-meta2", "start");
-  await make("after_the_way_back");
+  expect(await withCommandTimeout(pegasus.scene.up(buildArgs("copy", "target")))).toMatchObject({ failed: "" });
+  expect(await withCommandTimeout(pegasus.scene.moveBack(buildArgs("copy", "source")))).toMatchObject({ failed: "" });
+  await pegasus.controlService("pg-meta2", "start");
+  await createTable("after_the_way_back");
 
-  const moved = await within(pegasus.scene.up(by("copy", "target")));
-  expect(moved).toMatchObject({ failed: "", said: expect.stringContaining("that move is finished first") });
-  await pegasus.expectOn("new", before);
+  const moved = await withCommandTimeout(pegasus.scene.up(buildArgs("copy", "target")));
+  expect(moved).toMatchObject({ failed: "", output: expect.stringContaining("that move is finished first") });
+  await pegasus.expectHealthyOnEnsemble("new", before);
 });
 
 test("a table that is created after the cluster was recorded is not overwritten by the copy", async () => {
-  expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
-  expect(await within(pegasus.scene.back(by("copy", "source")))).toMatchObject({ failed: "" });
+  expect(await withCommandTimeout(pegasus.scene.up(buildArgs("copy", "target")))).toMatchObject({ failed: "" });
+  expect(await withCommandTimeout(pegasus.scene.moveBack(buildArgs("copy", "source")))).toMatchObject({ failed: "" });
   await keepMetasDown();
   let backup = "";
-  const dies: OnStep = (event) => {
+  const crash: StepListener = (event) => {
     backup = event.step.host;
-    diesAt(BACKUP_META_STOPPED)(event);
+    crashAt(BACKUP_META_STOPPED)(event);
   };
-  expect((await within(pegasus.scene.up(by("copy", "target"), dies))).failed).toContain("dies here");
-  await pegasus.service(backup, "start");
-  await make("after_the_record");
+  expect((await withCommandTimeout(pegasus.scene.up(buildArgs("copy", "target"), crash))).failed).toContain("dies here");
+  await pegasus.controlService(backup, "start");
+  await createTable("after_the_record");
 
-  const refused = await within(pegasus.scene.up(by("copy", "target")));
+  const refused = await withCommandTimeout(pegasus.scene.up(buildArgs("copy", "target")));
   expect(refused.failed).toContain(backup);
   expect(refused.failed).toContain("active as it was before");
 
-  expect(await within(pegasus.scene.up(by("copy", "source")))).toMatchObject({ failed: "" });
-  await pegasus.expectOn("old", before);
+  expect(await withCommandTimeout(pegasus.scene.up(buildArgs("copy", "source")))).toMatchObject({ failed: "" });
+  await pegasus.expectHealthyOnEnsemble("old", before);
 });
 
 test("a table that is created by an already edited meta after a failed repointing survives the rollback", async () => {
-  const { primary, backup } = await pegasus.leader();
-  const told = await betweenSteps(
-    (onStep) => pegasus.scene.up(by("copy", "target"), onStep),
-    after("pg.copyAgain"),
-    () => cut["loses its power"].begin(primary),
+  const { primary, backup } = await pegasus.findMetaRoles();
+  const result = await runWithFaultBetweenSteps(
+    (onStep) => pegasus.scene.up(buildArgs("copy", "target"), onStep),
+    afterStep("pg.copyAgain"),
+    () => faults["loses its power"].begin(primary),
   );
-  expectSaid(told, primary);
-  expect(told.failed).not.toBe("");
+  expectSuccessOrAdvice(result, primary);
+  expect(result.failed).not.toBe("");
   await pegasus.scene.lab.host(primary).start();
-  await pegasus.service(primary, "stop");
-  await pegasus.service(backup, "start");
-  await make("by_the_edited_one");
+  await pegasus.controlService(primary, "stop");
+  await pegasus.controlService(backup, "start");
+  await createTable("by_the_edited_one");
   // The next run stops this meta server, but dies before its journal says so.
-  const dies = diesAt(after("pg.ensureStopped"));
-  expect((await within(pegasus.scene.up(by("copy", "target"), dies))).failed).toContain("dies here");
-  expect(await pegasus.scene.on(backup, "/usr/bin/ss -Hltn 'sport = :34601'")).toBe("");
+  const crash = crashAt(afterStep("pg.ensureStopped"));
+  expect((await withCommandTimeout(pegasus.scene.up(buildArgs("copy", "target"), crash))).failed).toContain("dies here");
+  expect(await pegasus.scene.runOnHost(backup, "/usr/bin/ss -Hltn 'sport = :34601'")).toBe("");
 
-  expect(await within(pegasus.scene.up(by("copy", "source")))).toMatchObject({ failed: "" });
-  await pegasus.expectOn("old", before);
-  expect(await pegasus.configs()).toEqual(originals);
+  expect(await withCommandTimeout(pegasus.scene.up(buildArgs("copy", "source")))).toMatchObject({ failed: "" });
+  await pegasus.expectHealthyOnEnsemble("old", before);
+  expect(await pegasus.hashConfigs()).toEqual(originals);
 });
 
 /** Stops the meta servers and cancels the primary's automatic restart, as if their hosts had rebooted without them. */
@@ -233,8 +233,8 @@ async function keepMetasDown(): Promise<void> {
     [ ! -d "$folder" ] || { touch "$folder/cancel" && flock "$folder/runs" rm -r "$folder"; }
   done`;
   for (const { name } of pegasus.metas) {
-    await pegasus.scene.on(name, script);
-    await pegasus.service(name, "stop");
+    await pegasus.scene.runOnHost(name, script);
+    await pegasus.controlService(name, "stop");
   }
 }
 
@@ -242,22 +242,22 @@ async function keepMetasDown(): Promise<void> {
  * Returns the znode data in the first attempt's dump.
  * @param second a glob for the dump of the restarted run
  */
-async function dumpBefore(host: string, second: string): Promise<string> {
+async function readFirstDump(host: string, second: string): Promise<string> {
   const script = `set -- $(ls -t /var/lib/pulumi-zookeeper/*/${second}) && zcat "\${1%-2.dump.gz}.dump.gz"`;
-  const lines = (await pegasus.scene.on(host, script))
+  const lines = (await pegasus.scene.runOnHost(host, script))
     .split("\n")
     .map((line) => JSON.parse(line) as { data?: string });
   return lines.map(({ data }) => Buffer.from(data ?? "", "base64").toString()).join("\n");
 }
 
 /** Writes below the cluster's root as fast as the server accepts it, to a znode that no meta server reads. */
-async function writeOn(server: HostSpec | undefined): Promise<{ stop: () => Promise<void> }> {
+async function startForeignWriter(server: HostSpec | undefined): Promise<{ stop: () => Promise<void> }> {
   const client = await connectZooKeeper({ host: dialDirectly(server), port: 2181 });
-  await client.create(SOMEBODY_ELSES, Buffer.from("0"));
+  await client.create(FOREIGN_ZNODE, Buffer.from("0"));
   let stopped = false;
   const writing = (async () => {
     for (let n = 0; !stopped; n++)
-      await client.setData(SOMEBODY_ELSES, Buffer.from(String(n).padStart(9, "0")));
+      await client.setData(FOREIGN_ZNODE, Buffer.from(String(n).padStart(9, "0")));
   })();
   return {
     async stop() {
@@ -269,9 +269,9 @@ async function writeOn(server: HostSpec | undefined): Promise<{ stop: () => Prom
 }
 
 /** Creates a table through the leading meta server, and adds it to the state that later checks expect. */
-async function make(table: string): Promise<void> {
+async function createTable(table: string): Promise<void> {
   await pegasus.observe();
-  expect(await pegasus.shell(`create ${table} -p 4`)).toContain("succeed");
+  expect(await pegasus.runShell(`create ${table} -p 4`)).toContain("succeed");
   before = { ...(await pegasus.observe()), level: before.level };
   expect(before.tables.join("\n")).toContain(table);
 }

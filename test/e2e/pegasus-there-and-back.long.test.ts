@@ -15,15 +15,15 @@
 import type { MigrationArgs } from "../../core/migration/state/args";
 import { PegasusClients } from "../lab/pegasus/clients";
 import { PEGASUS_CONFIG } from "../lab/pegasus-hosts";
-import { until } from "../lab/wait";
-import { ask, PegasusScene, readStoppedMs, type ClusterLook } from "./direct/pegasus";
+import { pollUntil } from "../lab/wait";
+import { fetchFromMeta, PegasusScene, parseOutageMs, type PegasusClusterState } from "./direct/pegasus";
 
-const USERS_LIST = "zk-old2:2181, zk-old1:2181";
+const ORIGINAL_HOSTS_LIST = "zk-old2:2181, zk-old1:2181";
 
 let pegasus: PegasusScene;
 beforeAll(async () => {
   pegasus = await PegasusScene.open();
-  for (const { name } of pegasus.metas) await setHostsList(name, USERS_LIST);
+  for (const { name } of pegasus.metas) await setHostsList(name, ORIGINAL_HOSTS_LIST);
   expect(await pegasus.observe()).toMatchObject({
     tables: [
       "1 stat AVAILABLE 4/3 {}",
@@ -43,18 +43,18 @@ test.each([
   ["recover", 3, expectNothingLost],
 ] as const)(
   "method %s migrates and rolls back twice, and corrects a hosts_list that has drifted",
-  async (method, lease, felt) => {
+  async (method, lease, expectClientImpact) => {
     await pegasus.setLease(lease);
-    const args = pegasus.args(method);
+    const args = pegasus.buildArgs(method);
     const before = await pegasus.observe();
-    const originals = await pegasus.configs();
-    await expectBack(before, originals);
+    const originals = await pegasus.hashConfigs();
+    await expectRolledBack(before, originals);
 
-    await felt(() => up(args));
-    await pegasus.expectOn("new", before);
+    await expectClientImpact(() => expectUpSucceeds(args));
+    await pegasus.expectHealthyOnEnsemble("new", before);
 
     const table = `made_after_${method}`;
-    expect(await pegasus.shell(`create ${table} -p 4 -e region=eu`)).toContain(
+    expect(await pegasus.runShell(`create ${table} -p 4 -e region=eu`)).toContain(
       `create app "${table}" succeed`,
     );
     const withMore = await pegasus.observe();
@@ -63,72 +63,72 @@ test.each([
       `${before.tables.length + 1} ${table} AVAILABLE 4/3 {"region":"eu"}`,
     ]);
 
-    await felt(() => up({ ...args, active: "source" }));
-    await expectBack(withMore, originals);
+    await expectClientImpact(() => expectUpSucceeds({ ...args, active: "source" }));
+    await expectRolledBack(withMore, originals);
 
-    await up(args);
-    await pegasus.expectOn("new", withMore);
+    await expectUpSucceeds(args);
+    await pegasus.expectHealthyOnEnsemble("new", withMore);
 
-    const moved = await pegasus.configs();
+    const moved = await pegasus.hashConfigs();
     await setHostsList("pg-meta1", "10.9.9.9:2181");
-    expect(await up(args)).toContain(`pg-meta1:${PEGASUS_CONFIG} was changed`);
-    expect(await pegasus.configs()).toEqual(moved);
-    await pegasus.expectOn("new", withMore);
+    expect(await expectUpSucceeds(args)).toContain(`pg-meta1:${PEGASUS_CONFIG} was changed`);
+    expect(await pegasus.hashConfigs()).toEqual(moved);
+    await pegasus.expectHealthyOnEnsemble("new", withMore);
 
     expect((await pegasus.scene.destroy(args)).failed).toBe("");
-    await expectBack(withMore, originals);
+    await expectRolledBack(withMore, originals);
   },
 );
 
 test("a copy succeeds after a rollback by recovery has advanced the sequence counter of the metas' lock", async () => {
   const before = await pegasus.observe();
-  const originals = await pegasus.configs();
-  await up(pegasus.args("copy"));
-  await up({ ...pegasus.args("recover"), active: "source" });
-  await expectBack(before, originals);
-  await up(pegasus.args("copy"));
-  await pegasus.expectOn("new", before);
+  const originals = await pegasus.hashConfigs();
+  await expectUpSucceeds(pegasus.buildArgs("copy"));
+  await expectUpSucceeds({ ...pegasus.buildArgs("recover"), active: "source" });
+  await expectRolledBack(before, originals);
+  await expectUpSucceeds(pegasus.buildArgs("copy"));
+  await pegasus.expectHealthyOnEnsemble("new", before);
 });
 
 test("no move has requested /meta/* from a meta server that was starting, which would have crashed it", async () => {
-  expect(await pegasus.printed()).not.toContain(CRASH);
-  const { backup } = await pegasus.leader();
-  await pegasus.service(backup, "stop");
-  await pegasus.service(backup, "start");
+  expect(await pegasus.readMetaOutput()).not.toContain(CRASH_MESSAGE);
+  const { backup } = await pegasus.findMetaRoles();
+  await pegasus.controlService(backup, "stop");
+  await pegasus.controlService(backup, "start");
   const address = pegasus.metas.find(({ name }) => name === backup)?.address ?? "";
-  await until("the meta that was asked too early to end", async () => {
-    await ask(address, "/meta/cluster").catch(() => "nobody listens yet, or it has ended");
-    return (await pegasus.printed()).includes(CRASH) ? undefined : "it has not";
+  await pollUntil("the meta that was asked too early to end", async () => {
+    await fetchFromMeta(address, "/meta/cluster").catch(() => "nobody listens yet, or it has ended");
+    return (await pegasus.readMetaOutput()).includes(CRASH_MESSAGE) ? undefined : "it has not";
   });
 });
 
 /** Expects the given cluster state on the source, with the user's original `hosts_list` and files. */
-async function expectBack(observe: ClusterLook, originals: readonly string[]): Promise<void> {
-  expect(await pegasus.observe()).toEqual(observe);
-  expect(await pegasus.hostsLists()).toEqual([USERS_LIST, USERS_LIST]);
-  expect(await pegasus.configs()).toEqual(originals);
+async function expectRolledBack(expectedState: PegasusClusterState, originals: readonly string[]): Promise<void> {
+  expect(await pegasus.observe()).toEqual(expectedState);
+  expect(await pegasus.readHostsLists()).toEqual([ORIGINAL_HOSTS_LIST, ORIGINAL_HOSTS_LIST]);
+  expect(await pegasus.hashConfigs()).toEqual(originals);
 }
 
-const CRASH = "got signal id: 11";
+const CRASH_MESSAGE = "got signal id: 11";
 
 function setHostsList(meta: string, list: string): Promise<string> {
-  return pegasus.scene.on(meta, `sed -i "s/^\\( *hosts_list *=\\).*/\\1 $1/" ${PEGASUS_CONFIG}`, list);
+  return pegasus.scene.runOnHost(meta, `sed -i "s/^\\( *hosts_list *=\\).*/\\1 $1/" ${PEGASUS_CONFIG}`, list);
 }
 
-async function up(args: MigrationArgs): Promise<string> {
-  const { said, failed } = await pegasus.scene.up(args);
+async function expectUpSucceeds(args: MigrationArgs): Promise<string> {
+  const { output: said, failed } = await pegasus.scene.up(args);
   expect(failed).toBe("");
   return said;
 }
 
 async function expectNothingFailed(move: () => Promise<string>): Promise<void> {
-  const { failed, lost } = await PegasusClients.during(pegasus.metas, move);
+  const { failed, lost } = await PegasusClients.measureDuring(pegasus.metas, move);
   expect({ failed, lost }).toEqual({ failed: [], lost: [] });
 }
 
 async function expectNothingLost(move: () => Promise<string>): Promise<void> {
-  const { lost, stoppedMs, value: said } = await PegasusClients.during(pegasus.metas, move);
+  const { lost, stoppedMs, value: said } = await PegasusClients.measureDuring(pegasus.metas, move);
   expect(lost).toEqual([]);
   expect(stoppedMs).toBeGreaterThan(0);
-  expect(readStoppedMs(said)).toBeGreaterThan(0);
+  expect(parseOutageMs(said)).toBeGreaterThan(0);
 }

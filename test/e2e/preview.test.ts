@@ -5,12 +5,12 @@ import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { OpCode } from "../../core/zookeeper/protocol/files/txn-types";
-import { METRIKA_XML, query, untilWritable } from "../lab/clickhouse";
+import { METRIKA_XML, queryClickHouse, waitForWritableTables } from "../lab/clickhouse";
 import { BRIDGE_ADDRESS, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
-import { modeOf, untilQuorum } from "../lab/old-zookeeper";
-import { openZooKeeper } from "../lab/zookeeper-session";
-import { changesOf, disksOf, settledDisks, transactionsOn } from "./harness/disks";
-import { ended, refused } from "./harness/expect";
+import { queryServerMode, waitForLabQuorum } from "../lab/old-zookeeper";
+import { openNativeSession } from "../lab/zookeeper-session";
+import { diffFingerprints, fingerprintDisks, fingerprintSettledDisks, readLoggedTransactions } from "./harness/disks";
+import { expectSuccess, expectRefusal } from "./harness/expect";
 import { useStage } from "./harness/stage";
 
 const stage = useStage({ znodes: 1_000 });
@@ -21,13 +21,13 @@ afterAll(() => rm(planFile, { force: true }));
  * Paths that change regardless of the preview. ClickHouse's background clean-up writes to the source's transaction
  * logs.
  */
-const LOGS_OF_OTHERS = [`${ZK_DATA_LOG_DIR}/version-2`];
+const IGNORED_PATHS = [`${ZK_DATA_LOG_DIR}/version-2`];
 /** ClickHouse logs each query in a table, so that table's directory is ignored too. */
 beforeAll(async () => {
   for (const host of stage.clickhouse) {
-    await query(host, "SYSTEM FLUSH LOGS");
-    const folder = await query(host, "SELECT data_paths[1] FROM system.tables WHERE name = 'query_log'");
-    LOGS_OF_OTHERS.push(folder.replace(/\/$/, ""));
+    await queryClickHouse(host, "SYSTEM FLUSH LOGS");
+    const directory = await queryClickHouse(host, "SELECT data_paths[1] FROM system.tables WHERE name = 'query_log'");
+    IGNORED_PATHS.push(directory.replace(/\/$/, ""));
   }
 });
 
@@ -37,19 +37,19 @@ test("a preview says what will be done, and changes nothing on any host", async 
     config.sshPassword = secret;
     config.options["acceptForeignClients"] = true;
   });
-  const modes = await Promise.all(stage.old.map(modeOf));
+  const modes = await Promise.all(stage.old.map(queryServerMode));
   const leader = stage.old[modes.indexOf("leader")]?.name ?? "no leader";
-  const stranger = await openZooKeeper(stage.lab.inventory.old);
-  const [before, logged] = [await settledDisks(stage.lab.specs, LOGS_OF_OTHERS), await transactions()];
+  const unknownClient = await openNativeSession(stage.lab.inventory.old);
+  const [before, logged] = [await fingerprintSettledDisks(stage.lab.specs, IGNORED_PATHS), await readSourceTransactions()];
   const preview = await stage.pulumi.preview();
-  const after = disksOf(stage.lab.specs, LOGS_OF_OTHERS);
-  expect(changesOf(before, after)).toEqual([]);
+  const after = fingerprintDisks(stage.lab.specs, IGNORED_PATHS);
+  expect(diffFingerprints(before, after)).toEqual([]);
   // Other clients may write in their existing sessions, but the preview must not have opened a session.
-  for (const [at, since] of (await transactions()).entries()) {
-    expect(since.slice(logged[at]?.length).filter(({ type }) => type === OpCode.createSession)).toEqual([]);
+  for (const [index, since] of (await readSourceTransactions()).entries()) {
+    expect(since.slice(logged[index]?.length).filter(({ type }) => type === OpCode.createSession)).toEqual([]);
   }
-  await stranger.close();
-  const text = ended(preview);
+  await unknownClient.close();
+  const text = expectSuccess(preview);
 
   console.log(text);
   const review = text.slice(text.indexOf("Diagnostics:"), text.indexOf("Outputs:"));
@@ -60,7 +60,7 @@ test("a preview says what will be done, and changes nothing on any host", async 
   expect(review).toMatch(/Inherited .*maxClientCnxns=1000/);
   expect(review).toMatch(/WRITES PAUSE +about \d+ s, whatever the data; .*, from step \d+ to step \d+/);
 
-  const plan = await stage.plan();
+  const plan = await stage.readPlan();
   expect(plan).toMatch(new RegExp(`\\d  ${leader} +stop \\(leader\\)`));
   expect(plan).toContain("after this step, rolling back means copying the data back");
   for (const { address } of stage.old) expect(plan).toMatch(new RegExp(`- +<host>${address}</host>`));
@@ -72,70 +72,70 @@ test("a preview says what will be done, and changes nothing on any host", async 
 });
 
 test("an unknown client is reported and refused before anything changes", async () => {
-  const stranger = await openZooKeeper(stage.lab.inventory.old);
+  const unknownClient = await openNativeSession(stage.lab.inventory.old);
   const preview = await stage.pulumi.preview();
-  await stranger.close();
-  const text = refused(preview);
+  await unknownClient.close();
+  const text = expectRefusal(preview);
   const refusal = `${BRIDGE_ADDRESS}: found 1 connection to the source, and no consumer that it belongs to`;
   // Only one resource reports the problem. The CLI prints it twice: immediately, and in the summary.
   expect(text.split(refusal)).toHaveLength(1 + 2);
 });
 
 test("a reviewed plan is refused if metrika.xml, the leader's data directory or a host key has changed", async () => {
-  ended(await stage.pulumi.preview(["--save-plan", planFile]));
-  const installed = () => disksOf(stage.new, ["/root", "/etc/ssh"]);
-  const before = installed();
-  const refusedFor = async (pattern: RegExp) => {
+  expectSuccess(await stage.pulumi.preview(["--save-plan", planFile]));
+  const fingerprintTargetDisks = () => fingerprintDisks(stage.new, ["/root", "/etc/ssh"]);
+  const before = fingerprintTargetDisks();
+  const expectPlanRefused = async (pattern: RegExp) => {
     // No `--skip-preview`, because the preview of `up` compares the saved plan with the hosts before any change.
     const up = await stage.pulumi.run(["up", "--yes", "--plan", planFile]);
-    expect(refused(up)).toMatch(pattern);
-    expect(changesOf(before, installed())).toEqual([]);
+    expect(expectRefusal(up)).toMatch(pattern);
+    expect(diffFingerprints(before, fingerprintTargetDisks())).toEqual([]);
   };
 
   const replica = stage.lab.host("ck2");
-  await must(
+  await expectCommandSucceeds(
     replica.exec(["bash", "-c", `cp -p ${METRIKA_XML} /root/kept; echo '<!-- edited -->' >>${METRIKA_XML}`]),
   );
-  await refusedFor(/violates plan.*ck2:.*metrika\.xml/s);
-  await must(replica.exec(["cp", "-p", "/root/kept", METRIKA_XML]));
+  await expectPlanRefused(/violates plan.*ck2:.*metrika\.xml/s);
+  await expectCommandSucceeds(replica.exec(["cp", "-p", "/root/kept", METRIKA_XML]));
 
   const target = stage.lab.host("zk-new3");
   const keys = "/etc/ssh/ssh_host_ed25519_key";
   const newKey = `cp -p ${keys} /root/kept; rm ${keys}; ssh-keygen -q -t ed25519 -N '' -f ${keys}`;
-  await must(target.exec(["bash", "-c", newKey]));
-  await refusedFor(/zk-new3\.connection\.hostKey: found/);
-  await must(target.exec(["cp", "-p", "/root/kept", keys]));
+  await expectCommandSucceeds(target.exec(["bash", "-c", newKey]));
+  await expectPlanRefused(/zk-new3\.connection\.hostKey: found/);
+  await expectCommandSucceeds(target.exec(["cp", "-p", "/root/kept", keys]));
 
-  const modes = await Promise.all(stage.old.map(modeOf));
+  const modes = await Promise.all(stage.old.map(queryServerMode));
   const leader = stage.lab.host(stage.old[modes.indexOf("leader")]?.name ?? "no leader");
   const { home } = stage.lab.inventory.source;
   const zkServer = `${home}/bin/zkServer.sh`;
-  const moveData = async (from: string, to: string) => {
+  const relocateDataDirectory = async (from: string, to: string) => {
     const edit = `sed -i 's,^dataDir=.*,dataDir=${to},' ${home}/conf/zoo.cfg`;
-    await must(
+    await expectCommandSucceeds(
       leader.exec(["bash", "-c", `${zkServer} stop && mv ${from} ${to} && ${edit} && ${zkServer} start`]),
     );
-    await untilQuorum(stage.old);
-    await untilWritable(stage.clickhouse);
+    await waitForLabQuorum(stage.old);
+    await waitForWritableTables(stage.clickhouse);
   };
-  await moveData(ZK_DATA_DIR, "/opt/moved");
-  await refusedFor(new RegExp(`${leader.name}.*dataDir=/opt/moved`, "s"));
-  await moveData("/opt/moved", ZK_DATA_DIR);
+  await relocateDataDirectory(ZK_DATA_DIR, "/opt/moved");
+  await expectPlanRefused(new RegExp(`${leader.name}.*dataDir=/opt/moved`, "s"));
+  await relocateDataDirectory("/opt/moved", ZK_DATA_DIR);
 });
 
 test("a reviewed plan runs if nothing has changed, and a second up touches no host", async () => {
-  ended(await stage.pulumi.preview(["--save-plan", planFile]));
-  ended(await stage.pulumi.up(["--plan", planFile]));
-  const before = await settledDisks(stage.lab.specs, LOGS_OF_OTHERS);
-  ended(await stage.pulumi.up(["--expect-no-changes"]));
-  expect(changesOf(before, disksOf(stage.lab.specs, LOGS_OF_OTHERS))).toEqual([]);
+  expectSuccess(await stage.pulumi.preview(["--save-plan", planFile]));
+  expectSuccess(await stage.pulumi.up(["--plan", planFile]));
+  const before = await fingerprintSettledDisks(stage.lab.specs, IGNORED_PATHS);
+  expectSuccess(await stage.pulumi.up(["--expect-no-changes"]));
+  expect(diffFingerprints(before, fingerprintDisks(stage.lab.specs, IGNORED_PATHS))).toEqual([]);
 });
 
-function transactions() {
-  return Promise.all(stage.old.map(({ name }) => transactionsOn(name)));
+function readSourceTransactions() {
+  return Promise.all(stage.old.map(({ name }) => readLoggedTransactions(name)));
 }
 
-async function must(run: Promise<{ code: number; stderr: string }>): Promise<void> {
+async function expectCommandSucceeds(run: Promise<{ code: number; stderr: string }>): Promise<void> {
   const { code, stderr } = await run;
   if (code !== 0) throw new Error(stderr);
 }

@@ -9,60 +9,60 @@ import { reviewEnsemble } from "../../core/migration/operations/install";
 import { readHistory } from "../../core/migration/state/history";
 import { checkForward, observeForward } from "../../core/migration/plan/forward";
 import { withMigrationRuntime } from "../../core/migration/session/open";
-import { query } from "../lab/clickhouse";
+import { queryClickHouse } from "../lab/clickhouse";
 import { BRIDGE_ADDRESS } from "../lab/layout";
-import { until } from "../lab/wait";
+import { pollUntil } from "../lab/wait";
 import type { Arguments, Ensemble } from "../lab/arguments";
-import { withDownload } from "./direct/download";
-import { Scene, tell } from "./direct/scene";
+import { withDownloadServer } from "./direct/download";
+import { Scene, captureRun } from "./direct/scene";
 import { ensureEnsemble } from "../../core/migration/operations/install";
 import { withZooKeeper } from "./direct/tree";
-import { askedRoute } from "../../core/migration/state/route";
+import { getRequestedRoute } from "../../core/migration/state/route";
 
 const METRIKA = "/etc/clickhouse-server/metrika.xml";
 let scene: Scene;
 let before: string;
 
 beforeAll(async () => {
-  scene = await Scene.bare();
-  before = await fingerprints();
+  scene = await Scene.openWithoutTarget();
+  before = await fingerprintHosts();
 });
 afterAll(() => scene?.close());
 
 /**
  * Returns checksums of every file that the provider could change on any host: installation, state and configuration.
  */
-async function fingerprints(): Promise<string> {
+async function fingerprintHosts(): Promise<string> {
   const lines = await Promise.all(
     scene.lab.specs.map(async ({ name }) => {
       const script = `find /opt/zookeeper /var/lib/pulumi-zookeeper /etc/clickhouse-server /alidata1 -type f ! -path "*/version-2/*" ! -name "*.pid" 2>/dev/null | sort | xargs -r sha256sum; id zookeeper 2>/dev/null; true`;
-      return `${name}\n${await scene.on(name, script)}`;
+      return `${name}\n${await scene.runOnHost(name, script)}`;
     }),
   );
   return lines.join("\n");
 }
 
 /** Returns the problems that the preview of the target ensemble reports. */
-async function problemsOfTarget(change: (target: Ensemble) => void): Promise<string> {
-  const { said, failed } = await tell(async (say) => {
-    const { problems } = await reviewEnsemble(scene.target(change));
-    problems.forEach((problem) => say(formatProblem(problem)));
+async function previewTargetProblems(change: (target: Ensemble) => void): Promise<string> {
+  const { output: said, failed } = await captureRun(async (log) => {
+    const { problems } = await reviewEnsemble(scene.buildTargetArgs(change));
+    problems.forEach((problem) => log(formatProblem(problem)));
   });
   return `${said}${failed}`;
 }
 
 /** Returns the problems that the preview of the migration reports. */
-async function problemsOfMove(change: (args: Arguments) => void): Promise<string> {
-  const { said, failed } = await tell(async (say) => {
-    const args = scene.args(change);
+async function previewMoveProblems(change: (args: Arguments) => void): Promise<string> {
+  const { output: said, failed } = await captureRun(async (log) => {
+    const args = scene.buildArgs(change);
     const problems = await withMigrationRuntime(args, async (runtime) =>
       checkForward(
         args,
         await observeForward({ runtime, args, history: readHistory([]) }),
-        askedRoute(args, "target"),
+        getRequestedRoute(args, "target"),
       ),
     );
-    problems.forEach((problem) => say(formatProblem(problem)));
+    problems.forEach((problem) => log(formatProblem(problem)));
   });
   return `${said}${failed}`;
 }
@@ -76,94 +76,94 @@ function withClickHouse(change: (consumer: Record<string, unknown>) => void = ()
 }
 
 /** Waits until ClickHouse's loaded configuration satisfies the predicate. ClickHouse reloads every two seconds. */
-async function untilLoaded(isSo: (config: string) => boolean): Promise<void> {
-  await until("ck1 has loaded its files again", async () => {
-    const config = await scene.on("ck1", "cat /var/lib/clickhouse/preprocessed_configs/config.xml");
-    return isSo(config) ? undefined : "not yet";
+async function waitForConfigReload(isExpected: (config: string) => boolean): Promise<void> {
+  await pollUntil("ck1 has loaded its files again", async () => {
+    const config = await scene.runOnHost("ck1", "cat /var/lib/clickhouse/preprocessed_configs/config.xml");
+    return isExpected(config) ? undefined : "not yet";
   });
 }
 
-const hostOf = (ensemble: Ensemble, name: string) => {
+const getHost = (ensemble: Ensemble, name: string) => {
   const host = ensemble.hosts[name];
   if (!host) throw new Error(`no ${name} in the arguments`);
   return host;
 };
 
 /** Extracts the error code from the end of each line. */
-const codesIn = (output: string) => output.split("\n").map((line) => /\[([\w-]+)\]$/.exec(line)?.[1]);
+const extractErrorCodes = (output: string) => output.split("\n").map((line) => /\[([\w-]+)\]$/.exec(line)?.[1]);
 
 test("the unmodified lab passes all checks", async () => {
-  expect(await problemsOfTarget(() => undefined)).toBe("");
-  expect(await problemsOfMove(withClickHouse())).toBe("");
+  expect(await previewTargetProblems(() => undefined)).toBe("");
+  expect(await previewMoveProblems(withClickHouse())).toBe("");
 });
 
 describe("the target's hosts", () => {
   test("a wrong host key is refused", async () => {
     const other = scene.lab.inventory.hosts["zk-new1"]?.hostKey;
-    const output = await problemsOfTarget((target) => {
-      hostOf(target, "zk-new2").connection["hostKey"] = other;
+    const output = await previewTargetProblems((target) => {
+      getHost(target, "zk-new2").connection["hostKey"] = other;
     });
     expect(output).toContain("hosts.zk-new2.connection.hostKey");
     expect(output).toContain("[host-key-mismatch]");
   });
 
   test("a missing host key is refused with the command that fetches it", async () => {
-    const output = await problemsOfTarget((target) => {
-      delete hostOf(target, "zk-new2").connection["hostKey"];
+    const output = await previewTargetProblems((target) => {
+      delete getHost(target, "zk-new2").connection["hostKey"];
     });
     expect(output).toContain("hosts.zk-new2.connection.hostKey");
     expect(output).toContain(`ssh-keyscan`);
   });
 
   test("a port that is in use is refused", async () => {
-    const output = await problemsOfTarget((target) => {
+    const output = await previewTargetProblems((target) => {
       target["electionPort"] = 22;
     });
     expect(output).toMatch(/zk-new1: found port 22 taken by .*sshd.*; expected electionPort free/);
-    expect(codesIn(output)).toContain("port-taken");
+    expect(extractErrorCodes(output)).toContain("port-taken");
   });
 
   test("a host without Java is refused", async () => {
-    await scene.on(
+    await scene.runOnHost(
       "zk-new3",
       "which -a java > /run/javas; for java in $(cat /run/javas); do mount --bind /etc/hostname $java; done",
     );
-    const output = await problemsOfTarget(() => undefined);
+    const output = await previewTargetProblems(() => undefined);
     // A binary that has two names was mounted over twice, so every name is unmounted.
-    await scene.on("zk-new3", "for java in $(cat /run/javas); do umount $java; done; java -version");
-    expect(codesIn(output)).toEqual(["java-missing"]);
+    await scene.runOnHost("zk-new3", "for java in $(cat /run/javas); do umount $java; done; java -version");
+    expect(extractErrorCodes(output)).toEqual(["java-missing"]);
     expect(output).toMatch(/^zk-new3: /);
   });
 
   test("a host with too little disk space is refused", async () => {
-    await scene.on("zk-new2", "mkdir -p /alidata1/log && mount -t tmpfs -o size=20m tmpfs /alidata1/log");
-    const output = await problemsOfTarget(() => undefined);
-    await scene.on("zk-new2", "umount /alidata1/log && rmdir -p /alidata1/log 2>/dev/null || true");
-    expect(codesIn(output)).toEqual(["install-disk-full"]);
+    await scene.runOnHost("zk-new2", "mkdir -p /alidata1/log && mount -t tmpfs -o size=20m tmpfs /alidata1/log");
+    const output = await previewTargetProblems(() => undefined);
+    await scene.runOnHost("zk-new2", "umount /alidata1/log && rmdir -p /alidata1/log 2>/dev/null || true");
+    expect(extractErrorCodes(output)).toEqual(["install-disk-full"]);
     expect(output).toContain("zk-new2:/alidata1/log/zookeeper: found 20 MiB free");
   });
 
   test("a host that does not exist is refused", async () => {
-    const output = await problemsOfTarget((target) => {
-      const host = hostOf(target, "zk-new3");
+    const output = await previewTargetProblems((target) => {
+      const host = getHost(target, "zk-new3");
       host.connection["host"] = String(host.connection["host"]).replace(/\d+$/, "99");
     });
     expect(output).toMatch(/^zk-new3: found no SSH connection: .*\.99:22 after 1 try/);
-    expect(codesIn(output)).toEqual(["install-host-unreachable"]);
+    expect(extractErrorCodes(output)).toEqual(["install-host-unreachable"]);
   });
 
   test("a loopback address is refused, such as the published procedure's typo of 127 for 172", async () => {
-    const output = await problemsOfTarget((target) => {
-      hostOf(target, "zk-new3").connection["host"] = "127.26.64.168";
+    const output = await previewTargetProblems((target) => {
+      getHost(target, "zk-new3").connection["host"] = "127.26.64.168";
     });
-    expect(codesIn(output)).toEqual(["address-is-loopback"]);
+    expect(extractErrorCodes(output)).toEqual(["address-is-loopback"]);
   });
 
   test("two servers with the same myid are refused", async () => {
-    const output = await problemsOfTarget((target) => {
+    const output = await previewTargetProblems((target) => {
       target["myIds"] = { "zk-new1": 1, "zk-new2": 2, "zk-new3": 2 };
     });
-    expect(codesIn(output)).toEqual(["myid-used-twice"]);
+    expect(extractErrorCodes(output)).toEqual(["myid-used-twice"]);
   });
 });
 
@@ -171,24 +171,24 @@ describe("the source and its clients", () => {
   test("a source whose zoo.cfg lists a target server is refused", async () => {
     const config = "/opt/zookeeper-3.4.14/conf/zoo.cfg";
     const { address } = scene.lab.inventory.hosts["zk-new1"] ?? { address: "" };
-    await scene.on(
+    await scene.runOnHost(
       "zk-old2",
       `cp -p ${config} /run/zoo.cfg && echo server.4=${address}:2888:3888 >> ${config}`,
     );
-    const output = await problemsOfMove(() => undefined);
-    await scene.on("zk-old2", `cat /run/zoo.cfg > ${config}`);
+    const output = await previewMoveProblems(() => undefined);
+    await scene.runOnHost("zk-old2", `cat /run/zoo.cfg > ${config}`);
     expect(output).toContain(`zk-old2:`);
     expect(output).toContain(`found server.4=${address}:2888:3888`);
-    expect(codesIn(output)).toContain("ensembles-know-each-other");
+    expect(extractErrorCodes(output)).toContain("ensembles-know-each-other");
   });
 
   test("a client that is not a consumer is refused unless acceptForeignClients is set", async () => {
     await withZooKeeper(scene.lab.inventory.old, async () => {
-      const output = await problemsOfMove(withClickHouse());
+      const output = await previewMoveProblems(withClickHouse());
       expect(output).toContain(`${BRIDGE_ADDRESS}: found 1 connection`);
-      expect(codesIn(output)).toEqual(["foreign-clients"]);
+      expect(extractErrorCodes(output)).toEqual(["foreign-clients"]);
       expect(output).toContain("acceptForeignClients: true");
-      const accepted = await problemsOfMove((args) => {
+      const accepted = await previewMoveProblems((args) => {
         withClickHouse()(args);
         args["acceptForeignClients"] = true;
       });
@@ -201,111 +201,111 @@ test("a consumer that is declared by host name is recognized by the address from
   const byName = withClickHouse((consumer) => {
     for (const [name, host] of Object.entries((consumer as unknown as Ensemble).hosts)) host.address = name;
   });
-  expect(await problemsOfMove(byName)).toBe("");
+  expect(await previewMoveProblems(byName)).toBe("");
 });
 
 describe("ClickHouse", () => {
   test("a table with an inactive replica is refused", async () => {
     const ck2 = scene.lab.host("ck2").spec;
-    await query(ck2, "DETACH TABLE lab.events");
-    const output = await problemsOfMove(withClickHouse());
-    await query(ck2, "ATTACH TABLE lab.events");
+    await queryClickHouse(ck2, "DETACH TABLE lab.events");
+    const output = await previewMoveProblems(withClickHouse());
+    await queryClickHouse(ck2, "ATTACH TABLE lab.events");
     expect(output).toContain("ck1: found lab.events has 1 of 2 replicas active");
-    expect(codesIn(output)).toContain("clickhouse-replica-inactive");
+    expect(extractErrorCodes(output)).toContain("clickhouse-replica-inactive");
   });
 
   test("a read-only replica is refused", async () => {
-    const routes = (verb: string) =>
+    const buildRouteCommands = (verb: string) =>
       scene.lab.oldEnsemble.map(({ address }) => `ip route ${verb} blackhole ${address}`).join("; ");
-    await scene.on("ck2", routes("add"));
-    await until("lab.audit is read-only", async () => {
+    await scene.runOnHost("ck2", buildRouteCommands("add"));
+    await pollUntil("lab.audit is read-only", async () => {
       const [ck2] = scene.lab.clickhouse.slice(1);
       if (!ck2) return "no ck2";
       const sql = "SELECT is_readonly FROM system.replicas WHERE table = 'audit'";
-      return (await query(ck2, sql)) === "1" ? undefined : "it is not";
+      return (await queryClickHouse(ck2, sql)) === "1" ? undefined : "it is not";
     });
 
-    const output = await problemsOfMove(withClickHouse());
-    await scene.on("ck2", routes("del"));
-    await scene.lab.untilReady();
+    const output = await previewMoveProblems(withClickHouse());
+    await scene.runOnHost("ck2", buildRouteCommands("del"));
+    await scene.lab.waitUntilReady();
 
     expect(output).toContain("ck2: found lab.audit is read-only, like 2 more tables");
-    expect(codesIn(output)).toContain("clickhouse-table-read-only");
+    expect(extractErrorCodes(output)).toContain("clickhouse-table-read-only");
   });
 
   test("a replica that is not among the consumer's hosts is refused", async () => {
-    const output = await problemsOfMove((args) => {
+    const output = await previewMoveProblems((args) => {
       args["acceptForeignClients"] = true;
       withClickHouse((consumer) => delete (consumer as unknown as Ensemble).hosts["ck2"])(args);
     });
     expect(output).toMatch(/^ck2: found ck2, a replica of lab\.\w+/);
-    expect(codesIn(output)).toContain("clickhouse-replica-undeclared");
+    expect(extractErrorCodes(output)).toContain("clickhouse-replica-undeclared");
   });
 
   test("ZooKeeper nodes that partly come from another file are refused", async () => {
-    const folder = "/etc/clickhouse-server/config.d";
-    const put = (file: string, node: string) =>
-      scene.on(
+    const directory = "/etc/clickhouse-server/config.d";
+    const writeNodeFile = (file: string, node: string) =>
+      scene.runOnHost(
         "ck1",
         'mkdir -p "$1"; printf %s "$3" > "$1/$2"',
-        folder,
+        directory,
         file,
         `<yandex><zookeeper>${node}<port>2181</port></node></zookeeper></yandex>`,
       );
-    await put("one.xml", '<node index="1"><host>10.9.9.1</host>');
-    await put("two.xml", "<node><host>10.9.9.2</host>");
-    await untilLoaded((config) => config.includes("10.9.9.2"));
-    const output = await problemsOfMove(withClickHouse());
-    await scene.on("ck1", 'rm "$1"/one.xml "$1"/two.xml', folder);
-    await untilLoaded((config) => !config.includes("10.9.9.2"));
+    await writeNodeFile("one.xml", '<node index="1"><host>10.9.9.1</host>');
+    await writeNodeFile("two.xml", "<node><host>10.9.9.2</host>");
+    await waitForConfigReload((config) => config.includes("10.9.9.2"));
+    const output = await previewMoveProblems(withClickHouse());
+    await scene.runOnHost("ck1", 'rm "$1"/one.xml "$1"/two.xml', directory);
+    await waitForConfigReload((config) => !config.includes("10.9.9.2"));
     expect(output).toContain(
       `ck1:${METRIKA}: found only some of the servers that ClickHouse uses; it has loaded 10.9.9.1:2181, 10.9.9.2:2181 from another file`,
     );
-    expect(codesIn(output)).toContain("clickhouse-nodes-not-editable");
-    expect(output).toContain(`${folder}/two.xml`);
+    expect(extractErrorCodes(output)).toContain("clickhouse-nodes-not-editable");
+    expect(output).toContain(`${directory}/two.xml`);
   });
 
   test("a configuration file that cannot be written is refused", async () => {
-    await scene.on("ck1", 'mount --bind "$1" "$1" && mount -o remount,bind,ro "$1"', METRIKA);
-    const output = await problemsOfMove(withClickHouse());
-    await scene.on("ck1", 'umount "$1"', METRIKA);
+    await scene.runOnHost("ck1", 'mount --bind "$1" "$1" && mount -o remount,bind,ro "$1"', METRIKA);
+    const output = await previewMoveProblems(withClickHouse());
+    await scene.runOnHost("ck1", 'umount "$1"', METRIKA);
     expect(output).toContain(
       `ck1:${METRIKA}: found a file that cannot be opened for writing: Read-only file system`,
     );
-    expect(codesIn(output)).toContain("file-not-writable");
+    expect(extractErrorCodes(output)).toContain("file-not-writable");
   });
 
   test("a replica that cannot reach the target is refused", async () => {
     const { address = "" } = scene.lab.inventory.hosts["zk-new2"] ?? {};
-    await scene.on("ck2", 'ip route add unreachable "$1"', address);
-    const output = await problemsOfMove(withClickHouse());
-    await scene.on("ck2", 'ip route del unreachable "$1"', address);
+    await scene.runOnHost("ck2", 'ip route add unreachable "$1"', address);
+    const output = await previewMoveProblems(withClickHouse());
+    await scene.runOnHost("ck2", 'ip route del unreachable "$1"', address);
     expect(output).toContain(`ck2: found no connection to ${address}:2181: No route to host`);
-    expect(codesIn(output)).toContain("consumer-cannot-reach-target");
+    expect(extractErrorCodes(output)).toContain("consumer-cannot-reach-target");
   });
 
   test("a host whose sshd forbids TCP forwarding is refused", async () => {
-    const allow = (value: string) => scene.on("ck1", ALLOW_FORWARDING, value);
-    await allow("no");
-    const output = await problemsOfMove(withClickHouse());
-    await allow("yes");
+    const setTcpForwarding = (value: string) => scene.runOnHost("ck1", ALLOW_FORWARDING, value);
+    await setTcpForwarding("no");
+    const output = await previewMoveProblems(withClickHouse());
+    await setTcpForwarding("yes");
     expect(output).toMatch(/^ck1: found cannot connect to .*:8123 from the host/);
-    expect(codesIn(output)).toEqual(["ssh-forwarding-forbidden"]);
+    expect(extractErrorCodes(output)).toEqual(["ssh-forwarding-forbidden"]);
   });
 
   test("a wrong password is refused", async () => {
-    const output = await problemsOfMove(
+    const output = await previewMoveProblems(
       withClickHouse((consumer) => (consumer["query"] = { user: "default", password: "wrong" })),
     );
     expect(output).toMatch(
       /^ck1: found ClickHouse refused the user default: Code: \d+.*Authentication failed/,
     );
     expect(output).toContain("clickhousePassword");
-    expect(codesIn(output)).toContain("clickhouse-user-refused");
+    expect(extractErrorCodes(output)).toContain("clickhouse-user-refused");
   });
 
   test("an element that is not in the file is refused", async () => {
-    const output = await problemsOfMove(
+    const output = await previewMoveProblems(
       withClickHouse((consumer) => {
         consumer["element"] = "zookeeper-server";
       }),
@@ -316,50 +316,50 @@ describe("ClickHouse", () => {
 
   test("an element that occurs twice is refused", async () => {
     const twin = "<zookeeper-servers><node><host>a</host><port>2181</port></node></zookeeper-servers>";
-    await scene.on(
+    await scene.runOnHost(
       "ck2",
       `cp -p ${METRIKA} /run/m.xml && sed 's,</yandex>,${twin}</yandex>,' /run/m.xml > ${METRIKA}`,
     );
-    const output = await problemsOfMove(withClickHouse());
-    await scene.on("ck2", `cat /run/m.xml > ${METRIKA}`);
+    const output = await previewMoveProblems(withClickHouse());
+    await scene.runOnHost("ck2", `cat /run/m.xml > ${METRIKA}`);
     expect(output).toContain(`ck2:${METRIKA}: found`);
     expect(output).not.toContain("ck1:");
   });
 });
 
 describe("the release", () => {
-  const WRONG = "0".repeat(128);
+  const WRONG_SHA512 = "0".repeat(128);
 
   test("a wrong SHA-512 of an uploaded file is refused in the preview", async () => {
     const { path, sha512 } = scene.lab.inventory.distribution;
-    const output = await problemsOfTarget((target) => {
-      target["distribution"] = { path, sha512: WRONG };
+    const output = await previewTargetProblems((target) => {
+      target["distribution"] = { path, sha512: WRONG_SHA512 };
     });
     expect(output).toContain(
-      `distribution.path: found SHA-512 ${sha512} of ${path}; expected SHA-512 ${WRONG}`,
+      `distribution.path: found SHA-512 ${sha512} of ${path}; expected SHA-512 ${WRONG_SHA512}`,
     );
   });
 
   test("a wrong SHA-512 of a downloaded file is refused before anything is installed", async () => {
     const { path, sha512 } = scene.lab.inventory.distribution;
-    await withDownload(path, async (url) => {
-      const args = scene.target((target) => (target["distribution"] = { url, sha512: WRONG }));
-      const { failed } = await tell((say) => ensureEnsemble(args, { say }));
-      expect(failed).toContain(`zk-new1: ${url}: found SHA-512 ${sha512}; expected SHA-512 ${WRONG}`);
+    await withDownloadServer(path, async (url) => {
+      const args = scene.buildTargetArgs((target) => (target["distribution"] = { url, sha512: WRONG_SHA512 }));
+      const { failed } = await captureRun((log) => ensureEnsemble(args, { log }));
+      expect(failed).toContain(`zk-new1: ${url}: found SHA-512 ${sha512}; expected SHA-512 ${WRONG_SHA512}`);
       expect(failed).toContain("Nothing was installed.");
     });
   });
 });
 
 test("a misspelled argument is refused with a suggestion", () => {
-  const read = readArguments(migrationSchema, { ...scene.arguments(), fense: "stopSource" });
+  const read = readArguments(migrationSchema, { ...scene.buildRawArgs(), fense: "stopSource" });
   expect("problems" in read && read.problems.map(formatProblem).join()).toContain("Did you mean fence?");
 });
 
 test("the refusals have changed nothing on any host, except the journals of the two installations", async () => {
-  const kept = (text: string) =>
+  const listComparableLines = (text: string) =>
     text.split("\n").filter((line) => line !== "" && !line.includes("/var/lib/pulumi-zookeeper/"));
-  expect(kept(await fingerprints())).toEqual(kept(before));
+  expect(listComparableLines(await fingerprintHosts())).toEqual(listComparableLines(before));
 });
 
 /**

@@ -6,19 +6,19 @@ import { PegasusCluster } from "./direct/pegasus";
 import { Scene } from "./direct/scene";
 import { withZooKeeper } from "./direct/tree";
 
-const caller = { say: () => undefined };
+const caller = { log: () => undefined };
 let scene: Scene;
 let cluster: PegasusCluster;
 
 beforeAll(async () => {
-  scene = await Scene.bare({ scenario: "pegasus-single", metrics: false, znodes: 20 });
+  scene = await Scene.openWithoutTarget({ scenario: "pegasus-single", metrics: false, znodes: 20 });
   cluster = new PegasusCluster(scene.lab);
   await withZooKeeper(scene.lab.inventory.old, (client) => client.create("/other-application", ""));
 });
 afterAll(() => scene.close());
 
-function argsWith(strategy: "auto" | "tree"): MigrationArgs {
-  return scene.args((args) => {
+function buildArgs(strategy: "auto" | "tree"): MigrationArgs {
+  return scene.buildArgs((args) => {
     args.consumers = args["lab consumers"] as typeof args.consumers;
     if (strategy === "auto") args["strategy"] = strategy;
   });
@@ -30,34 +30,34 @@ function argsWith(strategy: "auto" | "tree"): MigrationArgs {
  */
 async function migrate(args: MigrationArgs): Promise<string[]> {
   expect(await previewMigration(args, caller)).not.toHaveProperty("problems");
-  await scene.install(args.target);
+  await scene.installTarget(args.target);
   expect((await scene.up(args)).failed).toBe("");
   await cluster.observe();
-  expect(new Set(await cluster.hostsLists())).toEqual(new Set([cluster.ensemble("new")]));
+  expect(new Set(await cluster.readHostsLists())).toEqual(new Set([cluster.getConnectString("new")]));
   return withZooKeeper(scene.lab.inventory.new, (client) => client.children("/"));
 }
 
-async function destroy(args: MigrationArgs): Promise<void> {
+async function rollBackAndUninstall(args: MigrationArgs): Promise<void> {
   expect((await scene.destroy(args)).failed).toBe("");
   await removeEnsemble(args.target, caller);
 }
 
 test("a subtree migration after a full migration starts the target without the outdated copy", async () => {
-  expect(await migrate(argsWith("auto"))).toContain("other-application");
-  await destroy(argsWith("auto"));
-  expect((await migrate(argsWith("tree"))).sort()).toEqual(["pegasus", "zookeeper"]);
+  expect(await migrate(buildArgs("auto"))).toContain("other-application");
+  await rollBackAndUninstall(buildArgs("auto"));
+  expect((await migrate(buildArgs("tree"))).sort()).toEqual(["pegasus", "zookeeper"]);
 });
 
 test("a subtree migration succeeds after another subtree migration", async () => {
-  await destroy(argsWith("tree"));
-  await migrate(argsWith("tree"));
+  await rollBackAndUninstall(buildArgs("tree"));
+  await migrate(buildArgs("tree"));
 });
 
 test("a full migration succeeds after a subtree migration, unless another client has written to the target", async () => {
-  await destroy(argsWith("tree"));
-  await scene.install(argsWith("auto").target);
+  await rollBackAndUninstall(buildArgs("tree"));
+  await scene.installTarget(buildArgs("auto").target);
   await withZooKeeper(scene.lab.inventory.new, (client) => client.create("/pegasus/theirs", ""));
-  expect((await scene.up(argsWith("auto"))).failed).toContain("did not put there: /pegasus/theirs;");
+  expect((await scene.up(buildArgs("auto"))).failed).toContain("did not put there: /pegasus/theirs;");
   await withZooKeeper(scene.lab.inventory.new, (client) => client.remove("/pegasus/theirs"));
-  expect(await migrate(argsWith("auto"))).toContain("other-application");
+  expect(await migrate(buildArgs("auto"))).toContain("other-application");
 });

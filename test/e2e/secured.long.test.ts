@@ -4,11 +4,11 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { FILES, SECURITIES, SECURITY_DIR, type Security } from "../lab/security";
+import { SECURITY_FILES, SECURITY_KINDS, SECURITY_DIR, type Security } from "../lab/security";
 import { Witness } from "./clients/real-clients";
-import { expectLoggedIn, readWithoutLogin, securityOf, serversOf } from "./clients/secured";
-import { ended } from "./harness/expect";
-import { foundBelow, foundOnDisks, setSecret, watchCommandLines } from "./harness/secrets";
+import { expectLoggedIn, readWithoutLogin, getLabSecurity, buildSecuredConnectString } from "./clients/secured";
+import { expectSuccess } from "./harness/expect";
+import { findSecretsInDirectory, findSecretsOnHosts, setSecret, watchCommandLines } from "./harness/secrets";
 import { useStage } from "./harness/stage";
 
 /**
@@ -16,12 +16,12 @@ import { useStage } from "./harness/stage";
  */
 const SECRET_FILE = { digest: "jaas.conf", kerberos: "own.keytab", tls: "own.pem" };
 
-function base64Of({ kind, folder }: Security, host: string): string {
-  return readFileSync(join(folder, FILES[kind][SECRET_FILE[kind]]!.replace("{host}", host)), "base64");
+function readSecretFileAsBase64({ kind, folder }: Security, host: string): string {
+  return readFileSync(join(folder, SECURITY_FILES[kind][SECRET_FILE[kind]]!.replace("{host}", host)), "base64");
 }
 
 /** ZooKeeper 3.9 has different TLS defaults. DIGEST-MD5 on 3.9 is tested in secured-edge-cases.long.test.ts. */
-const LABS = [...SECURITIES.map((kind) => [kind, "3.7.1"] as const), ["tls", "3.9.4"] as const];
+const LABS = [...SECURITY_KINDS.map((kind) => [kind, "3.7.1"] as const), ["tls", "3.9.4"] as const];
 
 describe.each(LABS)("%s, to %s", (kind, targetVersion) => {
   const stage = useStage({ scenario: "apps", security: kind, targetVersion });
@@ -31,7 +31,7 @@ describe.each(LABS)("%s, to %s", (kind, targetVersion) => {
 
   test("up and destroy keep the client's session, reject unauthenticated clients, and leak no secret", async () => {
     const { lab, pulumi } = stage;
-    const security = securityOf(lab);
+    const security = getLabSecurity(lab);
     const path = `${SECURITY_DIR}/${SECRET_FILE[kind]}`;
     let passwords: string[] = [];
     stage.configure((config) => {
@@ -44,40 +44,40 @@ describe.each(LABS)("%s, to %s", (kind, targetVersion) => {
     });
     for (const key of passwords) setSecret(stage, `target.secretSettings["${key}"]`, security.password);
     for (const { name } of stage.new)
-      setSecret(stage, `target.files.${name}.base64`, base64Of(security, name));
-    const content = base64Of(security, "zk-new1");
+      setSecret(stage, `target.files.${name}.base64`, readSecretFileAsBase64(security, name));
+    const content = readSecretFileAsBase64(security, "zk-new1");
     const keyLine = kind === "tls" ? [Buffer.from(content, "base64").toString().split("\n")[2]!] : [];
-    const plants = [security.password, content.slice(100, 160), ...keyLine];
-    const planted = foundOnDisks(stage, plants);
-    watch = watchCommandLines(plants);
-    client = await Witness.login(lab, serversOf(lab, "old", "new"));
+    const secrets = [security.password, content.slice(100, 160), ...keyLine];
+    const planted = findSecretsOnHosts(stage, secrets);
+    watch = watchCommandLines(secrets);
+    client = await Witness.startLogin(lab, buildSecuredConnectString(lab, "old", "new"));
     expect(await readWithoutLogin(stage.old[0]!)).toContain("NoAuth");
 
-    const preview = ended(
+    const preview = expectSuccess(
       await pulumi.preview(["--diff", `--save-plan=${join(pulumi.folder, "plan.json")}`], {
         env: { PULUMI_EXPERIMENTAL: "true" },
       }),
     );
-    const up = ended(await pulumi.up());
+    const up = expectSuccess(await pulumi.up());
     console.log(/DONE.*/.exec(up)?.[0]);
     await expectLoggedIn(lab, client);
     expect(await readWithoutLogin(stage.new[0]!)).toContain("NoAuth");
-    const added = foundOnDisks(stage, plants).filter((one) => !planted.includes(one));
-    expect(added.filter((one) => !one.endsWith(path) && !one.endsWith("/conf/zoo.cfg"))).toEqual([]);
+    const added = findSecretsOnHosts(stage, secrets).filter((location) => !planted.includes(location));
+    expect(added.filter((location) => !location.endsWith(path) && !location.endsWith("/conf/zoo.cfg"))).toEqual([]);
     expect(added.length > 0).toBe(kind !== "kerberos");
-    for (const [host = "", file = ""] of [...added.map((one) => one.split(":")), ["zk-new1", path]])
+    for (const [host = "", file = ""] of [...added.map((location) => location.split(":")), ["zk-new1", path]])
       expect((await lab.host(host).exec(["stat", "-c", "%a %U", file])).stdout).toBe("400 zookeeper\n");
     const state = await pulumi.export();
 
-    const destroy = ended(await pulumi.destroy());
+    const destroy = expectSuccess(await pulumi.destroy());
     expect(destroy).toMatch(/replicate from zk-new\d until caught up/);
     await expectLoggedIn(lab, client);
     expect(await readWithoutLogin(stage.old[0]!)).toContain("NoAuth");
-    expect(lab.host("zk-new1").peek(path)).toBeUndefined();
+    expect(lab.host("zk-new1").readFile(path)).toBeUndefined();
     expect({
-      printed: plants.filter((plant) => [preview, up, destroy, state].some((text) => text.includes(plant))),
-      disks: foundOnDisks(stage, plants).filter((one) => !planted.includes(one)),
-      stateAndReports: foundBelow(pulumi.folder, plants),
+      printed: secrets.filter((secret) => [preview, up, destroy, state].some((text) => text.includes(secret))),
+      disks: findSecretsOnHosts(stage, secrets).filter((location) => !planted.includes(location)),
+      stateAndReports: findSecretsInDirectory(pulumi.folder, secrets),
       commandLines: [...watch.found],
       hasLooked: watch.looks > 20,
     }).toEqual({ printed: [], disks: [], stateAndReports: [], commandLines: [], hasLooked: true });

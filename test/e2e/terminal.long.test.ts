@@ -10,21 +10,21 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { moveData } from "../../core/migration/operations/move";
-import { labArguments } from "../lab/arguments";
-import { commandLineOf, sessionMembers, startTime } from "../lab/processes";
+import { buildLabArguments } from "../lab/arguments";
+import { readCommandLine, listSessionPids, readProcessStartTime } from "../lab/processes";
 import { TerminalRun } from "../lab/terminal";
-import { until } from "../lab/wait";
-import { ended } from "./harness/expect";
-import { holdOn, WAIT_WHILE_HELD } from "./harness/hold";
-import { untilAt } from "./harness/journal";
-import { after } from "./direct/places";
+import { pollUntil } from "../lab/wait";
+import { expectSuccess } from "./harness/expect";
+import { createHold, WAIT_WHILE_HELD } from "./harness/hold";
+import { waitForRunPoint } from "./harness/journal";
+import { afterStep } from "./direct/places";
 import { useStage } from "./harness/stage";
 import { parseMigration } from "../unit/inputs";
 
 const WIDTHS = [80, 100, 160];
 const ROWS = 50;
 /** A provider checks once a second whether its engine is still there. */
-const PROVIDER_GONE_WITHIN_MS = 20_000;
+const PROVIDER_EXIT_TIMEOUT_MS = 20_000;
 
 // In a move by snapshot, writes stay paused during the stop and resume commands, so a test can hold the run in the
 // pause.
@@ -40,35 +40,35 @@ beforeAll(() =>
     };
   }),
 );
-const folder = mkdtempSync(join(tmpdir(), "terminal-"));
-const events = join(folder, "events");
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const directory = mkdtempSync(join(tmpdir(), "terminal-"));
+const events = join(directory, "events");
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 let run: TerminalRun | undefined;
 afterEach(() => run?.end());
 
-function type(args: readonly string[], columns = 100): TerminalRun {
+function startInTerminal(args: readonly string[], columns = 100): TerminalRun {
   run = new TerminalRun(stage.pulumi, args, { columns, rows: ROWS });
   return run;
 }
 
-async function succeeds(started: TerminalRun): Promise<TerminalRun> {
+async function expectRunSucceeds(started: TerminalRun): Promise<TerminalRun> {
   expect([await started.done, started.screen]).toEqual([0, expect.any(String)]);
   return started;
 }
 
-const ends = (args: readonly string[], columns?: number) => succeeds(type(args, columns));
+const runInTerminal = (args: readonly string[], columns?: number) => expectRunSucceeds(startInTerminal(args, columns));
 
-function record(args: readonly string[]): TerminalRun {
+function startRecording(args: readonly string[]): TerminalRun {
   rmSync(events, { force: true });
-  return type([...args, "--event-log", events]);
+  return startInTerminal([...args, "--event-log", events]);
 }
 
 /** Replays the recorded events at each terminal width, and returns the finished runs. */
-async function replay(command = ""): Promise<TerminalRun[]> {
+async function replayAtAllWidths(command = ""): Promise<TerminalRun[]> {
   const kind = { preview: ["update", "--preview"], destroy: ["destroy"] }[command] ?? ["update"];
   const screens: TerminalRun[] = [];
-  for (const columns of WIDTHS) screens.push(await ends(["replay-events", ...kind, events], columns));
+  for (const columns of WIDTHS) screens.push(await runInTerminal(["replay-events", ...kind, events], columns));
   return screens;
 }
 
@@ -76,13 +76,13 @@ async function replay(command = ""): Promise<TerminalRun[]> {
  * Runs a command, and expects all patterns on its last screen at every width.
  * @returns the runs at all widths
  */
-async function shows(args: readonly string[], ...patterns: readonly RegExp[]): Promise<TerminalRun[]> {
-  const screens = [await succeeds(record(args)), ...(await replay(args[0]))];
-  expectOn(screens, patterns);
+async function runAndExpectScreens(args: readonly string[], ...patterns: readonly RegExp[]): Promise<TerminalRun[]> {
+  const screens = [await expectRunSucceeds(startRecording(args)), ...(await replayAtAllWidths(args[0]))];
+  expectScreensMatch(screens, patterns);
   return screens;
 }
 
-function expectOn(screens: readonly TerminalRun[], patterns: readonly RegExp[]): void {
+function expectScreensMatch(screens: readonly TerminalRun[], patterns: readonly RegExp[]): void {
   for (const { text } of screens) {
     for (const pattern of patterns) expect(text.replace(/\n +/g, " ")).toMatch(pattern);
     expect(text).not.toContain("Undefined value");
@@ -91,8 +91,8 @@ function expectOn(screens: readonly TerminalRun[], patterns: readonly RegExp[]):
 
 test("the review fits on a screen, and its lines break between words", async () => {
   const screens: TerminalRun[] = [];
-  for (const columns of WIDTHS) screens.push(await ends(["preview"], columns));
-  expectOn(screens, [
+  for (const columns of WIDTHS) screens.push(await runInTerminal(["preview"], columns));
+  expectScreensMatch(screens, [
     /PREVIEW +checks passed; no changes were made/,
     /WRITES PAUSE +about \d+ s, from step \d+ to step \d+/,
     /Next +pulumi up \(with --plan=FILE/,
@@ -110,17 +110,17 @@ test("the review fits on a screen, and its lines break between words", async () 
 });
 
 test("^C in the pause reports that writes are paused, up resumes, and each direction ends with a status summary", async () => {
-  const hold = await holdOn(stage.lab, stage.old);
-  const up = record(["up", "--yes", "--skip-preview"]);
-  await hold.untilReached();
+  const hold = await createHold(stage.lab, stage.old);
+  const up = startRecording(["up", "--yes", "--skip-preview"]);
+  await hold.waitUntilReached();
   // The notice is checked in the log, because the resource's row on the screen is too narrow for it.
   expect(readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8")).toContain("WRITES PAUSED");
   up.interrupt();
-  await up.shows(/press \^C again/);
+  await up.waitForScreen(/press \^C again/);
   up.interrupt();
   expect(await up.done).not.toBe(0);
-  expectOn(
-    [up, ...(await replay("up"))],
+  expectScreensMatch(
+    [up, ...(await replayAtAllWidths("up"))],
     [
       /WRITES ARE PAUSED: clickhouse cannot write/,
       /Continue to target: run the same command again\./,
@@ -129,20 +129,20 @@ test("^C in the pause reports that writes are paused, up resumes, and each direc
   );
   await hold.release();
 
-  await ends(["cancel", "--yes"]);
-  await shows(
+  await runInTerminal(["cancel", "--yes"]);
+  await runAndExpectScreens(
     ["up", "--yes", "--skip-preview"],
     /DONE +the target is active; writes were paused for [\d.]+ s/,
     /WRITES RESUMED: clickhouse/,
     /Rollback +pulumi config set active source && pulumi up/,
   );
-  await shows(["preview"], /nothing to do: the target is active/);
+  await runAndExpectScreens(["preview"], /nothing to do: the target is active/);
 
   // Pulumi keeps warning about the interrupted run until the pending operations are cleared.
-  await ends(["refresh", "--clear-pending-creates", "--yes", "--non-interactive"]);
+  await runInTerminal(["refresh", "--clear-pending-creates", "--yes", "--non-interactive"]);
   // Follows the rollback instructions from the last screen.
-  await ends(["config", "set", "active", "source"]);
-  await shows(
+  await runInTerminal(["config", "set", "active", "source"]);
+  await runAndExpectScreens(
     ["up", "--yes", "--skip-preview"],
     /DONE +the source is active; writes were paused for [\d.]+ s/,
     /Move again +pulumi config set active target && pulumi up/,
@@ -150,47 +150,47 @@ test("^C in the pause reports that writes are paused, up resumes, and each direc
 });
 
 test("a second operator is refused during a run, and the next up resumes after only the CLI is killed", async () => {
-  await ends(["config", "set", "active", "target"]);
-  const hold = await holdOn(stage.lab, stage.old);
+  await runInTerminal(["config", "set", "active", "target"]);
+  const hold = await createHold(stage.lab, stage.old);
   const since = new Date();
   const up = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
-  await untilAt(stage.lab, after("zk.checkLeader"), since);
-  const held = moveData(parseMigration(labArguments(stage.lab.inventory)), "source", {
-    say: () => undefined,
+  await waitForRunPoint(stage.lab, afterStep("zk.checkLeader"), since);
+  const held = moveData(parseMigration(buildLabArguments(stage.lab.inventory)), "source", {
+    log: () => undefined,
   });
   await expect(held).rejects.toThrow(
     /^zk-\w+\d: another run is in progress: \S+@\S+, pid \d+, since \d{4}-\d\d-\d\dT[\d:.]+Z\. .* \[lock-held\]$/,
   );
 
-  const provider = providersOf(up.pid);
+  const provider = findProviderPids(up.pid);
   expect(provider.length).toBeGreaterThan(0);
   up.killCli();
-  await until(
+  await pollUntil(
     "the provider ends with its CLI",
-    async () => provider.filter((pid) => startTime(pid) !== undefined).join(", ") || undefined,
-    PROVIDER_GONE_WITHIN_MS,
+    async () => provider.filter((pid) => readProcessStartTime(pid) !== undefined).join(", ") || undefined,
+    PROVIDER_EXIT_TIMEOUT_MS,
   );
   await up.done;
   await hold.release();
 
-  ended(await stage.pulumi.run(["cancel", "--yes"]));
-  const second = ended(await stage.pulumi.run(["up", "--yes"]));
+  expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
+  const second = expectSuccess(await stage.pulumi.run(["up", "--yes"]));
   expect(second).toContain("resuming: move to the target");
 });
 
 test("destroy continues after the first ^C and stops at the second, and the next destroy finishes", async () => {
-  const hold = await holdOn(stage.lab, stage.clickhouse);
+  const hold = await createHold(stage.lab, stage.clickhouse);
   const since = new Date();
   const destroy = stage.pulumi.start(["destroy", "--yes", "--skip-preview"]);
-  await untilAt(stage.lab, after("zk.stage"), since);
+  await waitForRunPoint(stage.lab, afterStep("zk.stage"), since);
   destroy.interrupt();
-  await untilAt(stage.lab, after("zk.cleanStaging"), since);
+  await waitForRunPoint(stage.lab, afterStep("zk.cleanStaging"), since);
   destroy.interrupt();
   expect((await destroy.done).code).not.toBe(0);
   await hold.release();
 
   await stage.pulumi.run(["cancel", "--yes"]);
-  await shows(
+  await runAndExpectScreens(
     ["destroy", "--yes", "--skip-preview"],
     /DONE +the source is active; writes were paused for [\d.]+ s/,
     /Resources:\s+- \d+ deleted/,
@@ -198,6 +198,6 @@ test("destroy continues after the first ^C and stops at the second, and the next
 });
 
 /** Returns the pids of the dynamic provider and of the processes that launched it. */
-function providersOf(session: number): number[] {
-  return sessionMembers(session).filter((pid) => commandLineOf(pid).includes("dynamic-provider"));
+function findProviderPids(session: number): number[] {
+  return listSessionPids(session).filter((pid) => readCommandLine(pid).includes("dynamic-provider"));
 }

@@ -1,4 +1,4 @@
 /** Network, disk and clock faults and dead hosts during moves by snapshot. */
-import { testThereAndBack } from "./faults/there-and-back";
+import { testRoundTripFaults } from "./faults/there-and-back";
 
-testThereAndBack("snapshot");
+testRoundTripFaults("snapshot");

@@ -1,22 +1,22 @@
 /** Two ClickHouse clusters share the ensemble: ck1 works below `/`, and ck2 below `/second`. */
-import { CLICKHOUSE_SERVICE, METRIKA_XML, query, untilWritable } from "../lab/clickhouse";
-import { hostsOf } from "../lab/layout";
-import { initOptionsOf } from "../lab/stack-config";
+import { CLICKHOUSE_SERVICE, METRIKA_XML, queryClickHouse, waitForWritableTables } from "../lab/clickhouse";
+import { listScenarioHosts } from "../lab/layout";
+import { buildInitOptions } from "../lab/stack-config";
 import { withZooKeeper } from "./direct/tree";
-import { ended } from "./harness/expect";
+import { expectSuccess } from "./harness/expect";
 import { useStage } from "./harness/stage";
 
 const stage = useStage({ scenario: "clickhouse", systemd: true, znodes: 50 });
 
 beforeAll(async () => {
-  const ck2 = hostsOf("clickhouse").filter(({ name }) => name === "ck2");
+  const ck2 = listScenarioHosts("clickhouse").filter(({ name }) => name === "ck2");
   const addRoot = `text=$(sed 's,</zookeeper-servers>,<root>/second</root>&,' "$1") && echo "$text" > "$1"`;
-  await query(ck2[0]!, "DROP DATABASE lab SYNC");
+  await queryClickHouse(ck2[0]!, "DROP DATABASE lab SYNC");
   await withZooKeeper(stage.lab.inventory.old, (session) => session.create("/second", ""));
   await stage.lab.host("ck2").exec(["sh", "-c", addRoot, "sh", METRIKA_XML]);
   await stage.lab.host("ck2").exec([CLICKHOUSE_SERVICE, "restart"]);
-  await untilWritable(ck2);
-  await query(ck2[0]!, "CREATE TABLE own (id UInt8) ENGINE = ReplicatedMergeTree('/own', 'ck2') ORDER BY id");
+  await waitForWritableTables(ck2);
+  await queryClickHouse(ck2[0]!, "CREATE TABLE own (id UInt8) ENGINE = ReplicatedMergeTree('/own', 'ck2') ORDER BY id");
 });
 
 test("the preview refuses one consumer for both", async () => {
@@ -28,9 +28,9 @@ test("the preview refuses one consumer for both", async () => {
 
 test("init writes a consumer for each, and both are migrated", async () => {
   stage.pulumi.configure({ reports: undefined });
-  const { stdout } = await stage.cli("init", ...initOptionsOf(stage.lab.inventory), "--accept-host-keys");
+  const { stdout } = await stage.runCli("init", ...buildInitOptions(stage.lab.inventory), "--accept-host-keys");
   expect(stdout).toContain("Consumers: clickhouse, clickhouse-2");
-  ended(await stage.pulumi.run(["config", "set", "reports", stage.pulumi.reports]));
-  expect(ended(await stage.pulumi.preview())).toMatch(/Left to up .*ClickHouse's canary table/);
-  expect(ended(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
+  expectSuccess(await stage.pulumi.run(["config", "set", "reports", stage.pulumi.reports]));
+  expect(expectSuccess(await stage.pulumi.preview())).toMatch(/Left to up .*ClickHouse's canary table/);
+  expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
 });

@@ -4,8 +4,8 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { ended } from "./harness/expect";
-import { holdOn, WAIT_WHILE_HELD } from "./harness/hold";
+import { expectSuccess } from "./harness/expect";
+import { createHold, WAIT_WHILE_HELD } from "./harness/hold";
 import { useStage } from "./harness/stage";
 
 const stage = useStage();
@@ -19,26 +19,26 @@ test("if up is killed while writes are paused, the next up resumes and loses no 
     { withLoad: true },
   );
   await stage.startLoad();
-  const hold = await holdOn(stage.lab, [{ name: "ck1" }]);
+  const hold = await createHold(stage.lab, [{ name: "ck1" }]);
 
   const killed = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
-  await hold.untilReached().finally(() => killed.end());
+  await hold.waitUntilReached().finally(() => killed.end());
   await killed.done;
   const progress = readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8");
   expect(progress).toContain("WRITES PAUSED");
   expect(progress).toMatch(/replicate from zk-old\d until caught up/);
   await hold.release();
-  ended(await stage.pulumi.run(["cancel", "--yes"]));
+  expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
 
-  const up = ended(await stage.pulumi.up());
+  const up = expectSuccess(await stage.pulumi.up());
   expect(up).toContain("resuming: move to the target");
   expect(up).toMatch(/DONE +the target is active/);
-  await stage.expectComplete("new");
+  await stage.expectNoWritesLost("new");
 });
 
 test("destroy rolls back live, with everything that was written since", async () => {
-  const destroy = ended(await stage.pulumi.destroy());
+  const destroy = expectSuccess(await stage.pulumi.destroy());
   expect(destroy).toMatch(/replicate from zk-new\d until caught up/);
   expect(destroy).toMatch(/DONE +the source is active/);
-  await stage.expectComplete("old");
+  await stage.expectNoWritesLost("old");
 });

@@ -1,6 +1,6 @@
 /** Tries every wrong value in `direct/claims.ts`. The preview must refuse each value and name the argument. */
 import type { Arguments } from "../lab/arguments";
-import { preview } from "./direct/discovered";
+import { runPreview } from "./direct/discovered";
 import { Scene } from "./direct/scene";
 import { testWrongClaims } from "./direct/wrong-claims";
 
@@ -16,26 +16,26 @@ esac`;
 
 let scene: Scene;
 beforeAll(async () => {
-  scene = await Scene.bare({ scenario: "full", znodes: 50, metrics: false, sourceSettings: ["skipACL=yes"] });
+  scene = await Scene.openWithoutTarget({ scenario: "full", znodes: 50, metrics: false, sourceSettings: ["skipACL=yes"] });
   const put = `printf '%s\\n' "$1" >/usr/local/bin/member; chmod +x /usr/local/bin/member
     printf 'connect=%s\\nretries=3\\n' "$2" >/etc/member.properties; member restart`;
-  await Promise.all(MEMBERS.map((name) => scene.on(name, put, MEMBER, scene.lab.inventory.old)));
+  await Promise.all(MEMBERS.map((name) => scene.runOnHost(name, put, MEMBER, scene.lab.inventory.old)));
   await Promise.all(
-    scene.lab.oldEnsemble.map(({ name }) => scene.on(name, "echo dataDir=/srv >/etc/other-zoo.cfg")),
+    scene.lab.oldEnsemble.map(({ name }) => scene.runOnHost(name, "echo dataDir=/srv >/etc/other-zoo.cfg")),
   );
 });
 afterAll(() => scene?.close());
 
-function right(): Arguments {
-  return scene.arguments((args) => {
+function buildValidArgs(): Arguments {
+  return scene.buildRawArgs((args) => {
     const { connection } = args.source.hosts["zk-old1"]!;
-    const hostOf = (name: string) => {
+    const toHostEntry = (name: string) => {
       const { address: host, hostKey } = scene.lab.inventory.hosts[name]!;
       return [name, { connection: { ...connection, host, hostKey } }] as const;
     };
     const generic = {
       kind: "generic",
-      hosts: Object.fromEntries(MEMBERS.map(hostOf)),
+      hosts: Object.fromEntries(MEMBERS.map(toHostEntry)),
       files: [{ path: "/etc/member.properties", key: "connect" }],
       ...Object.fromEntries(["restart", "stop", "health"].map((verb) => [verb, `member ${verb}`])),
     };
@@ -44,7 +44,7 @@ function right(): Arguments {
 }
 
 test("the right arguments are accepted", async () => {
-  expect((await preview(right())).refused).toBe("");
+  expect((await runPreview(buildValidArgs())).refused).toBe("");
 });
 
-testWrongClaims(right);
+testWrongClaims(buildValidArgs);

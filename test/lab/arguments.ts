@@ -1,7 +1,7 @@
 /** Converts the lab's inventory to resource arguments, for programs that drive the resources without Pulumi. */
 import { readFileSync } from "node:fs";
 import type { Inventory } from "./inventory";
-import { stackConfig, type StackOptions } from "./stack-config";
+import { buildStackConfig, type StackOptions } from "./stack-config";
 
 /** Resource arguments in the form that a user writes, before validation. */
 export interface Arguments {
@@ -19,16 +19,16 @@ export interface Ensemble {
  * Builds the stack's configuration, adds the SSH login to every host and flattens `options`, as stacks/configuration.ts
  * does.
  */
-export function labArguments(inventory: Inventory, options: StackOptions = {}): Arguments {
+export function buildLabArguments(inventory: Inventory, options: StackOptions = {}): Arguments {
   const {
     ssh,
-    options: more,
+    options: extraOptions,
     ...rest
-  } = structuredClone(stackConfig(inventory, options)) as unknown as Arguments & {
+  } = structuredClone(buildStackConfig(inventory, options)) as unknown as Arguments & {
     ssh: { readonly user: string; readonly privateKeyFile: string };
     options?: Record<string, unknown>;
   };
-  const args: Arguments = { ...rest, ...more };
+  const args: Arguments = { ...rest, ...extraOptions };
   // The fault tests wait for `perDialTimeout` on each host that is off, so it is short, but still allows a handshake on
   // a busy machine.
   const login = {

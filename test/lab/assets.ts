@@ -4,8 +4,8 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { MigrationError } from "../../core/engine/errors";
 import type { ClickHouseVersion } from "./clickhouse-config";
-import { checkout } from "./layout";
-import { capture, must } from "./shell";
+import { getCheckoutDir } from "./layout";
+import { runAndCapture, runOrThrow } from "./shell";
 
 export interface Assets {
   /** Parent directory of the unpacked Debian packages, such as `base`. */
@@ -38,7 +38,7 @@ export interface Versions {
 
 /** @throws MigrationError when setup has not been run */
 export function findAssets(versions: Versions = {}): Assets {
-  const found = pathsFor(versions);
+  const found = querySetupPaths(versions);
   const missing = [found.labPackages, found.source.release, found.target.release].find(
     (path) => !existsSync(path),
   );
@@ -54,13 +54,13 @@ export function findAssets(versions: Versions = {}): Assets {
  * Like {@link findAssets}, but first builds missing ZooKeeper releases from their published jars.
  * @param log receives a notice before a build, which takes about a minute
  */
-export async function makeAssets(versions: Versions, say: (line: string) => void): Promise<Assets> {
-  const { source, target } = pathsFor(versions);
+export async function ensureAssets(versions: Versions, log: (line: string) => void): Promise<Assets> {
+  const { source, target } = querySetupPaths(versions);
   const missing = [source, target].filter(({ release }) => !existsSync(release));
   if (missing.length > 0) {
-    say(`ZooKeeper ${missing.map(({ version }) => version).join(" and ")} is being assembled`);
-    const script = join(checkout(), "scripts/setup/zookeeper.mjs");
-    await must([process.execPath, script, source.version, target.version]);
+    log(`ZooKeeper ${missing.map(({ version }) => version).join(" and ")} is being assembled`);
+    const script = join(getCheckoutDir(), "scripts/setup/zookeeper.mjs");
+    await runOrThrow([process.execPath, script, source.version, target.version]);
   }
   return findAssets(versions);
 }
@@ -70,17 +70,17 @@ export async function makeAssets(versions: Versions, say: (line: string) => void
  * @param log receives a notice before each download, which takes about half a minute
  * @throws MigrationError with the setup script's stderr if a download fails
  */
-export async function makeClickHouse(
+export async function ensureClickHouse(
   assets: Assets,
   versions: readonly ClickHouseVersion[],
-  say: (line: string) => void,
+  log: (line: string) => void,
 ): Promise<void> {
   for (const version of versions) {
     if (existsSync(assets.clickhouse[version])) continue;
-    say(`ClickHouse ${version} is being downloaded`);
-    const { code, stderr } = await capture([
+    log(`ClickHouse ${version} is being downloaded`);
+    const { code, stderr } = await runAndCapture([
       process.execPath,
-      join(checkout(), "scripts/setup/clickhouse.mjs"),
+      join(getCheckoutDir(), "scripts/setup/clickhouse.mjs"),
       version,
     ]);
     if (code !== 0) throw new MigrationError("lab-clickhouse-missing", stderr.trim());
@@ -88,12 +88,12 @@ export async function makeClickHouse(
 }
 
 /** SHA-512 of a target's tarball, in hexadecimal. */
-export function sha512Of(target: Release): string {
+export function readReleaseSha512(target: Release): string {
   return readFileSync(`${target.release}.sha512`, "utf8").split(" ")[0] ?? "";
 }
 
-function pathsFor({ sourceVersion, targetVersion }: Versions): Assets {
-  const script = join(checkout(), "scripts/setup/paths.mjs");
+function querySetupPaths({ sourceVersion, targetVersion }: Versions): Assets {
+  const script = join(getCheckoutDir(), "scripts/setup/paths.mjs");
   const args = [script, sourceVersion ?? "", targetVersion ?? ""];
   // Node takes five times as long to start if it has to load extra CA certificates.
   const env = { ...process.env, NODE_EXTRA_CA_CERTS: "" };

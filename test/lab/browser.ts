@@ -23,7 +23,7 @@ export async function openBrowser(): Promise<Browser> {
     env: {
       ...process.env,
       LD_LIBRARY_PATH: libraries.filter(Boolean).join(":"),
-      FONTCONFIG_FILE: fontsOf(home),
+      FONTCONFIG_FILE: writeFontConfig(home),
     },
   });
 }
@@ -32,13 +32,13 @@ export async function openBrowser(): Promise<Browser> {
  * Writes a fontconfig file for the unpacked fonts and returns its path. Debian's default only searches system
  * directories, which have no fonts here.
  */
-function fontsOf(home: string): string {
+function writeFontConfig(home: string): string {
   const file = join(mkdtempSync(join(tmpdir(), "fonts-")), "fonts.conf");
-  const folder = join(home, "usr/share/fonts");
+  const directory = join(home, "usr/share/fonts");
   const cache = join(tmpdir(), "fonts-cache");
   writeFileSync(
     file,
-    `<?xml version="1.0"?><fontconfig><dir>${folder}</dir><dir>/usr/share/fonts</dir><cachedir>${cache}</cachedir></fontconfig>\n`,
+    `<?xml version="1.0"?><fontconfig><dir>${directory}</dir><dir>/usr/share/fonts</dir><cachedir>${cache}</cachedir></fontconfig>\n`,
   );
   return file;
 }

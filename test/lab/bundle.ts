@@ -8,27 +8,27 @@ import { build, type Plugin } from "esbuild";
  * resolve at run time.
  * @param externalPackages packages to load from node_modules instead of bundling them
  */
-export async function bundle(
+export async function bundlePrograms(
   programs: readonly string[],
-  folder: string,
-  leftOut: readonly string[],
+  directory: string,
+  externalPackages: readonly string[],
 ): Promise<void> {
-  mkdirSync(folder, { recursive: true });
-  const half = mkdtempSync(join(folder, "half-"));
+  mkdirSync(directory, { recursive: true });
+  const staging = mkdtempSync(join(directory, "half-"));
   await build({
     entryPoints: [...programs],
     bundle: true,
     platform: "node",
     target: "node20",
     logLevel: "error",
-    external: [...leftOut],
-    outdir: half,
+    external: [...externalPackages],
+    outdir: staging,
     outExtension: { ".js": ".cjs" },
     plugins: [keepSourceDirectory],
   });
   // Rename the files into place, because another process may be starting from the old ones.
-  for (const file of readdirSync(half)) renameSync(join(half, file), join(folder, file));
-  rmSync(half, { recursive: true });
+  for (const file of readdirSync(staging)) renameSync(join(staging, file), join(directory, file));
+  rmSync(staging, { recursive: true });
 }
 
 /** Modules of core/ read their scripts relative to `__dirname`, which would otherwise be the directory of the bundle. */

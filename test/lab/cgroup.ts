@@ -6,16 +6,16 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync } from "nod
 import { join } from "node:path";
 import { MigrationError } from "../../core/engine/errors";
 import { LAB_NUMBER } from "./layout";
-import { until } from "./wait";
+import { pollUntil } from "./wait";
 
-function labFolder(): string | undefined {
+function findLabCgroup(): string | undefined {
   const mount = /^\S+ (\S+) cgroup2 rw/m.exec(readFileSync("/proc/mounts", "utf8"))?.[1];
   return mount && join(mount, `pzk${LAB_NUMBER}`);
 }
 
 /** @throws MigrationError if this machine lacks systemd or a writable cgroup2 mount */
-export function refuseWithoutSystemd(): void {
-  if (labFolder() !== undefined && existsSync("/lib/systemd/systemd")) return;
+export function requireSystemd(): void {
+  if (findLabCgroup() !== undefined && existsSync("/lib/systemd/systemd")) return;
   throw new MigrationError(
     "lab-needs-systemd",
     "For hosts with systemd, this machine needs Debian's package systemd and a writable cgroup2. Or add --no-systemd.",
@@ -23,11 +23,11 @@ export function refuseWithoutSystemd(): void {
 }
 
 /** @returns a command prefix that runs a program in the host's new, empty cgroup */
-export async function inCgroup(host: string): Promise<string[]> {
+export async function createHostCgroup(host: string): Promise<string[]> {
   await removeCgroups(host);
-  const folder = join(labFolder() ?? "", host);
-  mkdirSync(folder, { recursive: true });
-  return ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', folder];
+  const directory = join(findLabCgroup() ?? "", host);
+  mkdirSync(directory, { recursive: true });
+  return ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', directory];
 }
 
 /**
@@ -35,13 +35,13 @@ export async function inCgroup(host: string): Promise<string[]> {
  * release the last process.
  */
 export async function removeCgroups(host = ""): Promise<void> {
-  const folder = labFolder();
-  if (folder) await until("the lab's cgroups are empty", async () => void remove(join(folder, host)));
+  const directory = findLabCgroup();
+  if (directory) await pollUntil("the lab's cgroups are empty", async () => void removeCgroupTree(join(directory, host)));
 }
 
-function remove(folder: string): void {
-  if (!existsSync(folder)) return;
-  for (const entry of readdirSync(folder, { withFileTypes: true }))
-    if (entry.isDirectory()) remove(join(folder, entry.name));
-  rmdirSync(folder);
+function removeCgroupTree(directory: string): void {
+  if (!existsSync(directory)) return;
+  for (const entry of readdirSync(directory, { withFileTypes: true }))
+    if (entry.isDirectory()) removeCgroupTree(join(directory, entry.name));
+  rmdirSync(directory);
 }

@@ -5,15 +5,15 @@
 import { spawn } from "node:child_process";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { MigrationError } from "../../core/engine/errors";
-import { query } from "./clickhouse";
+import { queryClickHouse } from "./clickhouse";
 import { CLICKHOUSE_VERSIONS, ENSEMBLE_FILES } from "./clickhouse-config";
-import { clearGround, refuseWithoutRoot } from "./ground";
+import { removeLab, requireLinuxRoot } from "./ground";
 import { attachLab, bootLab, type LabOptions } from "./lab";
-import { inventoryFile, SCENARIOS, type HostSpec } from "./layout";
-import { modeOf } from "./old-zookeeper";
-import { view } from "./pegasus-hosts";
-import { initOptionsOf } from "./stack-config";
-import { SECURITIES } from "./security";
+import { getInventoryFile, SCENARIOS, type HostSpec } from "./layout";
+import { queryServerMode } from "./old-zookeeper";
+import { queryClusterView } from "./pegasus-hosts";
+import { buildInitOptions } from "./stack-config";
+import { SECURITY_KINDS } from "./security";
 
 const program = new Command("lab")
   .description("Real servers on hosts of their own, on this machine: see CONTRIBUTING.md, Labs.")
@@ -28,13 +28,13 @@ program
       .choices(SCENARIOS)
       .default("clickhouse"),
   )
-  .option("--znodes <n>", "znodes to load into the old ensemble", wholeNumber, 0)
+  .option("--znodes <n>", "znodes to load into the old ensemble", parseWholeNumber, 0)
   .option("--source-version <version>", "ZooKeeper of the old ensemble (default: 3.4.14)")
   .option("--target-version <version>", "ZooKeeper for the new hosts (default: 3.7.1)")
   .option(
     "--clickhouse-version <version>",
     `${CLICKHOUSE_VERSIONS.join(", ")}, or one for each replica: 24.8,25.8 (default: 25.8)`,
-    clickhouseVersions,
+    parseClickHouseVersions,
   )
   .addOption(
     new Option(
@@ -46,26 +46,26 @@ program
   )
   .addOption(
     new Option("--security <kind>", "how clients and servers log in (default: not at all)").choices(
-      SECURITIES,
+      SECURITY_KINDS,
     ),
   )
   .option("--no-systemd", "boot the hosts with a script, as most tests do")
   .option("--replace", "take down a running lab first")
   .action(async (options: LabOptions) => {
-    const begun = Date.now();
-    const say = (line: string) =>
-      console.log(`  ${((Date.now() - begun) / 1000).toFixed(1).padStart(6)} s  ${line}`);
-    const { inventory } = await bootLab({ ...options, say });
-    say(`for init: ${initOptionsOf(inventory).join(" ")}`);
-    say(`ready; ${inventoryFile()}`);
+    const startedAt = Date.now();
+    const log = (line: string) =>
+      console.log(`  ${((Date.now() - startedAt) / 1000).toFixed(1).padStart(6)} s  ${line}`);
+    const { inventory } = await bootLab({ ...options, log });
+    log(`for init: ${buildInitOptions(inventory).join(" ")}`);
+    log(`ready; ${getInventoryFile()}`);
   });
 
 program
   .command("down")
   .description("take the lab down and remove all of it")
   .action(async () => {
-    refuseWithoutRoot();
-    await clearGround();
+    requireLinuxRoot();
+    await removeLab();
     console.log("The lab is down.");
   });
 
@@ -75,7 +75,7 @@ program
   .action(async () => {
     const lab = attachLab();
     for (const spec of lab.specs) {
-      const state = lab.host(spec.name).isOn() ? await serving(spec) : "off";
+      const state = lab.host(spec.name).isOn() ? await describeHostStatus(spec) : "off";
       console.log(`${spec.name.padEnd(10)} ${spec.address.padEnd(12)} ${spec.role.padEnd(16)} ${state}`);
     }
   });
@@ -89,30 +89,30 @@ program
   .allowUnknownOption()
   .action(async (host: string, argv: string[]) => {
     const command = argv[0] === "--" ? argv.slice(1) : argv;
-    const [nsenter = "", ...args] = attachLab().host(host).enter(command);
+    const [nsenter = "", ...args] = attachLab().host(host).buildNsenterCommand(command);
     const child = spawn(nsenter, args, { stdio: "inherit" });
     process.exitCode = await new Promise<number>((resolve) =>
       child.on("close", (code) => resolve(code ?? 1)),
     );
   });
 
-const onHost = (name: string, description: string, done: string, act: (host: string) => Promise<void>) =>
+const addHostCommand = (name: string, description: string, done: string, action: (host: string) => Promise<void>) =>
   program
     .command(name)
     .description(description)
     .argument("<host>")
     .action(async (host: string) => {
-      await act(host);
+      await action(host);
       console.log(`${host} ${done}`);
     });
 
-onHost("kill", "cut a host's power", "is off", (host) => attachLab().host(host).kill());
-onHost("start", "power a host on", "is on", (host) => attachLab().host(host).start());
-onHost("partition", "take a host off the network", "is cut off", (host) =>
+addHostCommand("kill", "cut a host's power", "is off", (host) => attachLab().host(host).kill());
+addHostCommand("start", "power a host on", "is on", (host) => attachLab().host(host).start());
+addHostCommand("partition", "take a host off the network", "is cut off", (host) =>
   attachLab().host(host).partition(),
 );
-onHost("heal", "put a host back on the network", "is reachable", (host) => attachLab().host(host).heal());
-onHost("reset", "cut a host's power and give it an empty disk", "is reset", (host) =>
+addHostCommand("heal", "put a host back on the network", "is reachable", (host) => attachLab().host(host).heal());
+addHostCommand("reset", "cut a host's power and give it an empty disk", "is reset", (host) =>
   attachLab().resetHost(host),
 );
 
@@ -132,25 +132,25 @@ program.parseAsync().catch((error: unknown) => {
   process.exitCode = 1;
 });
 
-async function serving(spec: HostSpec): Promise<string> {
-  if (spec.role.endsWith("zookeeper")) return `on, ZooKeeper: ${await modeOf(spec)}`;
+async function describeHostStatus(spec: HostSpec): Promise<string> {
+  if (spec.role.endsWith("zookeeper")) return `on, ZooKeeper: ${await queryServerMode(spec)}`;
   if (spec.role === "pegasus-meta") {
-    const known = await view([spec]).catch((error: Error) => error.message);
+    const known = await queryClusterView([spec]).catch((error: Error) => error.message);
     return `on, Pegasus (a stand-in): ${typeof known === "string" ? known : `leads, ${known.view?.apps.length} tables`}`;
   }
   if (spec.role !== "clickhouse") return "on";
   const sql =
     "SELECT concat(version(), ', ', toString(sum(is_readonly)), ' of ', toString(count()), ' tables read-only') FROM system.replicas";
-  return `on, ClickHouse ${await query(spec, sql, 3_000).catch((error: Error) => `does not answer (${error.message})`)}`;
+  return `on, ClickHouse ${await queryClickHouse(spec, sql, 3_000).catch((error: Error) => `does not answer (${error.message})`)}`;
 }
 
-function clickhouseVersions(text: string): string[] {
+function parseClickHouseVersions(text: string): string[] {
   const versions = text.split(",");
-  if (versions.every((one) => CLICKHOUSE_VERSIONS.some((known) => known === one))) return versions;
+  if (versions.every((version) => CLICKHOUSE_VERSIONS.some((known) => known === version))) return versions;
   throw new InvalidArgumentError(`The lab has ${CLICKHOUSE_VERSIONS.join(", ")}.`);
 }
 
-function wholeNumber(text: string): number {
+function parseWholeNumber(text: string): number {
   const value = Number(text);
   if (!Number.isInteger(value) || value < 0)
     throw new InvalidArgumentError("It must be a whole number, 0 or more.");

@@ -12,14 +12,14 @@ import * as layout from "./layout";
 export const CLICKHOUSE_VERSIONS = ["25.8", "24.8", "18.16"] as const;
 export type ClickHouseVersion = (typeof CLICKHOUSE_VERSIONS)[number];
 
-const FOLDER = "/etc/clickhouse-server";
-export const METRIKA_XML = `${FOLDER}/metrika.xml`;
+const CONFIG_DIR = "/etc/clickhouse-server";
+export const METRIKA_XML = `${CONFIG_DIR}/metrika.xml`;
 /**
  * The file that names the ensemble, for each layout.
  * - `metrika`, as in the published procedure: config.xml includes its element `zookeeper-servers`.
  * - `config.d`, as in today's manual: it is merged into config.xml, and its element is `zookeeper`.
  */
-export const ENSEMBLE_FILES = { metrika: METRIKA_XML, "config.d": `${FOLDER}/config.d/zookeeper.xml` };
+export const ENSEMBLE_FILES = { metrika: METRIKA_XML, "config.d": `${CONFIG_DIR}/config.d/zookeeper.xml` };
 export type ClickHouseLayout = keyof typeof ENSEMBLE_FILES;
 
 export interface Replica {
@@ -32,21 +32,21 @@ export interface Replica {
 }
 
 /** Returns the contents of the replica's configuration files, keyed by path. */
-export function configFiles(replica: Replica): Record<string, string> {
-  const own = [
+export function renderClickHouseConfig(replica: Replica): Record<string, string> {
+  const hostSettings = [
     ...(replica.layout === "metrika" ? [`<include_from>${METRIKA_XML}</include_from>`] : []),
     "<listen_host>0.0.0.0</listen_host>",
     `<interserver_http_host>${replica.name}</interserver_http_host>`,
   ];
   return {
-    ...(replica.version === "18.16" ? debianFiles(own) : modernFiles(own, replica.layout)),
-    ...(replica.layout === "metrika" ? { [METRIKA_XML]: metrikaXml(replica) } : mergedFiles(replica)),
-    ...(replica.isAhead ? { [`${FOLDER}/config.d/upgrade.xml`]: DURING_UPGRADE } : {}),
+    ...(replica.version === "18.16" ? renderDebianConfig(hostSettings) : renderModernConfig(hostSettings, replica.layout)),
+    ...(replica.layout === "metrika" ? { [METRIKA_XML]: renderMetrikaXml(replica) } : renderConfigDirFiles(replica)),
+    ...(replica.isAhead ? { [`${CONFIG_DIR}/config.d/upgrade.xml`]: MIXED_VERSION_CONFIG } : {}),
   };
 }
 
 /** By default, 25.8 writes small parts with marks that 24.8 cannot read: its fetches fail with INCORRECT_FILE_NAME. */
-const DURING_UPGRADE = `<clickhouse>
+const MIXED_VERSION_CONFIG = `<clickhouse>
     <merge_tree>
         <write_marks_for_substreams_in_compact_parts>0</write_marks_for_substreams_in_compact_parts>
     </merge_tree>
@@ -54,39 +54,39 @@ const DURING_UPGRADE = `<clickhouse>
 `;
 
 /** Debian's config.xml, with cache sizes for a small machine. */
-function debianFiles(own: readonly string[]): Record<string, string> {
-  const config = readFileSync(join(layout.layersDir(), "clickhouse", FOLDER, "config.xml"), "utf8")
+function renderDebianConfig(hostSettings: readonly string[]): Record<string, string> {
+  const config = readFileSync(join(layout.getLayersDir(), "clickhouse", CONFIG_DIR, "config.xml"), "utf8")
     .replace("<level>warning</level>", "<level>information</level>")
     .replace(/<uncompressed_cache_size>\d+/, "<uncompressed_cache_size>67108864")
     .replace(/<mark_cache_size>\d+/, "<mark_cache_size>67108864")
-    .replace("</yandex>", `${indented(own)}</yandex>`);
-  return { [`${FOLDER}/config.xml`]: config };
+    .replace("</yandex>", `${indentLines(hostSettings)}</yandex>`);
+  return { [`${CONFIG_DIR}/config.xml`]: config };
 }
 
-function modernFiles(own: readonly string[], chosen: ClickHouseLayout): Record<string, string> {
+function renderModernConfig(hostSettings: readonly string[], chosen: ClickHouseLayout): Record<string, string> {
   const included = [
     '<remote_servers incl="clickhouse_remote_servers"/>',
     '<zookeeper incl="zookeeper-servers" optional="true"/>',
     '<macros incl="macros" optional="true"/>',
   ];
-  const read = (name: string) => readFileSync(join(__dirname, "boot", `clickhouse-${name}`), "utf8");
-  const lines = indented(chosen === "metrika" ? [...own, ...included] : own);
+  const readTemplate = (name: string) => readFileSync(join(__dirname, "boot", `clickhouse-${name}`), "utf8");
+  const lines = indentLines(chosen === "metrika" ? [...hostSettings, ...included] : hostSettings);
   return {
-    [`${FOLDER}/config.xml`]: read("config.xml").replace("</clickhouse>", `\n${lines}</clickhouse>`),
-    [`${FOLDER}/users.xml`]: read("users.xml"),
+    [`${CONFIG_DIR}/config.xml`]: readTemplate("config.xml").replace("</clickhouse>", `\n${lines}</clickhouse>`),
+    [`${CONFIG_DIR}/users.xml`]: readTemplate("users.xml"),
   };
 }
 
-function metrikaXml({ name, ensemble }: Replica): string {
+function renderMetrikaXml({ name, ensemble }: Replica): string {
   return `<yandex>
     <!-- 集群配置 -->
     <clickhouse_remote_servers>
-${CLUSTER}    </clickhouse_remote_servers>
+${CLUSTER_XML}    </clickhouse_remote_servers>
 
     <!-- zookeeper 配置 -->
     <zookeeper-servers>
-${nodes(ensemble)}\t<!-- 会话超时, in ms -->
-\t${SESSION_TIMEOUT}
+${renderZooKeeperNodes(ensemble)}\t<!-- 会话超时, in ms -->
+\t${SESSION_TIMEOUT_XML}
     </zookeeper-servers>
 
     <!-- cold data: another ensemble, not in use since 2021; do not touch -->
@@ -94,26 +94,26 @@ ${nodes(ensemble)}\t<!-- 会话超时, in ms -->
         <node><host>172.26.90.7</host><port>2181</port></node>
     </cold-zookeeper-servers>
 
-${macros(name)}</yandex>
+${renderMacros(name)}</yandex>
 `;
 }
 
-function mergedFiles({ name, version, ensemble }: Replica): Record<string, string> {
+function renderConfigDirFiles({ name, version, ensemble }: Replica): Record<string, string> {
   const root = version === "18.16" ? "yandex" : "clickhouse";
-  const file = (content: string) => `<${root}>\n${content}</${root}>\n`;
+  const renderFile = (content: string) => `<${root}>\n${content}</${root}>\n`;
   return {
-    [`${FOLDER}/config.d/cluster.xml`]: file(
-      `    <remote_servers>\n${CLUSTER}    </remote_servers>\n${macros(name)}`,
+    [`${CONFIG_DIR}/config.d/cluster.xml`]: renderFile(
+      `    <remote_servers>\n${CLUSTER_XML}    </remote_servers>\n${renderMacros(name)}`,
     ),
-    [ENSEMBLE_FILES["config.d"]]: file(
-      `    <zookeeper>\n${nodes(ensemble)}        ${SESSION_TIMEOUT}\n    </zookeeper>\n`,
+    [ENSEMBLE_FILES["config.d"]]: renderFile(
+      `    <zookeeper>\n${renderZooKeeperNodes(ensemble)}        ${SESSION_TIMEOUT_XML}\n    </zookeeper>\n`,
     ),
   };
 }
 
-const SESSION_TIMEOUT = "<session_timeout_ms>10000</session_timeout_ms>";
+const SESSION_TIMEOUT_XML = "<session_timeout_ms>10000</session_timeout_ms>";
 
-const CLUSTER = `        <lab_cluster>
+const CLUSTER_XML = `        <lab_cluster>
             <shard>
                 <internal_replication>true</internal_replication>
                 <replica><host>ck1</host><port>${layout.CLICKHOUSE_TCP_PORT}</port></replica>
@@ -122,20 +122,20 @@ const CLUSTER = `        <lab_cluster>
         </lab_cluster>
 `;
 
-function nodes(ensemble: readonly layout.HostSpec[]): string {
-  const node = (host: layout.HostSpec, at: number) => `        <node index="${at + 1}">
+function renderZooKeeperNodes(ensemble: readonly layout.HostSpec[]): string {
+  const renderNode = (host: layout.HostSpec, index: number) => `        <node index="${index + 1}">
             <host>${host.address}</host>
             <port>${layout.ZK_CLIENT_PORT}</port>
         </node>
 `;
-  return ensemble.map(node).join("");
+  return ensemble.map(renderNode).join("");
 }
 
-const macros = (replica: string) => `    <macros>
+const renderMacros = (replica: string) => `    <macros>
         <layer>01</layer>
         <shard>01</shard>
         <replica>${replica}</replica>
     </macros>
 `;
 
-const indented = (lines: readonly string[]) => lines.map((line) => `    ${line}\n`).join("");
+const indentLines = (lines: readonly string[]) => lines.map((line) => `    ${line}\n`).join("");

@@ -4,11 +4,11 @@
  * A script at a fixed path starts and stops the server. On hosts with systemd, the unit clickhouse-server calls it.
  */
 import { MigrationError } from "../../core/engine/errors";
-import { directlyTo } from "../../core/host/direct";
-import { namespaceOn, removeTree } from "../../core/zookeeper/tree";
-import { serverAt } from "../../core/zookeeper/protocol/client/connect";
+import { createDirectDialler } from "../../core/host/direct";
+import { createNamespace, removeTree } from "../../core/zookeeper/tree";
+import { createConnector } from "../../core/zookeeper/protocol/client/connect";
 import {
-  configFiles,
+  renderClickHouseConfig,
   ENSEMBLE_FILES,
   METRIKA_XML,
   type ClickHouseLayout,
@@ -16,12 +16,12 @@ import {
 } from "./clickhouse-config";
 import { CLICKHOUSE_UID, type Disk } from "./disk";
 import * as layout from "./layout";
-import { until } from "./wait";
+import { pollUntil } from "./wait";
 
 export { METRIKA_XML };
 export const CLICKHOUSE_SERVICE = "/usr/local/bin/clickhouse-service";
 const SERVER = "/usr/sbin/clickhouse-server";
-const PROGRAM_FOLDER = "/usr/lib/clickhouse";
+const PROGRAM_DIR = "/usr/lib/clickhouse";
 const MOUNTED_METRIKA = "/srv/clickhouse/metrika.xml";
 /** Replicated tables of the lab, all with the columns of {@link TABLE_COLUMNS}. */
 export const TABLES = ["events", "metrics", "audit"] as const;
@@ -47,10 +47,10 @@ export interface ClickHouseServers {
  * @throws MigrationError if the number of versions does not match the number of replicas, or the versions cannot share
  * a table
  */
-export function chooseServers(
+export function chooseClickHouseServers(
   hosts: readonly layout.HostSpec[],
   { clickhouseVersion = "25.8", clickhouseLayout = "metrika" }: ClickHouseOptions,
-  folders: Readonly<Record<ClickHouseVersion, string>>,
+  directories: Readonly<Record<ClickHouseVersion, string>>,
 ): ClickHouseServers {
   const versions = [clickhouseVersion].flat();
   if (versions.includes("18.16") && new Set(versions).size > 1)
@@ -58,10 +58,10 @@ export function chooseServers(
       "lab-versions-incompatible",
       "ClickHouse 18.16 cannot share a table with a modern server. Mix 24.8 and 25.8.",
     );
-  const replicas = hosts.map(({ name }, at) => {
-    const version = versions[versions.length === 1 ? 0 : at];
+  const replicas = hosts.map(({ name }, index) => {
+    const version = versions[versions.length === 1 ? 0 : index];
     if (version !== undefined && versions.length <= hosts.length)
-      return [name, { version, folder: folders[version] }] as const;
+      return [name, { version, folder: directories[version] }] as const;
     throw new MigrationError(
       "lab-versions-miscounted",
       `Found ${versions.length} versions of ClickHouse; expected one, or one for each of the ${hosts.length} replicas.`,
@@ -70,42 +70,42 @@ export function chooseServers(
   return { layout: clickhouseLayout, replicas: Object.fromEntries(replicas) };
 }
 
-export function putClickHouse(disk: Disk, old: readonly layout.HostSpec[], servers: ClickHouseServers): void {
+export function installClickHouse(disk: Disk, oldEnsemble: readonly layout.HostSpec[], servers: ClickHouseServers): void {
   const server = servers.replicas[disk.host];
   if (!server) throw new Error(`${disk.host} is no replica of this lab`);
   // 18.16 comes as an overlay layer. A modern binary is almost a gigabyte, so it is mounted instead of copied.
   if (server.version !== "18.16") {
-    disk.share(PROGRAM_FOLDER, server.folder);
-    disk.link(SERVER, `${PROGRAM_FOLDER}/clickhouse`);
+    disk.mountReadOnly(PROGRAM_DIR, server.folder);
+    disk.link(SERVER, `${PROGRAM_DIR}/clickhouse`);
   }
   const ensembleFile = ENSEMBLE_FILES[servers.layout];
-  const files = configFiles({
+  const files = renderClickHouseConfig({
     name: disk.host,
     version: server.version,
     isAhead: Object.values(servers.replicas).some(({ version }) => Number(version) < Number(server.version)),
     layout: servers.layout,
-    ensemble: old,
+    ensemble: oldEnsemble,
   });
   for (const [path, text] of Object.entries(files)) {
     disk.write(path, text, 0o644, path === ensembleFile ? CLICKHOUSE_UID : 0);
     // On ck2 metrika.xml is a bind mount, as in containers, so it cannot be replaced by a rename.
     if (path === METRIKA_XML && disk.host === "ck2") disk.write(MOUNTED_METRIKA, text, 0o644, CLICKHOUSE_UID);
   }
-  for (const folder of ["config.d", "users.d"]) disk.folder(`/etc/clickhouse-server/${folder}`);
-  for (const folder of ["/var/lib/clickhouse", "/var/log/clickhouse-server"]) {
-    disk.folder(folder, 0o750, CLICKHOUSE_UID);
+  for (const directory of ["config.d", "users.d"]) disk.makeDirectory(`/etc/clickhouse-server/${directory}`);
+  for (const directory of ["/var/lib/clickhouse", "/var/log/clickhouse-server"]) {
+    disk.makeDirectory(directory, 0o750, CLICKHOUSE_UID);
   }
-  disk.write(CLICKHOUSE_SERVICE, SERVICE, 0o755);
-  disk.write("/etc/lab/clickhouse-server.service", UNIT);
-  disk.atBoot("clickhouse", atBoot(ensembleFile));
+  disk.write(CLICKHOUSE_SERVICE, SERVICE_SCRIPT, 0o755);
+  disk.write("/etc/lab/clickhouse-server.service", SYSTEMD_UNIT);
+  disk.addBootScript("clickhouse", renderBootScript(ensembleFile));
 }
 
 /** Waits until every server answers and none of its replicated tables is read-only. */
-export async function untilWritable(hosts: readonly layout.HostSpec[]): Promise<void> {
+export async function waitForWritableTables(hosts: readonly layout.HostSpec[]): Promise<void> {
   await Promise.all(
     hosts.map((host) =>
-      until(`${host.name}: replicated tables writable`, async () => {
-        const blocked = await query(
+      pollUntil(`${host.name}: replicated tables writable`, async () => {
+        const blocked = await queryClickHouse(
           host,
           "SELECT count() FROM system.replicas WHERE is_readonly OR is_session_expired",
         );
@@ -116,8 +116,8 @@ export async function untilWritable(hosts: readonly layout.HostSpec[]): Promise<
 }
 
 /** `HOST:PORT` of the ZooKeeper server that a modern ClickHouse has its main session with. */
-export function serverInUse(host: layout.HostSpec): Promise<string> {
-  return query(
+export function queryConnectedZooKeeper(host: layout.HostSpec): Promise<string> {
+  return queryClickHouse(
     host,
     "SELECT concat(host, ':', toString(port)) FROM system.zookeeper_connection WHERE name = 'default'",
   );
@@ -131,13 +131,13 @@ export function serverInUse(host: layout.HostSpec): Promise<string> {
  */
 export async function createTables(
   hosts: readonly layout.HostSpec[],
-  old: readonly layout.HostSpec[],
+  oldEnsemble: readonly layout.HostSpec[],
 ): Promise<void> {
   await Promise.all(
     hosts.map((host) =>
-      until(`${host.name}: the database is created`, async () => {
-        await query(host, "SELECT count() FROM system.zookeeper WHERE path = '/'");
-        await query(host, "CREATE DATABASE IF NOT EXISTS lab");
+      pollUntil(`${host.name}: the database is created`, async () => {
+        await queryClickHouse(host, "SELECT count() FROM system.zookeeper WHERE path = '/'");
+        await queryClickHouse(host, "CREATE DATABASE IF NOT EXISTS lab");
         return undefined;
       }),
     ),
@@ -145,7 +145,7 @@ export async function createTables(
   await Promise.all(
     TABLES.map(async (table) => {
       for (const host of hosts)
-        await until(`${host.name}: lab.${table} is created`, () => createTable(host, table, old));
+        await pollUntil(`${host.name}: lab.${table} is created`, () => createTable(host, table, oldEnsemble));
     }),
   );
 }
@@ -155,21 +155,21 @@ export async function createTables(
  * remove them.
  * @returns the reason to retry, or undefined on success
  */
-async function createTable(host: layout.HostSpec, table: string, old: readonly layout.HostSpec[]) {
+async function createTable(host: layout.HostSpec, table: string, oldEnsemble: readonly layout.HostSpec[]) {
   try {
-    await query(
+    await queryClickHouse(
       host,
       `CREATE TABLE IF NOT EXISTS lab.${table} (${TABLE_COLUMNS}) ENGINE = ReplicatedMergeTree` +
         `('/clickhouse/tables/{layer}-{shard}/${table}', '{replica}') PARTITION BY day ORDER BY (writer, id)`,
     );
     return undefined;
   } catch (error) {
-    const left = /Replica (\S+) already exists/.exec(String(error))?.[1];
-    if (left === undefined) throw error;
-    const servers = old.map(({ address }) =>
-      serverAt({ host: directlyTo(address), port: layout.ZK_CLIENT_PORT }),
+    const orphanedReplica = /Replica (\S+) already exists/.exec(String(error))?.[1];
+    if (orphanedReplica === undefined) throw error;
+    const servers = oldEnsemble.map(({ address }) =>
+      createConnector({ host: createDirectDialler(address), port: layout.ZK_CLIENT_PORT }),
     );
-    await removeTree(namespaceOn({ name: "the old ensemble", servers }), [left]);
+    await removeTree(createNamespace({ name: "the old ensemble", servers }), [orphanedReplica]);
     return String(error);
   }
 }
@@ -178,7 +178,7 @@ async function createTable(host: layout.HostSpec, table: string, old: readonly l
  * Runs a query over HTTP.
  * @throws Error with the server's message if the query fails
  */
-export async function query(host: layout.HostSpec, sql: string, timeoutMs = 30_000): Promise<string> {
+export async function queryClickHouse(host: layout.HostSpec, sql: string, timeoutMs = 30_000): Promise<string> {
   const response = await fetch(`http://${host.address}:${layout.CLICKHOUSE_HTTP_PORT}/`, {
     method: "POST",
     body: sql,
@@ -194,7 +194,7 @@ export async function query(host: layout.HostSpec, sql: string, timeoutMs = 30_0
  * unreachable at startup or, with more than one replicated table, hangs forever in its cleanup (on the mutex of a
  * destroyed thread pool).
  */
-const atBoot = (ensembleFile: string) => `#!/bin/bash
+const renderBootScript = (ensembleFile: string) => `#!/bin/bash
 [ ! -e ${MOUNTED_METRIKA} ] || mount --bind ${MOUNTED_METRIKA} ${METRIKA_XML}
 servers() { sed -En '/<zookeeper(-servers)?>/,/<.zookeeper(-servers)?>/p' ${ensembleFile} | sed -n "s/.*<$1>\\(.*\\)<.$1>.*/\\1/p"; }
 until zookeeper-serves $(paste -d : <(servers host) <(servers port)); do sleep 0.1; done
@@ -202,14 +202,14 @@ until zookeeper-serves $(paste -d : <(servers host) <(servers port)); do sleep 0
 exec ${CLICKHOUSE_SERVICE} start
 `;
 
-const UNIT = `[Service]
+const SYSTEMD_UNIT = `[Service]
 Type=oneshot
 RemainAfterExit=yes
 ExecStart=${CLICKHOUSE_SERVICE} start
 ExecStop=${CLICKHOUSE_SERVICE} stop
 `;
 
-const SERVICE = `#!/bin/sh
+const SERVICE_SCRIPT = `#!/bin/sh
 # Starts and stops the ClickHouse server of this host: clickhouse-service start|stop|restart|status
 #
 # Restarts the server whenever it exits, like Restart=always, because 18.16 exits if ZooKeeper is unreachable at

@@ -1,15 +1,15 @@
 /** Reads the TCP connections of a host from /proc of this machine. See proc_net(5). */
 import { readdirSync, readlinkSync } from "node:fs";
-import { readText, unlessGone } from "./processes";
+import { readTextOrEmpty, tryOrUndefined } from "./processes";
 
-export interface End {
+export interface LabSocketAddress {
   readonly address: string;
   readonly port: number;
 }
 
 interface Connection {
-  readonly local: End;
-  readonly remote: End;
+  readonly local: LabSocketAddress;
+  readonly remote: LabSocketAddress;
   /** The socket's identifier, in the form that {@link listProcessSockets} returns. */
   readonly socket: string;
 }
@@ -17,20 +17,20 @@ interface Connection {
 const ESTABLISHED = "01";
 
 /** The established connections in the network namespace of `pid`, or an empty list if that process does not exist. */
-export function connectionsSeenBy(pid: number | undefined): Connection[] {
-  const lines = ["tcp", "tcp6"].flatMap((table) => readText(`/proc/${pid}/net/${table}`).split("\n"));
+export function readNamespaceConnections(pid: number | undefined): Connection[] {
+  const lines = ["tcp", "tcp6"].flatMap((table) => readTextOrEmpty(`/proc/${pid}/net/${table}`).split("\n"));
   return lines.flatMap((line) => {
     const [, local = "", remote = "", state, ...more] = line.trim().split(/\s+/);
     if (state !== ESTABLISHED) return [];
-    return [{ local: endOf(local), remote: endOf(remote), socket: `socket:[${more[5]}]` }];
+    return [{ local: parseSocketAddress(local), remote: parseSocketAddress(remote), socket: `socket:[${more[5]}]` }];
   });
 }
 
 /** Returns identifiers such as `socket:[4711]`. */
-export function socketsOf(pid: number): string[] {
-  const folder = `/proc/${pid}/fd`;
-  const files = unlessGone(() => readdirSync(folder)) ?? [];
-  const links = files.flatMap((file) => unlessGone(() => readlinkSync(`${folder}/${file}`)) ?? []);
+export function listProcessSockets(pid: number): string[] {
+  const directory = `/proc/${pid}/fd`;
+  const files = tryOrUndefined(() => readdirSync(directory)) ?? [];
+  const links = files.flatMap((file) => tryOrUndefined(() => readlinkSync(`${directory}/${file}`)) ?? []);
   return links.filter((link) => link.startsWith("socket:"));
 }
 
@@ -38,7 +38,7 @@ export function socketsOf(pid: number): string[] {
  * Parses the hexadecimal `ADDRESS:PORT` of /proc/net/tcp. The last four bytes of ADDRESS are the IPv4 address in
  * reverse order.
  */
-function endOf(text: string): End {
+function parseSocketAddress(text: string): LabSocketAddress {
   const [address = "", port = ""] = text.split(":");
   return { address: Buffer.from(address.slice(-8), "hex").reverse().join("."), port: parseInt(port, 16) };
 }

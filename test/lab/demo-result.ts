@@ -1,26 +1,26 @@
 /** Formats the summary table that the demo prints at the end. */
-import type { Counts, Statements } from "./load/ledger";
+import type { StatementCounts, StatementStats } from "./load/ledger";
 
 /** The impact of one Pulumi command on the ClickHouse clients. */
-export interface Move extends Statements {
+export interface Move extends StatementStats {
   readonly command: "up" | "destroy";
   /** Total number of restarts across all ClickHouse servers. */
   readonly restarts: number;
 }
 
-const HEADS = { up: "there (up)", destroy: "back (destroy)" };
-const COLUMN = 18;
+const COLUMN_HEADINGS = { up: "there (up)", destroy: "back (destroy)" };
+const COLUMN_WIDTH = 18;
 
 /** Formats the table with one column per move. */
-export function resultTable(moves: readonly Move[]): string {
-  const formatFailures = ({ failed, sent }: Counts) => `${failed} of ${sent}`;
-  const row = (name: string, cell: (move: Move) => string) =>
-    `  ${[name, ...moves.map(cell)].map((text) => text.padEnd(COLUMN)).join("")}`.trimEnd();
+export function formatResultTable(moves: readonly Move[]): string {
+  const formatFailures = ({ failed, sent }: StatementCounts) => `${failed} of ${sent}`;
+  const formatRow = (name: string, cell: (move: Move) => string) =>
+    `  ${[name, ...moves.map(cell)].map((text) => text.padEnd(COLUMN_WIDTH)).join("")}`.trimEnd();
   return [
-    row("", ({ command }) => HEADS[command]),
-    row("failed inserts", ({ inserts }) => formatFailures(inserts)),
-    row("failed SELECTs", ({ selects }) => formatFailures(selects)),
-    row("restarts", ({ restarts }) => (restarts === 0 ? "none" : String(restarts))),
-    row("slowest insert", ({ slowestInsertMs }) => `${(slowestInsertMs / 1000).toFixed(1)} s`),
+    formatRow("", ({ command }) => COLUMN_HEADINGS[command]),
+    formatRow("failed inserts", ({ inserts }) => formatFailures(inserts)),
+    formatRow("failed SELECTs", ({ selects }) => formatFailures(selects)),
+    formatRow("restarts", ({ restarts }) => (restarts === 0 ? "none" : String(restarts))),
+    formatRow("slowest insert", ({ slowestInsertMs }) => `${(slowestInsertMs / 1000).toFixed(1)} s`),
   ].join("\n");
 }

@@ -8,25 +8,25 @@
 import { appendFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { MigrationError } from "../../core/engine/errors";
-import { PHASES } from "../../core/migration/session/progress";
+import { PHASE_DESCRIPTIONS } from "../../core/migration/session/progress";
 import { quote } from "../../core/host/quote";
-import { METRIKA_XML, serverInUse } from "./clickhouse";
-import { newCrashes, startsOf } from "./clickhouse-log";
-import { resultTable, type Move } from "./demo-result";
+import { METRIKA_XML, queryConnectedZooKeeper } from "./clickhouse";
+import { collectNewCrashes, countClickHouseStarts } from "./clickhouse-log";
+import { formatResultTable, type Move } from "./demo-result";
 import { bootLab, type Lab } from "./lab";
-import { checkout, inventoryFile, LAB_NUMBER } from "./layout";
+import { getCheckoutDir, getInventoryFile, LAB_NUMBER } from "./layout";
 import { Load, NEVER_PAUSED } from "./load/process";
 import { PulumiStack } from "./pulumi";
-import { STACK_NAME, stackConfig } from "./stack-config";
+import { STACK_NAME, buildStackConfig } from "./stack-config";
 
 const ZNODES = 10_000;
 /** Statements per second on each replica. */
 const RATES = { inserts: 5, selects: 5 };
-const FOLDER = join(dirname(inventoryFile()), "demo");
-const STEPS = join(FOLDER, "steps.log");
-const STEPS_SHOWN = relative(process.env.INIT_CWD ?? checkout(), STEPS);
-const LINES_OF_AN_ERROR = 20;
-const begun = Date.now();
+const DEMO_DIR = join(dirname(getInventoryFile()), "demo");
+const STEPS_LOG = join(DEMO_DIR, "steps.log");
+const STEPS_LOG_RELATIVE = relative(process.env.INIT_CWD ?? getCheckoutDir(), STEPS_LOG);
+const MAX_ERROR_LINES = 20;
+const startedAt = Date.now();
 
 interface Demo {
   readonly lab: Lab;
@@ -35,21 +35,21 @@ interface Demo {
 }
 
 async function main(keep: boolean): Promise<void> {
-  mkdirSync(FOLDER, { recursive: true });
-  writeFileSync(STEPS, "");
-  title("A lab: ZooKeeper on three hosts, ClickHouse on two, three empty hosts");
-  const lab = await bootLab({ znodes: ZNODES, say });
+  mkdirSync(DEMO_DIR, { recursive: true });
+  writeFileSync(STEPS_LOG, "");
+  printHeading("A lab: ZooKeeper on three hosts, ClickHouse on two, three empty hosts");
+  const lab = await bootLab({ znodes: ZNODES, log });
   let load: Load | undefined;
   try {
-    const stack = await PulumiStack.create(FOLDER, stackConfig(lab.inventory));
-    load = await Load.start(FOLDER, { ...NEVER_PAUSED, ...RATES });
-    say("clients insert and select on both replicas; they are never paused, and repeat nothing");
+    const stack = await PulumiStack.create(DEMO_DIR, buildStackConfig(lab.inventory));
+    load = await Load.start(DEMO_DIR, { ...NEVER_PAUSED, ...RATES });
+    log("clients insert and select on both replicas; they are never paused, and repeat nothing");
     const demo = { lab, stack, load };
-    await pulumi(stack, "preview");
-    const moves = [await move(demo, "up")];
-    if (!keep) moves.push(await move(demo, "destroy"));
+    await runPulumi(stack, "preview");
+    const moves = [await runMove(demo, "up")];
+    if (!keep) moves.push(await runMove(demo, "destroy"));
     await logResult(demo, moves);
-    if (keep) logHowToLook(lab, stack);
+    if (keep) printExplorationHints(lab, stack);
   } finally {
     await load?.end();
     if (keep) throwIfCrashed();
@@ -58,45 +58,45 @@ async function main(keep: boolean): Promise<void> {
 }
 
 /** @throws MigrationError if the command fails, or if a replica does not use the ensemble that it has moved to */
-async function move({ lab, stack, load }: Demo, command: Move["command"]): Promise<Move> {
-  const starts = () => lab.clickhouse.reduce((sum, { name }) => sum + startsOf(name), 0);
-  const [since, before] = [Date.now(), starts()];
-  await pulumi(stack, command);
-  await load.untilWriting();
+async function runMove({ lab, stack, load }: Demo, command: Move["command"]): Promise<Move> {
+  const countStarts = () => lab.clickhouse.reduce((sum, { name }) => sum + countClickHouseStarts(name), 0);
+  const [since, before] = [Date.now(), countStarts()];
+  await runPulumi(stack, command);
+  await load.waitForWrites();
   const ensemble = lab.inventory[command === "up" ? "new" : "old"];
   for (const host of lab.clickhouse) {
-    const server = await serverInUse(host);
+    const server = await queryConnectedZooKeeper(host);
     if (!ensemble.split(",").includes(server))
       throw new MigrationError(
         "demo-not-repointed",
         `${host.name}: found ClickHouse connected to ${server}; expected one of ${ensemble}.`,
       );
   }
-  say(`both replicas work with ${ensemble}`);
-  return { command, ...load.statements(since), restarts: starts() - before };
+  log(`both replicas work with ${ensemble}`);
+  return { command, ...load.getStatementStats(since), restarts: countStarts() - before };
 }
 
 /** Runs a Pulumi command, printing only its phases. The full output goes to the steps log. */
-async function pulumi(stack: PulumiStack, command: "preview" | Move["command"]): Promise<void> {
-  title(`$ pulumi ${command}`);
-  appendFileSync(STEPS, `\n$ pulumi ${command}\n`);
+async function runPulumi(stack: PulumiStack, command: "preview" | Move["command"]): Promise<void> {
+  printHeading(`$ pulumi ${command}`);
+  appendFileSync(STEPS_LOG, `\n$ pulumi ${command}\n`);
   // Pulumi prints each line twice, live and in its final summary, so track which phases have been shown.
-  const unseen = new Set(Object.values(PHASES));
+  const unseen = new Set(Object.values(PHASE_DESCRIPTIONS));
   const onLine = (line: string) => {
-    appendFileSync(STEPS, `${line}\n`);
+    appendFileSync(STEPS_LOG, `${line}\n`);
     const phase = /\d\d:\d\d:\d\d {2}(.+)$/.exec(line)?.[1]?.trim() ?? "";
     if (unseen.delete(phase))
-      say(phase === PHASES.fence ? "fence the ensemble: from here on, inserts wait in ClickHouse" : phase);
+      log(phase === PHASE_DESCRIPTIONS.fence ? "fence the ensemble: from here on, inserts wait in ClickHouse" : phase);
   };
   const { code, output } = await stack[command]([], { onLine });
   if (code !== 0) {
-    const end = output.trimEnd().split("\n").slice(-LINES_OF_AN_ERROR).join("\n");
+    const end = output.trimEnd().split("\n").slice(-MAX_ERROR_LINES).join("\n");
     throw new MigrationError(
       "demo-pulumi-failed",
-      `pulumi ${command} ended with exit code ${code}. The end of ${STEPS_SHOWN}:\n${end}`,
+      `pulumi ${command} ended with exit code ${code}. The end of ${STEPS_LOG_RELATIVE}:\n${end}`,
     );
   }
-  if (command === "preview") say("the checks passed; no changes were made");
+  if (command === "preview") log("the checks passed; no changes were made");
 }
 
 /**
@@ -105,31 +105,31 @@ async function pulumi(stack: PulumiStack, command: "preview" | Move["command"]):
  */
 async function logResult({ lab, load }: Demo, moves: readonly Move[]): Promise<void> {
   const { rows, missing } = await load.verify(lab.inventory, lab.inventory.old);
-  title("What the clients noticed");
-  console.log(resultTable(moves));
+  printHeading("What the clients noticed");
+  console.log(formatResultTable(moves));
   if (missing.length === 0) console.log(`  All ${rows} acknowledged rows are on both replicas, each once.`);
-  console.log(`  The plan and every step are in ${STEPS_SHOWN}`);
-  const { failures } = load.statements();
+  console.log(`  The plan and every step are in ${STEPS_LOG_RELATIVE}`);
+  const { failures } = load.getStatementStats();
   const wrong = [...missing, ...failures];
   if (wrong.length === 0 && moves.every(({ restarts }) => restarts === 0)) return;
   const expected = "Expected no failed statement, no restart, and every row once.";
   throw new MigrationError(
     "demo-writes-missing",
-    [expected, ...wrong.slice(0, LINES_OF_AN_ERROR)].join("\n"),
+    [expected, ...wrong.slice(0, MAX_ERROR_LINES)].join("\n"),
   );
 }
 
 function throwIfCrashed(): void {
-  const crashes = newCrashes();
+  const crashes = collectNewCrashes();
   if (crashes) throw crashes;
 }
 
-function logHowToLook(lab: Lab, stack: PulumiStack): void {
+function printExplorationHints(lab: Lab, stack: PulumiStack): void {
   const number = LAB_NUMBER === 0 ? [] : [`export PULUMI_ZOOKEEPER_LAB=${LAB_NUMBER}`];
   const [first] = Object.values(lab.inventory.hosts);
-  title("The migrated lab is up. The clients have ended. To look around, paste any of these:");
+  printHeading("The migrated lab is up. The clients have ended. To look around, paste any of these:");
   const lines = [
-    `cd ${checkout()}`,
+    `cd ${getCheckoutDir()}`,
     ...number,
     `export PATH=${stack.env["PATH"]?.split(":")[0] ?? ""}:$PATH`,
     ...Object.entries(stack.env)
@@ -151,12 +151,12 @@ function logHowToLook(lab: Lab, stack: PulumiStack): void {
   console.log(lines.map((line) => `  ${line}`).join("\n"));
 }
 
-function title(text: string): void {
+function printHeading(text: string): void {
   console.log(`\n== ${text}`);
 }
 
-function say(line: string): void {
-  console.log(`  ${((Date.now() - begun) / 1000).toFixed(1).padStart(6)} s  ${line}`);
+function log(line: string): void {
+  console.log(`  ${((Date.now() - startedAt) / 1000).toFixed(1).padStart(6)} s  ${line}`);
 }
 
 main(process.argv.includes("--keep")).catch((error: unknown) => {

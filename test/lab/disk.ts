@@ -15,8 +15,8 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { BRIDGE_ADDRESS, classFlagsOf, hostDir, keysDir, type HostSpec } from "./layout";
-import { must } from "./shell";
+import { BRIDGE_ADDRESS, getClassArchiveFlags, getHostDir, getKeysDir, type HostSpec } from "./layout";
+import { runOrThrow } from "./shell";
 
 /** The lab's user without root rights. It logs in by key, and may use sudo without a password. */
 export const PLAIN_USER = "sre";
@@ -57,7 +57,7 @@ Subsystem sftp /usr/lib/openssh/sftp-server
  */
 const NOISY_BASHRC = `echo "Welcome to this host"
 echo "bashrc: something is deprecated" >&2
-export JAVA_TOOL_OPTIONS="-Dlog4j2.formatMsgNoLookups=true ${classFlagsOf("target").join(" ")}"
+export JAVA_TOOL_OPTIONS="-Dlog4j2.formatMsgNoLookups=true ${getClassArchiveFlags("target").join(" ")}"
 printf "<?xml 1 "
 `;
 
@@ -68,14 +68,14 @@ export class Disk {
    * Maps a path on the host to its location in the overlay's upper layer on this machine. Use only while the host is
    * off.
    */
-  at(path: string): string {
-    return join(hostDir(this.host), "upper", path);
+  resolvePath(path: string): string {
+    return join(getHostDir(this.host), "upper", path);
   }
 
   write(path: string, content: string | Buffer, mode = 0o644, owner = 0): void {
-    this.folder(dirname(path));
-    writeFileSync(this.at(path), content, { mode });
-    chownSync(this.at(path), owner, owner);
+    this.makeDirectory(dirname(path));
+    writeFileSync(this.resolvePath(path), content, { mode });
+    chownSync(this.resolvePath(path), owner, owner);
   }
 
   copy(path: string, from: string, mode = 0o644): void {
@@ -83,48 +83,48 @@ export class Disk {
   }
 
   link(path: string, target: string): void {
-    this.folder(dirname(path));
-    symlinkSync(target, this.at(path));
+    this.makeDirectory(dirname(path));
+    symlinkSync(target, this.resolvePath(path));
   }
 
   /** Bind-mounts a directory of this machine at `path` on the host, from the next boot on. */
-  share(path: string, directory: string): void {
-    this.folder(path);
-    appendFileSync(join(hostDir(this.host), "shared"), `${path} ${directory}\n`);
+  mountReadOnly(path: string, directory: string): void {
+    this.makeDirectory(path);
+    appendFileSync(join(getHostDir(this.host), "shared"), `${path} ${directory}\n`);
   }
 
-  folder(path: string, mode = 0o755, owner?: number): void {
-    mkdirSync(dirname(this.at(path)), { recursive: true, mode: 0o755 });
-    mkdirSync(this.at(path), { recursive: true, mode });
-    if (owner !== undefined) chownSync(this.at(path), owner, owner);
+  makeDirectory(path: string, mode = 0o755, owner?: number): void {
+    mkdirSync(dirname(this.resolvePath(path)), { recursive: true, mode: 0o755 });
+    mkdirSync(this.resolvePath(path), { recursive: true, mode });
+    if (owner !== undefined) chownSync(this.resolvePath(path), owner, owner);
   }
 
   /**
    * Empties the disk and writes the files common to all hosts: accounts, keys, /etc/hosts, and the sshd and init
    * configuration.
    */
-  async wipe(everyHost: readonly HostSpec[]): Promise<void> {
-    const directory = hostDir(this.host);
+  async wipe(allHosts: readonly HostSpec[]): Promise<void> {
+    const directory = getHostDir(this.host);
     for (const part of ["upper", "work"]) rmSync(join(directory, part), { recursive: true, force: true });
     for (const part of ["upper", "work", "root"]) mkdirSync(join(directory, part), { recursive: true });
     writeFileSync(join(directory, "shared"), "");
 
-    this.folder("/etc");
-    for (const file of ["passwd", "group", "shadow"]) copyFileSync(`/etc/${file}`, this.at(`/etc/${file}`));
+    this.makeDirectory("/etc");
+    for (const file of ["passwd", "group", "shadow"]) copyFileSync(`/etc/${file}`, this.resolvePath(`/etc/${file}`));
     for (const account of ACCOUNTS) this.account(account);
     this.write("/etc/hostname", `${this.host}\n`);
-    this.write("/etc/hosts", hostsFile(everyHost));
+    this.write("/etc/hosts", renderHostsFile(allHosts));
     this.write("/etc/ssh/sshd_config", SSHD_CONFIG);
-    this.copy("/etc/ssh/ssh_host_ed25519_key", hostKeyFile(this.host), 0o600);
-    this.copy("/etc/ssh/ssh_host_ed25519_key.pub", `${hostKeyFile(this.host)}.pub`);
-    this.folder("/root", 0o700);
-    this.authorize("/root", "root", 0);
-    this.folder(`/home/${PLAIN_USER}`, 0o755, 1900);
-    this.authorize(`/home/${PLAIN_USER}`, PLAIN_USER, 1900);
+    this.copy("/etc/ssh/ssh_host_ed25519_key", getHostKeyFile(this.host), 0o600);
+    this.copy("/etc/ssh/ssh_host_ed25519_key.pub", `${getHostKeyFile(this.host)}.pub`);
+    this.makeDirectory("/root", 0o700);
+    this.authorizeClientKey("/root", "root", 0);
+    this.makeDirectory(`/home/${PLAIN_USER}`, 0o755, 1900);
+    this.authorizeClientKey(`/home/${PLAIN_USER}`, PLAIN_USER, 1900);
     this.write(`/etc/sudoers.d/${PLAIN_USER}`, `${PLAIN_USER} ALL=(ALL) NOPASSWD: ALL\n`, 0o440);
     this.copy("/etc/lab/init.sh", join(__dirname, "boot/init.sh"), 0o755);
     this.copy("/etc/lab/systemd.sh", join(__dirname, "boot/systemd.sh"), 0o755);
-    this.folder("/etc/lab/boot.d");
+    this.makeDirectory("/etc/lab/boot.d");
     this.copy("/usr/local/bin/ss", join(__dirname, "boot/ss-without-H.sh"), 0o755);
     this.copy("/usr/local/bin/zookeeper-serves", join(__dirname, "boot/zookeeper-serves.sh"), 0o755);
     const writers = readFileSync(join(__dirname, "boot/writers.sh"), "utf8");
@@ -132,52 +132,52 @@ export class Disk {
   }
 
   /** Installs a script that runs at every boot, unless `/etc/lab/boot.d/NAME.disabled` exists. */
-  atBoot(name: string, script: string): void {
+  addBootScript(name: string, script: string): void {
     this.write(`/etc/lab/boot.d/${name}`, script, 0o755);
   }
 
   private account({ user, id, home, shell }: Account): void {
-    const known = readFileSync(this.at("/etc/passwd"), "utf8").split("\n");
+    const known = readFileSync(this.resolvePath("/etc/passwd"), "utf8").split("\n");
     if (known.some((line) => line.startsWith(`${user}:`))) return;
-    appendFileSync(this.at("/etc/passwd"), `${user}:x:${id}:${id}::${home}:${shell}\n`);
-    appendFileSync(this.at("/etc/group"), `${user}:x:${id}:\n`);
+    appendFileSync(this.resolvePath("/etc/passwd"), `${user}:x:${id}:${id}::${home}:${shell}\n`);
+    appendFileSync(this.resolvePath("/etc/group"), `${user}:x:${id}:\n`);
     // "*", not "!": sshd takes "!" for a locked account and refuses its keys too.
-    appendFileSync(this.at("/etc/shadow"), `${user}:*:19000:0:99999:7:::\n`);
+    appendFileSync(this.resolvePath("/etc/shadow"), `${user}:*:19000:0:99999:7:::\n`);
   }
 
-  private authorize(home: string, user: string, owner: number): void {
+  private authorizeClientKey(home: string, user: string, owner: number): void {
     this.write(`${home}/.bashrc`, NOISY_BASHRC, 0o644, owner);
-    this.folder(`${home}/.ssh`, 0o700, owner);
+    this.makeDirectory(`${home}/.ssh`, 0o700, owner);
     this.write(
       `${home}/.ssh/authorized_keys`,
-      readFileSync(`${clientKeyFile(user)}.pub`, "utf8"),
+      readFileSync(`${getClientKeyFile(user)}.pub`, "utf8"),
       0o600,
       owner,
     );
   }
 }
 
-export const clientKeyFile = (user: string) => join(keysDir(), `client-${user}`);
-export const hostKeyFile = (host: string) => join(keysDir(), `host-${host}`);
+export const getClientKeyFile = (user: string) => join(getKeysDir(), `client-${user}`);
+export const getHostKeyFile = (host: string) => join(getKeysDir(), `host-${host}`);
 
 /** Creates one key for each user and each host. A wiped disk gets the same keys, so that an inventory stays valid. */
 export async function createKeys(hosts: readonly HostSpec[]): Promise<void> {
-  mkdirSync(keysDir(), { recursive: true, mode: 0o700 });
-  const files = ["root", PLAIN_USER].map(clientKeyFile).concat(hosts.map((host) => hostKeyFile(host.name)));
+  mkdirSync(getKeysDir(), { recursive: true, mode: 0o700 });
+  const files = ["root", PLAIN_USER].map(getClientKeyFile).concat(hosts.map((host) => getHostKeyFile(host.name)));
   await Promise.all(
-    files.map((file) => must(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "lab", "-f", file])),
+    files.map((file) => runOrThrow(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "lab", "-f", file])),
   );
 }
 
 /** Returns `ssh-ed25519 AAAA…`, the form used by known_hosts and the `hostKey` argument. */
-export function hostKeyOf(host: string): string {
-  return readFileSync(`${hostKeyFile(host)}.pub`, "utf8")
+export function readPublicHostKey(host: string): string {
+  return readFileSync(`${getHostKeyFile(host)}.pub`, "utf8")
     .split(" ")
     .slice(0, 2)
     .join(" ");
 }
 
-function hostsFile(hosts: readonly HostSpec[]): string {
+function renderHostsFile(hosts: readonly HostSpec[]): string {
   const lines = hosts.map((host) => `${host.address} ${host.name}`);
   return ["127.0.0.1 localhost", ...lines].join("\n") + "\n";
 }

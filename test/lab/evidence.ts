@@ -4,9 +4,9 @@
  */
 import { copyFileSync, existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
-import { STATE_FOLDER } from "../../core/journal/folder";
-import { checkout, hostDir } from "./layout";
-import { unlessGone } from "./processes";
+import { STATE_DIRECTORY } from "../../core/journal/folder";
+import { getCheckoutDir, getHostDir } from "./layout";
+import { tryOrUndefined } from "./processes";
 
 /**
  * Copies each host's logs, console output and journals to a new directory under `.lab/failed/`, keeping their paths.
@@ -14,39 +14,39 @@ import { unlessGone } from "./processes";
  * @param failureText is written to `failure.txt`
  * @returns a message that names the directory
  */
-export function keepEvidence(what: string, why: string): string {
+export function saveFailureLogs(failedTest: string, failureText: string): string {
   const time = new Date().toISOString().replaceAll(":", "");
-  const folder = join(checkout(), ".lab/failed", `${time}-${what.replace(/\W+/g, "-").slice(0, 80)}`);
-  mkdirSync(folder, { recursive: true, mode: 0o700 });
-  writeFileSync(join(folder, "failure.txt"), `${what}\n${why}\n`);
-  for (const host of existsSync(hostDir("")) ? readdirSync(hostDir("")) : []) {
-    copy(join(hostDir(host), "console.log"), join(folder, host, "console.log"));
-    const disk = join(hostDir(host), "upper");
-    for (const file of filesIn(disk)) {
+  const directory = join(getCheckoutDir(), ".lab/failed", `${time}-${failedTest.replace(/\W+/g, "-").slice(0, 80)}`);
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  writeFileSync(join(directory, "failure.txt"), `${failedTest}\n${failureText}\n`);
+  for (const host of existsSync(getHostDir("")) ? readdirSync(getHostDir("")) : []) {
+    copyIfExists(join(getHostDir(host), "console.log"), join(directory, host, "console.log"));
+    const disk = join(getHostDir(host), "upper");
+    for (const file of listFilesRecursively(disk)) {
       const path = `/${relative(disk, file)}`;
-      if (isEvidence(path)) copy(file, join(folder, host, path));
+      if (isLogOrJournal(path)) copyIfExists(file, join(directory, host, path));
     }
   }
-  return `The hosts' logs and journals are kept in ${folder}`;
+  return `The hosts' logs and journals are kept in ${directory}`;
 }
 
 /** Excludes ZooKeeper's transaction logs, which are data files preallocated to many megabytes. */
-function isEvidence(path: string): boolean {
+function isLogOrJournal(path: string): boolean {
   if (path.includes("/version-2")) return false;
-  if (path.startsWith(`${STATE_FOLDER}/`)) return path.includes("journal");
+  if (path.startsWith(`${STATE_DIRECTORY}/`)) return path.includes("journal");
   return path.startsWith("/var/log/") || /\.(log|out)(\.\d+)?$|\/log\//.test(path);
 }
 
 /** Tolerates directories that vanish during the walk, because the servers are still running. */
-function filesIn(folder: string): string[] {
-  const entries = unlessGone(() => readdirSync(folder, { withFileTypes: true })) ?? [];
+function listFilesRecursively(directory: string): string[] {
+  const entries = tryOrUndefined(() => readdirSync(directory, { withFileTypes: true })) ?? [];
   return entries.flatMap((entry) => {
-    const path = join(folder, entry.name);
-    return entry.isDirectory() ? filesIn(path) : entry.isFile() ? [path] : [];
+    const path = join(directory, entry.name);
+    return entry.isDirectory() ? listFilesRecursively(path) : entry.isFile() ? [path] : [];
   });
 }
 
-function copy(from: string, to: string): void {
+function copyIfExists(from: string, to: string): void {
   mkdirSync(dirname(to), { recursive: true });
   try {
     copyFileSync(from, to);

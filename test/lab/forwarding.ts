@@ -4,16 +4,16 @@
  */
 import type { Lab } from "./lab";
 
-const TRACES = `
+const LIST_LEFTOVERS_SCRIPT = `
 ! command -v nft >/dev/null || nft list tables | grep pulumi_zookeeper
 ip rule | grep iif
 grep -l 1 /proc/sys/net/ipv4/conf/*/forwarding /proc/sys/net/ipv4/conf/*/route_localnet
 ls -d /var/lib/pulumi-zookeeper/forward-* /run/pulumi-zookeeper/forward-* /etc/systemd/system/pulumi-* /etc/systemd/system/*/pulumi-*`;
 
-export async function traces(lab: Lab): Promise<string[]> {
+export async function findForwardingLeftovers(lab: Lab): Promise<string[]> {
   const found = await Promise.all(
     lab.specs.map(async ({ name }) => {
-      const { stdout } = await lab.host(name).exec(["sh", "-c", TRACES]);
+      const { stdout } = await lab.host(name).exec(["sh", "-c", LIST_LEFTOVERS_SCRIPT]);
       return stdout.split("\n").flatMap((line) => (line === "" ? [] : `${name}: ${line}`));
     }),
   );

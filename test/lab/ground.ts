@@ -10,11 +10,11 @@ import { MigrationError } from "../../core/engine/errors";
 import type { Assets } from "./assets";
 import { removeInventory } from "./inventory";
 import { removeStackConfig } from "./stack-config";
-import { CLASS_DATA, layersDir, STATE_ENTRIES, stateDir, statePath, type Scenario } from "./layout";
-import { namespaces, processesIn, removeNetwork } from "./network";
-import { startTime } from "./processes";
-import { must } from "./shell";
-import { until } from "./wait";
+import { CLASS_DATA_DIR, getLayersDir, STATE_ENTRIES, getLabStateDir, getLabStatePath, type Scenario } from "./layout";
+import { listLabNamespaces, listNamespacePids, removeNetwork } from "./network";
+import { readProcessStartTime } from "./processes";
+import { runOrThrow } from "./shell";
+import { pollUntil } from "./wait";
 import { removeCgroups } from "./cgroup";
 
 /**
@@ -28,9 +28,9 @@ export interface LabRecord {
   readonly ready: boolean;
 }
 
-const recordFile = () => statePath("lab.json");
+const getRecordFile = () => getLabStatePath("lab.json");
 
-export function refuseWithoutRoot(): void {
+export function requireLinuxRoot(): void {
   if (process.platform !== "linux") {
     throw new MigrationError(
       "lab-needs-linux",
@@ -46,10 +46,10 @@ export function refuseWithoutRoot(): void {
 }
 
 /** @returns undefined if there is no record, or if a crash or a full disk has truncated it */
-export function readRecord(): LabRecord | undefined {
-  if (!existsSync(recordFile())) return undefined;
+export function readLabRecord(): LabRecord | undefined {
+  if (!existsSync(getRecordFile())) return undefined;
   try {
-    return JSON.parse(readFileSync(recordFile(), "utf8")) as LabRecord;
+    return JSON.parse(readFileSync(getRecordFile(), "utf8")) as LabRecord;
   } catch (error) {
     if (error instanceof SyntaxError) return undefined;
     throw error;
@@ -57,8 +57,8 @@ export function readRecord(): LabRecord | undefined {
 }
 
 /** @param flag `wx` to fail if there is a record already */
-export function writeRecord(record: LabRecord, flag: "w" | "wx" = "w"): void {
-  writeFileSync(recordFile(), `${JSON.stringify(record)}\n`, { flag });
+export function writeLabRecord(record: LabRecord, flag: "w" | "wx" = "w"): void {
+  writeFileSync(getRecordFile(), `${JSON.stringify(record)}\n`, { flag });
 }
 
 /**
@@ -67,11 +67,11 @@ export function writeRecord(record: LabRecord, flag: "w" | "wx" = "w"): void {
  * @returns true if there was something to remove
  * @throws MigrationError if a lab runs, or if another process is booting one
  */
-export async function takeGround(record: LabRecord, replace: boolean): Promise<boolean> {
-  const found = readRecord();
+export async function reserveLab(record: LabRecord, replace: boolean): Promise<boolean> {
+  const found = readLabRecord();
   const booting =
-    found && !found.ready && found.bootedBy !== process.pid && startTime(found.bootedBy) !== undefined;
-  const running = found?.ready === true && (await liveProcesses()).length > 0;
+    found && !found.ready && found.bootedBy !== process.pid && readProcessStartTime(found.bootedBy) !== undefined;
+  const running = found?.ready === true && (await listLabProcesses()).length > 0;
   if ((booting || running) && !replace) {
     const state = booting
       ? `is being booted by process ${found.bootedBy}`
@@ -81,12 +81,12 @@ export async function takeGround(record: LabRecord, replace: boolean): Promise<b
       `A lab ${state}. One at a time for each PULUMI_ZOOKEEPER_LAB: npm run lab -- down, or up --replace.`,
     );
   }
-  const cleared = STATE_ENTRIES.map(statePath).some(existsSync) || (await namespaces()).length > 0;
-  if (cleared) await clearGround();
-  mkdirSync(stateDir(), { recursive: true, mode: 0o700 });
-  if (inMemory()) await must(["mount", "-t", "tmpfs", "-o", "size=50%,mode=700", DISKS, stateDir()]);
+  const cleared = STATE_ENTRIES.map(getLabStatePath).some(existsSync) || (await listLabNamespaces()).length > 0;
+  if (cleared) await removeLab();
+  mkdirSync(getLabStateDir(), { recursive: true, mode: 0o700 });
+  if (areDisksInMemory()) await runOrThrow(["mount", "-t", "tmpfs", "-o", "size=50%,mode=700", DISKS_MOUNT_SOURCE, getLabStateDir()]);
   try {
-    writeRecord(record, "wx");
+    writeLabRecord(record, "wx");
   } catch (cause) {
     throw new MigrationError("lab-booting", "Another process has just begun to boot a lab.", { cause });
   }
@@ -94,28 +94,28 @@ export async function takeGround(record: LabRecord, replace: boolean): Promise<b
 }
 
 /** Removes everything of the lab from the machine: processes, namespaces, links, mounts, disks, keys, inventory. */
-export async function clearGround(): Promise<void> {
+export async function removeLab(): Promise<void> {
   removeInventory();
   removeStackConfig();
-  const doomed = await liveProcesses();
-  for (const pid of doomed) {
+  const pids = await listLabProcesses();
+  for (const pid of pids) {
     try {
       process.kill(pid, "SIGKILL");
     } catch {
       // The process has already exited together with its host's init.
     }
   }
-  await until("the lab's processes are gone", async () => {
-    const left = await liveProcesses();
+  await pollUntil("the lab's processes are gone", async () => {
+    const left = await listLabProcesses();
     return left.length === 0 ? undefined : `processes ${left.join(", ")} are still there`;
   });
   await removeNetwork();
   await removeCgroups();
-  await unmount(LAYERS, layersDir());
-  await unmount(DISKS, stateDir());
-  for (const entry of STATE_ENTRIES) rmSync(statePath(entry), { recursive: true, force: true });
+  await unmount(LAYERS_MOUNT_SOURCE, getLayersDir());
+  await unmount(DISKS_MOUNT_SOURCE, getLabStateDir());
+  for (const entry of STATE_ENTRIES) rmSync(getLabStatePath(entry), { recursive: true, force: true });
   try {
-    rmdirSync(stateDir());
+    rmdirSync(getLabStateDir());
   } catch {
     // The directory is a mounted volume, or it never existed.
   }
@@ -125,39 +125,39 @@ export async function clearGround(): Promise<void> {
  * Whether the hosts' disks are on a tmpfs. Disks are restored before many tests, which on a file system mounted with
  * `discard` can take longer than the test itself. A simulated power cut behaves the same either way.
  */
-const inMemory = () => process.env.PULUMI_ZOOKEEPER_LAB_IN_MEMORY === "1";
+const areDisksInMemory = () => process.env.PULUMI_ZOOKEEPER_LAB_IN_MEMORY === "1";
 
 /**
  * Source names of the lab's tmpfs mounts, which distinguish them from a volume that the user mounted at the same path.
  */
-const DISKS = "pzk-lab";
-const LAYERS = "pzk-layers";
+const DISKS_MOUNT_SOURCE = "pzk-lab";
+const LAYERS_MOUNT_SOURCE = "pzk-layers";
 
-async function unmount(source: string, folder: string): Promise<void> {
-  const mounted = () => readFileSync("/proc/mounts", "utf8").includes(`${source} ${folder} tmpfs`);
-  while (mounted()) await must(["umount", "-l", folder]);
+async function unmount(source: string, directory: string): Promise<void> {
+  const isMounted = () => readFileSync("/proc/mounts", "utf8").includes(`${source} ${directory} tmpfs`);
+  while (isMounted()) await runOrThrow(["umount", "-l", directory]);
 }
 
 /**
  * Copies the read-only layers of the hosts' disks into memory. The ClickHouse 18.16 layer stays empty unless
  * `needsOldClickHouse`.
  */
-export async function layLayers(assets: Assets, oldClickHouse: boolean): Promise<void> {
-  mkdirSync(layersDir(), { recursive: true });
-  await must(["mount", "-t", "tmpfs", "-o", "size=1g,mode=755", LAYERS, layersDir()]);
-  const copy = (from: string, to: string) => must(["cp", "-a", from, join(layersDir(), to)]);
-  const packages = ["base", "clock", "firewall", ...(oldClickHouse ? ["clickhouse"] : [])];
-  if (!oldClickHouse) mkdirSync(join(layersDir(), "clickhouse"));
+export async function copyLayersToMemory(assets: Assets, needsOldClickHouse: boolean): Promise<void> {
+  mkdirSync(getLayersDir(), { recursive: true });
+  await runOrThrow(["mount", "-t", "tmpfs", "-o", "size=1g,mode=755", LAYERS_MOUNT_SOURCE, getLayersDir()]);
+  const copy = (from: string, to: string) => runOrThrow(["cp", "-a", from, join(getLayersDir(), to)]);
+  const packages = ["base", "clock", "firewall", ...(needsOldClickHouse ? ["clickhouse"] : [])];
+  if (!needsOldClickHouse) mkdirSync(join(getLayersDir(), "clickhouse"));
   const jobs = packages.map((name) => copy(join(assets.labPackages, name), name));
-  mkdirSync(join(layersDir(), "old-zookeeper/opt"), { recursive: true });
-  mkdirSync(join(layersDir(), "class-data", CLASS_DATA), { recursive: true });
+  mkdirSync(join(getLayersDir(), "old-zookeeper/opt"), { recursive: true });
+  mkdirSync(join(getLayersDir(), "class-data", CLASS_DATA_DIR), { recursive: true });
   const { source, target } = assets;
   jobs.push(copy(source.release, join("old-zookeeper", source.home)));
-  jobs.push(copy(source.classes, join("class-data", CLASS_DATA, "source.jsa")));
-  jobs.push(copy(target.classes, join("class-data", CLASS_DATA, "target.jsa")));
+  jobs.push(copy(source.classes, join("class-data", CLASS_DATA_DIR, "source.jsa")));
+  jobs.push(copy(target.classes, join("class-data", CLASS_DATA_DIR, "target.jsa")));
   await Promise.all(jobs);
 }
 
-async function liveProcesses(): Promise<number[]> {
-  return (await Promise.all((await namespaces()).map((name) => processesIn(name)))).flat();
+async function listLabProcesses(): Promise<number[]> {
+  return (await Promise.all((await listLabNamespaces()).map((name) => listNamespacePids(name)))).flat();
 }

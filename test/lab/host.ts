@@ -8,14 +8,14 @@ import { spawn } from "node:child_process";
 import { openSync, closeSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
-import { connectionsSeenBy, socketsOf, type End } from "./connections";
-import { hostDir, layersDir, SSH_PORT, stateDir, type HostSpec } from "./layout";
-import { namespaceOf, plug, unplug } from "./network";
-import { PARTS } from "./parts";
-import { pidNamespaceOf, readText, runningIn, startTime, unlessGone } from "./processes";
-import { capture, type Output } from "./shell";
-import { until } from "./wait";
-import { inCgroup } from "./cgroup";
+import { readNamespaceConnections, listProcessSockets, type LabSocketAddress } from "./connections";
+import { getHostDir, getLayersDir, SSH_PORT, getLabStateDir, type HostSpec } from "./layout";
+import { getNamespaceName, plugInHost, unplugHost } from "./network";
+import { ROLE_SETUPS } from "./parts";
+import { readPidNamespace, readTextOrEmpty, groupProcessesByNamespace, readProcessStartTime, tryOrUndefined } from "./processes";
+import { runAndCapture, type Output } from "./shell";
+import { pollUntil } from "./wait";
+import { createHostCgroup } from "./cgroup";
 
 export class LabHost {
   /** @param systemd whether the host's init is the real systemd rather than a shell script */
@@ -29,48 +29,48 @@ export class LabHost {
   }
 
   isOn(): boolean {
-    return this.firstProcess() !== undefined;
+    return this.findInitPid() !== undefined;
   }
 
   /** Powers the host on and waits for its sshd. It does not wait for the host's services. */
   async start(): Promise<void> {
     if (this.isOn()) return;
-    await plug(this.name);
-    const folder = hostDir(this.name);
-    const console = openSync(join(folder, "console.log"), "a");
-    const layers = PARTS[this.spec.role].layers.map((layer) => `${join(layersDir(), layer)}:`).join("");
+    await plugInHost(this.name);
+    const directory = getHostDir(this.name);
+    const console = openSync(join(directory, "console.log"), "a");
+    const layers = ROLE_SETUPS[this.spec.role].layers.map((layer) => `${join(getLayersDir(), layer)}:`).join("");
     const boot = join(__dirname, "boot/first-process.sh");
     const child = spawn(
       "nsenter",
       [
-        `--net=/run/netns/${namespaceOf(this.name)}`,
-        ...(this.systemd ? [...(await inCgroup(this.name)), "unshare", "--cgroup"] : ["unshare"]),
+        `--net=/run/netns/${getNamespaceName(this.name)}`,
+        ...(this.systemd ? [...(await createHostCgroup(this.name)), "unshare", "--cgroup"] : ["unshare"]),
         ..."--mount --uts --ipc --pid --fork --kill-child".split(" "),
-        ...["sh", boot, this.name, folder, layers, stateDir(), this.systemd ? "systemd" : "sh"],
+        ...["sh", boot, this.name, directory, layers, getLabStateDir(), this.systemd ? "systemd" : "sh"],
       ],
       { detached: true, stdio: ["ignore", console, console] },
     );
     closeSync(console);
     child.unref();
-    await until(`${this.name}: first process`, async () => {
-      const pid = child.pid && childOf(child.pid);
-      if (!pid) return readConsole(folder);
-      writeFileSync(join(folder, "first-process"), `${pid} ${startTime(pid)}`);
+    await pollUntil(`${this.name}: first process`, async () => {
+      const pid = child.pid && findFirstChildPid(child.pid);
+      if (!pid) return readConsoleTail(directory);
+      writeFileSync(join(directory, "first-process"), `${pid} ${readProcessStartTime(pid)}`);
       return undefined;
     });
-    await until(`${this.name}: sshd`, () =>
-      this.isOn() ? greeting(this.spec.address) : this.saysWhyItDied(),
+    await pollUntil(`${this.name}: sshd`, () =>
+      this.isOn() ? probeSshd(this.spec.address) : this.describeBootFailure(),
     );
   }
 
   /** Cuts the power. The link goes down first, so that no peer sees its connections close. The disk stays as it is. */
   async kill(): Promise<void> {
-    const pid = this.firstProcess();
-    await unplug(this.name);
+    const pid = this.findInitPid();
+    await unplugHost(this.name);
     if (pid === undefined) return;
     process.kill(pid, "SIGKILL");
-    await until(`${this.name}: off`, async () => (this.isOn() ? `process ${pid} is still there` : undefined));
-    rmSync(join(hostDir(this.name), "first-process"), { force: true });
+    await pollUntil(`${this.name}: off`, async () => (this.isOn() ? `process ${pid} is still there` : undefined));
+    rmSync(join(getHostDir(this.name), "first-process"), { force: true });
   }
 
   /** Sends SIGTERM to every process and then cuts the power, which leaves the disk in a clean state for saving. */
@@ -85,7 +85,7 @@ export class LabHost {
 
   /** Takes the host off the network. The host keeps running. */
   partition(): Promise<void> {
-    return unplug(this.name);
+    return unplugHost(this.name);
   }
 
   /**
@@ -93,18 +93,18 @@ export class LabHost {
    * during the partition could still fail the next connections.
    */
   async heal(): Promise<void> {
-    await plug(this.name);
-    if (this.isOn()) await until(`${this.name}: sshd`, () => greeting(this.spec.address));
+    await plugInHost(this.name);
+    if (this.isOn()) await pollUntil(`${this.name}: sshd`, () => probeSshd(this.spec.address));
   }
 
   /** Runs a program on the host as root through nsenter instead of SSH, so that it also works on a partitioned host. */
   exec(argv: readonly string[], input = ""): Promise<Output> {
-    return capture(this.enter(argv), input);
+    return runAndCapture(this.buildNsenterCommand(argv), input);
   }
 
   /** The command line that runs `argv` on the host from this machine. */
-  enter(argv: readonly string[]): string[] {
-    const pid = this.firstProcess();
+  buildNsenterCommand(argv: readonly string[]): string[] {
+    const pid = this.findInitPid();
     if (pid === undefined)
       throw new Error(`${this.name} is off. Start it: npm run lab -- start ${this.name}`);
     const path = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -117,29 +117,29 @@ export class LabHost {
    * Maps a path on the running host to a path on this machine, so that the file can be read without running a command
    * on the host.
    */
-  seenFromOutside(path: string): string {
-    return `/proc/${this.firstProcess()}/root${path}`;
+  toMachinePath(path: string): string {
+    return `/proc/${this.findInitPid()}/root${path}`;
   }
 
   /** Reads a file without running a command on the host. Returns undefined if the file cannot be read. */
-  peek(path: string): Buffer | undefined {
-    return unlessGone(() => readFileSync(this.seenFromOutside(path)));
+  readFile(path: string): Buffer | undefined {
+    return tryOrUndefined(() => readFileSync(this.toMachinePath(path)));
   }
 
   /** The directory on this machine with the host's own part of its disk, without the layers below. */
   get ownDisk(): string {
-    return join(hostDir(this.name), "upper");
+    return join(getHostDir(this.name), "upper");
   }
 
   /** The PID namespace of the host's processes; undefined if the host is off. */
-  pidNamespace(): string | undefined {
-    const pid = this.firstProcess();
-    return pid === undefined ? undefined : pidNamespaceOf(pid);
+  getPidNamespace(): string | undefined {
+    const pid = this.findInitPid();
+    return pid === undefined ? undefined : readPidNamespace(pid);
   }
 
   /** Lists the remote addresses connected to a port of the host. Reads /proc, so no command runs on the host. */
-  connectedTo(port: number): End[] {
-    const connections = connectionsSeenBy(this.firstProcess());
+  listConnectedPeers(port: number): LabSocketAddress[] {
+    const connections = readNamespaceConnections(this.findInitPid());
     return connections.filter(({ local }) => local.port === port).map(({ remote }) => remote);
   }
 
@@ -147,38 +147,38 @@ export class LabHost {
    * Lists the local address of each connection that the host's sshd holds, including the tunnels that it opens for the
    * operator.
    */
-  heldBySshd(): End[] {
-    const processes = runningIn().get(this.pidNamespace() ?? "") ?? [];
+  listSshdEndpoints(): LabSocketAddress[] {
+    const processes = groupProcessesByNamespace().get(this.getPidNamespace() ?? "") ?? [];
     const sockets = processes
       .filter(({ line }) => line.startsWith("sshd"))
-      .flatMap(({ pid }) => socketsOf(pid));
-    const connections = connectionsSeenBy(this.firstProcess());
+      .flatMap(({ pid }) => listProcessSockets(pid));
+    const connections = readNamespaceConnections(this.findInitPid());
     return connections.filter(({ socket }) => sockets.includes(socket)).map(({ local }) => local);
   }
 
-  private firstProcess(): number | undefined {
-    const [pid = "", started] = readText(join(hostDir(this.name), "first-process")).split(" ");
-    return pid !== "" && startTime(Number(pid)) === started ? Number(pid) : undefined;
+  private findInitPid(): number | undefined {
+    const [pid = "", started] = readTextOrEmpty(join(getHostDir(this.name), "first-process")).split(" ");
+    return pid !== "" && readProcessStartTime(Number(pid)) === started ? Number(pid) : undefined;
   }
 
-  private async saysWhyItDied(): Promise<string> {
-    return `its first process ended: ${readConsole(hostDir(this.name))}`;
+  private async describeBootFailure(): Promise<string> {
+    return `its first process ended: ${readConsoleTail(getHostDir(this.name))}`;
   }
 }
 
-function childOf(pid: number): number | undefined {
-  return Number(readText(`/proc/${pid}/task/${pid}/children`).trim().split(" ")[0]) || undefined;
+function findFirstChildPid(pid: number): number | undefined {
+  return Number(readTextOrEmpty(`/proc/${pid}/task/${pid}/children`).trim().split(" ")[0]) || undefined;
 }
 
-function readConsole(folder: string): string {
+function readConsoleTail(directory: string): string {
   return (
-    readFileSync(join(folder, "console.log"), "utf8").trim().split("\n").slice(-3).join(" | ") ||
+    readFileSync(join(directory, "console.log"), "utf8").trim().split("\n").slice(-3).join(" | ") ||
     "(no output)"
   );
 }
 
 /** Returns undefined if an SSH server answers, or else the reason for the failure. */
-function greeting(address: string): Promise<string | undefined> {
+function probeSshd(address: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = connect({ host: address, port: SSH_PORT, timeout: 1_000 });
     socket.once("data", (data: Buffer) => {

@@ -7,12 +7,12 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { MigrationError } from "../../core/engine/errors";
-import { sha512Of, type Assets } from "./assets";
+import { readReleaseSha512, type Assets } from "./assets";
 import type { ClickHouseServers } from "./clickhouse";
-import { clientKeyFile, hostKeyOf, PLAIN_USER } from "./disk";
+import { getClientKeyFile, readPublicHostKey, PLAIN_USER } from "./disk";
 import * as layout from "./layout";
 import type { OldZooKeeper } from "./old-zookeeper";
-import { flagsOf, settingsOf, type Security } from "./security";
+import { getSecurityJvmFlags, getSecuritySettings, type Security } from "./security";
 
 export interface InventoryHost extends layout.HostSpec {
   readonly sshPort: number;
@@ -42,7 +42,7 @@ export interface Inventory {
   readonly clickhouse: ClickHouseServers & { readonly httpPort: number; readonly tcpPort: number };
 }
 
-export function takeInventory(
+export function buildInventory(
   scenario: layout.Scenario,
   assets: Assets,
   {
@@ -57,7 +57,7 @@ export function takeInventory(
     readonly clickhouse: ClickHouseServers;
   },
 ): Inventory {
-  const hosts = layout.hostsOf(scenario);
+  const hosts = layout.listScenarioHosts(scenario);
   return {
     createdAt: new Date().toISOString(),
     scenario,
@@ -70,37 +70,37 @@ export function takeInventory(
           ...host,
           sshPort: layout.SSH_PORT,
           user: "root",
-          keyPath: clientKeyFile("root"),
-          hostKey: hostKeyOf(host.name),
-          plainUser: { user: PLAIN_USER, keyPath: clientKeyFile(PLAIN_USER) },
+          keyPath: getClientKeyFile("root"),
+          hostKey: readPublicHostKey(host.name),
+          plainUser: { user: PLAIN_USER, keyPath: getClientKeyFile(PLAIN_USER) },
         },
       ]),
     ),
-    old: layout.connectString(layout.withRole(hosts, "old-zookeeper")),
-    new: layout.connectString(layout.withRole(hosts, "new-zookeeper")),
+    old: layout.formatLabConnectString(layout.filterByRole(hosts, "old-zookeeper")),
+    new: layout.formatLabConnectString(layout.filterByRole(hosts, "new-zookeeper")),
     source: {
       version: assets.source.version,
       home: assets.source.home,
-      settings: [...(security ? settingsOf(security) : []), ...sourceSettings],
-      flags: security && flagsOf(security),
+      settings: [...(security ? getSecuritySettings(security) : []), ...sourceSettings],
+      flags: security && getSecurityJvmFlags(security),
       byName: security?.kind === "kerberos",
     },
     distribution: {
       version: assets.target.version,
       path: assets.target.release,
-      sha512: sha512Of(assets.target),
+      sha512: readReleaseSha512(assets.target),
     },
     clickhouse: { ...clickhouse, httpPort: layout.CLICKHOUSE_HTTP_PORT, tcpPort: layout.CLICKHOUSE_TCP_PORT },
   };
 }
 
 export function writeInventory(inventory: Inventory): void {
-  mkdirSync(dirname(layout.inventoryFile()), { recursive: true });
-  writeFileSync(layout.inventoryFile(), `${JSON.stringify(inventory, null, 2)}\n`);
+  mkdirSync(dirname(layout.getInventoryFile()), { recursive: true });
+  writeFileSync(layout.getInventoryFile(), `${JSON.stringify(inventory, null, 2)}\n`);
 }
 
 /** @throws MigrationError if the file does not exist, which means that no lab is running */
-export function readInventory(file = layout.inventoryFile()): Inventory {
+export function readInventory(file = layout.getInventoryFile()): Inventory {
   if (!existsSync(file))
     throw new MigrationError(
       "lab-inventory-missing",
@@ -110,5 +110,5 @@ export function readInventory(file = layout.inventoryFile()): Inventory {
 }
 
 export function removeInventory(): void {
-  rmSync(layout.inventoryFile(), { force: true });
+  rmSync(layout.getInventoryFile(), { force: true });
 }

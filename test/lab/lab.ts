@@ -8,25 +8,25 @@ import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { lt } from "semver";
 import { MigrationError } from "../../core/engine/errors";
-import { closeSpares } from "../../core/host/ssh/spare";
-import { makeAssets, makeClickHouse, type Versions } from "./assets";
-import { chooseServers, createTables, type ClickHouseOptions } from "./clickhouse";
-import { reportingCrashes } from "./clickhouse-log";
+import { closeConnectionPool } from "../../core/host/ssh/spare";
+import { ensureAssets, ensureClickHouse, type Versions } from "./assets";
+import { chooseClickHouseServers, createTables, type ClickHouseOptions } from "./clickhouse";
+import { withCrashCheck } from "./clickhouse-log";
 import { createKeys, Disk } from "./disk";
-import { clearGround, layLayers, readRecord, refuseWithoutRoot, takeGround, writeRecord } from "./ground";
+import { removeLab, copyLayersToMemory, readLabRecord, requireLinuxRoot, reserveLab, writeLabRecord } from "./ground";
 import { LabHost } from "./host";
-import { readInventory, takeInventory, writeInventory, type Inventory } from "./inventory";
+import { readInventory, buildInventory, writeInventory, type Inventory } from "./inventory";
 import { writeStackConfig } from "./stack-config";
-import { hostDir, hostsOf, savedDir, withRole, type HostSpec, type Scenario } from "./layout";
+import { getHostDir, listScenarioHosts, getSavedDisksDir, filterByRole, type HostSpec, type Scenario } from "./layout";
 import { createNetwork } from "./network";
 import { bundlePegasus } from "./pegasus/bundle";
-import { modeOf, untilQuorum } from "./old-zookeeper";
+import { queryServerMode, waitForLabQuorum } from "./old-zookeeper";
 import { SHELL_SEED } from "./pegasus-hosts";
-import { PARTS } from "./parts";
+import { ROLE_SETUPS } from "./parts";
 import { seedZnodes } from "./seed";
-import { must } from "./shell";
-import { refuseWithoutSystemd } from "./cgroup";
-import { makeSecurity, putSecurity, type SecurityKind } from "./security";
+import { runOrThrow } from "./shell";
+import { requireSystemd } from "./cgroup";
+import { createLabSecurity, installSecurityFiles, type SecurityKind } from "./security";
 
 export interface LabOptions extends Versions, ClickHouseOptions {
   /** Extra lines for the old servers' zoo.cfg. @default none */
@@ -42,7 +42,7 @@ export interface LabOptions extends Versions, ClickHouseOptions {
   /** Take down a running lab instead of failing. @default false */
   readonly replace?: boolean;
   /** Receives a progress line for each finished boot step. @default silent */
-  readonly say?: (line: string) => void;
+  readonly log?: (line: string) => void;
 }
 
 /**
@@ -54,48 +54,48 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
     scenario = "clickhouse",
     znodes = 0,
     replace = false,
-    say = () => undefined,
+    log = () => undefined,
     sourceSettings = [],
     systemd = false,
   } = options;
-  refuseWithoutRoot();
-  if (systemd) refuseWithoutSystemd();
+  requireLinuxRoot();
+  if (systemd) requireSystemd();
   const sourceVersion = options.sourceVersion ?? (options.security === "tls" ? "3.6.4" : undefined);
-  const assets = await makeAssets({ ...options, sourceVersion }, say);
-  const specs = hostsOf(scenario);
-  const clickhouse = withRole(specs, "clickhouse");
-  const servers = chooseServers(clickhouse, options, assets.clickhouse);
+  const assets = await ensureAssets({ ...options, sourceVersion }, log);
+  const specs = listScenarioHosts(scenario);
+  const clickhouse = filterByRole(specs, "clickhouse");
+  const servers = chooseClickHouseServers(clickhouse, options, assets.clickhouse);
   const versions = [...new Set(Object.values(servers.replicas).map(({ version }) => version))];
-  await makeClickHouse(assets, versions, say);
+  await ensureClickHouse(assets, versions, log);
   const record = { scenario, znodes, bootedBy: process.pid, ready: false };
-  if (await takeGround(record, replace)) say("removed the previous lab");
-  if (withRole(specs, "pegasus-meta").length > 0) await bundlePegasus();
-  if (withRole(specs, "pegasus-meta").length > 0)
-    say(`Pegasus's shells pick metas by the seed ${SHELL_SEED} (PULUMI_ZOOKEEPER_LAB_SEED)`);
-  await Promise.all([layLayers(assets, versions.includes("18.16")), createKeys(specs), createNetwork(specs)]);
-  const security = options.security && (await makeSecurity(options.security, specs));
+  if (await reserveLab(record, replace)) log("removed the previous lab");
+  if (filterByRole(specs, "pegasus-meta").length > 0) await bundlePegasus();
+  if (filterByRole(specs, "pegasus-meta").length > 0)
+    log(`Pegasus's shells pick metas by the seed ${SHELL_SEED} (PULUMI_ZOOKEEPER_LAB_SEED)`);
+  await Promise.all([copyLayersToMemory(assets, versions.includes("18.16")), createKeys(specs), createNetwork(specs)]);
+  const security = options.security && (await createLabSecurity(options.security, specs));
 
   const lab = new Lab(
     specs,
-    takeInventory(scenario, assets, { sourceSettings, systemd, security, clickhouse: servers }),
+    buildInventory(scenario, assets, { sourceSettings, systemd, security, clickhouse: servers }),
     znodes,
   );
   await lab.bootAll((host) => lab.resetHost(host.name));
-  say(`${specs.length} hosts are up: ${specs.map((spec) => spec.name).join(", ")}`);
-  await untilQuorum(lab.oldEnsemble);
-  say(`old ensemble: ${assets.source.version} serves at ${lab.inventory.old}`);
+  log(`${specs.length} hosts are up: ${specs.map((spec) => spec.name).join(", ")}`);
+  await waitForLabQuorum(lab.oldEnsemble);
+  log(`old ensemble: ${assets.source.version} serves at ${lab.inventory.old}`);
   await Promise.all([
     createTables(clickhouse, lab.oldEnsemble).then(
       () =>
-        clickhouse.length > 0 && say(`ClickHouse ${versions.join(" and ")}: tables created on both replicas`),
+        clickhouse.length > 0 && log(`ClickHouse ${versions.join(" and ")}: tables created on both replicas`),
     ),
     znodes > 0 &&
-      seedZnodes(lab.inventory.old, znodes).then((rate) => say(`seeded ${znodes} znodes, ${rate}/s`)),
+      seedZnodes(lab.inventory.old, znodes).then((rate) => log(`seeded ${znodes} znodes, ${rate}/s`)),
   ]);
-  await lab.untilReady();
+  await lab.waitUntilReady();
   writeInventory(lab.inventory);
   writeStackConfig(lab.inventory);
-  writeRecord({ ...record, ready: true });
+  writeLabRecord({ ...record, ready: true });
   return lab;
 }
 
@@ -104,10 +104,10 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
  * @throws MigrationError if no lab is running
  */
 export function attachLab(): Lab {
-  const record = readRecord();
+  const record = readLabRecord();
   if (!record?.ready)
     throw new MigrationError("lab-not-running", "No lab is running. Run: npm run lab -- up");
-  return new Lab(hostsOf(record.scenario), readInventory(), record.znodes);
+  return new Lab(listScenarioHosts(record.scenario), readInventory(), record.znodes);
 }
 
 export class Lab {
@@ -122,11 +122,11 @@ export class Lab {
   }
 
   get oldEnsemble(): HostSpec[] {
-    return withRole(this.specs, "old-zookeeper");
+    return filterByRole(this.specs, "old-zookeeper");
   }
 
   get clickhouse(): HostSpec[] {
-    return withRole(this.specs, "clickhouse");
+    return filterByRole(this.specs, "clickhouse");
   }
 
   /** @throws MigrationError for a name that is not in this scenario */
@@ -144,12 +144,12 @@ export class Lab {
    * Waits until the services that start at boot are ready: the old ensemble has a leader and tables are writable.
    * Disabled services are skipped.
    */
-  async untilReady(): Promise<void> {
-    await PARTS["old-zookeeper"].untilReady(this.oldEnsemble);
+  async waitUntilReady(): Promise<void> {
+    await ROLE_SETUPS["old-zookeeper"].waitUntilReady(this.oldEnsemble);
     const roles = [...new Set(this.specs.map((spec) => spec.role))].filter(
       (role) => role !== "old-zookeeper",
     );
-    await Promise.all(roles.map((role) => PARTS[role].untilReady(withRole(this.specs, role))));
+    await Promise.all(roles.map((role) => ROLE_SETUPS[role].waitUntilReady(filterByRole(this.specs, role))));
   }
 
   /** Cuts the host's power, restores the disk's initial state, and boots the host. */
@@ -157,11 +157,11 @@ export class Lab {
     const host = this.host(name);
     await host.kill();
     const disk = new Disk(name);
-    await reportingCrashes(() => disk.wipe(this.specs));
+    await withCrashCheck(() => disk.wipe(this.specs));
     const { source, clickhouse, security } = this.inventory;
     const context = { everyHost: this.specs, znodes: this.znodes, source, clickhouse };
-    PARTS[host.spec.role].put(disk, host.spec, context);
-    if (security) putSecurity(disk, host.spec, security);
+    ROLE_SETUPS[host.spec.role].put(disk, host.spec, context);
+    if (security) installSecurityFiles(disk, host.spec, security);
     await host.start();
   }
 
@@ -172,33 +172,33 @@ export class Lab {
     const hosts = [...this.hosts.values()];
     await Promise.all(hosts.filter((host) => host.spec.role === "clickhouse").map((host) => host.shutDown()));
     await Promise.all(hosts.map((host) => host.shutDown()));
-    rmSync(savedDir(name), { recursive: true, force: true });
-    mkdirSync(savedDir(name), { recursive: true });
-    await Promise.all(hosts.map((host) => copyFolder(host.ownDisk, join(savedDir(name), host.name))));
+    rmSync(getSavedDisksDir(name), { recursive: true, force: true });
+    mkdirSync(getSavedDisksDir(name), { recursive: true });
+    await Promise.all(hosts.map((host) => copyDirectory(host.ownDisk, join(getSavedDisksDir(name), host.name))));
     await this.startAll();
   }
 
   /** Restores the disks from {@link save} and boots. Every host is then as it was when it was saved. */
   async restore(name: string): Promise<void> {
-    if (!existsSync(savedDir(name)))
+    if (!existsSync(getSavedDisksDir(name)))
       throw new MigrationError("lab-state-unknown", `Nothing was saved as ${name}.`);
-    const putBack = async (host: LabHost) => {
+    const restoreDisk = async (host: LabHost) => {
       await host.kill();
       for (const part of ["upper", "work"]) {
-        rmSync(join(hostDir(host.name), part), { recursive: true, force: true });
+        rmSync(join(getHostDir(host.name), part), { recursive: true, force: true });
       }
-      mkdirSync(join(hostDir(host.name), "work"));
-      await copyFolder(join(savedDir(name), host.name), host.ownDisk);
+      mkdirSync(join(getHostDir(host.name), "work"));
+      await copyDirectory(join(getSavedDisksDir(name), host.name), host.ownDisk);
     };
-    await reportingCrashes(async () => {
-      await Promise.all([...this.hosts.values()].map(putBack));
+    await withCrashCheck(async () => {
+      await Promise.all([...this.hosts.values()].map(restoreDisk));
       await this.startAll();
     });
   }
 
   /** The first call with a given name saves all disks; later calls restore them. */
   reset(name: string): Promise<void> {
-    return existsSync(savedDir(name)) ? this.restore(name) : this.save(name);
+    return existsSync(getSavedDisksDir(name)) ? this.restore(name) : this.save(name);
   }
 
   /**
@@ -206,8 +206,8 @@ export class Lab {
    * @throws MigrationError afterwards, if a ClickHouse server has crashed. So do {@link restore} and {@link resetHost}.
    */
   async down(): Promise<void> {
-    await closeSpares();
-    await reportingCrashes(clearGround);
+    await closeConnectionPool();
+    await withCrashCheck(removeLab);
   }
 
   /**
@@ -219,8 +219,8 @@ export class Lab {
     const first = lt(this.inventory.source.version, "3.4.6") ? this.oldEnsemble : [];
     await Promise.all(first.map(({ name }) => boot(this.host(name))));
     for (const spec of first) {
-      await untilQuorum(first);
-      if ((await modeOf(spec)) === "leader") continue;
+      await waitForLabQuorum(first);
+      if ((await queryServerMode(spec)) === "leader") continue;
       await this.host(spec.name).kill();
       await this.host(spec.name).start();
     }
@@ -230,13 +230,13 @@ export class Lab {
 
   private async startAll(): Promise<void> {
     await this.bootAll((host) => host.start());
-    await this.untilReady();
+    await this.waitUntilReady();
   }
 }
 
 /**
  * Preserves owners, modes and the overlay's extended attributes, and uses reflinks where the file system supports them.
  */
-function copyFolder(from: string, to: string): Promise<string> {
-  return must(["cp", "-a", "--reflink=auto", from, to]);
+function copyDirectory(from: string, to: string): Promise<string> {
+  return runOrThrow(["cp", "-a", "--reflink=auto", from, to]);
 }

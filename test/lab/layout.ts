@@ -48,9 +48,9 @@ export interface HostSpec {
  * The number of this lab on the machine, 0 to 9, from `PULUMI_ZOOKEEPER_LAB`. The default is 0. Each lab has its own
  * network, disks and inventory, so that several labs can run side by side.
  */
-export const LAB_NUMBER = labNumber(process.env.PULUMI_ZOOKEEPER_LAB ?? "0");
+export const LAB_NUMBER = parseLabNumber(process.env.PULUMI_ZOOKEEPER_LAB ?? "0");
 
-function labNumber(text: string): number {
+function parseLabNumber(text: string): number {
   if (/^\d$/.test(text)) return Number(text);
   throw new Error(`PULUMI_ZOOKEEPER_LAB: found "${text}"; expected one digit. Choose one from 0 to 9.`);
 }
@@ -75,31 +75,31 @@ export const PEGASUS_META_PORT = 34601;
 export const PEGASUS_REPLICA_PORT = 34801;
 
 /** Directory on the hosts with the JVM class archives that setup builds: `source.jsa` and `target.jsa`. */
-export const CLASS_DATA = "/opt/class-data";
+export const CLASS_DATA_DIR = "/opt/class-data";
 /**
  * JVM flags for a short-lived ZooKeeper that shares two cores with a dozen others. G1 is the only collector with which
  * Java 17 loads the heap objects of the class archive. Only the C1 compiler runs, and only for hot code. The heap uses
  * transparent huge pages, as it does by default on most distributions. log4j's JMX beans are unused, so they are not
  * registered.
  */
-export const jvmFlagsOf = (side: "source" | "target"): string[] => [
+export const getLabJvmFlags = (side: "source" | "target"): string[] => [
   "-XX:+UseG1GC",
   "-XX:TieredStopAtLevel=1",
   "-XX:CompileThresholdScaling=5",
   "-XX:-UsePerfData",
   "-XX:+UseTransparentHugePages",
   "-Dzookeeper.jmx.log4j.disable=true",
-  ...classFlagsOf(side),
+  ...getClassArchiveFlags(side),
 ];
 /**
  * JVM flags that speed up startup by loading classes from a shared archive, without relocation or bytecode
  * verification.
  */
-export const classFlagsOf = (side: "source" | "target"): string[] => [
+export const getClassArchiveFlags = (side: "source" | "target"): string[] => [
   "-XX:+UnlockDiagnosticVMOptions",
   "-XX:-BytecodeVerificationRemote",
   "-XX:ArchiveRelocationMode=0",
-  `-XX:SharedArchiveFile=${CLASS_DATA}/${side}.jsa`,
+  `-XX:SharedArchiveFile=${CLASS_DATA_DIR}/${side}.jsa`,
 ];
 export const ZK_DATA_DIR = "/opt/zookeeper/data";
 export const ZK_DATA_LOG_DIR = "/opt/zookeeper/log";
@@ -138,23 +138,23 @@ const COUNTS: Partial<Record<Scenario, Partial<Record<Role, number>>>> = {
 };
 
 /** The hosts of a scenario, the old ensemble first. */
-export function hostsOf(scenario: Scenario): HostSpec[] {
+export function listScenarioHosts(scenario: Scenario): HostSpec[] {
   return ROLES[scenario].flatMap((role) => {
     const [prefix, first, usual] = ADDRESSES[role];
-    return Array.from({ length: COUNTS[scenario]?.[role] ?? usual }, (_, at) => ({
-      name: `${prefix}${at + 1}`,
-      address: `${NETWORK}.${first + at}`,
+    return Array.from({ length: COUNTS[scenario]?.[role] ?? usual }, (_, index) => ({
+      name: `${prefix}${index + 1}`,
+      address: `${NETWORK}.${first + index}`,
       role,
     }));
   });
 }
 
-export function withRole(hosts: readonly HostSpec[], role: Role): HostSpec[] {
+export function filterByRole(hosts: readonly HostSpec[], role: Role): HostSpec[] {
   return hosts.filter((host) => host.role === role);
 }
 
 /** Returns a string such as `10.77.0.11:2181,10.77.0.12:2181`. */
-export function connectString(hosts: readonly HostSpec[]): string {
+export function formatLabConnectString(hosts: readonly HostSpec[]): string {
   return hosts.map((host) => `${host.address}:${ZK_CLIENT_PORT}`).join(",");
 }
 
@@ -162,28 +162,28 @@ export function connectString(hosts: readonly HostSpec[]): string {
  * The directory of the hosts' disks. It must be on a file system that can hold an overlay's upper layer (ext4, xfs, btrfs,
  * tmpfs, but not an overlay). In a container, set `PULUMI_ZOOKEEPER_LAB_DIR` to a directory on a volume.
  */
-export function stateDir(): string {
+export function getLabStateDir(): string {
   const parent = process.env.PULUMI_ZOOKEEPER_LAB_DIR ?? "/var/lib/pulumi-zookeeper-lab";
   return join(parent, String(LAB_NUMBER));
 }
 
 /**
- * Everything that a lab creates in {@link stateDir}, in the order in which it is removed. lab.json comes last, so that
+ * Everything that a lab creates in {@link getLabStateDir}, in the order in which it is removed. lab.json comes last, so that
  * an interrupted removal is still recognised as a lab.
  */
 export const STATE_ENTRIES = ["hosts", "saved", "keys", "security", "layers", "lab.json"] as const;
-/** Use this for every path in {@link stateDir}, so that nothing is created that `lab down` does not remove. */
-export const statePath = (entry: (typeof STATE_ENTRIES)[number]) => join(stateDir(), entry);
+/** Use this for every path in {@link getLabStateDir}, so that nothing is created that `lab down` does not remove. */
+export const getLabStatePath = (entry: (typeof STATE_ENTRIES)[number]) => join(getLabStateDir(), entry);
 
-export const hostDir = (name: string) => join(statePath("hosts"), name);
+export const getHostDir = (name: string) => join(getLabStatePath("hosts"), name);
 /**
  * The layers get their own tmpfs, because overlayfs rejects a lower layer nested in another, and `/` is already a lower
  * layer.
  */
-export const layersDir = () => statePath("layers");
-export const keysDir = () => statePath("keys");
-export const savedDir = (name: string) => join(statePath("saved"), name);
-export const checkout = () => join(__dirname, "../..");
+export const getLayersDir = () => getLabStatePath("layers");
+export const getKeysDir = () => getLabStatePath("keys");
+export const getSavedDisksDir = (name: string) => join(getLabStatePath("saved"), name);
+export const getCheckoutDir = () => join(__dirname, "../..");
 /** `.lab/inventory.json`, and `.lab/1/inventory.json` for lab 1. */
-export const inventoryFile = () =>
-  join(checkout(), ".lab", ...(LAB_NUMBER === 0 ? [] : [String(LAB_NUMBER)]), "inventory.json");
+export const getInventoryFile = () =>
+  join(getCheckoutDir(), ".lab", ...(LAB_NUMBER === 0 ? [] : [String(LAB_NUMBER)]), "inventory.json");

@@ -7,57 +7,57 @@
  */
 import { writeFileSync } from "node:fs";
 import { BRIDGE, BRIDGE_ADDRESS, NAME_PREFIX, NETWORK_PREFIX, type HostSpec } from "./layout";
-import { capture, must } from "./shell";
+import { runAndCapture, runOrThrow } from "./shell";
 
-export const namespaceOf = (host: string) => `${NAME_PREFIX}${host}`;
-const linkOf = namespaceOf;
+export const getNamespaceName = (host: string) => `${NAME_PREFIX}${host}`;
+const getLinkName = getNamespaceName;
 
 export async function createNetwork(hosts: readonly HostSpec[]): Promise<void> {
-  await ip(
-    hosts.map((host) => `netns add ${namespaceOf(host.name)}`),
+  await runIpBatch(
+    hosts.map((host) => `netns add ${getNamespaceName(host.name)}`),
     [...WITH_SMALL_SOCKET_TABLES, "ip"],
   );
-  await ip([
+  await runIpBatch([
     `link add ${BRIDGE} type bridge forward_delay 0`,
     `addr add ${BRIDGE_ADDRESS}/${NETWORK_PREFIX} dev ${BRIDGE}`,
     `link set ${BRIDGE} up`,
     ...hosts.flatMap((host) => [
-      `link add ${linkOf(host.name)} type veth peer name eth0 address ${macOf(host)} netns ${namespaceOf(host.name)}`,
-      `link set ${linkOf(host.name)} master ${BRIDGE} up`,
+      `link add ${getLinkName(host.name)} type veth peer name eth0 address ${deriveMacAddress(host)} netns ${getNamespaceName(host.name)}`,
+      `link set ${getLinkName(host.name)} master ${BRIDGE} up`,
     ]),
   ]);
-  for (const link of [BRIDGE, ...hosts.map(({ name }) => linkOf(name))]) switchOffIPv6(link);
+  for (const link of [BRIDGE, ...hosts.map(({ name }) => getLinkName(name))]) disableIPv6(link);
   await Promise.all(
     hosts.map((host) =>
-      ip(
+      runIpBatch(
         [
           "link set lo up",
           `addr add ${host.address}/${NETWORK_PREFIX} dev eth0`,
           "link set eth0 up",
           `route add default via ${BRIDGE_ADDRESS}`,
         ],
-        ["ip", "-n", namespaceOf(host.name)],
+        ["ip", "-n", getNamespaceName(host.name)],
       ),
     ),
   );
 }
 
 /** Unplugs a host. Packets are lost in both directions, and neither side gets an error. */
-export const unplug = (host: string) => ip([`link set ${linkOf(host)} down`]);
-export const plug = (host: string) => ip([`link set ${linkOf(host)} up`]);
+export const unplugHost = (host: string) => runIpBatch([`link set ${getLinkName(host)} down`]);
+export const plugInHost = (host: string) => runIpBatch([`link set ${getLinkName(host)} up`]);
 
 /** Removes all namespaces and links with the lab's prefix, including leftovers of a crashed process. */
 export async function removeNetwork(): Promise<void> {
-  for (const name of await namespaces()) await must(["ip", "netns", "del", name]);
-  const links = (await must(["ip", "-o", "link", "show"])).matchAll(/^\d+: ([^:@]+)/gm);
+  for (const name of await listLabNamespaces()) await runOrThrow(["ip", "netns", "del", name]);
+  const links = (await runOrThrow(["ip", "-o", "link", "show"])).matchAll(/^\d+: ([^:@]+)/gm);
   for (const [, name = ""] of links) {
     // A deleted namespace may remove its link at any moment, so this command may fail.
-    if (name === BRIDGE || name.startsWith(NAME_PREFIX)) await capture(["ip", "link", "del", name]);
+    if (name === BRIDGE || name.startsWith(NAME_PREFIX)) await runAndCapture(["ip", "link", "del", name]);
   }
 }
 
-export async function namespaces(): Promise<string[]> {
-  const listed = await must(["ip", "netns", "list"]);
+export async function listLabNamespaces(): Promise<string[]> {
+  const listed = await runOrThrow(["ip", "netns", "list"]);
   return listed
     .split("\n")
     .map((line) => line.split(" ")[0] ?? "")
@@ -65,8 +65,8 @@ export async function namespaces(): Promise<string[]> {
 }
 
 /** Returns the pids, as seen from this machine, of the processes in a network namespace. */
-export async function processesIn(namespace: string): Promise<number[]> {
-  return (await must(["ip", "netns", "pids", namespace])).split("\n").filter(Boolean).map(Number);
+export async function listNamespacePids(namespace: string): Promise<number[]> {
+  return (await runOrThrow(["ip", "netns", "pids", namespace])).split("\n").filter(Boolean).map(Number);
 }
 
 /**
@@ -87,7 +87,7 @@ exec "$@"`,
  * Keeps the number of addresses low, because ZooKeeper's C client enumerates all addresses of this machine on each
  * request.
  */
-function switchOffIPv6(link: string): void {
+function disableIPv6(link: string): void {
   try {
     writeFileSync(`/proc/sys/net/ipv6/conf/${link}/disable_ipv6`, "1");
   } catch {
@@ -95,12 +95,12 @@ function switchOffIPv6(link: string): void {
   }
 }
 
-function macOf(host: HostSpec): string {
+function deriveMacAddress(host: HostSpec): string {
   const last = Number(host.address.split(".")[3]);
   return `02:77:00:00:00:${last.toString(16).padStart(2, "0")}`;
 }
 
 /** @param program the `ip` command, optionally with a wrapper or options */
-async function ip(lines: readonly string[], program: readonly string[] = ["ip"]): Promise<void> {
-  await must([...program, "-batch", "-"], `${lines.join("\n")}\n`);
+async function runIpBatch(lines: readonly string[], program: readonly string[] = ["ip"]): Promise<void> {
+  await runOrThrow([...program, "-batch", "-"], `${lines.join("\n")}\n`);
 }

@@ -8,17 +8,17 @@ import { connect } from "node:net";
 import { gte } from "semver";
 import type { Disk } from "./disk";
 import * as layout from "./layout";
-import { until } from "./wait";
+import { pollUntil } from "./wait";
 
 /**
  * Returns the number of transactions between snapshots. With the default of 100 000, the lab's load would take hours to
  * roll a log, so tests would never need more than the newest snapshot and log. Only a very large tree keeps the
  * default, because its servers would otherwise write snapshots all the time.
  */
-const snapCountFor = (znodes: number) => (znodes > 500_000 ? 100_000 : 2_000);
+const chooseSnapCount = (znodes: number) => (znodes > 500_000 ? 100_000 : 2_000);
 
 /** Returns the value of `-Xmx` for a tree of this size. */
-export const heapFor = (znodes: number) =>
+export const chooseHeapSize = (znodes: number) =>
   `${Math.max(znodes > 150_000 ? 1024 : 512, Math.ceil(znodes / 1_800))}m`;
 
 /** The release and configuration of the old ensemble. */
@@ -34,7 +34,7 @@ export interface OldZooKeeper {
   readonly byName?: boolean;
 }
 
-export function putOldZooKeeper(
+export function installOldZooKeeper(
   disk: Disk,
   ensemble: readonly layout.HostSpec[],
   source: OldZooKeeper,
@@ -42,32 +42,32 @@ export function putOldZooKeeper(
 ): void {
   const id = ensemble.findIndex((host) => host.name === disk.host) + 1;
   const conf = `${source.home}/conf`;
-  disk.write(`${conf}/zoo.cfg`, zooCfg(ensemble, id, source));
-  const heap = heapFor(znodes);
+  disk.write(`${conf}/zoo.cfg`, renderOldZooCfg(ensemble, id, source));
+  const heap = chooseHeapSize(znodes);
   disk.write(
     `${conf}/java.env`,
-    `export JVMFLAGS="-Xms64m -Xmx${heap} ${[...layout.jvmFlagsOf("source"), ...(source.flags ?? [])].join(" ")} -Dzookeeper.snapCount=${snapCountFor(znodes)}"
+    `export JVMFLAGS="-Xms64m -Xmx${heap} ${[...layout.getLabJvmFlags("source"), ...(source.flags ?? [])].join(" ")} -Dzookeeper.snapCount=${chooseSnapCount(znodes)}"
 export ZOO_LOG_DIR=/var/log/zookeeper
 export ZOO_LOG4J_PROP=INFO,ROLLINGFILE
 export JMXDISABLE=true
 `,
   );
-  disk.folder("/var/log/zookeeper");
-  disk.folder(layout.ZK_DATA_LOG_DIR);
+  disk.makeDirectory("/var/log/zookeeper");
+  disk.makeDirectory(layout.ZK_DATA_LOG_DIR);
   disk.write(`${layout.ZK_DATA_DIR}/myid`, `${id}\n`);
   // Delete the stale pid file, because after a power cut its pid may belong to an unrelated process.
-  disk.atBoot(
+  disk.addBootScript(
     "zookeeper",
     `#!/bin/sh\nrm -f ${layout.ZK_DATA_DIR}/zookeeper_server.pid\nexec ${source.home}/bin/zkServer.sh start\n`,
   );
 }
 
 /** Waits until there is exactly one leader and all others follow it. A single server must be standalone. */
-export async function untilQuorum(ensemble: readonly layout.HostSpec[], timeoutMs?: number): Promise<void> {
-  await until(
+export async function waitForLabQuorum(ensemble: readonly layout.HostSpec[], timeoutMs?: number): Promise<void> {
+  await pollUntil(
     "one leader in the old ensemble",
     async () => {
-      const modes = await Promise.all(ensemble.map((host) => modeOf(host)));
+      const modes = await Promise.all(ensemble.map((host) => queryServerMode(host)));
       const lead = ensemble.length === 1 ? "standalone" : "leader";
       const leaders = modes.filter((mode) => mode === lead).length;
       const others = modes.filter((mode) => mode === "follower" || mode === "observer").length;
@@ -78,12 +78,12 @@ export async function untilQuorum(ensemble: readonly layout.HostSpec[], timeoutM
 }
 
 /** `leader`, `follower`, `observer`, `standalone`, or the reason why there is no mode. */
-export async function modeOf(host: layout.HostSpec): Promise<string> {
-  const answer = await fourLetterWord(host, "srvr").catch((error: Error) => error.message);
+export async function queryServerMode(host: layout.HostSpec): Promise<string> {
+  const answer = await sendLabFourLetterWord(host, "srvr").catch((error: Error) => error.message);
   return /^Mode: (\w+)/m.exec(answer)?.[1] ?? (answer.trim().split("\n")[0] || "no answer");
 }
 
-export function fourLetterWord(
+export function sendLabFourLetterWord(
   host: layout.HostSpec,
   word: string,
   timeoutMs = 2_000,
@@ -101,15 +101,15 @@ export function fourLetterWord(
 }
 
 /** The id of the observer, in an ensemble of five servers. */
-const OBSERVER = 5;
+const OBSERVER_ID = 5;
 
-function zooCfg(ensemble: readonly layout.HostSpec[], id: number, source: OldZooKeeper): string {
+function renderOldZooCfg(ensemble: readonly layout.HostSpec[], id: number, source: OldZooKeeper): string {
   const ports = `${layout.ZK_PEER_PORT}:${layout.ZK_ELECTION_PORT}`;
   // 3.5 and newer tell their clients the addresses of all servers, if these lines have the client port.
   const client = gte(source.version, "3.5.0") ? `;${layout.ZK_CLIENT_PORT}` : "";
-  const servers = ensemble.map((host, at) => {
-    const role = at + 1 === OBSERVER ? ":observer" : "";
-    return `server.${at + 1}=${source.byName ? host.name : host.address}:${ports}${role}${client}`;
+  const servers = ensemble.map((host, index) => {
+    const role = index + 1 === OBSERVER_ID ? ":observer" : "";
+    return `server.${index + 1}=${source.byName ? host.name : host.address}:${ports}${role}${client}`;
   });
   return `${[
     "tickTime=2000",
@@ -120,7 +120,7 @@ function zooCfg(ensemble: readonly layout.HostSpec[], id: number, source: OldZoo
     `clientPort=${layout.ZK_CLIENT_PORT}`,
     "maxClientCnxns=1000",
     ...source.settings,
-    ...(id === OBSERVER ? ["peerType=observer"] : []),
+    ...(id === OBSERVER_ID ? ["peerType=observer"] : []),
     ...(servers.length === 1 ? [] : servers),
   ].join("\n")}\n`;
 }

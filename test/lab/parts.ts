@@ -4,67 +4,67 @@
  * To add a new kind of host, add an entry here and its addresses in layout.ts.
  */
 import { existsSync } from "node:fs";
-import { putClickHouse, untilWritable, type ClickHouseServers } from "./clickhouse";
+import { installClickHouse, waitForWritableTables, type ClickHouseServers } from "./clickhouse";
 import { Disk } from "./disk";
-import { withRole, type HostSpec, type Role } from "./layout";
-import { putPegasus, untilHealthy } from "./pegasus-hosts";
-import { putOldZooKeeper, untilQuorum, type OldZooKeeper } from "./old-zookeeper";
+import { filterByRole, type HostSpec, type Role } from "./layout";
+import { installPegasus, waitForHealthyPegasus } from "./pegasus-hosts";
+import { installOldZooKeeper, waitForLabQuorum, type OldZooKeeper } from "./old-zookeeper";
 
-export interface Part {
+export interface RoleSetup {
   /** Names of subdirectories of `getLayersDir()`, uppermost first. */
   readonly layers: readonly string[];
   /** Writes the host's own files; the disk has just been wiped and the host is off. */
-  put(disk: Disk, spec: HostSpec, lab: PartContext): void;
+  put(disk: Disk, spec: HostSpec, lab: RoleSetupContext): void;
   /** Waits until all hosts of this role serve. It does not wait for services that do not start at boot. */
-  untilReady(hosts: readonly HostSpec[]): Promise<void>;
+  waitUntilReady(hosts: readonly HostSpec[]): Promise<void>;
 }
 
-export interface PartContext {
+export interface RoleSetupContext {
   readonly everyHost: readonly HostSpec[];
   readonly znodes: number;
   readonly source: OldZooKeeper;
   readonly clickhouse: ClickHouseServers;
 }
 
-const nothing: Part = {
+const emptyHost: RoleSetup = {
   layers: ["class-data", "clock", "firewall", "base"],
   put: () => undefined,
-  untilReady: async () => undefined,
+  waitUntilReady: async () => undefined,
 };
 
 /** An ensemble that runs from the first boot on. */
-const runningEnsemble: Part = {
+const runningEnsemble: RoleSetup = {
   layers: ["old-zookeeper", "class-data", "clock", "firewall", "base"],
-  put: (disk, spec, lab) => putOldZooKeeper(disk, withRole(lab.everyHost, spec.role), lab.source, lab.znodes),
-  untilReady: async (hosts) => {
-    if (hosts.every((host) => startsAtBoot(host, "zookeeper"))) await untilQuorum(hosts);
+  put: (disk, spec, lab) => installOldZooKeeper(disk, filterByRole(lab.everyHost, spec.role), lab.source, lab.znodes),
+  waitUntilReady: async (hosts) => {
+    if (hosts.every((host) => isEnabledAtBoot(host, "zookeeper"))) await waitForLabQuorum(hosts);
   },
 };
 
 /** The roles are listed in the order in which they become ready: ClickHouse starts once the old ensemble serves. */
-export const PARTS: Readonly<Record<Role, Part>> = {
+export const ROLE_SETUPS: Readonly<Record<Role, RoleSetup>> = {
   "old-zookeeper": runningEnsemble,
   "other-zookeeper": runningEnsemble,
-  "new-zookeeper": nothing,
-  app: nothing,
+  "new-zookeeper": emptyHost,
+  app: emptyHost,
   clickhouse: {
     layers: ["clickhouse", "firewall", "base"],
-    put: (disk, _spec, lab) => putClickHouse(disk, withRole(lab.everyHost, "old-zookeeper"), lab.clickhouse),
-    untilReady: (hosts) => untilWritable(hosts.filter((host) => startsAtBoot(host, "clickhouse"))),
+    put: (disk, _spec, lab) => installClickHouse(disk, filterByRole(lab.everyHost, "old-zookeeper"), lab.clickhouse),
+    waitUntilReady: (hosts) => waitForWritableTables(hosts.filter((host) => isEnabledAtBoot(host, "clickhouse"))),
   },
   "pegasus-meta": {
     layers: ["base"],
-    put: (disk, spec, lab) => putPegasus(disk, spec, lab.everyHost),
-    untilReady: (hosts) => untilHealthy(hosts.filter((host) => startsAtBoot(host, "pegasus"))),
+    put: (disk, spec, lab) => installPegasus(disk, spec, lab.everyHost),
+    waitUntilReady: (hosts) => waitForHealthyPegasus(hosts.filter((host) => isEnabledAtBoot(host, "pegasus"))),
   },
   "pegasus-replica": {
     layers: ["base"],
-    put: (disk, spec, lab) => putPegasus(disk, spec, lab.everyHost),
+    put: (disk, spec, lab) => installPegasus(disk, spec, lab.everyHost),
     // The readiness check of the metas already covers the replica servers.
-    untilReady: async () => undefined,
+    waitUntilReady: async () => undefined,
   },
 };
 
-function startsAtBoot(host: HostSpec, service: string): boolean {
-  return !existsSync(new Disk(host.name).at(`/etc/lab/boot.d/${service}.disabled`));
+function isEnabledAtBoot(host: HostSpec, service: string): boolean {
+  return !existsSync(new Disk(host.name).resolvePath(`/etc/lab/boot.d/${service}.disabled`));
 }

@@ -10,8 +10,8 @@ import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import type { Disk } from "./disk";
 import * as layout from "./layout";
-import { call, type Calls, type Reply } from "./pegasus/server/protocol";
-import { until } from "./wait";
+import { callServer, type Calls, type Reply } from "./pegasus/server/protocol";
+import { pollUntil } from "./wait";
 
 export const PEGASUS_HOME = "/pegasus";
 export const PEGASUS_CONFIG = `${PEGASUS_HOME}/bin/config.ini`;
@@ -24,20 +24,20 @@ export const SHELL_SEED = process.env.PULUMI_ZOOKEEPER_LAB_SEED ?? "1";
 /** The table that the lab creates once a meta leads, in addition to the default tables `stat` and `temp`. */
 const TABLE = { name: "t1", partitions: 4, replicas: 3, envs: { "rocksdb.usage_scenario": "normal" } };
 
-export function putPegasus(disk: Disk, spec: layout.HostSpec, everyHost: readonly layout.HostSpec[]): void {
+export function installPegasus(disk: Disk, spec: layout.HostSpec, allHosts: readonly layout.HostSpec[]): void {
   const role = spec.role === "pegasus-meta" ? "meta" : "replica";
   const bin = join(__dirname, "pegasus/bin");
-  disk.folder(`${PEGASUS_HOME}/bin`);
-  symlinkSync(join(bin, "pegasus_server"), disk.at(`${PEGASUS_HOME}/bin/pegasus_server`));
-  symlinkSync(join(bin, "run.sh"), disk.at(PEGASUS_RUN));
-  disk.write(PEGASUS_CONFIG, configIni(spec, everyHost));
+  disk.makeDirectory(`${PEGASUS_HOME}/bin`);
+  symlinkSync(join(bin, "pegasus_server"), disk.resolvePath(`${PEGASUS_HOME}/bin/pegasus_server`));
+  symlinkSync(join(bin, "run.sh"), disk.resolvePath(PEGASUS_RUN));
+  disk.write(PEGASUS_CONFIG, renderConfigIni(spec, allHosts));
   disk.write(`${PEGASUS_HOME}/config.ini`, SHELL_CONFIG);
-  disk.write(PEGASUS_SERVICE, SERVICE.replaceAll("@ROLE@", role), 0o755);
-  disk.atBoot("pegasus", role === "meta" ? META_AT_BOOT : `#!/bin/sh\nexec ${PEGASUS_SERVICE} start\n`);
+  disk.write(PEGASUS_SERVICE, SERVICE_SCRIPT.replaceAll("@ROLE@", role), 0o755);
+  disk.addBootScript("pegasus", role === "meta" ? META_BOOT_SCRIPT : `#!/bin/sh\nexec ${PEGASUS_SERVICE} start\n`);
 }
 
 /** `pg-meta1:34601,pg-meta2:34601`, as `--cluster` needs it on a host of the lab. */
-export function metaList(hosts: readonly { readonly name: string; readonly role: layout.Role }[]): string {
+export function formatMetaList(hosts: readonly { readonly name: string; readonly role: layout.Role }[]): string {
   return hosts
     .filter((host) => host.role === "pegasus-meta")
     .map((host) => `${host.name}:${layout.PEGASUS_META_PORT}`)
@@ -45,19 +45,19 @@ export function metaList(hosts: readonly { readonly name: string; readonly role:
 }
 
 /** Waits until every partition of every table has its three replicas, and makes the lab's own table the first time. */
-export async function untilHealthy(metas: readonly layout.HostSpec[]): Promise<void> {
+export async function waitForHealthyPegasus(metas: readonly layout.HostSpec[]): Promise<void> {
   if (metas.length === 0) return;
-  await until("a leading meta", async () => void (await view(metas)));
-  await until("the lab's table", async () => {
-    const { err } = await askLeader(metas, "create-app", TABLE);
+  await pollUntil("a leading meta", async () => void (await queryClusterView(metas)));
+  await pollUntil("the lab's table", async () => {
+    const { err } = await callLeadingMeta(metas, "create-app", TABLE);
     return err === "ERR_OK" || err === "ERR_APP_EXIST" ? undefined : err;
   });
-  await until("every partition with all of its replicas", async () => {
+  await pollUntil("every partition with all of its replicas", async () => {
     // A table that was dropped before it had all of its replicas never gets them.
-    const apps = ((await view(metas)).view?.apps ?? []).filter(({ status }) => status === "AVAILABLE");
+    const apps = ((await queryClusterView(metas)).view?.apps ?? []).filter(({ status }) => status === "AVAILABLE");
     const short = apps.flatMap((app) =>
       app.partitions.filter(
-        (one) => one.primary === undefined || one.secondaries.length < app.max_replica_count - 1,
+        (partition) => partition.primary === undefined || partition.secondaries.length < app.max_replica_count - 1,
       ),
     );
     return apps.length === 0 || short.length > 0 ? `${short.length} partitions short of replicas` : undefined;
@@ -65,33 +65,33 @@ export async function untilHealthy(metas: readonly layout.HostSpec[]): Promise<v
 }
 
 /** Fetches the cluster's tables and nodes from the leading meta. */
-export function view(metas: readonly layout.HostSpec[]): Promise<Reply<"view">> {
-  return askLeader(metas, "view", { task: "view" });
+export function queryClusterView(metas: readonly layout.HostSpec[]): Promise<Reply<"view">> {
+  return callLeadingMeta(metas, "view", { task: "view" });
 }
 
 /**
  * Sends the request to every meta by IP address and returns the leader's reply. Redirects cannot be followed, because
  * the hosts' names do not resolve on this machine.
  */
-export async function askLeader<K extends keyof Calls>(
+export async function callLeadingMeta<K extends keyof Calls>(
   metas: readonly layout.HostSpec[],
   name: K,
   request: Calls[K]["request"],
 ): Promise<Reply<K>> {
-  const replies = await Promise.all(addressesOf(metas).map((address) => call(address, name, request, 2000)));
-  const led = replies.find(
+  const replies = await Promise.all(listMetaAddresses(metas).map((address) => callServer(address, name, request, 2000)));
+  const leaderReply = replies.find(
     ({ err }) => !["ERR_NETWORK_FAILURE", "ERR_FORWARD_TO_OTHERS", "ERR_TIMEOUT"].includes(err),
   );
-  if (led) return led;
+  if (leaderReply) return leaderReply;
   throw new Error(`no meta leads: ${replies.map(({ err }) => err).join(", ")}`);
 }
 
-function addressesOf(metas: readonly layout.HostSpec[]): string[] {
+function listMetaAddresses(metas: readonly layout.HostSpec[]): string[] {
   return metas.map((meta) => `${meta.address}:${layout.PEGASUS_META_PORT}`);
 }
 
 /** The file imitates real configurations, with several comment styles, uneven spacing and irrelevant sections. */
-function configIni(spec: layout.HostSpec, everyHost: readonly layout.HostSpec[]): string {
+function renderConfigIni(spec: layout.HostSpec, allHosts: readonly layout.HostSpec[]): string {
   return `; 配置文件 of the lab's Pegasus stand-in
 [apps..default]
 run = true
@@ -115,7 +115,7 @@ ports = ${layout.PEGASUS_REPLICA_PORT}
   pause_on_start = false
 
 [meta_server]
-  server_list = ${metaList(everyHost)}
+  server_list = ${formatMetaList(allHosts)}
   cluster_root = ${PEGASUS_ROOT}
   meta_state_service_type = meta_state_service_zookeeper
   distributed_lock_service_parameters = ${PEGASUS_ROOT}/lock
@@ -143,7 +143,7 @@ ports = ${layout.PEGASUS_REPLICA_PORT}
 
 [zookeeper]
   ; the ensemble that the metas share with others
-  hosts_list = ${layout.connectString(layout.withRole(everyHost, "old-zookeeper"))}
+  hosts_list = ${layout.formatLabConnectString(layout.filterByRole(allHosts, "old-zookeeper"))}
   timeout_ms = 8000
   logfile = zoo.log
 
@@ -166,7 +166,7 @@ const SHELL_CONFIG = `[stand_in]
   time_scale = 0.15
 `;
 
-const SERVICE = `#!/bin/sh
+const SERVICE_SCRIPT = `#!/bin/sh
 # Starts and stops the Pegasus stand-in of this host: pegasus-service start|stop|status
 pid=/run/pegasus.pid
 alive() { [ -s "$pid" ] && kill -0 "$(cat "$pid")" 2>/dev/null; }
@@ -195,7 +195,7 @@ esac
 /**
  * Waits for ZooKeeper at boot, because all hosts may have lost power together, and a meta that finds no ZooKeeper ends.
  */
-const META_AT_BOOT = `#!/bin/bash
+const META_BOOT_SCRIPT = `#!/bin/bash
 servers() { sed -n 's/^ *hosts_list *= *//p' ${PEGASUS_CONFIG} | sed 's,/.*,,' | tr ',' '\\n'; }
 until zookeeper-serves $(servers); do sleep 0.1; done
 exec ${PEGASUS_SERVICE} start

@@ -12,25 +12,25 @@ import { createInterface } from "node:readline";
 import { parse, stringify } from "yaml";
 import { MigrationError } from "../../core/engine/errors";
 import { findAssets } from "./assets";
-import { checkout } from "./layout";
-import { endSession } from "./processes";
-import { must } from "./shell";
+import { getCheckoutDir } from "./layout";
+import { killProcessSession } from "./processes";
+import { runOrThrow } from "./shell";
 import { STACK_CONFIG, STACK_NAME } from "./stack-config";
 
 const PROJECT = "pulumi-zookeeper";
-const ENDED_BY_US = 124;
+const TIMEOUT_EXIT_CODE = 124;
 
 /**
  * The URL of a backend in `folder` that is still readable after the CLI was killed. By default, Pulumi rewrites a file
  * `<stack>.json.attrs` in place at each checkpoint (`setAttrs` in gocloud.dev's fileblob). If a kill leaves it empty,
  * every command fails with "failed to load checkpoint: EOF". With `metadata=skip`, there is no such file.
  */
-export function fileBackend(folder: string): string {
+export function toFileBackendUrl(folder: string): string {
   return `file://${folder}?metadata=skip`;
 }
 
 /** Returns the CLI's home directory and state backend directory, both under `folder`. */
-export function pulumiFolders(folder: string): { readonly home: string; readonly state: string } {
+export function getPulumiDirectories(folder: string): { readonly home: string; readonly state: string } {
   return { home: join(folder, "home"), state: join(folder, "state") };
 }
 
@@ -39,15 +39,15 @@ export function pulumiFolders(folder: string): { readonly home: string; readonly
  * @param path directories that come first on PATH
  * @throws MigrationError if the CLI is not set up
  */
-export function pulumiEnvironment(folder: string, path: readonly string[] = []): Record<string, string> {
+export function buildPulumiEnvironment(folder: string, path: readonly string[] = []): Record<string, string> {
   const bin = findAssets().pulumiBin;
   if (bin === undefined)
     throw new MigrationError("lab-pulumi-missing", "Pulumi's CLI is not there. Run: npm run setup");
-  const { home, state } = pulumiFolders(folder);
+  const { home, state } = getPulumiDirectories(folder);
   return {
     PATH: [...path, bin, process.env.PATH].join(":"),
     PULUMI_HOME: home,
-    PULUMI_BACKEND_URL: fileBackend(state),
+    PULUMI_BACKEND_URL: toFileBackendUrl(state),
     // Nothing in the lab is secret, but Pulumi would ask for a passphrase if there were none.
     PULUMI_CONFIG_PASSPHRASE: "lab",
     PULUMI_SKIP_UPDATE_CHECK: "true",
@@ -78,19 +78,19 @@ export class PulumiStack {
   readonly env: Readonly<Record<string, string>>;
 
   private constructor(readonly folder: string) {
-    this.env = pulumiEnvironment(folder);
+    this.env = buildPulumiEnvironment(folder);
   }
 
   /** Builds the program if its sources have changed, and creates an empty stack. Deletes the earlier state in `folder`. */
   static async create(folder: string, config: Readonly<Record<string, unknown>>): Promise<PulumiStack> {
-    await must([process.execPath, join(checkout(), "scripts/build.mjs")]);
+    await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/build.mjs")]);
     const stack = new PulumiStack(folder);
     rmSync(STACK_CONFIG, { force: true });
-    for (const path of Object.values(pulumiFolders(folder))) {
+    for (const path of Object.values(getPulumiDirectories(folder))) {
       rmSync(path, { recursive: true, force: true });
       mkdirSync(path, { recursive: true });
     }
-    await stack.mustRun(["stack", "init", STACK_NAME]);
+    await stack.runOrThrow(["stack", "init", STACK_NAME]);
     stack.configure(config);
     return stack;
   }
@@ -132,11 +132,11 @@ export class PulumiStack {
 
   /** The stack's state as `pulumi stack export` prints it, secrets as they are stored. */
   async export(): Promise<string> {
-    return this.mustRun(["stack", "export"]);
+    return this.runOrThrow(["stack", "export"]);
   }
 
   async outputs(): Promise<Record<string, unknown>> {
-    return JSON.parse(await this.mustRun(["stack", "output", "--json"])) as Record<string, unknown>;
+    return JSON.parse(await this.runOrThrow(["stack", "output", "--json"])) as Record<string, unknown>;
   }
 
   run(args: readonly string[], options: PulumiOptions = {}): Promise<PulumiResult> {
@@ -145,14 +145,14 @@ export class PulumiStack {
 
   /** Starts a command and does not wait for it, so that a test can inspect or break things while it runs. */
   start(args: readonly string[], options: PulumiOptions = {}): PulumiRun {
-    const plain = ["--non-interactive", "--color", "never", ...withoutDots(args)];
-    return new PulumiRun([...args, ...plain, ...stackOf(args)], {
+    const plain = ["--non-interactive", "--color", "never", ...getSuppressProgressOption(args)];
+    return new PulumiRun([...args, ...plain, ...getStackOption(args)], {
       ...options,
       env: { ...this.env, ...options.env },
     });
   }
 
-  private async mustRun(args: readonly string[]): Promise<string> {
+  private async runOrThrow(args: readonly string[]): Promise<string> {
     const { code, output } = await this.run(args);
     if (code !== 0) throw new Error(`pulumi ${args.join(" ")} ended with ${code}: ${output}`);
     return output;
@@ -165,11 +165,11 @@ export class PulumiRun {
   readonly done: Promise<PulumiResult>;
   private readonly child: ChildProcess;
   private text = "";
-  private leavesRest = false;
+  private keepsChildrenAlive = false;
 
   constructor(args: readonly string[], options: PulumiOptions) {
     const child = spawn("pulumi", args, {
-      cwd: checkout(),
+      cwd: getCheckoutDir(),
       env: { ...process.env, ...options.env },
       // Starts a new session: `detached` calls setsid.
       detached: true,
@@ -184,8 +184,8 @@ export class PulumiRun {
     this.done = new Promise<PulumiResult>((resolve, reject) => {
       child.on("error", reject);
       // Processes that the CLI has left behind keep our pipe open, so "close" would never come.
-      child.on("exit", () => child.pid !== undefined && !this.leavesRest && endSession(child.pid));
-      child.on("close", (code) => resolve({ code: code ?? ENDED_BY_US, output: this.text }));
+      child.on("exit", () => child.pid !== undefined && !this.keepsChildrenAlive && killProcessSession(child.pid));
+      child.on("close", (code) => resolve({ code: code ?? TIMEOUT_EXIT_CODE, output: this.text }));
     }).finally(() => clearTimeout(timer));
   }
 
@@ -206,19 +206,19 @@ export class PulumiRun {
 
   /** Kills the CLI, its language host, the program and the provider. */
   end(): void {
-    endSession(this.pid);
+    killProcessSession(this.pid);
   }
 
   /** Kills only the CLI. The processes that it started keep running. */
   killCli(): void {
-    this.leavesRest = true;
+    this.keepsChildrenAlive = true;
     process.kill(this.pid, "SIGKILL");
   }
 }
 
 /** Returns `--stack NAME`, or nothing for the commands that do not accept it. */
-export function stackOf([command, what]: readonly string[]): string[] {
-  const hasNone = command === "replay-events" || (command === "stack" && what === "init");
+export function getStackOption([command, subcommand]: readonly string[]): string[] {
+  const hasNone = command === "replay-events" || (command === "stack" && subcommand === "init");
   return hasNone ? [] : ["--stack", STACK_NAME];
 }
 
@@ -226,6 +226,6 @@ export function stackOf([command, what]: readonly string[]): string[] {
  * Without a terminal, Pulumi prints `@ updating....` as a progress indicator, and other output can land in the middle
  * of that line.
  */
-function withoutDots([command = ""]: readonly string[]): string[] {
+function getSuppressProgressOption([command = ""]: readonly string[]): string[] {
   return ["preview", "up", "refresh", "destroy"].includes(command) ? ["--suppress-progress"] : [];
 }

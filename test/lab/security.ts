@@ -10,11 +10,11 @@ import { randomBytes } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Disk } from "./disk";
-import { checkout, statePath, withRole, type HostSpec } from "./layout";
-import { must } from "./shell";
+import { getCheckoutDir, getLabStatePath, filterByRole, type HostSpec } from "./layout";
+import { runOrThrow } from "./shell";
 
-export const SECURITIES = ["digest", "kerberos", "tls"] as const;
-export type SecurityKind = (typeof SECURITIES)[number];
+export const SECURITY_KINDS = ["digest", "kerberos", "tls"] as const;
+export type SecurityKind = (typeof SECURITY_KINDS)[number];
 
 export interface Security {
   readonly kind: SecurityKind;
@@ -31,38 +31,38 @@ export const ZK_SECURE_PORT = 2281;
 export const SECURITY_DIR = "/etc/zookeeper";
 const REALM = "LAB.EXAMPLE.COM";
 /** The name under which clients log in. */
-export const CLIENT = "app";
+export const CLIENT_USER = "app";
 
 /**
  * Maps each credential file's name on a host to its name in the lab's directory. `{host}` stands for a server's name or
  * {@link CLIENT_USER}.
  */
-export const FILES: Readonly<Record<SecurityKind, Readonly<Record<string, string>>>> = {
+export const SECURITY_FILES: Readonly<Record<SecurityKind, Readonly<Record<string, string>>>> = {
   digest: { "jaas.conf": "{host}.jaas" },
   kerberos: { "jaas.conf": "{host}.jaas", "own.keytab": "{host}.keytab", "krb5.conf": "krb5.conf" },
   tls: { "own.p12": "{host}.p12", "trust.jks": "trust.jks", "own.pem": "{host}.pem", "ca.pem": "ca.pem" },
 };
 
-export async function makeSecurity(kind: SecurityKind, hosts: readonly HostSpec[]): Promise<Security> {
-  const folder = statePath("security");
+export async function createLabSecurity(kind: SecurityKind, hosts: readonly HostSpec[]): Promise<Security> {
+  const folder = getLabStatePath("security");
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   const security = { kind, folder, password: `lab-${randomBytes(6).toString("hex")}` };
   const servers = hosts.filter(({ role }) => role.endsWith("zookeeper"));
-  if (kind === "kerberos") return makeKerberos(security, servers);
-  if (kind === "tls") await makeCertificates(security, servers);
-  else makePasswords(security, servers);
+  if (kind === "kerberos") return createKerberosRealm(security, servers);
+  if (kind === "tls") await createCertificates(security, servers);
+  else writeDigestLogins(security, servers);
   return security;
 }
 
 const isSasl = ({ kind }: Security) => kind !== "tls";
 
 /** Returns the zoo.cfg lines that enable SASL or TLS on the old servers. */
-export function settingsOf(security: Security): string[] {
+export function getSecuritySettings(security: Security): string[] {
   if (!isSasl(security)) {
     return [
       `secureClientPort=${ZK_SECURE_PORT}`,
       "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
-      ...Object.entries(storesOf(security)).map(([key, value]) => `${key}=${value}`),
+      ...Object.entries(getTlsStoreSettings(security)).map(([key, value]) => `${key}=${value}`),
       "sslQuorum=true",
       `ssl.quorum.keyStore.location=${SECURITY_DIR}/own.pem`,
       `ssl.quorum.trustStore.location=${SECURITY_DIR}/ca.pem`,
@@ -82,7 +82,7 @@ export function settingsOf(security: Security): string[] {
   ];
 }
 
-function storesOf({ password }: Security): Record<string, string> {
+function getTlsStoreSettings({ password }: Security): Record<string, string> {
   return {
     "ssl.keyStore.location": `${SECURITY_DIR}/own.p12`,
     "ssl.keyStore.password": password,
@@ -95,7 +95,7 @@ function storesOf({ password }: Security): Record<string, string> {
  * Returns the JVM flags for servers and clients. Without `--add-exports`, ZooKeeper 3.4 cannot find the default realm
  * on Java 17.
  */
-export function flagsOf(security: Security): string[] {
+export function getSecurityJvmFlags(security: Security): string[] {
   return [
     ...(isSasl(security) ? [`-Djava.security.auth.login.config=${SECURITY_DIR}/jaas.conf`] : []),
     ...(security.kind === "kerberos"
@@ -111,11 +111,11 @@ export function flagsOf(security: Security): string[] {
  * Installs the credentials of an old server. An `app` host gets a client's credentials instead, plus client.cfg for
  * `ZKClientConfig`.
  */
-export function putSecurity(disk: Disk, { name, role }: HostSpec, security: Security): void {
+export function installSecurityFiles(disk: Disk, { name, role }: HostSpec, security: Security): void {
   if (role !== "old-zookeeper" && role !== "app") return;
-  for (const [file, local] of Object.entries(FILES[security.kind])) {
+  for (const [file, local] of Object.entries(SECURITY_FILES[security.kind])) {
     const content = readFileSync(
-      join(security.folder, local.replace("{host}", role === "app" ? CLIENT : name)),
+      join(security.folder, local.replace("{host}", role === "app" ? CLIENT_USER : name)),
     );
     disk.write(`${SECURITY_DIR}/${file}`, content, 0o400);
   }
@@ -123,7 +123,7 @@ export function putSecurity(disk: Disk, { name, role }: HostSpec, security: Secu
     const tls = {
       "client.secure": "true",
       clientCnxnSocket: "org.apache.zookeeper.ClientCnxnSocketNetty",
-      ...storesOf(security),
+      ...getTlsStoreSettings(security),
     };
     const entries = Object.entries(isSasl(security) ? {} : tls);
     disk.write(
@@ -131,61 +131,61 @@ export function putSecurity(disk: Disk, { name, role }: HostSpec, security: Secu
       entries.map(([key, value]) => `zookeeper.${key}=${value}\n`).join(""),
       0o400,
     );
-  } else if (security.kdc) putKdc(disk, security.folder, security.kdc);
+  } else if (security.kdc) installKdc(disk, security.folder, security.kdc);
 }
 
 /** Returns the files and secrets for the stack's `target`. The other security settings are discovered from the source. */
-export function targetOf(security: Security): Record<string, unknown> {
-  const files = Object.entries(FILES[security.kind]).map(([file, local]) => [
+export function getSecureTargetArgs(security: Security): Record<string, unknown> {
+  const files = Object.entries(SECURITY_FILES[security.kind]).map(([file, local]) => [
     file.replace(".", "-"),
     { path: `${SECURITY_DIR}/${file}`, localPath: join(security.folder, local) },
   ]);
-  const passwords = Object.entries(storesOf(security)).filter(([key]) => key.endsWith(".password"));
+  const passwords = Object.entries(getTlsStoreSettings(security)).filter(([key]) => key.endsWith(".password"));
   return {
     files: Object.fromEntries(files) as unknown,
     ...(!isSasl(security) && { secretSettings: Object.fromEntries(passwords) }),
   };
 }
 
-function jaas(module: string, sections: Readonly<Record<string, string>>): string {
+function renderJaasConfig(module: string, sections: Readonly<Record<string, string>>): string {
   return Object.entries(sections)
     .map(([name, options]) => `${name} {\n  ${module} required\n  ${options};\n};\n`)
     .join("");
 }
 
-function makePasswords({ folder, password }: Security, servers: readonly HostSpec[]): void {
+function writeDigestLogins({ folder, password }: Security, servers: readonly HostSpec[]): void {
   const module = "org.apache.zookeeper.server.auth.DigestLoginModule";
-  const ofServer = jaas(module, {
-    Server: `user_${CLIENT}="${password}"`,
+  const serverConfig = renderJaasConfig(module, {
+    Server: `user_${CLIENT_USER}="${password}"`,
     QuorumServer: `user_peer="${password}-peer"`,
     QuorumLearner: `username="peer" password="${password}-peer"`,
   });
-  for (const { name } of servers) writeFileSync(join(folder, `${name}.jaas`), ofServer);
+  for (const { name } of servers) writeFileSync(join(folder, `${name}.jaas`), serverConfig);
   writeFileSync(
-    join(folder, `${CLIENT}.jaas`),
-    jaas(module, { Client: `username="${CLIENT}" password="${password}"` }),
+    join(folder, `${CLIENT_USER}.jaas`),
+    renderJaasConfig(module, { Client: `username="${CLIENT_USER}" password="${password}"` }),
   );
 }
 
-async function makeKerberos(made: Security, servers: readonly HostSpec[]): Promise<Security> {
+async function createKerberosRealm(made: Security, servers: readonly HostSpec[]): Promise<Security> {
   const kdc =
-    (await must([process.execPath, join(checkout(), "scripts/kerberos.mjs")])).trim().split("\n").at(-1) ??
+    (await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/kerberos.mjs")])).trim().split("\n").at(-1) ??
     "";
   const security = { ...made, kdc };
   const { folder, password } = security;
-  const kdcs = withRole(servers, "old-zookeeper").map(({ address }) => `    kdc = ${address}\n`);
+  const kdcs = filterByRole(servers, "old-zookeeper").map(({ address }) => `    kdc = ${address}\n`);
   writeFileSync(
     join(folder, "krb5.conf"),
     `[libdefaults]\n  default_realm = ${REALM}\n  udp_preference_limit = 1\n[realms]\n  ${REALM} = {\n${kdcs.join("")}  }\n`,
   );
   mkdirSync(join(folder, "kdc"));
-  writeFileSync(join(folder, "kdc.conf"), kdcConf(join(folder, "kdc"), kdc));
+  writeFileSync(join(folder, "kdc.conf"), renderKdcConf(join(folder, "kdc"), kdc));
   await runKerberos(security, ["kdb5_util", "create", "-s"], `${password}\n${password}\n`);
   const principals = [
     ...servers.map(({ name }) => [name, `zookeeper/${name}`] as const),
-    [CLIENT, CLIENT] as const,
+    [CLIENT_USER, CLIENT_USER] as const,
   ];
-  await kadmin(
+  await runKadmin(
     security,
     principals.flatMap(([name, principal]) => [
       `addprinc -randkey ${principal}`,
@@ -194,8 +194,8 @@ async function makeKerberos(made: Security, servers: readonly HostSpec[]): Promi
   );
   for (const [name, principal] of principals) {
     const options = `useKeyTab=true keyTab="${SECURITY_DIR}/own.keytab" storeKey=true useTicketCache=false principal="${principal}@${REALM}"`;
-    const sections = name === CLIENT ? ["Client"] : ["Server", "QuorumServer", "QuorumLearner"];
-    const text = jaas(
+    const sections = name === CLIENT_USER ? ["Client"] : ["Server", "QuorumServer", "QuorumLearner"];
+    const text = renderJaasConfig(
       "com.sun.security.auth.module.Krb5LoginModule",
       Object.fromEntries(sections.map((section) => [section, options])),
     );
@@ -205,11 +205,11 @@ async function makeKerberos(made: Security, servers: readonly HostSpec[]): Promi
 }
 
 /** Runs kadmin commands on the lab's master database. The hosts' KDCs keep the copies that they were given earlier. */
-export function kadmin(security: Security, commands: readonly string[]): Promise<string> {
-  return runKerberos(security, ["kadmin.local", "-p", "lab"], commands.map((one) => `${one}\n`).join(""));
+export function runKadmin(security: Security, commands: readonly string[]): Promise<string> {
+  return runKerberos(security, ["kadmin.local", "-p", "lab"], commands.map((command) => `${command}\n`).join(""));
 }
 
-const librariesIn = (home: string) =>
+const getLibraryDir = (home: string) =>
   `${home}/usr/lib/${process.arch === "arm64" ? "aarch64" : "x86_64"}-linux-gnu`;
 
 function runKerberos(
@@ -220,37 +220,37 @@ function runKerberos(
   const environment = [
     `KRB5_CONFIG=${folder}/krb5.conf`,
     `KRB5_KDC_PROFILE=${folder}/kdc.conf`,
-    `LD_LIBRARY_PATH=${librariesIn(kdc)}`,
+    `LD_LIBRARY_PATH=${getLibraryDir(kdc)}`,
   ];
-  return must(["env", ...environment, `${kdc}/usr/sbin/${program}`, ...args], input);
+  return runOrThrow(["env", ...environment, `${kdc}/usr/sbin/${program}`, ...args], input);
 }
 
-function kdcConf(database: string, home: string): string {
+function renderKdcConf(database: string, home: string): string {
   return `[realms]
   ${REALM} = {
     database_name = ${database}/principal
     key_stash_file = ${database}/stash
   }
 [dbmodules]
-  db_module_dir = ${librariesIn(home)}/krb5/plugins/kdb
+  db_module_dir = ${getLibraryDir(home)}/krb5/plugins/kdb
 `;
 }
 
-function putKdc(disk: Disk, folder: string, programs: string): void {
+function installKdc(disk: Disk, folder: string, programs: string): void {
   const [home, database] = ["/opt/kerberos", "/var/lib/kdc"];
-  disk.share(home, programs);
+  disk.mountReadOnly(home, programs);
   for (const file of readdirSync(join(folder, "kdc")))
     disk.write(`${database}/${file}`, readFileSync(join(folder, "kdc", file)), 0o600);
-  disk.write(`${database}/kdc.conf`, kdcConf(database, home));
-  const environment = `KRB5_CONFIG=${SECURITY_DIR}/krb5.conf KRB5_KDC_PROFILE=${database}/kdc.conf LD_LIBRARY_PATH=${librariesIn(home)}`;
-  disk.atBoot("kdc", `#!/bin/sh\n${environment} exec ${home}/usr/sbin/krb5kdc -n\n`);
+  disk.write(`${database}/kdc.conf`, renderKdcConf(database, home));
+  const environment = `KRB5_CONFIG=${SECURITY_DIR}/krb5.conf KRB5_KDC_PROFILE=${database}/kdc.conf LD_LIBRARY_PATH=${getLibraryDir(home)}`;
+  disk.addBootScript("kdc", `#!/bin/sh\n${environment} exec ${home}/usr/sbin/krb5kdc -n\n`);
 }
 
-const NEW_KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "30"];
+const NEW_KEY_OPTIONS = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "30"];
 
-async function makeCertificates(security: Security, servers: readonly HostSpec[]): Promise<void> {
+async function createCertificates(security: Security, servers: readonly HostSpec[]): Promise<void> {
   const { folder, password } = security;
-  await makeAuthority(folder, "ca");
+  await createCertificateAuthority(folder, "ca");
   const trust = [
     "-noprompt",
     "-file",
@@ -261,20 +261,20 @@ async function makeCertificates(security: Security, servers: readonly HostSpec[]
     "JKS",
   ];
   await Promise.all([
-    must(["keytool", "-importcert", ...trust], `${password}\n${password}\n`),
-    issue(security, CLIENT, []),
-    ...servers.map((server) => issue(security, server.name, [server])),
+    runOrThrow(["keytool", "-importcert", ...trust], `${password}\n${password}\n`),
+    issueCertificate(security, CLIENT_USER, []),
+    ...servers.map((server) => issueCertificate(security, server.name, [server])),
   ]);
 }
 
 /** Writes `NAME.pem` and `NAME.key`. */
-export async function makeAuthority(folder: string, name: string): Promise<void> {
+export async function createCertificateAuthority(folder: string, name: string): Promise<void> {
   const files = ["-keyout", `${folder}/${name}.key`, "-out", `${folder}/${name}.pem`];
-  await must(["openssl", "req", "-x509", ...NEW_KEY, "-subj", `/CN=lab ${name}`, ...files]);
+  await runOrThrow(["openssl", "req", "-x509", ...NEW_KEY_OPTIONS, "-subj", `/CN=lab ${name}`, ...files]);
 }
 
 /** Writes `NAME.pem` and `NAME.p12`, with a certificate that is valid for `hosts`. */
-export async function issue(
+export async function issueCertificate(
   { folder, password }: Pick<Security, "folder" | "password">,
   name: string,
   hosts: readonly Pick<HostSpec, "name" | "address">[],
@@ -287,10 +287,10 @@ export async function issue(
     ...(names ? [`subjectAltName=${names}`] : []),
   ];
   const signer = ["-CA", `${folder}/${authority}.pem`, "-CAkey", `${folder}/${authority}.key`];
-  const request = ["openssl", "req", "-x509", ...NEW_KEY, ...signer, "-subj", `/CN=${name}`, "-keyout", "-"];
+  const request = ["openssl", "req", "-x509", ...NEW_KEY_OPTIONS, ...signer, "-subj", `/CN=${name}`, "-keyout", "-"];
   const pem = `${folder}/${name}.pem`;
-  writeFileSync(pem, `${await must([...request, ...extensions.flatMap((one) => ["-addext", one])])}\n`);
-  await must(
+  writeFileSync(pem, `${await runOrThrow([...request, ...extensions.flatMap((extension) => ["-addext", extension])])}\n`);
+  await runOrThrow(
     ["openssl", "pkcs12", "-export", "-in", pem, "-out", `${folder}/${name}.p12`, "-passout", "stdin"],
     `${password}\n`,
   );

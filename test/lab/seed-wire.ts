@@ -34,9 +34,9 @@ export class SeedConnection {
   private xid = 1;
 
   private constructor(private readonly socket: Socket) {
-    socket.on("data", (chunk: Buffer) => this.take(chunk));
-    socket.on("close", () => this.fail(new Error("the server closed the seed's connection")));
-    socket.on("error", (error) => this.fail(error));
+    socket.on("data", (chunk: Buffer) => this.receiveChunk(chunk));
+    socket.on("close", () => this.rejectWaiting(new Error("the server closed the seed's connection")));
+    socket.on("error", (error) => this.rejectWaiting(error));
   }
 
   /** @param server `HOST:PORT` */
@@ -45,11 +45,11 @@ export class SeedConnection {
     const connection = new SeedConnection(connect({ host, port: Number(port), noDelay: true }));
     await connection.send(
       Buffer.concat([
-        int32(0),
+        encodeInt32(0),
         Buffer.alloc(8),
-        int32(SESSION_TIMEOUT_MS),
+        encodeInt32(SESSION_TIMEOUT_MS),
         Buffer.alloc(8),
-        buffer(Buffer.alloc(16)),
+        encodeBuffer(Buffer.alloc(16)),
       ]),
     );
     return connection;
@@ -59,13 +59,13 @@ export class SeedConnection {
   async createAll(znodes: readonly NewZnode[]): Promise<void> {
     const reply = await this.send(
       Buffer.concat([
-        int32(this.xid++),
-        int32(OP_MULTI),
-        ...znodes.flatMap((znode) => [multiHeader(OP_CREATE, false), createRequest(znode)]),
-        multiHeader(-1, true),
+        encodeInt32(this.xid++),
+        encodeInt32(OP_MULTI),
+        ...znodes.flatMap((znode) => [encodeMultiHeader(OP_CREATE, false), encodeCreateRequest(znode)]),
+        encodeMultiHeader(-1, true),
       ]),
     );
-    const codes = reply.readInt32BE(16) === RESULT_ERROR ? errorCodes(reply, znodes.length) : [];
+    const codes = reply.readInt32BE(16) === RESULT_ERROR ? readMultiErrorCodes(reply, znodes.length) : [];
     // Operations before the failing operation report code 0.
     const failed = codes.findIndex((code) => code !== 0);
     const error = reply.readInt32BE(12) || (codes[failed] ?? 0);
@@ -77,7 +77,7 @@ export class SeedConnection {
    * Closes the session as well as the socket. An abandoned session would count as a client until it expires 30 s later.
    */
   async close(): Promise<void> {
-    await this.send(Buffer.concat([int32(this.xid++), int32(OP_CLOSE_SESSION)]));
+    await this.send(Buffer.concat([encodeInt32(this.xid++), encodeInt32(OP_CLOSE_SESSION)]));
     this.socket.removeAllListeners("close");
     this.socket.destroy();
   }
@@ -85,11 +85,11 @@ export class SeedConnection {
   private send(payload: Buffer): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       this.waiting.push({ resolve, reject });
-      this.socket.write(Buffer.concat([int32(payload.length), payload]));
+      this.socket.write(Buffer.concat([encodeInt32(payload.length), payload]));
     });
   }
 
-  private take(chunk: Buffer): void {
+  private receiveChunk(chunk: Buffer): void {
     this.pending = Buffer.concat([this.pending, chunk]);
     while (this.pending.length >= LENGTH_BYTES) {
       const end = LENGTH_BYTES + this.pending.readInt32BE(0);
@@ -99,43 +99,43 @@ export class SeedConnection {
     }
   }
 
-  private fail(error: Error): void {
+  private rejectWaiting(error: Error): void {
     for (const { reject } of this.waiting.splice(0)) reject(error);
   }
 }
 
 /** If a multi fails, there is an error for each part: int32 -1, bool 0, int32 code, int32 code. */
-function errorCodes(reply: Buffer, parts: number): number[] {
-  return Array.from({ length: parts }, (_, at) => reply.readInt32BE(21 + 13 * at));
+function readMultiErrorCodes(reply: Buffer, parts: number): number[] {
+  return Array.from({ length: parts }, (_, index) => reply.readInt32BE(21 + 13 * index));
 }
 
-function createRequest({ path, data, closed = false }: NewZnode): Buffer {
+function encodeCreateRequest({ path, data, closed = false }: NewZnode): Buffer {
   return Buffer.concat([
-    ustring(path),
-    data === null ? int32(-1) : ustring(data),
+    encodeString(path),
+    data === null ? encodeInt32(-1) : encodeString(data),
     closed ? CLOSED_ACL : OPEN_ACL,
-    int32(0),
+    encodeInt32(0),
   ]);
 }
 
-function multiHeader(type: number, done: boolean): Buffer {
-  return Buffer.concat([int32(type), Buffer.from([done ? 1 : 0]), int32(-1)]);
+function encodeMultiHeader(type: number, done: boolean): Buffer {
+  return Buffer.concat([encodeInt32(type), Buffer.from([done ? 1 : 0]), encodeInt32(-1)]);
 }
 
-function int32(value: number): Buffer {
+function encodeInt32(value: number): Buffer {
   const bytes = Buffer.alloc(4);
   bytes.writeInt32BE(value);
   return bytes;
 }
 
-const buffer = (bytes: Buffer) => Buffer.concat([int32(bytes.length), bytes]);
-const ustring = (text: string) => buffer(Buffer.from(text));
-const entry = (perms: number, scheme: string, id: string) =>
-  Buffer.concat([int32(perms), ustring(scheme), ustring(id)]);
+const encodeBuffer = (bytes: Buffer) => Buffer.concat([encodeInt32(bytes.length), bytes]);
+const encodeString = (text: string) => encodeBuffer(Buffer.from(text));
+const encodeAclEntry = (perms: number, scheme: string, id: string) =>
+  Buffer.concat([encodeInt32(perms), encodeString(scheme), encodeString(id)]);
 
-const OPEN_ACL = Buffer.concat([int32(1), entry(PERMS_ALL, "world", "anyone")]);
+const OPEN_ACL = Buffer.concat([encodeInt32(1), encodeAclEntry(PERMS_ALL, "world", "anyone")]);
 /**
  * A restrictive ACL that avoids the `ip` scheme, which forwarding refuses, and `digest`, which 3.5 and newer hide from
  * readers.
  */
-const CLOSED_ACL = Buffer.concat([int32(1), entry(PERMS_READ, "world", "anyone")]);
+const CLOSED_ACL = Buffer.concat([encodeInt32(1), encodeAclEntry(PERMS_READ, "world", "anyone")]);

@@ -6,7 +6,7 @@
  */
 import { SeedConnection, type NewZnode } from "./seed-wire";
 
-const BATCH = 500;
+const BATCH_SIZE = 500;
 const IN_FLIGHT_PER_SERVER = 3;
 const CHILDREN_PER_PARENT = 1_000;
 export const SEED_ROOT = "/seed";
@@ -16,43 +16,43 @@ export const SEED_ROOT = "/seed";
  * @returns the rate in znodes per second
  */
 export async function seedZnodes(connectString: string, znodes: number): Promise<number> {
-  const begun = Date.now();
+  const startedAt = Date.now();
   const connections = await Promise.all(
     connectString.split(",").map((server) => SeedConnection.open(server)),
   );
   const [first] = connections as [SeedConnection];
   const parents = Math.ceil((znodes - 1) / (CHILDREN_PER_PARENT + 1));
   await first.createAll([{ path: SEED_ROOT, data: "" }]);
-  for (const batch of batches(parents, (at) => ({ path: parentPath(at), data: "" })))
+  for (const batch of generateBatches(parents, (index) => ({ path: getParentPath(index), data: "" })))
     await first.createAll(batch);
 
-  const leaves = batches(Math.max(0, znodes - 1 - parents), (at) => ({
-    path: leafPath(at) + (RARE_NAMES[at % RARE] ?? ""),
-    data: at % RARE === 3 ? null : leafData(at),
-    closed: at % RARE === 4,
+  const leaves = generateBatches(Math.max(0, znodes - 1 - parents), (index) => ({
+    path: getLeafPath(index) + (RARE_NAMES[index % RARE_KIND_EVERY] ?? ""),
+    data: index % RARE_KIND_EVERY === 3 ? null : buildLeafData(index),
+    closed: index % RARE_KIND_EVERY === 4,
   }));
-  const worker = async (connection: SeedConnection) => {
+  const sendRemainingBatches = async (connection: SeedConnection) => {
     for (let next = leaves.next(); !next.done; next = leaves.next()) await connection.createAll(next.value);
   };
   await Promise.all(
-    connections.flatMap((one) => Array.from({ length: IN_FLIGHT_PER_SERVER }, () => worker(one))),
+    connections.flatMap((connection) => Array.from({ length: IN_FLIGHT_PER_SERVER }, () => sendRemainingBatches(connection))),
   );
   await Promise.all(connections.map((connection) => connection.close()));
-  return Math.round(znodes / ((Date.now() - begun) / 1000));
+  return Math.round(znodes / ((Date.now() - startedAt) / 1000));
 }
 
-function* batches(count: number, znode: (at: number) => NewZnode): Generator<NewZnode[], void> {
-  for (let from = 0; from < count; from += BATCH) {
-    yield Array.from({ length: Math.min(BATCH, count - from) }, (_, at) => znode(from + at));
+function* generateBatches(count: number, znode: (index: number) => NewZnode): Generator<NewZnode[], void> {
+  for (let from = 0; from < count; from += BATCH_SIZE) {
+    yield Array.from({ length: Math.min(BATCH_SIZE, count - from) }, (_, index) => znode(from + index));
   }
 }
 
 /** Each unusual kind of znode (odd name, null data, read-only ACL) occurs once in this many leaves. */
-const RARE = 100;
+const RARE_KIND_EVERY = 100;
 /** Non-ASCII characters, which a JVM without a locale cannot handle, and a name that is too long for a file. */
 const RARE_NAMES = ["", " 中文 größe", "-long".repeat(100)];
 
-const parentPath = (at: number) => `${SEED_ROOT}/g${String(at).padStart(4, "0")}`;
-const leafPath = (at: number) =>
-  `${parentPath(Math.floor(at / CHILDREN_PER_PARENT))}/n${String(at).padStart(7, "0")}`;
-const leafData = (at: number) => `znode ${at} `.repeat(1 + (at % 8));
+const getParentPath = (index: number) => `${SEED_ROOT}/g${String(index).padStart(4, "0")}`;
+const getLeafPath = (index: number) =>
+  `${getParentPath(Math.floor(index / CHILDREN_PER_PARENT))}/n${String(index).padStart(7, "0")}`;
+const buildLeafData = (index: number) => `znode ${index} `.repeat(1 + (index % 8));

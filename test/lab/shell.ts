@@ -8,7 +8,7 @@ export interface Output {
 }
 
 /** Runs a program and returns its exit code and output, even if it fails. */
-export function capture(argv: readonly string[], input = ""): Promise<Output> {
+export function runAndCapture(argv: readonly string[], input = ""): Promise<Output> {
   const [program = "", ...args] = argv;
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { stdio: ["pipe", "pipe", "pipe"] });
@@ -33,8 +33,8 @@ export function capture(argv: readonly string[], input = ""): Promise<Output> {
  * Runs a program that must succeed.
  * @returns its standard output
  */
-export async function must(argv: readonly string[], input = ""): Promise<string> {
-  const output = await capture(argv, input);
+export async function runOrThrow(argv: readonly string[], input = ""): Promise<string> {
+  const output = await runAndCapture(argv, input);
   if (output.code === 0) return output.stdout;
   throw new Error(
     `${argv.join(" ")} ended with exit code ${output.code}: ${output.stderr.trim() || output.stdout}`,

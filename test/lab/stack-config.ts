@@ -8,8 +8,8 @@ import { stringify } from "yaml";
 import { ENSEMBLE_FILES } from "./clickhouse-config";
 import type { Inventory, InventoryHost } from "./inventory";
 import * as layout from "./layout";
-import { metaList, PEGASUS_CONFIG, PEGASUS_ROOT, PEGASUS_RUN, PEGASUS_SERVICE } from "./pegasus-hosts";
-import { targetOf } from "./security";
+import { formatMetaList, PEGASUS_CONFIG, PEGASUS_ROOT, PEGASUS_RUN, PEGASUS_SERVICE } from "./pegasus-hosts";
+import { getSecureTargetArgs } from "./security";
 
 /** `Pulumi.lab.yaml`, and `Pulumi.lab1.yaml` for lab 1. */
 export const STACK_NAME = layout.LAB_NUMBER === 0 ? "lab" : `lab${layout.LAB_NUMBER}`;
@@ -17,7 +17,7 @@ export const STACK_CONFIG = resolve(__dirname, "../..", `Pulumi.${STACK_NAME}.ya
 
 export function writeStackConfig(inventory: Inventory): void {
   const config = Object.fromEntries(
-    Object.entries(stackConfig(inventory)).map(([key, value]) => [`pulumi-zookeeper:${key}`, value]),
+    Object.entries(buildStackConfig(inventory)).map(([key, value]) => [`pulumi-zookeeper:${key}`, value]),
   );
   writeFileSync(STACK_CONFIG, stringify({ config }));
 }
@@ -27,10 +27,10 @@ export function removeStackConfig(): void {
 }
 
 /** Returns the command-line options that point `npx pulumi-zookeeper init` at the lab. */
-export function initOptionsOf({ hosts, distribution }: Inventory): string[] {
+export function buildInitOptions({ hosts, distribution }: Inventory): string[] {
   const all = Object.values(hosts);
   const [first] = all as [InventoryHost];
-  const target = layout.withRole(all, "new-zookeeper").map(({ address }) => address);
+  const target = layout.filterByRole(all, "new-zookeeper").map(({ address }) => address);
   const options = {
     source: first.address,
     target: target.join(","),
@@ -49,62 +49,62 @@ export interface StackOptions {
 }
 
 /** Returns the stack configuration without the project prefix on its keys, so that tests can override parts of it. */
-export function stackConfig(inventory: Inventory, options: StackOptions = {}): Record<string, unknown> {
-  const withRole = (role: layout.Role) =>
+export function buildStackConfig(inventory: Inventory, options: StackOptions = {}): Record<string, unknown> {
+  const selectHostsByRole = (role: layout.Role) =>
     Object.fromEntries(
       Object.entries(inventory.hosts)
         .filter(([, host]) => host.role === role)
         .map(([name, host]) => [
           name,
           {
-            connection: connectionOf(host),
+            connection: toConnectionConfig(host),
             ...(inventory.source.byName && role.endsWith("zookeeper") && { address: name }),
           },
         ]),
     );
   const first = Object.values(inventory.hosts)[0] as InventoryHost;
-  const zkServer = (verb: string) => `${inventory.source.home}/bin/zkServer.sh ${verb}`;
+  const formatZkServerCommand = (verb: string) => `${inventory.source.home}/bin/zkServer.sh ${verb}`;
   return {
     ssh: { user: first.user, privateKeyFile: first.keyPath },
     source: {
-      hosts: withRole("old-zookeeper"),
+      hosts: selectHostsByRole("old-zookeeper"),
       clientPort: layout.ZK_CLIENT_PORT,
       dataDir: layout.ZK_DATA_DIR,
       dataLogDir: layout.ZK_DATA_LOG_DIR,
-      start: zkServer("start"),
-      stop: zkServer("stop"),
+      start: formatZkServerCommand("start"),
+      stop: formatZkServerCommand("stop"),
     },
     target: {
-      hosts: withRole("new-zookeeper"),
+      hosts: selectHostsByRole("new-zookeeper"),
       version: inventory.distribution.version,
       distribution: { path: inventory.distribution.path, sha512: inventory.distribution.sha512 },
-      jvm: { initialHeap: "256m", maxHeap: "768m", flags: layout.jvmFlagsOf("target") },
-      ...(inventory.security && targetOf(inventory.security)),
+      jvm: { initialHeap: "256m", maxHeap: "768m", flags: layout.getLabJvmFlags("target") },
+      ...(inventory.security && getSecureTargetArgs(inventory.security)),
     },
-    ...consumersOf(inventory, withRole, options),
+    ...buildConsumerConfig(inventory, selectHostsByRole, options),
   };
 }
 
 /** Scenario `pegasus` moves only the metadata, as a tree. `full` moves the whole ensemble. */
-function consumersOf(
+function buildConsumerConfig(
   { scenario, hosts, clickhouse: servers }: Inventory,
-  withRole: (role: layout.Role) => Record<string, unknown>,
+  selectHostsByRole: (role: layout.Role) => Record<string, unknown>,
   options: StackOptions,
 ): Record<string, unknown> {
   const clickhouse = {
     kind: "clickhouse",
-    hosts: withRole("clickhouse"),
+    hosts: selectHostsByRole("clickhouse"),
     restart: "/usr/local/bin/clickhouse-service restart",
     stop: "/usr/local/bin/clickhouse-service stop",
-    ...(options.withLoad ? { writers: loadWriters(ENSEMBLE_FILES[servers.layout]) } : {}),
+    ...(options.withLoad ? { writers: buildLoadWritersConfig(ENSEMBLE_FILES[servers.layout]) } : {}),
   };
   const pegasus = {
     kind: "pegasus",
-    metas: withRole("pegasus-meta"),
+    metas: selectHostsByRole("pegasus-meta"),
     configPath: PEGASUS_CONFIG,
     start: `${PEGASUS_SERVICE} start`,
     stop: `${PEGASUS_SERVICE} stop`,
-    shell: `${PEGASUS_RUN} shell --cluster ${metaList(Object.values(hosts))}`,
+    shell: `${PEGASUS_RUN} shell --cluster ${formatMetaList(Object.values(hosts))}`,
     method: "copy",
   };
   switch (scenario) {
@@ -130,7 +130,7 @@ function consumersOf(
  * ensemble ClickHouse's configuration names, so the same command works after a migration, a rollback and an undone
  * move.
  */
-function loadWriters(ensembleFile: string): Record<string, unknown> {
+function buildLoadWritersConfig(ensembleFile: string): Record<string, unknown> {
   return {
     pause: [{ run: "writers pause", on: "ck1" }],
     resume: [{ run: `writers follow ${ensembleFile}`, on: "ck1" }],
@@ -138,6 +138,6 @@ function loadWriters(ensembleFile: string): Record<string, unknown> {
   };
 }
 
-function connectionOf(host: InventoryHost): Record<string, unknown> {
+function toConnectionConfig(host: InventoryHost): Record<string, unknown> {
   return { host: host.address, port: host.sshPort, hostKey: host.hostKey };
 }

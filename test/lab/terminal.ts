@@ -5,10 +5,10 @@
 import { spawn, type ChildProcess } from "node:child_process";
 import { SerializeAddon } from "@xterm/addon-serialize";
 import { Terminal } from "@xterm/headless";
-import { checkout } from "./layout";
-import { endSession } from "./processes";
-import { stackOf, type PulumiStack } from "./pulumi";
-import { until } from "./wait";
+import { getCheckoutDir } from "./layout";
+import { killProcessSession } from "./processes";
+import { getStackOption, type PulumiStack } from "./pulumi";
+import { pollUntil } from "./wait";
 
 export interface Size {
   readonly columns: number;
@@ -25,9 +25,9 @@ export class TerminalRun {
   constructor(stack: PulumiStack, args: readonly string[], { columns, rows }: Size) {
     this.terminal = new Terminal({ cols: columns, rows, scrollback: 10_000, allowProposedApi: true });
     this.terminal.loadAddon(this.html);
-    const command = `stty cols ${columns} rows ${rows}; exec pulumi ${[...args, ...stackOf(args)].join(" ")}`;
+    const command = `stty cols ${columns} rows ${rows}; exec pulumi ${[...args, ...getStackOption(args)].join(" ")}`;
     this.child = spawn("script", ["--quiet", "--return", "--flush", "--command", command, "/dev/null"], {
-      cwd: checkout(),
+      cwd: getCheckoutDir(),
       // With Pulumi's debugging commands, we can record a run and show it again in another terminal.
       env: {
         ...process.env,
@@ -55,14 +55,14 @@ export class TerminalRun {
   /** The text on the screen, with soft-wrapped lines joined again. */
   get text(): string {
     const { active } = this.terminal.buffer;
-    const rows = Array.from({ length: active.length - active.baseY }, (_, at) =>
-      active.getLine(active.baseY + at),
+    const rows = Array.from({ length: active.length - active.baseY }, (_, index) =>
+      active.getLine(active.baseY + index),
     );
     return rows.map((row) => `${row?.isWrapped ? "" : "\n"}${row?.translateToString() ?? ""}`).join("");
   }
 
   /** The screen and its scrollback. */
-  get everything(): string {
+  get fullOutput(): string {
     return this.lines(0);
   }
 
@@ -72,8 +72,8 @@ export class TerminalRun {
   }
 
   /** Waits until the text on the screen matches `pattern`. */
-  shows(pattern: RegExp, timeoutMs = 300_000): Promise<void> {
-    return until(
+  waitForScreen(pattern: RegExp, timeoutMs = 300_000): Promise<void> {
+    return pollUntil(
       `the terminal shows ${String(pattern)}`,
       async () => (pattern.test(this.screen) ? undefined : this.screen),
       timeoutMs,
@@ -86,13 +86,13 @@ export class TerminalRun {
   }
 
   end(): void {
-    if (this.child.pid !== undefined) endSession(this.child.pid);
+    if (this.child.pid !== undefined) killProcessSession(this.child.pid);
   }
 
   private lines(from: number): string {
     const { active } = this.terminal.buffer;
-    const lines = Array.from({ length: active.length - from }, (_, at) =>
-      (active.getLine(from + at)?.translateToString(true) ?? "").trimEnd(),
+    const lines = Array.from({ length: active.length - from }, (_, index) =>
+      (active.getLine(from + index)?.translateToString(true) ?? "").trimEnd(),
     );
     return lines.join("\n").trimEnd();
   }

@@ -37,15 +37,15 @@ export class ZkFailure extends Error {
   constructor(
     readonly code: number,
     readonly path: string,
-    what: string,
+    operation: string,
   ) {
-    super(`${what} ${path}: ZooKeeper code ${code}`);
+    super(`${operation} ${path}: ZooKeeper code ${code}`);
   }
 }
 export const ZK_NODE_EXISTS = -110;
 
 const FLAGS: Readonly<Record<ZnodeKind, number>> = { persistent: 0, ephemeral: 1, sequential: 2 };
-const LOG_NOTHING_BUT_ERRORS = 1;
+const LOG_LEVEL_ERROR = 1;
 
 export interface SessionOptions {
   /** @default 30 000, because a client on a busy machine may be silent for seconds */
@@ -62,7 +62,7 @@ export interface SessionOptions {
  * Repeats the first server if the number of servers is even. After an error the C library advances by two addresses (in
  * `handle_error` and in `zookeeper_interest`), so with an even number it would only ever try half of the servers.
  */
-function oddly(connectString: string): string {
+function padToOddServerCount(connectString: string): string {
   const servers = connectString.split(",");
   return servers.length % 2 === 0 ? `${connectString},${servers[0]}` : connectString;
 }
@@ -71,15 +71,15 @@ function oddly(connectString: string): string {
  * Opens a session.
  * @throws Error if no server accepts it in time
  */
-export async function openZooKeeper(
+export async function openNativeSession(
   connectString: string,
   options: SessionOptions = {},
 ): Promise<ZooKeeperSession> {
   const { timeoutMs = 30_000, connectWithinMs = 60_000, inOrder = false, digest } = options;
   const client = new ZooKeeper({
-    connect: oddly(connectString),
+    connect: padToOddServerCount(connectString),
     timeout: timeoutMs,
-    debug_level: LOG_NOTHING_BUT_ERRORS,
+    debug_level: LOG_LEVEL_ERROR,
     host_order_deterministic: inOrder,
     // By default, the library ends the session after ten turns of its loop without a response, as in a reconnect.
     response_counter_limit: 2 ** 31 - 1,
@@ -169,15 +169,15 @@ class NativeSession implements ZooKeeperSession {
 
   /** If the C client cannot even send a call, it returns an error code and never calls back. */
   private call<T>(
-    what: string,
+    operation: string,
     path: string,
     send: (done: (code: number, error: unknown, value: T) => void) => unknown,
   ): Promise<T> {
     return new Promise((resolve, reject) => {
       const sent = send((code, _error, value) =>
-        setImmediate(() => (code === 0 ? resolve(value) : reject(new ZkFailure(code, path, what)))),
+        setImmediate(() => (code === 0 ? resolve(value) : reject(new ZkFailure(code, path, operation)))),
       );
-      if (typeof sent === "number" && sent !== 0) reject(new ZkFailure(sent, path, what));
+      if (typeof sent === "number" && sent !== 0) reject(new ZkFailure(sent, path, operation));
     });
   }
 }

@@ -2,7 +2,7 @@
 import { commandSteps, userCommand } from "../../core/consumers/steps/command";
 import { CommandFailed, HostUnreachable, UnknownHost } from "../../core/engine/errors";
 import type { UserCommand } from "../../core/host/contract";
-import { contextOf, FakeRuntime } from "./runtime";
+import { createTestContext, FakeRuntime } from "./runtime";
 
 const PAUSE = [
   { run: "pause", on: "ck1" },
@@ -18,7 +18,7 @@ const consumer = { kind: "toy", name: "toy", writers: { pause: PAUSE, resume: RE
  * Undoes the first of two pauses, which runs both resume commands.
  * @param fails the error to throw on each failing host
  */
-async function resumeAll(fails: Readonly<Record<string, Error>>) {
+async function undoFirstPause(fails: Readonly<Record<string, Error>>) {
   const [step] = commandSteps({ consumer }, "pause");
   const ran: string[] = [];
   const said: string[] = [];
@@ -29,41 +29,41 @@ async function resumeAll(fails: Readonly<Record<string, Error>>) {
     return { code: 0, stdout: "", stderr: "" };
   };
   const runtime = Object.assign(
-    new FakeRuntime([]).having({ consumer: () => consumer, verifyCommands: () => [] }),
+    new FakeRuntime([]).withArguments({ consumer: () => consumer, verifyCommands: () => [] }),
     {
       command,
     },
   );
-  const context = { ...contextOf(step!, runtime), say: (line: string) => said.push(line) };
+  const context = { ...createTestContext(step!, runtime), log: (line: string) => said.push(line) };
   const failed = await userCommand.handler.undo!(context).then(
     () => undefined,
     (error: Error) => error,
   );
-  return { ran, said, failed };
+  return { ran, output: said, failed };
 }
 
 test("the undo runs every resume command even if one fails, and reports the failure", async () => {
   const gone = new HostUnreachable("ck2", { code: "ssh-unreachable", reason: "no route", fix: "Start it." });
-  expect(await resumeAll({ ck2: gone })).toEqual({
+  expect(await undoFirstPause({ ck2: gone })).toEqual({
     ran: ["resume on ck1"],
-    said: ["ck2: no route. Start it. [ssh-unreachable]"],
+    output: ["ck2: no route. Start it. [ssh-unreachable]"],
     failed: gone,
   });
   const refused = new CommandFailed("ck1", "resume", { code: 1, output: "no such writer" });
-  expect(await resumeAll({ ck1: refused })).toMatchObject({ ran: ["resume on ck2"], failed: refused });
+  expect(await undoFirstPause({ ck1: refused })).toMatchObject({ ran: ["resume on ck2"], failed: refused });
 });
 
 test("a command for a host that was removed from the arguments is skipped without failing", async () => {
-  expect(await resumeAll({ ck2: new UnknownHost("ck2", ["ck1"]) })).toEqual({
+  expect(await undoFirstPause({ ck2: new UnknownHost("ck2", ["ck1"]) })).toEqual({
     ran: ["resume on ck1"],
-    said: ["not run, ck2 was removed from the arguments: resume"],
+    output: ["not run, ck2 was removed from the arguments: resume"],
     failed: undefined,
   });
 });
 
 test("an unexpected error is rethrown immediately", async () => {
   const bug = new Error("undefined is not a function");
-  expect(await resumeAll({ ck2: bug })).toEqual({ ran: [], said: [], failed: bug });
+  expect(await undoFirstPause({ ck2: bug })).toEqual({ ran: [], output: [], failed: bug });
 });
 
 test("a step refers to its command by index, and does not store the command's text", () => {

@@ -1,25 +1,25 @@
 /** Tests the generic consumer on a fake host: what it refuses, the order of its steps, and what counts as a restart. */
-import { diffsOf, loadFiles } from "../../core/consumers/config-files";
+import { diffConfigFiles, loadConfigFiles } from "../../core/consumers/config-files";
 import type { ConsumerMove } from "../../core/consumers/driver";
-import { consumerHandlers, declaredBy } from "../../core/consumers/drivers";
+import { consumerHandlers, getConsumerDeclaration } from "../../core/consumers/drivers";
 import { genericSchema } from "../../core/consumers/generic/args";
 import { generic } from "../../core/consumers/generic/driver";
 import { CommandFailed } from "../../core/engine/errors";
 import type { Route } from "../../core/engine/route";
-import { stepsOf, type Stage } from "../../core/engine/step";
-import { moving, NEVER_MOVED, runtimeOf } from "./consumer-scene";
+import { listSteps, type Stage } from "../../core/engine/step";
+import { fakeConsumerMove, NEVER_MOVED, fakeConsumerRuntime } from "./consumer-scene";
 import { fakeNames, fakeSockets } from "./sockets";
-import { contextOf } from "./runtime";
+import { createTestContext } from "./runtime";
 
 const PATH = "/etc/hbase/hbase-site.xml";
 const [OLD, NEW] = ["10.0.0.11:2181", "10.0.0.21:2181"];
-const site = (quorum: string) => `<configuration>
+const buildSiteXml = (quorum: string) => `<configuration>
   <property><name>ssl.keystore.pin</name><value>hunter2</value></property>
   <property><name>quorum</name><value>${quorum}</value></property>
 </configuration>
 `;
 
-function consumerWith(names: readonly string[], more: object = {}) {
+function buildConsumer(names: readonly string[], more: object = {}) {
   return genericSchema.parse({
     kind: "generic",
     name: "app",
@@ -30,29 +30,29 @@ function consumerWith(names: readonly string[], more: object = {}) {
   });
 }
 
-function scene(quorum: string, { peers = [OLD], args = {}, route = {} } = {}) {
-  const move = moving(consumerWith(["app1"], args), route);
-  const runtime = runtimeOf(move, ["app1", "zk-old1"]);
+function createScene(quorum: string, { peers = [OLD], args = {}, route = {} } = {}) {
+  const move = fakeConsumerMove(buildConsumer(["app1"], args), route);
+  const runtime = fakeConsumerRuntime(move, ["app1", "zk-old1"]);
   const host = runtime.host("app1");
   const commands = host.userCommands;
   /** The side effect of each user command, keyed by the command's text. */
   const effects: Record<string, () => void> = {};
-  host.files.set(PATH, Buffer.from(site(quorum)));
+  host.files.set(PATH, Buffer.from(buildSiteXml(quorum)));
   fakeSockets(host, { peers });
   fakeNames(host, { "old.example": "10.0.0.11" });
   host.onUserCommand = (command) => {
     effects[command]?.();
     return "";
   };
-  const stepOf = (kind: string, to = move) =>
-    stepsOf({ stages: [...generic.planFence(to), ...generic.planRepoint(to)] }).find(
-      (one) => one.kind === kind,
+  const findStep = (kind: string, to = move) =>
+    listSteps({ stages: [...generic.planFence(to), ...generic.planRepoint(to)] }).find(
+      (step) => step.kind === kind,
     )!;
   return {
-    ...{ move, runtime, host, peers, commands, effects, stepOf },
+    ...{ move, runtime, host, peers, commands, effects, stepOf: findStep },
     read: () => host.files.get(PATH)?.toString(),
-    observe: (kind: string) => consumerHandlers[kind]!.observe(contextOf(stepOf(kind), runtime)),
-    apply: (kind: string, to = move) => consumerHandlers[kind]!.apply(contextOf(stepOf(kind, to), runtime)),
+    observe: (kind: string) => consumerHandlers[kind]!.observe(createTestContext(findStep(kind), runtime)),
+    apply: (kind: string, to = move) => consumerHandlers[kind]!.apply(createTestContext(findStep(kind, to), runtime)),
     async codes(healthMatters = true) {
       const facts = await generic.observe({ ...move, runtime, past: NEVER_MOVED, operation: "move" });
       return generic.check({ ...move, facts }, healthMatters).map(({ code }) => code);
@@ -62,34 +62,34 @@ function scene(quorum: string, { peers = [OLD], args = {}, route = {} } = {}) {
 
 describe("the preview", () => {
   test.each([OLD, `${OLD}/hbase`, "old.example"])("accepts %s", async (quorum) => {
-    expect(await scene(quorum).codes()).toEqual([]);
+    expect(await createScene(quorum).codes()).toEqual([]);
   });
 
   test.each([NEW, "10.9.9.9:2181", `${OLD},10.9.9.9:2181`, "10.0.0.11:2182"])(
     "refuses %s",
     async (quorum) => {
-      expect(await scene(quorum).codes()).toEqual(["config-names-other-servers"]);
+      expect(await createScene(quorum).codes()).toEqual(["config-names-other-servers"]);
     },
   );
 
   test.each([[[]], [[OLD, NEW]]])(
     "refuses a host that is connected to %j, unless it is rescued",
     async (peers) => {
-      const { codes } = scene(OLD, { peers });
+      const { codes } = createScene(OLD, { peers });
       expect([await codes(), await codes(false)]).toEqual([["generic-not-connected"], []]);
     },
   );
 
   test("refuses a missing file, and a part of the tree", async () => {
-    const { host, codes } = scene(OLD, { route: { strategy: "tree" } });
+    const { host, codes } = createScene(OLD, { route: { strategy: "tree" } });
     host.files.delete(PATH);
     expect(await codes(false)).toEqual(["config-file-missing", "generic-needs-whole-ensemble"]);
   });
 
   test("shows the setting and nothing else", async () => {
-    const { move, runtime, host } = scene(`${OLD}/hbase`);
-    const files = await loadFiles({ runtime, host }, await generic.configFiles({ ...move, runtime, host }));
-    expect(diffsOf(files, move.to)[`app1:${PATH}`]?.slice(3)).toEqual([
+    const { move, runtime, host } = createScene(`${OLD}/hbase`);
+    const files = await loadConfigFiles({ runtime, host }, await generic.configFiles({ ...move, runtime, host }));
+    expect(diffConfigFiles(files, move.to)[`app1:${PATH}`]?.slice(3)).toEqual([
       `-  ******<value>${OLD}/hbase</value>******`,
       `+  ******<value>${NEW}/hbase</value>******`,
     ]);
@@ -97,7 +97,7 @@ describe("the preview", () => {
 
   test("tries every command that the schema marks", () => {
     const writers = { pause: ["pause"] };
-    expect(declaredBy(consumerWith(["app1"], { writers })).commands).toEqual({
+    expect(getConsumerDeclaration(buildConsumer(["app1"], { writers })).commands).toEqual({
       restart: [{ run: "restart it", on: "app1" }],
       stop: [{ run: "stop it", on: "app1" }],
       health: [{ run: "ask it", on: "app1" }],
@@ -108,22 +108,22 @@ describe("the preview", () => {
 });
 
 describe("the order of the steps", () => {
-  const ids = (stages: readonly Stage[]) =>
+  const formatStageIds = (stages: readonly Stage[]) =>
     stages.map(({ steps }) => steps.map(({ id }) => id.replace(" app ", " ")).join(", "));
-  function planned(args: object, route: Partial<Route>, more: Pick<ConsumerMove, "past"> = {}) {
+  function planStageIds(args: object, route: Partial<Route>, more: Pick<ConsumerMove, "past"> = {}) {
     const move = {
-      ...moving(consumerWith(["a", "b"], args), route),
+      ...fakeConsumerMove(buildConsumer(["a", "b"], args), route),
       facts: { obstacles: [], doubts: [] },
       ...more,
     };
-    return ids([...generic.planFence(move), ...generic.planRepoint(move)]);
+    return formatStageIds([...generic.planFence(move), ...generic.planRepoint(move)]);
   }
   const AT_ONCE = ["edit a, edit b", "restart a, restart b", "healthy a, healthy b"];
 
   test("restarts the hosts one by one only while the old ensemble is stopped", () => {
-    expect(planned({}, {})).toEqual(["edit a, edit b", "restart a", "healthy a", "restart b", "healthy b"]);
-    expect(planned({ rollout: "allAtOnce" }, {})).toEqual(AT_ONCE);
-    expect(planned({}, { fromKeepsServing: true })).toEqual([
+    expect(planStageIds({}, {})).toEqual(["edit a, edit b", "restart a", "healthy a", "restart b", "healthy b"]);
+    expect(planStageIds({ rollout: "allAtOnce" }, {})).toEqual(AT_ONCE);
+    expect(planStageIds({}, { fromKeepsServing: true })).toEqual([
       "stop a, stop b",
       "stayed stopped a, stayed stopped b",
       ...AT_ONCE,
@@ -131,30 +131,30 @@ describe("the order of the steps", () => {
   });
 
   test("stops all hosts if the user asks for it, or if a host might join an unverified ensemble", () => {
-    expect(planned({ fence: "stopped" }, {})).toEqual(["stop a, stop b", ...AT_ONCE]);
+    expect(planStageIds({ fence: "stopped" }, {})).toEqual(["stop a, stop b", ...AT_ONCE]);
     const past = { ...NEVER_MOVED, fencedBy: "run-1" };
-    expect(planned({}, { to: "source" }, { past })).toEqual(["stop a, stop b", ...AT_ONCE]);
+    expect(planStageIds({}, { to: "source" }, { past })).toEqual(["stop a, stop b", ...AT_ONCE]);
   });
 });
 
 describe("the steps", () => {
   test("a rollback restores the servers as the user wrote them", async () => {
-    const { move, apply, read } = scene("old.example/hbase");
+    const { move, apply, read } = createScene("old.example/hbase");
     await apply("generic.edit");
-    expect(read()).toBe(site(`${NEW}/hbase`));
-    await apply("generic.edit", moving(move.consumer, { to: "source" }));
-    expect(read()).toBe(site("old.example/hbase"));
+    expect(read()).toBe(buildSiteXml(`${NEW}/hbase`));
+    await apply("generic.edit", fakeConsumerMove(move.consumer, { to: "source" }));
+    expect(read()).toBe(buildSiteXml("old.example/hbase"));
   });
 
   test("another program's connection to the target does not count as a restart", async () => {
-    const { observe, apply } = scene(NEW, { peers: [NEW] });
+    const { observe, apply } = createScene(NEW, { peers: [NEW] });
     expect(await observe("generic.restart")).toMatchObject({ done: false });
     await expect(apply("generic.restart")).rejects.toMatchObject({ code: "service-not-reconnected" });
   });
 
   test("restarts the service only if the reload fails", async () => {
     for (const works of [true, false]) {
-      const { apply, commands, effects, peers } = scene(NEW, { peers: [], args: { reload: "reload it" } });
+      const { apply, commands, effects, peers } = createScene(NEW, { peers: [], args: { reload: "reload it" } });
       effects["restart it"] = () => peers.push(NEW);
       effects["reload it"] = () => {
         if (!works) throw new CommandFailed("app1", "reload it", { code: 1, output: "" });
@@ -166,7 +166,7 @@ describe("the steps", () => {
   });
 
   test("a host that works with the old ensemble again stops the repointing", async () => {
-    const { observe, apply } = scene(OLD, { route: { fromKeepsServing: true } });
+    const { observe, apply } = createScene(OLD, { route: { fromKeepsServing: true } });
     expect(await observe("generic.stayedStopped")).toMatchObject({ done: false });
     await expect(apply("generic.stayedStopped")).rejects.toMatchObject({
       code: "service-started-while-fenced",
@@ -174,9 +174,9 @@ describe("the steps", () => {
   });
 
   test("a forged journal cannot run the consumer's command on another host", async () => {
-    const { stepOf, runtime } = scene(OLD, { args: { fence: "stopped" } });
-    const forged = { ...stepOf("generic.stop"), host: "zk-old1" };
-    await expect(consumerHandlers[forged.kind]!.apply(contextOf(forged, runtime))).rejects.toThrow(
+    const { stepOf: findStep, runtime } = createScene(OLD, { args: { fence: "stopped" } });
+    const forged = { ...findStep("generic.stop"), host: "zk-old1" };
+    await expect(consumerHandlers[forged.kind]!.apply(createTestContext(forged, runtime))).rejects.toThrow(
       "expected one of app1",
     );
     expect(runtime.host("zk-old1")).toMatchObject({ calls: [], userCommands: [] });

@@ -14,10 +14,10 @@ export type MigrationInput = Omit<z.input<typeof migrationSchema>, "source" | "t
   readonly target: EnsembleInput;
   readonly consumers?: readonly ConsumerInput[] | Readonly<Record<string, ConsumerInput>>;
 };
-export type RepointInput = Omit<z.input<typeof repointSchema>, "migration"> & OfMigration;
-export type MonitoringInput = Omit<z.input<typeof monitoringSchema>, "migration"> & OfMigration;
+export type RepointInput = Omit<z.input<typeof repointSchema>, "migration"> & MigrationProperty;
+export type MonitoringInput = Omit<z.input<typeof monitoringSchema>, "migration"> & MigrationProperty;
 
-interface OfMigration {
+interface MigrationProperty {
   readonly migration: MigrationInput;
 }
 

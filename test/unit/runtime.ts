@@ -6,19 +6,19 @@ import { createHash } from "node:crypto";
 import { HostUnreachable, UnknownHost, MigrationError } from "../../core/engine/errors";
 import type { Step, HandlerContext } from "../../core/engine/step";
 import { DialFailed } from "../../core/host/contract";
-import type { Host, Held, RunOptions, RunResult, Script, Written } from "../../core/host/contract";
-import { ping } from "../../core/host/reachable";
-import { findUnsafeLinks, makeDirectoriesScript, removePathScript } from "../../core/host/safe-paths";
-import { makePrivateDirectory } from "../../core/journal/folder";
-import { checkMountPoint } from "../../core/journal/in-place";
-import { copyOriginal, readModeAndOwner } from "../../core/journal/originals";
-import { findObstacles } from "../../core/journal/replaceable";
+import type { Host, HeldProcess, RunOptions, RunResult, Script, WrittenFile } from "../../core/host/contract";
+import { pingScript } from "../../core/host/reachable";
+import { findUnsafeLinksScript, makeDirectoriesScript, removePathScript } from "../../core/host/safe-paths";
+import { makePrivateDirectoryScript } from "../../core/journal/folder";
+import { checkMountPointScript } from "../../core/journal/in-place";
+import { copyOriginalScript, readModeAndOwnerScript } from "../../core/journal/originals";
+import { findObstaclesScript } from "../../core/journal/replaceable";
 import type { ActiveSide } from "../../core/engine/operation";
 import type { ExistingArgs } from "../../core/zookeeper/config/args";
 import type { Arguments, RuntimeContext } from "../../core/zookeeper/steps/definition/runtime";
 import { NO_ARGUMENTS } from "../../core/zookeeper/steps/definition/arguments";
 import type { Ensemble } from "../../core/zookeeper/server/ensemble";
-import { ensembleOf } from "../../core/zookeeper/server/ensemble-of";
+import { toEnsemble } from "../../core/zookeeper/server/ensemble-of";
 import { fakeIdleHost } from "./sockets";
 
 export class FakeHost implements Host {
@@ -37,15 +37,15 @@ export class FakeHost implements Host {
     readonly address = name,
   ) {
     // Basic file operations, on a host that has no links, mount points or real directories.
-    this.on(ping, () => true)
+    this.on(pingScript, () => true)
       .on(makeDirectoriesScript, () => undefined)
-      .on(makePrivateDirectory, () => undefined)
+      .on(makePrivateDirectoryScript, () => undefined)
       .on(removePathScript, () => undefined)
-      .on(findUnsafeLinks, () => [])
-      .on(findObstacles, () => [])
-      .on(checkMountPoint, () => false)
-      .on(readModeAndOwner, () => ({ mode: "0644", owner: "0:0" }))
-      .on(copyOriginal, ({ path, original }) => {
+      .on(findUnsafeLinksScript, () => [])
+      .on(findObstaclesScript, () => [])
+      .on(checkMountPointScript, () => false)
+      .on(readModeAndOwnerScript, () => ({ mode: "0644", owner: "0:0" }))
+      .on(copyOriginalScript, ({ path, original }) => {
         const content = this.files.get(path);
         if (content) this.files.set(original, content);
       });
@@ -78,7 +78,7 @@ export class FakeHost implements Host {
   }
 
   /** The parameters of each call of that script. */
-  callsTo<Params>(script: Script<Params, unknown>): Params[] {
+  getCalls<Params>(script: Script<Params, unknown>): Params[] {
     return this.calls.filter((call) => call.script === script.name).map(({ params }) => params as Params);
   }
 
@@ -98,7 +98,7 @@ export class FakeHost implements Host {
     params: Params,
     options: RunOptions = {},
   ): Promise<Result> {
-    this.reach();
+    this.throwIfDown();
     this.calls.push({ script: script.name, params });
     // Checks the parameters against the script's declaration.
     script.render(params);
@@ -111,7 +111,7 @@ export class FakeHost implements Host {
   query: Host["query"] = (script, params, options) => this.exec(script, params, options);
 
   async userCommand(command: string): Promise<RunResult> {
-    this.reach();
+    this.throwIfDown();
     this.userCommands.push(command);
     if (!this.onUserCommand)
       throw new Error(`${this.name} has no fake for "${command}": set host.onUserCommand`);
@@ -119,25 +119,25 @@ export class FakeHost implements Host {
   }
 
   async readFile(path: string): Promise<Buffer | undefined> {
-    this.reach();
-    return this.files.get(onHost(path));
+    this.throwIfDown();
+    return this.files.get(stripProcessRoot(path));
   }
 
-  async writeFile(path: string, content: Buffer | string): Promise<Written> {
-    this.reach();
+  async writeFile(path: string, content: Buffer | string): Promise<WrittenFile> {
+    this.throwIfDown();
     const bytes = Buffer.from(content);
     this.files.set(path, bytes);
     return { bytes: bytes.length, sha256: createHash("sha256").update(bytes).digest("hex") };
   }
 
   async append(path: string, content: string): Promise<void> {
-    this.reach();
+    this.throwIfDown();
     if (this.full) throw new MigrationError("fake-failure", "no space left on device");
     this.files.set(path, Buffer.concat([this.files.get(path) ?? Buffer.alloc(0), Buffer.from(content)]));
   }
 
-  async spawn(): Promise<Held> {
-    this.reach();
+  async spawn(): Promise<HeldProcess> {
+    this.throwIfDown();
     return {
       firstLine: this.holds,
       lost: this.lost.signal,
@@ -151,7 +151,7 @@ export class FakeHost implements Host {
   readStream = () => Promise.reject(new Error("not in this test"));
   writeStream = () => Promise.reject(new Error("not in this test"));
   warmUp = () => Promise.resolve();
-  inTurn = () => this;
+  withHostLock = () => this;
   close = () => Promise.resolve();
 
   /** The other hosts that this host can connect to, by address. */
@@ -172,14 +172,14 @@ export class FakeHost implements Host {
     this.accept = accept;
   }
 
-  private reach(): void {
+  private throwIfDown(): void {
     if (this.down !== undefined)
       throw new HostUnreachable(this.name, { code: "ssh-unreachable", reason: this.down, fix: "Start it." });
   }
 }
 
 /** Strips the `/proc/PID/root` prefix, because no fake process runs in a container. */
-export const onHost = (path: string) => path.replace(/^\/proc\/\d+\/root/, "");
+export const stripProcessRoot = (path: string) => path.replace(/^\/proc\/\d+\/root/, "");
 
 export class FakeRuntime implements RuntimeContext {
   readonly migration = "migration-1";
@@ -205,12 +205,12 @@ export class FakeRuntime implements RuntimeContext {
   private args: Arguments = NO_ARGUMENTS;
 
   /** @param args such as `argumentsOf(migration)`, or `{ ensemble: (side) => fakeEnsemble(side, names) }` */
-  having(args: Partial<Arguments>): this {
+  withArguments(args: Partial<Arguments>): this {
     this.args = { ...this.args, ...args };
     return this;
   }
 
-  ensemble: Arguments["ensemble"] = (side) => this.args.ensemble(side).on(this);
+  ensemble: Arguments["ensemble"] = (side) => this.args.ensemble(side).withHosts(this);
   installed: Arguments["installed"] = () => this.args.installed();
   treeRoots: Arguments["treeRoots"] = () => this.args.treeRoots();
   consumer: Arguments["consumer"] = (name) => this.args.consumer(name);
@@ -224,22 +224,22 @@ export class FakeRuntime implements RuntimeContext {
 export function fakeEnsemble(
   side: ActiveSide,
   names: readonly string[],
-  more: Partial<ExistingArgs> = {},
+  overrides: Partial<ExistingArgs> = {},
 ): Ensemble {
-  return ensembleOf(side, {
+  return toEnsemble(side, {
     hosts: Object.fromEntries(names.map((name) => [name, { connection: { host: name } }])),
     clientPort: 2181,
     dataDir: "/data",
     dataLogDir: "/logs",
     start: "zkServer.sh start",
     stop: "zkServer.sh stop",
-    ...more,
+    ...overrides,
   });
 }
 
 /** Builds the handler context for a step that has not been applied yet. */
-export function contextOf(step: Step, runtime: FakeRuntime): HandlerContext<FakeRuntime> {
-  const none = () => {
+export function createTestContext(step: Step, runtime: FakeRuntime): HandlerContext<FakeRuntime> {
+  const throwNotFaked = () => {
     throw new Error("not in this test");
   };
   return {
@@ -247,8 +247,8 @@ export function contextOf(step: Step, runtime: FakeRuntime): HandlerContext<Fake
     runtime,
     run: "run-1",
     applied: false,
-    result: none,
+    result: throwNotFaked,
     has: () => false,
-    say: () => undefined,
+    log: () => undefined,
   };
 }

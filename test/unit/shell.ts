@@ -3,12 +3,12 @@ import { spawnSync } from "node:child_process";
 import { CommandFailed } from "../../core/engine/errors";
 import { FakeHost } from "./runtime";
 
-/** @param before shell text at the start of each script, for example a function that replaces a program */
-export function shellHost(name: string, before = ""): FakeHost {
+/** @param prelude shell text at the start of each script, for example a function that replaces a program */
+export function createShellHost(name: string, prelude = ""): FakeHost {
   const host = new FakeHost(name);
   host.fallback = (script, params, { accept = [0], stdin }) => {
     const { text, args } = script.render(params);
-    const argv = ["-c", `${before}\n${text}`, "sh", ...args];
+    const argv = ["-c", `${prelude}\n${text}`, "sh", ...args];
     const { status, stdout, stderr } = spawnSync("sh", argv, { encoding: "utf8", input: stdin });
     const code = status ?? 128;
     if (accept !== "any" && !accept.includes(code))

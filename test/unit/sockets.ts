@@ -4,7 +4,7 @@ import {
   findListenersScript,
   readSocketsScript,
   SOCKET_STATES,
-  type End,
+  type SocketAddress,
   type Socket,
   type SocketTable,
 } from "../../core/host/sockets";
@@ -86,9 +86,9 @@ export function fakeServerProcess(host: FakeHost, view: ProcessView = {}): void 
 export const formatOwnAddress = (address: string) => Buffer.from(`  |-- ${address}\n     /32 host LOCAL\n`);
 
 /** The result of find-listeners.sh. */
-export function selectListeners({ listener, ports, args = [] }: Sockets, asked: readonly number[]) {
+export function selectListeners({ listener, ports, args = [] }: Sockets, queriedPorts: readonly number[]) {
   if (listener === undefined) return [];
-  return asked.filter((port) => ports?.includes(port) ?? true).map((port) => ({ port, pid: listener, args }));
+  return queriedPorts.filter((port) => ports?.includes(port) ?? true).map((port) => ({ port, pid: listener, args }));
 }
 
 /** The result of read-sockets.sh, on a host with one network namespace. */
@@ -123,12 +123,12 @@ export function selectSockets(
 }
 
 function createSocket(connection: Connection, pids: readonly number[]): Socket {
-  const [own, peer] = [parseEnd(connection[0]), parseEnd(connection[1])];
+  const [own, peer] = [parseSocketAddress(connection[0]), parseSocketAddress(connection[1])];
   return { own, peer, uid: 1000, isListening: peer.port === 0, pids };
 }
 
 /** Like the real parser, this unwraps IPv4-mapped addresses. */
-function parseEnd(end: string): End {
+function parseSocketAddress(end: string): SocketAddress {
   const colon = end.lastIndexOf(":");
   return {
     address: end.slice(0, colon).replace(/^\[(::ffff:)?|\]$/g, ""),

@@ -3,29 +3,29 @@ import { readFileSync } from "node:fs";
 import { Refusal } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import type { TlsOptions } from "../../host/http";
-import { localPath } from "../../host/local-path";
+import { resolveLocalPath } from "../../host/local-path";
 import type { ClickHouseArgs } from "./args";
 import type { ClickHouseServer } from "./query";
 
 /** @throws Refusal if `query.caFile` cannot be read */
-export function serverOf(on: { readonly host: Host; readonly consumer: ClickHouseArgs }): ClickHouseServer {
-  const { query } = on.consumer;
+export function toClickHouseServer(context: { readonly host: Host; readonly consumer: ClickHouseArgs }): ClickHouseServer {
+  const { query } = context.consumer;
   const { user, password, https } = query;
-  return { host: on.host, port: portOf(on.consumer), user, password, tls: https ? tlsOf(query) : undefined };
+  return { host: context.host, port: getHttpPort(context.consumer), user, password, tls: https ? loadTlsOptions(query) : undefined };
 }
 
 /** The port of the HTTP or HTTPS interface, which is open whenever the server runs. */
-export function portOf({ query: { port, https } }: ClickHouseArgs): number {
+export function getHttpPort({ query: { port, https } }: ClickHouseArgs): number {
   return port ?? (https ? 8443 : 8123);
 }
 
-function tlsOf({ caFile, serverName, insecureSkipVerify }: ClickHouseArgs["query"]): TlsOptions {
-  const others = { serverName, insecureSkipVerify };
-  if (caFile === undefined) return others;
+function loadTlsOptions({ caFile, serverName, insecureSkipVerify }: ClickHouseArgs["query"]): TlsOptions {
+  const options = { serverName, insecureSkipVerify };
+  if (caFile === undefined) return options;
   try {
-    return { ...others, ca: readFileSync(localPath(caFile), "utf8") };
+    return { ...options, ca: readFileSync(resolveLocalPath(caFile), "utf8") };
   } catch (error) {
-    const found = `${localPath(caFile)}, which cannot be read (${(error as NodeJS.ErrnoException).code})`;
+    const found = `${resolveLocalPath(caFile)}, which cannot be read (${(error as NodeJS.ErrnoException).code})`;
     const expected = "a PEM file on the machine that runs Pulumi";
     throw new Refusal([
       {

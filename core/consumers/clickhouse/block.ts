@@ -11,14 +11,14 @@ import { basename } from "node:path";
 import { MigrationError } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
 import type { Endpoint, Host } from "../../host/contract";
-import { listenersOn, listeningUids } from "../../host/sockets";
+import { findListeners, findListeningUids } from "../../host/sockets";
 import { applyRules, hasRules, probeRules, removeRules } from "../../host/firewall";
 import type { Rule, Ruleset } from "../../host/firewall/ruleset";
 import { splitServer } from "../../host/addresses";
-import { aliasesOn, LOOPBACK } from "../connected";
+import { createAliasResolver, LOOPBACK } from "../connected";
 
 /** Identifies the rules that block one consumer from one ensemble on one host. */
-export interface Block {
+export interface FirewallBlock {
   readonly host: Host;
   readonly migration: string;
   readonly consumer: string;
@@ -32,8 +32,8 @@ export async function observeBlockable(server: Endpoint<Host>): Promise<Blockabl
   const sample = toRuleset({ migration: "", consumer: "", side: "source" }, [toRule(1, "192.0.2.1", 2181)]);
   try {
     const [[uid = 0, ...others], listeners, failure] = await Promise.all([
-      listeningUids(server),
-      listenersOn(server),
+      findListeningUids(server),
+      findListeners(server),
       probeRules(server.host, [sample], { requiresDryRun: true }),
     ]);
     const isClickHouse = listeners.every(({ args: [program = ""] }) => /^clickhouse/.test(basename(program)));
@@ -51,9 +51,9 @@ export async function observeBlockable(server: Endpoint<Host>): Promise<Blockabl
 }
 
 /** @param servers the `host:port` of each ZooKeeper server to block */
-export async function addBlock(block: Block, uid: number, servers: readonly string[]): Promise<void> {
+export async function addBlock(block: FirewallBlock, uid: number, servers: readonly string[]): Promise<void> {
   const { host } = block;
-  const aliases = new Set(servers.flatMap(await aliasesOn(host, servers)));
+  const aliases = new Set(servers.flatMap(await createAliasResolver(host, servers)));
   const rules = [...aliases].map(splitServer).flatMap(([address, port]) => {
     if (address === LOOPBACK)
       return ["127.0.0.0/8", "::1"].map((loopback) => toRule(uid, loopback, Number(port)));
@@ -64,16 +64,16 @@ export async function addBlock(block: Block, uid: number, servers: readonly stri
     throw new MigrationError("clickhouse-firewall-refused", `the firewall refused the rules: ${failure}`);
 }
 
-export function isBlocked(block: Block): Promise<boolean> {
+export function isBlocked(block: FirewallBlock): Promise<boolean> {
   return hasRules(block.host, [toRuleset(block)]);
 }
 
 /** Does nothing if there are no rules. */
-export async function removeBlock(block: Block): Promise<void> {
+export async function removeBlock(block: FirewallBlock): Promise<void> {
   await removeRules(block.host, [toRuleset(block)]);
 }
 
-function toRuleset({ migration, consumer, side }: Omit<Block, "host">, rules: readonly Rule[] = []): Ruleset {
+function toRuleset({ migration, consumer, side }: Omit<FirewallBlock, "host">, rules: readonly Rule[] = []): Ruleset {
   const hash = createHash("sha256").update(`${migration} ${consumer} ${side}`).digest("hex");
   return { name: `pulumi_zookeeper_b${hash.slice(0, 8)}`, rules, dedicatedChain: "output" };
 }

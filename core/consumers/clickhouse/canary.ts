@@ -10,10 +10,10 @@ import { randomBytes } from "node:crypto";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
 import type { JsonObject } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { MAIN } from "./loaded";
-import { literal, query, type ClickHouseServer } from "./query";
+import { MAIN_ENSEMBLE } from "./loaded";
+import { quoteSqlString, query, type ClickHouseServer } from "./query";
 
-const TIMEOUT_MS = 60_000;
+const STATEMENT_TIMEOUT_MS = 60_000;
 
 export interface CanaryOptions {
   readonly database: string;
@@ -26,7 +26,7 @@ export interface CanaryOptions {
 }
 
 /** The engine of a database that runs each statement on all its replicas by itself. */
-const REPLICATED = "Replicated";
+const REPLICATED_ENGINE = "Replicated";
 
 interface Replica {
   readonly server: ClickHouseServer;
@@ -39,19 +39,19 @@ interface Table {
   readonly name: string;
 }
 
-export async function runCanary(
+export async function runClickHouseCanary(
   servers: readonly ClickHouseServer[],
   options: CanaryOptions,
 ): Promise<JsonObject> {
   const { database, migration } = options;
   const prefix = `pulumi_zookeeper_canary_${migration.replace(/^migration-|\W/g, "")}_`;
   const replicas = await Promise.all(
-    servers.map(async (server) => ({ server, engine: (await readEngine(server, database)) ?? "" })),
+    servers.map(async (server) => ({ server, engine: (await readDatabaseEngine(server, database)) ?? "" })),
   );
-  const dropAll = () => onEach(replicas, (replica) => dropTables(replica, { database, name: prefix }));
+  const dropAll = () => runOnReplicas(replicas, (replica) => dropTables(replica, { database, name: prefix }));
   await dropAll();
   const table = { database, name: `${prefix}${randomBytes(4).toString("hex")}` };
-  const found = await exercise(replicas, table, options).catch(async (error: unknown) => {
+  const found = await exerciseTable(replicas, table, options).catch(async (error: unknown) => {
     // A statement times out if a replica is unreachable, so report the unreachable host if there is one. Otherwise the
     // original error is the cause.
     const [answers] = await Promise.allSettled([
@@ -66,44 +66,44 @@ export async function runCanary(
 }
 
 /** Returns undefined if the database does not exist. */
-export async function readEngine(server: ClickHouseServer, database: string): Promise<string | undefined> {
+export async function readDatabaseEngine(server: ClickHouseServer, database: string): Promise<string | undefined> {
   return (
-    await query(server, `SELECT engine FROM system.databases WHERE name = ${literal(database)}`)
+    await query(server, `SELECT engine FROM system.databases WHERE name = ${quoteSqlString(database)}`)
   )[0]?.[0];
 }
 
-async function exercise(
+async function exerciseTable(
   replicas: readonly Replica[],
   table: Table,
-  { cluster, ensemble = MAIN }: CanaryOptions,
+  { cluster, ensemble = MAIN_ENSEMBLE }: CanaryOptions,
 ): Promise<JsonObject> {
   const name = `${table.database}.${table.name}`;
-  await onEach(replicas, ({ server, engine }) => {
-    const path = `${ensemble === MAIN ? "" : `${ensemble}:`}/clickhouse/${table.name}`;
+  await runOnReplicas(replicas, ({ server, engine }) => {
+    const path = `${ensemble === MAIN_ENSEMBLE ? "" : `${ensemble}:`}/clickhouse/${table.name}`;
     // A Replicated database rejects an explicit ZooKeeper path.
-    const where = engine === REPLICATED ? "" : `(${literal(path)}, ${literal(server.host.name)})`;
+    const where = engine === REPLICATED_ENGINE ? "" : `(${quoteSqlString(path)}, ${quoteSqlString(server.host.name)})`;
     const sql = `(day Date, id UInt64, spare UInt8) ENGINE = ReplicatedMergeTree${where} PARTITION BY toYYYYMM(day) ORDER BY id`;
-    return query(server, `CREATE TABLE IF NOT EXISTS ${name} ${sql}`, TIMEOUT_MS);
+    return query(server, `CREATE TABLE IF NOT EXISTS ${name} ${sql}`, STATEMENT_TIMEOUT_MS);
   });
   const servers = replicas.map(({ server }) => server);
   const shards = await findShards(servers, table);
   for (const { leader, members } of shards) {
-    await query(leader, `INSERT INTO ${name} VALUES ('2020-01-01', 1, 0), ('2020-02-01', 2, 0)`, TIMEOUT_MS);
-    await expectCount(members, name, 2);
-    await query(leader, `ALTER TABLE ${name} DROP PARTITION 202001`, TIMEOUT_MS);
-    await expectCount(members, name, 1);
+    await query(leader, `INSERT INTO ${name} VALUES ('2020-01-01', 1, 0), ('2020-02-01', 2, 0)`, STATEMENT_TIMEOUT_MS);
+    await waitForRowCount(members, name, 2);
+    await query(leader, `ALTER TABLE ${name} DROP PARTITION 202001`, STATEMENT_TIMEOUT_MS);
+    await waitForRowCount(members, name, 1);
   }
   const leaders = shards.map(({ leader }) => leader);
   // Skip DROP COLUMN in a Replicated database, where it took 50 s with two shards. CREATE TABLE has already exercised
   // that database's DDL queue.
-  const altering = replicas.some(({ engine }) => engine === REPLICATED) ? [] : leaders;
-  for (const leader of altering) await query(leader, `ALTER TABLE ${name} DROP COLUMN spare`, TIMEOUT_MS);
-  if (cluster !== undefined) await tryDistributed(replicas, `${name}_ddl`, cluster);
+  const altering = replicas.some(({ engine }) => engine === REPLICATED_ENGINE) ? [] : leaders;
+  for (const leader of altering) await query(leader, `ALTER TABLE ${name} DROP COLUMN spare`, STATEMENT_TIMEOUT_MS);
+  if (cluster !== undefined) await testDistributedDdl(replicas, `${name}_ddl`, cluster);
   return {
-    table: `${name}, created on ${namesOf(servers)} and dropped again`,
-    inserted: `2 rows on ${namesOf(leaders)}, both read on ${namesOf(servers)}`,
-    partition: `dropped on ${namesOf(leaders)}, 1 row left on ${namesOf(servers)}`,
-    ...(altering.length === 0 ? {} : { column: `dropped on ${namesOf(altering)}` }),
+    table: `${name}, created on ${formatHostNames(servers)} and dropped again`,
+    inserted: `2 rows on ${formatHostNames(leaders)}, both read on ${formatHostNames(servers)}`,
+    partition: `dropped on ${formatHostNames(leaders)}, 1 row left on ${formatHostNames(servers)}`,
+    ...(altering.length === 0 ? {} : { column: `dropped on ${formatHostNames(altering)}` }),
     ...(cluster === undefined ? {} : { distributed: `a statement run on cluster ${cluster}` }),
   };
 }
@@ -112,27 +112,27 @@ async function exercise(
  * Runs the action on all replicas concurrently. Replicas of a Replicated database run one at a time instead, because
  * the first replica's statement also takes effect on the others.
  */
-async function onEach(
+async function runOnReplicas(
   replicas: readonly Replica[],
-  act: (replica: Replica) => Promise<unknown>,
+  action: (replica: Replica) => Promise<unknown>,
 ): Promise<void> {
-  for (const replica of replicas.filter(({ engine }) => engine === REPLICATED)) await act(replica);
-  const settled = await Promise.allSettled(replicas.filter(({ engine }) => engine !== REPLICATED).map(act));
-  for (const one of settled) if (one.status === "rejected") throw one.reason;
+  for (const replica of replicas.filter(({ engine }) => engine === REPLICATED_ENGINE)) await action(replica);
+  const settled = await Promise.allSettled(replicas.filter(({ engine }) => engine !== REPLICATED_ENGINE).map(action));
+  for (const outcome of settled) if (outcome.status === "rejected") throw outcome.reason;
 }
 
 /** Drops the tables whose names start with `name`. */
 async function dropTables({ server, engine }: Replica, { database, name }: Table): Promise<void> {
-  const sql = `SELECT name FROM system.tables WHERE database = ${literal(database)} AND match(name, '^${name}[0-9a-z_]+$')`;
+  const sql = `SELECT name FROM system.tables WHERE database = ${quoteSqlString(database)} AND match(name, '^${name}[0-9a-z_]+$')`;
   for (const [table] of await query(server, sql))
-    await query(server, `DROP TABLE IF EXISTS ${database}.${table}${syncFor(engine)}`, TIMEOUT_MS);
+    await query(server, `DROP TABLE IF EXISTS ${database}.${table}${getSyncClause(engine)}`, STATEMENT_TIMEOUT_MS);
 }
 
 /**
  * Without SYNC, a dropped table's znodes remain for 8 minutes (`database_atomic_delay_before_drop_table_sec`). Versions
  * that only have the Ordinary engine do not support the keyword.
  */
-function syncFor(engine: string): string {
+function getSyncClause(engine: string): string {
   return engine === "Ordinary" ? "" : " SYNC";
 }
 
@@ -152,34 +152,34 @@ async function findShards(servers: readonly ClickHouseServer[], { database, name
     async () => {
       const rows = await Promise.all(servers.map(async (server) => (await query(server, sql))[0] ?? []));
       const paths = [...new Set(rows.map(([, path]) => path))];
-      const led = paths.flatMap((path) => {
+      const shardsWithLeader = paths.flatMap((path) => {
         const leader = servers[rows.findIndex(([leads, own]) => leads === "1" && own === path)];
-        return leader ? [{ leader, members: servers.filter((_, at) => rows[at]?.[1] === path) }] : [];
+        return leader ? [{ leader, members: servers.filter((_, index) => rows[index]?.[1] === path) }] : [];
       });
-      return { done: led.length === paths.length, found: "", shards: led };
+      return { done: shardsWithLeader.length === paths.length, found: "", shards: shardsWithLeader };
     },
-    { timeoutMs: TIMEOUT_MS, everyMs: 50 },
+    { timeoutMs: STATEMENT_TIMEOUT_MS, everyMs: 50 },
   );
   if (done) return shards;
   throw new MigrationError(
     "clickhouse-canary-without-leader",
-    `${namesOf(servers)}: none of them leads the canary table after ${TIMEOUT_MS / 1000} s: look for errors of ZooKeeper ` +
+    `${formatHostNames(servers)}: none of them leads the canary table after ${STATEMENT_TIMEOUT_MS / 1000} s: look for errors of ZooKeeper ` +
       "in ClickHouse's log.",
   );
 }
 
 /** Every host of the cluster must run the statement. ClickHouse's own error names any host that does not. */
-async function tryDistributed(replicas: readonly Replica[], table: string, cluster: string): Promise<void> {
+async function testDistributedDdl(replicas: readonly Replica[], table: string, cluster: string): Promise<void> {
   const [first] = replicas;
   if (!first) return;
-  const onCluster = (verb: string, rest: string) =>
-    query(first.server, `${verb} ${table} ON CLUSTER '${cluster}'${rest}`, TIMEOUT_MS);
-  const drop = () => onCluster("DROP TABLE IF EXISTS", syncFor(first.engine));
+  const runOnCluster = (verb: string, rest: string) =>
+    query(first.server, `${verb} ${table} ON CLUSTER '${cluster}'${rest}`, STATEMENT_TIMEOUT_MS);
+  const drop = () => runOnCluster("DROP TABLE IF EXISTS", getSyncClause(first.engine));
   await drop();
   // A Replicated database rejects CREATE TABLE … ON CLUSTER, but the DROP above has already exercised the queue.
-  if (first.engine === REPLICATED) return;
+  if (first.engine === REPLICATED_ENGINE) return;
   try {
-    await onCluster("CREATE TABLE", " (id UInt8) ENGINE = Memory");
+    await runOnCluster("CREATE TABLE", " (id UInt8) ENGINE = Memory");
     for (const { server } of replicas) {
       if ((await query(server, `EXISTS TABLE ${table}`))[0]?.[0] === "1") continue;
       throw new MigrationError(
@@ -193,7 +193,7 @@ async function tryDistributed(replicas: readonly Replica[], table: string, clust
   }
 }
 
-async function expectCount(
+async function waitForRowCount(
   servers: readonly ClickHouseServer[],
   table: string,
   expected: number,
@@ -205,13 +205,13 @@ async function expectCount(
           const found = (await query(server, `SELECT count() FROM ${table}`))[0]?.[0];
           return { done: found === String(expected), found: String(found) };
         },
-        { timeoutMs: TIMEOUT_MS, everyMs: 50 },
+        { timeoutMs: STATEMENT_TIMEOUT_MS, everyMs: 50 },
       );
       if (!observation.done) {
         throw new MigrationError(
           "clickhouse-replication-broken",
-          `${server.host.name}: the canary table holds ${observation.found} rows after ${TIMEOUT_MS / 1000} s, ` +
-            `expected ${expected}: it does not replicate among ${namesOf(servers)}. Check system.replication_queue there. ` +
+          `${server.host.name}: the canary table holds ${observation.found} rows after ${STATEMENT_TIMEOUT_MS / 1000} s, ` +
+            `expected ${expected}: it does not replicate among ${formatHostNames(servers)}. Check system.replication_queue there. ` +
             "If these servers belong to separate clusters, declare one consumer for each.",
         );
       }
@@ -219,6 +219,6 @@ async function expectCount(
   );
 }
 
-function namesOf(servers: readonly ClickHouseServer[]): string {
+function formatHostNames(servers: readonly ClickHouseServer[]): string {
   return servers.map(({ host }) => host.name).join(", ");
 }

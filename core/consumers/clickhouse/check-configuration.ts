@@ -5,13 +5,13 @@
  */
 import { EditError } from "../../editors/errors";
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
-import { formatNodes, serversOf, writeNodes, type ConfigLocation, type Node } from "./config-file";
+import { formatNodes, toServerAddresses, writeNodes, type ConfigLocation, type Node } from "./config-file";
 import type { ParsedFile, Configuration } from "./configuration";
 import type { ClickHouseArgs } from "./args";
-import { elementOf, ensembleOf } from "./loaded";
+import { toElementPath, toEnsembleName } from "./loaded";
 import type { Preflight } from "./observe";
 
-export interface Configured {
+export interface ConfiguredServer {
   readonly name: string;
   readonly configuration: Configuration;
 }
@@ -19,15 +19,15 @@ export interface Configured {
 /**
  * Finds the problems that prevent writing the nodes. Applies to migrations and rollbacks, whatever the server's health.
  */
-export function checkEditable({ name, configuration }: Configured): Problem[] {
+export function checkEditable({ name, configuration }: ConfiguredServer): Problem[] {
   return configuration.edited.flatMap(({ path, content, elements }) => {
-    if (!content) return [missing(`${name}:${path}`)];
+    if (!content) return [missingFileProblem(`${name}:${path}`)];
     return elements.flatMap((element) => checkWritable(name, content, { path, element }));
   });
 }
 
 /** Explains why none of a server's files names an ensemble of the migration. */
-export function noPlace({ name, configuration: { loaded, files } }: Configured, side: string): Problem {
+export function nodesNotFoundProblem({ name, configuration: { loaded, files } }: ConfiguredServer, side: string): Problem {
   if (!loaded) {
     return {
       code: "clickhouse-nodes-not-found",
@@ -53,13 +53,13 @@ export function noPlace({ name, configuration: { loaded, files } }: Configured, 
 const ADDRESS_ADVICE = "If it is the same server, set its address to the one that ClickHouse uses.";
 
 /** Every file must parse, because a reload is all-or-nothing and a server does not start with a broken file. */
-export function checkFiles({ name, configuration }: Configured, { unloaded }: Preflight): Problem[] {
+export function checkFilesLoadable({ name, configuration }: ConfiguredServer, { unloaded }: Preflight): Problem[] {
   if (!configuration.loaded) return [];
-  const isEdited = ({ path }: ParsedFile) => configuration.edited.some((one) => one.path === path);
+  const isEdited = ({ path }: ParsedFile) => configuration.edited.some((file) => file.path === path);
   return [...configuration.files.filter((file) => !isEdited(file)), ...unloaded].flatMap(
     ({ path, content, error }) => {
       const where = `${name}:${path}`;
-      if (!content) return [missing(where)];
+      if (!content) return [missingFileProblem(where)];
       const expected =
         "every file of the configuration to load: with a broken one, ClickHouse takes no new ZooKeeper nodes";
       return error
@@ -80,26 +80,26 @@ export function checkFiles({ name, configuration }: Configured, { unloaded }: Pr
 /**
  * Checks, before a migration, that the server uses the source and that the edit covers every reference to the source.
  */
-export function checkUsesSource(server: Configured, preflight: Preflight): Problem[] {
+export function checkUsesSource(server: ConfiguredServer, preflight: Preflight): Problem[] {
   const { name, configuration } = server;
-  const { loaded, unread, sidesOf } = configuration;
+  const { loaded, unread, classifyNodes } = configuration;
   if (!loaded) return unread instanceof Refusal ? [...unread.problems] : [];
   const { sessions, unconnected, aliased } = preflight;
   // `hide_in_preprocessed` removes an ensemble from the loaded configuration, but the server's sessions still reveal
   // it.
   const hidden = sessions.filter(({ ensemble, isOnFrom }) => isOnFrom && !loaded.ensembles.has(ensemble));
   const moving = new Map([
-    ...[...loaded.ensembles].filter(([, nodes]) => sidesOf(nodes).isFrom),
+    ...[...loaded.ensembles].filter(([, nodes]) => classifyNodes(nodes).isFrom),
     ...hidden.map(({ ensemble, node }) => [ensemble, [node]] as const),
   ]);
-  if (moving.size === 0) return [noPlace(server, "source")];
+  if (moving.size === 0) return [nodesNotFoundProblem(server, "source")];
   const strayed = sessions.filter(({ ensemble, isOnFrom }) => moving.has(ensemble) && !isOnFrom);
   const elsewhere = [
     ...strayed.map(({ node }) => `that it uses ${formatNodes([node])}, which is not a server of the source`),
     ...(unconnected === undefined ? [] : [unconnected]),
   ];
   return [
-    ...[...moving].flatMap(([ensemble, nodes]) => checkCovered(server, ensemble, nodes)),
+    ...[...moving].flatMap(([ensemble, nodes]) => checkAllNodesEditable(server, ensemble, nodes)),
     ...elsewhere.map((found): Problem => ({
       code: "clickhouse-not-on-source",
       where: name,
@@ -110,25 +110,25 @@ export function checkUsesSource(server: Configured, preflight: Preflight): Probl
     ...aliased.map((ensemble): Problem => ({
       code: "clickhouse-source-by-other-address",
       where: name,
-      found: `that ${elementOf(ensemble)} names the old servers too, by other addresses or ports: ${formatNodes(loaded.ensembles.get(ensemble) ?? [])}`,
+      found: `that ${toElementPath(ensemble)} names the old servers too, by other addresses or ports: ${formatNodes(loaded.ensembles.get(ensemble) ?? [])}`,
       expected: "the addresses that the source's hosts have in the arguments, and one port in all elements",
       fix: "Write these addresses into that element.",
     })),
   ];
 }
 
-function checkCovered(
-  { name, configuration }: Configured,
+function checkAllNodesEditable(
+  { name, configuration }: ConfiguredServer,
   ensemble: string,
   used: readonly Node[],
 ): Problem[] {
   const { files, edited } = configuration;
-  const element = elementOf(ensemble);
+  const element = toElementPath(ensemble);
   // An element of another name may be included with `incl`.
   const places = files.flatMap(({ path, content, elements }) =>
-    [...elements].flatMap(([one, nodes]) =>
-      content && (one === element || ensembleOf(one) === undefined)
-        ? [{ path, content, element: one, nodes }]
+    [...elements].flatMap(([candidate, nodes]) =>
+      content && (candidate === element || toEnsembleName(candidate) === undefined)
+        ? [{ path, content, element: candidate, nodes }]
         : [],
     ),
   );
@@ -139,7 +139,7 @@ function checkCovered(
   if (unwritable.length > 0) return unwritable;
   const candidates = places
     .filter(isEdited)
-    .map(({ path, nodes }) => ({ path, others: surplusOf(used, nodes) }));
+    .map(({ path, nodes }) => ({ path, others: findSurplusNodes(used, nodes) }));
   const [best] = candidates.toSorted((a, b) => a.others.length - b.others.length);
   if (best?.others.length === 0) return [];
   const paths = files.map(({ path }) => path).join(", ");
@@ -160,18 +160,18 @@ function checkCovered(
  * Returns the loaded nodes that the file does not account for. Duplicates count, because two files with the same nodes
  * may both be loaded, and editing one file leaves the other's nodes in place.
  */
-function surplusOf(loaded: readonly Node[], nodes: readonly Node[]): Node[] {
-  const expected = serversOf(nodes);
+function findSurplusNodes(loaded: readonly Node[], nodes: readonly Node[]): Node[] {
+  const expected = toServerAddresses(nodes);
   return loaded.filter((node) => {
-    const at = expected.indexOf(formatNodes([node]));
-    if (at >= 0) expected.splice(at, 1);
-    return at < 0;
+    const index = expected.indexOf(formatNodes([node]));
+    if (index >= 0) expected.splice(index, 1);
+    return index < 0;
   });
 }
 
 /** `configPath` and `element` must name a location that ClickHouse has loaded and that the migration edits. */
-export function checkClaims(
-  { name, configuration: { loaded, edited, files } }: Configured,
+export function checkDeclaredLocation(
+  { name, configuration: { loaded, edited, files } }: ConfiguredServer,
   { configPath, element }: ClickHouseArgs,
   { claimed }: Preflight,
 ): Problem[] {
@@ -188,15 +188,15 @@ export function checkClaims(
   ];
   if (configPath !== undefined && claimed === undefined)
     return refuse(configPath, "ClickHouse does not load this file");
-  const meant = edited.filter(({ path }) => claimed === undefined || path === claimed);
+  const matchingFiles = edited.filter(({ path }) => claimed === undefined || path === claimed);
   const path = configPath ?? edited[0]?.path ?? "";
-  if (meant.length === 0) return refuse(path, "ClickHouse loads no server of the source from this file");
-  const isMeant = (one: string) => element === undefined || `/${one}`.endsWith(`/${element}`);
-  if (meant.some(({ elements }) => elements.some(isMeant))) return [];
-  const isThere = files.some(({ elements }) => [...elements.keys()].some(isMeant));
+  if (matchingFiles.length === 0) return refuse(path, "ClickHouse loads no server of the source from this file");
+  const matchesElement = (candidate: string) => element === undefined || `/${candidate}`.endsWith(`/${element}`);
+  if (matchingFiles.some(({ elements }) => elements.some(matchesElement))) return [];
+  const exists = files.some(({ elements }) => [...elements.keys()].some(matchesElement));
   return refuse(
     path,
-    `the element ${element} ${isThere ? "names no server of the source there" : "has no nodes"}`,
+    `the element ${element} ${exists ? "names no server of the source there" : "has no nodes"}`,
   );
 }
 
@@ -210,7 +210,7 @@ function checkWritable(host: string, content: Buffer, place: ConfigLocation): Pr
   }
 }
 
-const missing = defineProblem("clickhouse-file-missing", (where: string) => ({
+const missingFileProblem = defineProblem("clickhouse-file-missing", (where: string) => ({
   where,
   found: "no such file",
   expected: "a file of ClickHouse's configuration",

@@ -1,19 +1,19 @@
 /** Preflight checks for a ClickHouse replica set. Pure. */
 import { isDeepStrictEqual } from "node:util";
-import { isRollback, type Between } from "../driver";
+import { isRollback, type ConsumerEndpoints } from "../driver";
 import type { Problem } from "../../engine/errors";
-import { checkClaims, checkEditable, checkFiles, checkUsesSource, noPlace } from "./check-configuration";
-import { serversOf } from "./config-file";
+import { checkDeclaredLocation, checkEditable, checkFilesLoadable, checkUsesSource, nodesNotFoundProblem } from "./check-configuration";
+import { toServerAddresses } from "./config-file";
 import type { Configuration } from "./configuration";
 import type { ClickHouseArgs } from "./args";
-import { problemsOf } from "./health";
-import { isWell, type ClickHouseFacts, type Preflight, type ReplicaServerFacts } from "./observe";
-import { elementOf } from "./loaded";
+import { findReplicaProblems } from "./health";
+import { isServerHealthy, type ClickHouseFacts, type Preflight, type ReplicaServerFacts } from "./observe";
+import { toElementPath } from "./loaded";
 import { checkSingleRoot } from "../single-root";
-import type { FromTo } from "../../zookeeper/server/ensemble";
+import type { EnsemblePair } from "../../zookeeper/server/ensemble";
 
 export function checkClickHouse(
-  move: Between<ClickHouseArgs> & { readonly facts: ClickHouseFacts },
+  move: ConsumerEndpoints<ClickHouseArgs> & { readonly facts: ClickHouseFacts },
   healthMatters: boolean,
 ): Problem[] {
   const problems = move.facts.servers.flatMap((server) => checkServer(move, server, healthMatters));
@@ -25,24 +25,24 @@ export function checkClickHouse(
 function checkSingleCluster({
   consumer,
   facts,
-}: Between<ClickHouseArgs> & { readonly facts: ClickHouseFacts }): Problem[] {
+}: ConsumerEndpoints<ClickHouseArgs> & { readonly facts: ClickHouseFacts }): Problem[] {
   const ensembles = new Set(facts.servers.flatMap(({ moving = [] }) => moving));
   return [...ensembles].flatMap((ensemble) => {
     const roots = facts.servers.flatMap(({ name, configuration }) => {
       const root = configuration?.loaded?.roots.get(ensemble);
       return root === undefined ? [] : [{ host: name, root }];
     });
-    return checkSingleRoot(consumer.name, `<root> in <${elementOf(ensemble)}>`, roots);
+    return checkSingleRoot(consumer.name, `<root> in <${toElementPath(ensemble)}>`, roots);
   });
 }
 
 function checkServer(
-  move: Between<ClickHouseArgs>,
+  move: ConsumerEndpoints<ClickHouseArgs>,
   server: ReplicaServerFacts,
   healthMatters: boolean,
 ): Problem[] {
   const { consumer } = move;
-  const { name, configuration, preflight, silence } = server;
+  const { name, configuration, preflight, queryProblem: silence } = server;
   if (!configuration) {
     return [
       {
@@ -61,29 +61,29 @@ function checkServer(
     healthMatters && preflight
       ? [
           ...checkUsesSource(configured, preflight),
-          ...checkClaims(configured, consumer, preflight),
+          ...checkDeclaredLocation(configured, consumer, preflight),
           ...checkDatabase(name, consumer, preflight),
           ...checkCluster(name, consumer, preflight),
         ]
       : [];
   const files = [
     ...checkEditable(configured),
-    ...changedIn(configuration, move).flatMap((path) => server.obstacles?.get(path) ?? []),
+    ...listPathsToChange(configuration, move).flatMap((path) => server.obstacles?.get(path) ?? []),
     // A rollback is attempted even if the server is unhealthy.
-    ...(preflight && (healthMatters || isWell(server)) ? checkFiles(configured, preflight) : []),
+    ...(preflight && (healthMatters || isServerHealthy(server)) ? checkFilesLoadable(configured, preflight) : []),
   ];
   const isUnexplained = configuration.edited.length === 0 && uses.length + files.length === 0;
-  return [...uses, ...files, ...(isUnexplained ? [noPlace(configured, move.from.side)] : []), ...health];
+  return [...uses, ...files, ...(isUnexplained ? [nodesNotFoundProblem(configured, move.from.side)] : []), ...health];
 }
 
 /** Returns the paths of the edited files that do not yet name the destination's servers. */
-function changedIn({ edited, files, sidesOf }: Configuration, { to }: FromTo): string[] {
+function listPathsToChange({ edited, files, classifyNodes }: Configuration, { to }: EnsemblePair): string[] {
   const mustChange = (path: string, element: string) => {
     const nodes = files.find((file) => file.path === path)?.elements.get(element) ?? [];
-    return isRollback({ to }) ? sidesOf(nodes).isFrom : !isDeepStrictEqual(serversOf(nodes), to.addresses);
+    return isRollback({ to }) ? classifyNodes(nodes).isFrom : !isDeepStrictEqual(toServerAddresses(nodes), to.addresses);
   };
   return edited.flatMap(({ path, elements }) =>
-    elements.some((one) => mustChange(path, one)) ? [path] : [],
+    elements.some((element) => mustChange(path, element)) ? [path] : [],
   );
 }
 
@@ -113,10 +113,10 @@ function checkCluster(where: string, { query }: ClickHouseArgs, { clusters }: Pr
   ];
 }
 
-function checkHealth({ name: where, replicas, silence }: ReplicaServerFacts): Problem[] {
+function checkHealth({ name: where, replicas, queryProblem: silence }: ReplicaServerFacts): Problem[] {
   const expected = "every replicated table writable before the move begins";
   const problems: Omit<Problem, "where" | "expected">[] = replicas
-    ? problemsOf(replicas)
+    ? findReplicaProblems(replicas)
     : [silence ?? { code: "clickhouse-not-answering", found: "no answer of ClickHouse", fix: "Start it." }];
   return problems.map(({ code, found, fix }) => ({ code, where, found, expected, fix }));
 }

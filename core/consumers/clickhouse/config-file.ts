@@ -3,7 +3,7 @@
  * YAML by the file extension.
  */
 import type { Edit } from "../../editors/edit";
-import { lineSecrets, xmlSecrets } from "../../editors/secrets";
+import { findLineSecrets, findXmlSecrets } from "../../editors/secrets";
 import { decodeText, editBytes } from "../../editors/text";
 import { listEnsembles } from "../../editors/xml/list-ensembles";
 import { readZooKeeperNodes } from "../../editors/xml/read-zookeeper-nodes";
@@ -14,7 +14,7 @@ import type { NamedSides } from "../../journal/originals";
 import type { Host } from "../../host/contract";
 import { splitServer } from "../../host/addresses";
 import type { ConfigFile } from "../config-files";
-import { sidesOn, type Sides } from "../connected";
+import { createServerClassifier, type Sides } from "../connected";
 
 export interface Node {
   readonly host: string;
@@ -63,37 +63,37 @@ export interface EditedConfig {
   readonly elements: readonly string[];
 }
 
-export function configFileOf({ path, content, elements }: EditedConfig): ConfigFile {
-  const nodeOf = ([host, port]: readonly [string, string]) => ({ host, port: Number(port) });
+export function toConfigFile({ path, content, elements }: EditedConfig): ConfigFile {
+  const toNode = ([host, port]: readonly [string, string]) => ({ host, port: Number(port) });
   return {
     path,
     content,
     settings: elements,
-    read: (config, element) => serversOf(readNodes(config, { path, element })),
+    read: (config, element) => toServerAddresses(readNodes(config, { path, element })),
     write: (config, element, servers) =>
-      writeNodes(config, { path, element }, servers.map(splitServer).map(nodeOf)),
-    findSecrets: isYaml(path) ? lineSecrets : xmlSecrets,
+      writeNodes(config, { path, element }, servers.map(splitServer).map(toNode)),
+    findSecrets: isYaml(path) ? findLineSecrets : findXmlSecrets,
   };
 }
 
-export type SidesOf = (nodes: readonly Node[]) => NamedSides;
+export type NodeClassifier = (nodes: readonly Node[]) => NamedSides;
 
 /**
  * Returns a function that reports whether a list of nodes names `from`, `to`, or both. Host names are resolved on
  * `host`.
  * @param nodes every node that will be passed to the returned function
  */
-export async function sidesOfNodes(host: Host, sides: Sides, nodes: readonly Node[]): Promise<SidesOf> {
-  const sidesOf = await sidesOn(host, sides, serversOf(nodes));
-  return (some) => sidesOf(serversOf(some));
+export async function createNodeClassifier(host: Host, sides: Sides, nodes: readonly Node[]): Promise<NodeClassifier> {
+  const classifyServers = await createServerClassifier(host, sides, toServerAddresses(nodes));
+  return (subset) => classifyServers(toServerAddresses(subset));
 }
 
 export function formatNodes(nodes: readonly Node[]): string {
-  return serversOf(nodes).join(", ");
+  return toServerAddresses(nodes).join(", ");
 }
 
 /** Formats each node as `host:port`. */
-export function serversOf(nodes: readonly Node[]): string[] {
+export function toServerAddresses(nodes: readonly Node[]): string[] {
   return nodes.map(({ host, port }) => `${host}:${port}`);
 }
 

@@ -1,15 +1,15 @@
 /** ClickHouse as a consumer: a replica set that uses ZooKeeper for its replication. */
 import { defineProblem } from "../../engine/errors";
-import { isShared, movesAll } from "../../engine/route";
-import { mayJoin, type ConsumerDriver } from "../driver";
+import { hasSharedEnsemble, movesWholeEnsemble } from "../../engine/route";
+import { canJoinDestinationEarly, type ConsumerDriver } from "../driver";
 import { clickhouseSchema, type ClickHouseArgs } from "./args";
 import { checkClickHouse } from "./check";
 import { formatImpact } from "./impact";
 import { observeClickHouse, type ClickHouseFacts, type ReplicaServerFacts } from "./observe";
-import { planFence, planPreflight, planRepoint, serversIn, type Move } from "./plan";
+import { planFence, planPreflight, planRepoint, listServerFacts, type Move } from "./plan";
 import { blockServer } from "./steps/block-server";
 import { checkNoneWasStarted } from "./steps/check-none-was-started";
-import { configFiles, editConfig } from "./steps/edit-config";
+import { listConfigFiles, editConfig } from "./steps/edit-config";
 import { ensureServerIsDown } from "./steps/ensure-server-is-down";
 import { reconnect } from "./steps/reconnect";
 import { stopServer } from "./steps/stop-server";
@@ -17,8 +17,8 @@ import { tryCanary } from "./steps/try-canary";
 import { tryEdit } from "./steps/try-edit";
 import { tryReload } from "./steps/try-reload";
 import { verifyHealthy } from "./steps/verify-healthy";
-import { reloadsZooKeeper, retriesInserts } from "./version";
-import { isClickHouse, recognize } from "./recognize";
+import { canReloadZooKeeper, canRetryInserts } from "./version";
+import { isClickHouse, recognizeClickHouse } from "./recognize";
 
 export const clickhouse = {
   schema: clickhouseSchema,
@@ -34,13 +34,13 @@ export const clickhouse = {
     verifyHealthy,
     tryCanary,
   ],
-  configFiles,
+  configFiles: listConfigFiles,
   selectOwn: (programs) => programs.filter(isClickHouse),
-  recognize,
+  recognize: recognizeClickHouse,
   observe: observeClickHouse,
   check: (move, healthMatters) => [
     ...checkClickHouse(move, healthMatters),
-    ...(movesAll(move.route) ? [] : [onlyBySnapshot(move.consumer)]),
+    ...(movesWholeEnsemble(move.route) ? [] : [needsWholeTreeProblem(move.consumer)]),
   ],
   planPreflight,
   planFence,
@@ -50,34 +50,34 @@ export const clickhouse = {
 
 function describeImpact(move: Move): string[] {
   const { fence, writers } = move.consumer;
-  const servers = serversIn(move);
+  const servers = listServerFacts(move);
   // Servers must be blocked or stopped if an ensemble that they could write to is serving during the move.
-  const isKeptOut = isShared(move.route) || mayJoin(move);
+  const isKeptOut = hasSharedEnsemble(move.route) || canJoinDestinationEarly(move);
   if (fence === "stopped") return ["inserts and SELECTs fail while writes are paused"];
   const stopped = servers.filter(({ blockable }) => isKeptOut && !(blockable && "uid" in blockable));
   const running = servers.filter((server) => !stopped.includes(server));
-  const restarted = running.filter(({ version }) => !reloadsZooKeeper(version));
-  const failing = running.filter(({ version }) => version !== undefined && !retriesInserts(version));
+  const restarted = running.filter(({ version }) => !canReloadZooKeeper(version));
+  const failing = running.filter(({ version }) => version !== undefined && !canRetryInserts(version));
   const impacts = running.flatMap(({ name, impact }) => (impact ? [[name, impact] as const] : []));
   const whyNot = new Set(
     stopped.flatMap(({ blockable }) => (blockable && "whyNot" in blockable ? [blockable.whyNot] : [])),
   );
-  const about = (some: readonly ReplicaServerFacts[], line: string) =>
-    some.length === 0
+  const formatForServers = (subset: readonly ReplicaServerFacts[], line: string) =>
+    subset.length === 0
       ? []
-      : [some.length === servers.length ? line : `${some.map(({ name }) => name).join(", ")}: ${line}`];
+      : [subset.length === servers.length ? line : `${subset.map(({ name }) => name).join(", ")}: ${line}`];
   return [
-    ...about(
+    ...formatForServers(
       stopped,
       `stopped while writes are paused, so inserts and SELECTs fail${whyNot.size > 0 ? ` (${[...whyNot].join("; ")})` : ""}`,
     ),
-    ...about(failing, "inserts fail during the pause, since ClickHouse retries them only from 23.8 on"),
-    ...about(restarted, "SELECTs fail while the replicas restart, all at the same time"),
+    ...formatForServers(failing, "inserts fail during the pause, since ClickHouse retries them only from 23.8 on"),
+    ...formatForServers(restarted, "SELECTs fail while the replicas restart, all at the same time"),
     ...formatImpact(new Map(impacts), writers.pause.length > 0),
   ];
 }
 
-const onlyBySnapshot = defineProblem("clickhouse-needs-whole-tree", ({ name }: ClickHouseArgs) => ({
+const needsWholeTreeProblem = defineProblem("clickhouse-needs-whole-tree", ({ name }: ClickHouseArgs) => ({
   where: `consumers.${name}`,
   found: "a ClickHouse consumer, while the strategy moves only a part of the tree",
   expected: "strategy snapshot: replicas that come back must find the very ensemble that they left",

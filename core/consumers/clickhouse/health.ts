@@ -3,7 +3,7 @@ import type { Problem, MigrationError } from "../../engine/errors";
 import { HostUnreachable } from "../../engine/errors";
 import { DialFailed } from "../../host/contract";
 import { TlsFailed } from "../../host/http";
-import { ifKnown, literal, query, QueryFailed, type ClickHouseServer } from "./query";
+import { ignoreUnknownIdentifier, quoteSqlString, query, QueryFailed, type ClickHouseServer } from "./query";
 
 export interface ReplicaFacts {
   /** As `database.table`. */
@@ -30,9 +30,9 @@ export async function readReplicas(
   const all =
     "SELECT database, table, is_readonly, is_session_expired, active_replicas, total_replicas, zookeeper_path, " +
     "replica_name FROM system.replicas";
-  const moving = `${all} WHERE zookeeper_name NOT IN (${staying.map(literal).join(", ")})`;
-  const some = staying.length > 0 ? await query(server, moving).catch(ifKnown) : undefined;
-  const rows = some ?? (await query(server, all));
+  const moving = `${all} WHERE zookeeper_name NOT IN (${staying.map(quoteSqlString).join(", ")})`;
+  const movingRows = staying.length > 0 ? await query(server, moving).catch(ignoreUnknownIdentifier) : undefined;
+  const rows = movingRows ?? (await query(server, all));
   return rows.map(([database, table, readonly, expired, active, total, path = "", name = ""]) => ({
     table: `${database}.${table}`,
     isReadonly: readonly !== "0",
@@ -57,15 +57,15 @@ export async function checkSeesAllTables(server: ClickHouseServer): Promise<void
   }
 }
 
-type Trouble = Pick<Problem, "code" | "found" | "fix">;
+type HealthProblem = Pick<Problem, "code" | "found" | "fix">;
 
 /**
  * Lists the problems of the replicated tables, with a fix for each. Tables with the same problem are reported together.
  */
-export function problemsOf(replicas: readonly ReplicaFacts[]): Trouble[] {
-  const byProblem = new Map<string, { tables: string[]; first: Trouble }>();
+export function findReplicaProblems(replicas: readonly ReplicaFacts[]): HealthProblem[] {
+  const byProblem = new Map<string, { tables: string[]; first: HealthProblem }>();
   for (const replica of replicas) {
-    const first = problemOf(replica);
+    const first = findReplicaProblem(replica);
     if (!first) continue;
     const same = byProblem.get(first.found) ?? { tables: [], first };
     same.tables.push(replica.table);
@@ -78,7 +78,7 @@ export function problemsOf(replicas: readonly ReplicaFacts[]): Trouble[] {
   });
 }
 
-function problemOf({ table, isReadonly, isExpired, active, total }: ReplicaFacts): Trouble | undefined {
+function findReplicaProblem({ table, isReadonly, isExpired, active, total }: ReplicaFacts): HealthProblem | undefined {
   const repair =
     `Look for the cause in the server's log. Then run SYSTEM RESTART REPLICA ${table}, or SYSTEM RESTORE REPLICA if its ` +
     "znodes are lost. To move without the table, DETACH it until after the move.";
@@ -97,15 +97,15 @@ function problemOf({ table, isReadonly, isExpired, active, total }: ReplicaFacts
 }
 
 /** Why a server could not be queried, and how to fix that. */
-export interface Silence extends Trouble {
+export interface QueryProblem extends HealthProblem {
   /** Whether the problem may resolve itself, for example because the server is still starting. */
   readonly mayPass: boolean;
 }
 
-export function explainSilence(
+export function explainQueryFailure(
   error: MigrationError,
   { port, user }: Pick<ClickHouseServer, "port" | "user">,
-): Silence {
+): QueryProblem {
   if (error instanceof QueryFailed) {
     const fix = error.is("UNKNOWN_USER", "WRONG_PASSWORD", "REQUIRED_PASSWORD", "AUTHENTICATION_FAILED")
       ? "Correct query.user, and set its password: `pulumi config set --secret clickhousePassword`, or query.password."

@@ -4,7 +4,7 @@ import { MigrationError } from "../../engine/errors";
 import { defineScript } from "../../host/script";
 import { isLoopback } from "../../host/addresses";
 import type { ClusterIdentity } from "../driver";
-import { MAIN, readLoaded } from "./loaded";
+import { MAIN_ENSEMBLE, readLoadedConfig } from "./loaded";
 import { query, type ClickHouseServer } from "./query";
 
 /**
@@ -21,8 +21,8 @@ export async function identifyCluster(server: ClickHouseServer, pid: number): Pr
 
 async function readRoot(server: ClickHouseServer, pid: number): Promise<string | undefined> {
   const statusFile = await server.host.query(findStatusFile, { pid });
-  const { roots } = await readLoaded(server, statusFile && `${posix.dirname(statusFile)}/`);
-  return roots.get(MAIN);
+  const { roots } = await readLoadedConfig(server, statusFile && `${posix.dirname(statusFile)}/`);
+  return roots.get(MAIN_ENSEMBLE);
 }
 
 export const findStatusFile = defineScript<{ pid: number }>(

@@ -26,7 +26,7 @@ const ASYNC_TIMEOUT = "wait_for_async_insert_timeout";
 const NO_TABLE = "there is none";
 
 /** The statements that fail when the session ends, and how `system.query_log` shows them. */
-const AT_RISK: Readonly<Record<string, string>> = {
+const AT_RISK_CONDITIONS: Readonly<Record<string, string>> = {
   "quorum inserts": "query_kind = 'Insert' AND Settings['insert_quorum'] NOT IN ('', '0', '1')",
   "inserts without retries": `query_kind = 'Insert' AND Settings['${RETRIES}'] = '0'`,
   // Each host prefixes a distributed DDL statement with this comment, also in a Replicated database.
@@ -43,8 +43,8 @@ export async function observeImpact(server: ClickHouseServer): Promise<Impact> {
   const names = [RETRIES, FIRST_BACKOFF, MAX_BACKOFF, ASYNC_TIMEOUT].map((name) => `'${name}'`).join(", ");
   const [settings, profiles, atRisk] = await Promise.all([
     query(server, `SELECT name, value FROM system.settings WHERE name IN (${names})`),
-    orWhyNot(readProfiles(server)),
-    orWhyNot(readAtRisk(server)),
+    catchAsReason(readProfiles(server)),
+    catchAsReason(readAtRiskStatements(server)),
   ]);
   return { settings: new Map(settings.map(([name = "", value]) => [name, Number(value)])), profiles, atRisk };
 }
@@ -58,21 +58,21 @@ async function readProfiles(server: ClickHouseServer): Promise<Impact["profiles"
   return rows.map(([name = "", value]) => ({ name, retries: Number(value) }));
 }
 
-async function readAtRisk(server: ClickHouseServer): Promise<Impact["atRisk"]> {
-  const kinds = Object.entries(AT_RISK).map(([kind, condition]) => `${condition}, '${kind}'`);
+async function readAtRiskStatements(server: ClickHouseServer): Promise<Impact["atRisk"]> {
+  const kinds = Object.entries(AT_RISK_CONDITIONS).map(([kind, condition]) => `${condition}, '${kind}'`);
   const rows = await query(
     server,
     `SELECT DISTINCT multiIf(${kinds.join(", ")}, '') AS kind, initial_user FROM system.query_log ` +
       "WHERE event_date >= yesterday() AND query_kind != 'Select' AND kind != '' " +
       "AND position(query, 'pulumi_zookeeper_canary') = 0 ORDER BY initial_user",
   );
-  const usersOf = (kind: string) => rows.flatMap(([one, user]) => (one === kind && user ? [user] : []));
-  return new Map(rows.map(([kind = ""]) => [kind, usersOf(kind)]));
+  const listUsers = (kind: string) => rows.flatMap(([rowKind, user]) => (rowKind === kind && user ? [user] : []));
+  return new Map(rows.map(([kind = ""]) => [kind, listUsers(kind)]));
 }
 
-async function orWhyNot<T>(asked: Promise<T>): Promise<T | string> {
+async function catchAsReason<T>(pending: Promise<T>): Promise<T | string> {
   try {
-    return await asked;
+    return await pending;
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
     if (!(error instanceof QueryFailed)) return "no answer in time";
@@ -87,16 +87,16 @@ async function orWhyNot<T>(asked: Promise<T>): Promise<T | string> {
 export function formatImpact(impacts: ReadonlyMap<string, Impact>, pauses: boolean): string[] {
   const all = [...impacts.values()];
   if (all.length === 0) return [];
-  const kinds = Object.keys(AT_RISK).join(", ");
+  const kinds = Object.keys(AT_RISK_CONDITIONS).join(", ");
   return [
-    formatWait(all),
+    formatInsertWait(all),
     ...formatProfiles(impacts),
-    `these can fail: ${kinds}; ${formatSeen(impacts, pauses)}`,
+    `these can fail: ${kinds}; ${formatAtRiskStatements(impacts, pauses)}`,
   ];
 }
 
-function formatWait(all: readonly Impact[]): string {
-  const seconds = Math.min(...all.map((one) => waitOf(one, one.settings.get(RETRIES) ?? 0)));
+function formatInsertWait(all: readonly Impact[]): string {
+  const seconds = Math.min(...all.map((impact) => computeRetrySeconds(impact, impact.settings.get(RETRIES) ?? 0)));
   if (seconds === 0) return `inserts fail during the pause, since ${RETRIES} is 0`;
   const timeout = Math.min(...all.map(({ settings }) => settings.get(ASYNC_TIMEOUT) ?? Infinity));
   const async = timeout < seconds ? ` (async inserts: ${timeout} s)` : "";
@@ -104,7 +104,7 @@ function formatWait(all: readonly Impact[]): string {
 }
 
 /** The total time for which an insert is retried. The backoff doubles up to its limit (ZooKeeperRetriesControl). */
-function waitOf({ settings }: Impact, retries: number): number {
+function computeRetrySeconds({ settings }: Impact, retries: number): number {
   const limit = settings.get(MAX_BACKOFF) ?? 0;
   let [backoff, total, left] = [settings.get(FIRST_BACKOFF) ?? 0, 0, retries];
   for (; left > 0 && backoff > 0 && backoff < limit; left--, backoff *= 2) total += backoff;
@@ -118,16 +118,16 @@ function formatProfiles(impacts: ReadonlyMap<string, Impact>): string[] {
     return profiles
       .filter(({ retries }) => retries < (settings.get(RETRIES) ?? 0))
       .map(({ name, retries }) => {
-        const fate = retries === 0 ? "fail" : `wait for up to ${waitOf(impact, retries)} s`;
+        const fate = retries === 0 ? "fail" : `wait for up to ${computeRetrySeconds(impact, retries)} s`;
         return `inserts with the settings of ${name} ${fate}, since ${RETRIES} is ${retries} there`;
       });
   });
   return [...new Set(lines)];
 }
 
-function formatSeen(impacts: ReadonlyMap<string, Impact>, pauses: boolean): string {
+function formatAtRiskStatements(impacts: ReadonlyMap<string, Impact>, pauses: boolean): string {
   const logs = [...impacts.values()].flatMap(({ atRisk }) => (typeof atRisk === "string" ? [] : [atRisk]));
-  const seen = Object.keys(AT_RISK).flatMap((kind) => {
+  const seen = Object.keys(AT_RISK_CONDITIONS).flatMap((kind) => {
     if (!logs.some((log) => log.has(kind))) return [];
     const users = [...new Set(logs.flatMap((log) => log.get(kind) ?? []))];
     return [

@@ -12,9 +12,9 @@ import { Refusal } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
 import { defineScript } from "../../host/script";
 import type { Node } from "./config-file";
-import { ifKnown, query, type ClickHouseServer } from "./query";
+import { ignoreUnknownIdentifier, query, type ClickHouseServer } from "./query";
 
-export interface Loaded {
+export interface LoadedConfig {
   /**
    * The nodes of each ensemble, keyed by ClickHouse's name for the ensemble: {@link MAIN_ENSEMBLE} or an auxiliary
    * name.
@@ -27,22 +27,22 @@ export interface Loaded {
 }
 
 /** ClickHouse's name for the ensemble in `<zookeeper>`. */
-export const MAIN = "default";
+export const MAIN_ENSEMBLE = "default";
 
-const AUXILIARY = "auxiliary_zookeepers/";
+const AUXILIARY_PREFIX = "auxiliary_zookeepers/";
 
 /** Returns the path of the element that configures the named ensemble. */
-export function elementOf(ensemble: string): string {
-  return ensemble === MAIN ? "zookeeper" : `${AUXILIARY}${ensemble}`;
+export function toElementPath(ensemble: string): string {
+  return ensemble === MAIN_ENSEMBLE ? "zookeeper" : `${AUXILIARY_PREFIX}${ensemble}`;
 }
 
 /**
  * The inverse of {@link toElementPath}. Returns undefined for other elements, which ClickHouse uses only through
  * `incl`.
  */
-export function ensembleOf(element: string): string | undefined {
-  if (element === elementOf(MAIN)) return MAIN;
-  return element.startsWith(AUXILIARY) ? element.slice(AUXILIARY.length) : undefined;
+export function toEnsembleName(element: string): string | undefined {
+  if (element === toElementPath(MAIN_ENSEMBLE)) return MAIN_ENSEMBLE;
+  return element.startsWith(AUXILIARY_PREFIX) ? element.slice(AUXILIARY_PREFIX.length) : undefined;
 }
 
 /** ClickHouse rewrites the file in place whenever it reloads (ConfigProcessor::savePreprocessedConfig). */
@@ -52,11 +52,11 @@ const REWRITE_TIMEOUT_MS = 2_000;
  * @param dataDirectory with a trailing slash; by default, the server is queried for the path
  * @throws MigrationError if the server does not answer; Refusal if the merged configuration stays unreadable
  */
-export async function readLoaded(server: ClickHouseServer, dataFolder?: string): Promise<Loaded> {
-  const directory = `${dataFolder ?? (await readDataFolder(server))}preprocessed_configs`;
+export async function readLoadedConfig(server: ClickHouseServer, dataDirectory?: string): Promise<LoadedConfig> {
+  const directory = `${dataDirectory ?? (await readDataDirectory(server))}preprocessed_configs`;
   const { loaded } = await waitFor(
     async () => {
-      const loaded = await readMerged(server, directory);
+      const loaded = await readMergedConfig(server, directory);
       return { done: !(loaded instanceof Refusal), found: "the merged configuration", loaded };
     },
     { timeoutMs: REWRITE_TIMEOUT_MS },
@@ -69,37 +69,37 @@ export async function readLoaded(server: ClickHouseServer, dataFolder?: string):
  * @returns a Refusal if the file is incomplete, which may be temporary
  * @throws Refusal if the file does not exist
  */
-async function readMerged({ host }: ClickHouseServer, directory: string): Promise<Loaded | Refusal> {
+async function readMergedConfig({ host }: ClickHouseServer, directory: string): Promise<LoadedConfig | Refusal> {
   const path = (await host.query(findMergedConfig, { directory })) ?? `${directory}/config.xml`;
-  const unreadable = (found: string) =>
-    new Refusal([{ code: "clickhouse-config-unreadable", where: `${host.name}:${path}`, found, ...NEEDED }]);
+  const toRefusal = (found: string) =>
+    new Refusal([{ code: "clickhouse-config-unreadable", where: `${host.name}:${path}`, found, ...UNREADABLE_CONFIG_ADVICE }]);
   const file = await host.readFile(path);
-  if (!file) throw unreadable("no such file, or no right to see it");
+  if (!file) throw toRefusal("no such file, or no right to see it");
   const { text } = decodeText(file);
-  const files = filesOf(text);
-  if (files.length === 0) return unreadable("no list of the merged files");
+  const files = parseMergedPaths(text);
+  if (files.length === 0) return toRefusal("no list of the merged files");
   try {
     const used = [...listEnsembles(text)].flatMap(([element, nodes]) => {
-      const name = ensembleOf(element);
+      const name = toEnsembleName(element);
       return name === undefined ? [] : [[name, nodes] as const];
     });
     const written = listRoots(text);
-    const roots = new Map(used.map(([name]) => [name, written.get(elementOf(name)) || "/"]));
+    const roots = new Map(used.map(([name]) => [name, written.get(toElementPath(name)) || "/"]));
     return { ensembles: new Map(used), roots, files };
   } catch (error) {
-    if (error instanceof EditError) return unreadable(error.problem.found);
+    if (error instanceof EditError) return toRefusal(error.problem.found);
     throw error;
   }
 }
 
-const NEEDED = {
+const UNREADABLE_CONFIG_ADVICE = {
   expected: "the configuration that ClickHouse has loaded: nothing else shows which files name ZooKeeper",
   fix: "Set sudo: true for this host. If ClickHouse runs in a container, its data and configuration need the same paths on the host.",
 };
 
 /** Returns the path with a trailing slash. Versions before 19.15 lack `system.disks`. */
-async function readDataFolder(server: ClickHouseServer): Promise<string> {
-  const disks = await query(server, "SELECT path FROM system.disks WHERE name = 'default'").catch(ifKnown);
+async function readDataDirectory(server: ClickHouseServer): Promise<string> {
+  const disks = await query(server, "SELECT path FROM system.disks WHERE name = 'default'").catch(ignoreUnknownIdentifier);
   const rows = disks ?? (await query(server, "SELECT data_path FROM system.databases WHERE name = 'system'"));
   const path = rows[0]?.[0] ?? "";
   return disks ? path : path.replace(/data\/system\/$/, "");
@@ -111,7 +111,7 @@ export const findMergedConfig = defineScript<{ directory: string }>(
 ).returning(({ stdout }) => stdout.trim() || undefined);
 
 /** The first comment of the loaded configuration lists the merged files, one per line. */
-function filesOf(text: string): string[] {
+function parseMergedPaths(text: string): string[] {
   const comment = /<!--.*?-->/s.exec(text)?.[0] ?? "";
   return [...comment.matchAll(/^\s*(\/\S.*?)\s*(?:-->)?$/gm)].flatMap(([, path]) => path ?? []);
 }
@@ -131,7 +131,7 @@ export interface Session {
  * @throws QueryFailed if the main ensemble does not answer
  */
 export async function readSessions(server: ClickHouseServer): Promise<Session[] | undefined> {
-  const rows = await query(server, "SELECT name, host, port FROM system.zookeeper_connection").catch(ifKnown);
+  const rows = await query(server, "SELECT name, host, port FROM system.zookeeper_connection").catch(ignoreUnknownIdentifier);
   return rows?.map(([ensemble = "", host = "", port]) => ({
     ensemble,
     // A node with `<secure>` has this scheme before its host (seen with 25.8).

@@ -1,28 +1,28 @@
 /** Observes a ClickHouse replica set: its configuration, its version, and the state of its replicas. */
 import { dirname, extname } from "node:path";
-import { namesOf } from "../../arguments/hosts";
-import { connected } from "../connected";
+import { listHostNames } from "../../arguments/hosts";
+import { observeEnsembleConnections } from "../connected";
 import { isRollback, type ConsumerContext } from "../driver";
 import type { Problem } from "../../engine/errors";
 import { ifReachable, Refusal, MigrationError } from "../../engine/errors";
-import { checkReplace } from "../../journal/replaceable";
+import { checkReplaceable } from "../../journal/replaceable";
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
-import { allPortsOf } from "../../zookeeper/config/client-ports";
+import { listClientPorts } from "../../zookeeper/config/client-ports";
 import { isLoopback, readOwnAddresses } from "../../host/addresses";
-import { serverOf } from "./asked-server";
+import { toClickHouseServer } from "./asked-server";
 import { observeBlockable, type Blockable } from "./block";
-import { readEngine } from "./canary";
-import { sidesOfNodes, type Node } from "./config-file";
-import { readConfiguration, readFiles, type ParsedFile, type Configuration } from "./configuration";
+import { readDatabaseEngine } from "./canary";
+import { createNodeClassifier, type Node } from "./config-file";
+import { readConfiguration, readConfigFiles, type ParsedFile, type Configuration } from "./configuration";
 import type { ClickHouseArgs } from "./args";
-import { checkSeesAllTables, explainSilence, problemsOf, readReplicas } from "./health";
-import type { ReplicaFacts, Silence } from "./health";
+import { checkSeesAllTables, explainQueryFailure, findReplicaProblems, readReplicas } from "./health";
+import type { ReplicaFacts, QueryProblem } from "./health";
 import { observeImpact, type Impact } from "./impact";
-import { MAIN, readSessions, type Session } from "./loaded";
+import { MAIN_ENSEMBLE, readSessions, type Session } from "./loaded";
 import { query, QueryFailed, type ClickHouseServer } from "./query";
 import { findUndeclaredReplicas, type UndeclaredReplica } from "./undeclared-replicas";
-import { readVersion, reloadsZooKeeper, retriesInserts } from "./version";
+import { readVersion, canReloadZooKeeper, canRetryInserts } from "./version";
 
 /** What was observed on one server. An offline plan has only `name`. */
 export interface ReplicaServerFacts {
@@ -39,7 +39,7 @@ export interface ReplicaServerFacts {
   /** The replicated tables on the moving ensembles. Undefined if the server did not answer or was not queried. */
   readonly replicas?: readonly ReplicaFacts[];
   /** Set if the server could not be queried. */
-  readonly silence?: Silence;
+  readonly queryProblem?: QueryProblem;
   /** Observed only before a move, and only for versions that can reload their ZooKeeper configuration. */
   readonly blockable?: Blockable;
   /** Observed only before a move, and only if the server answers and is not fenced. */
@@ -77,23 +77,23 @@ type Context = ConsumerContext<ClickHouseArgs>;
 /** @throws Refusal if `query.caFile` cannot be read */
 export async function observeClickHouse(context: Context): Promise<ClickHouseFacts> {
   const { runtime, consumer } = context;
-  const asked = namesOf(consumer.hosts).map((name) => serverOf({ host: runtime.host(name), consumer }));
-  const servers = await Promise.all(asked.map((server) => observeServer(server, context)));
-  const answering = asked.flatMap((server, at) => {
-    const replicas = servers[at]?.replicas;
+  const declared = listHostNames(consumer.hosts).map((name) => toClickHouseServer({ host: runtime.host(name), consumer }));
+  const servers = await Promise.all(declared.map((server) => observeServer(server, context)));
+  const answering = declared.flatMap((server, index) => {
+    const replicas = servers[index]?.replicas;
     return replicas ? [{ server, replicas }] : [];
   });
   // Undeclared replicas can only be identified if every declared server answers.
-  const canTell = context.operation === "move" && answering.length === servers.length;
+  const canFindUndeclared = context.operation === "move" && answering.length === servers.length;
   return {
     servers,
-    undeclared: canTell ? await findUndeclaredReplicas(answering) : [],
-    mayRecover: servers.every(({ silence }) => silence?.mayPass !== false),
+    undeclared: canFindUndeclared ? await findUndeclaredReplicas(answering) : [],
+    mayRecover: servers.every(({ queryProblem: silence }) => silence?.mayPass !== false),
   };
 }
 
-export function isWell({ replicas }: ReplicaServerFacts): boolean {
-  return replicas !== undefined && problemsOf(replicas).length === 0;
+export function isServerHealthy({ replicas }: ReplicaServerFacts): boolean {
+  return replicas !== undefined && findReplicaProblems(replicas).length === 0;
 }
 
 async function observeServer(server: ClickHouseServer, context: Context): Promise<ReplicaServerFacts> {
@@ -105,15 +105,15 @@ async function observeServer(server: ClickHouseServer, context: Context): Promis
       readConfiguration({ ...context, host }),
       readVersion(server),
     ]);
-    const known = { name, configuration, version, ...sortEnsembles(configuration) };
+    const known = { name, configuration, version, ...partitionEnsembles(configuration) };
     const [obstacles, blockable, answers] = await Promise.all([
       Promise.all(
-        configuration.edited.map(async ({ path }) => [path, await checkReplace(host, path)] as const),
+        configuration.edited.map(async ({ path }) => [path, await checkReplaceable(host, path)] as const),
       ),
-      operation === "move" && reloadsZooKeeper(version) ? observeBlockable(server) : undefined,
+      operation === "move" && canReloadZooKeeper(version) ? observeBlockable(server) : undefined,
       // Skip the tables when planning a repointing: the writers are paused, and that plan does not depend on the
       // tables.
-      operation === "repoint" ? {} : askServer(server, known, context),
+      operation === "repoint" ? {} : observeTables(server, known, context),
     ]);
     return { ...known, obstacles: new Map(obstacles), blockable, ...answers };
   } catch (error) {
@@ -122,19 +122,19 @@ async function observeServer(server: ClickHouseServer, context: Context): Promis
   }
 }
 
-function sortEnsembles({ loaded, sidesOf }: Configuration): Pick<ReplicaServerFacts, "moving" | "staying"> {
+function partitionEnsembles({ loaded, classifyNodes }: Configuration): Pick<ReplicaServerFacts, "moving" | "staying"> {
   const names = [...(loaded?.ensembles.keys() ?? [])];
   const moving = names.filter((name) =>
-    Object.values(sidesOf(loaded?.ensembles.get(name) ?? [])).includes(true),
+    Object.values(classifyNodes(loaded?.ensembles.get(name) ?? [])).includes(true),
   );
   return { moving, staying: names.filter((name) => !moving.includes(name)) };
 }
 
-type Known = ReplicaServerFacts & { readonly configuration: Configuration };
+type KnownServerFacts = ReplicaServerFacts & { readonly configuration: Configuration };
 
-async function askServer(
+async function observeTables(
   server: ClickHouseServer,
-  known: Known,
+  known: KnownServerFacts,
   context: Context,
 ): Promise<Partial<ReplicaServerFacts>> {
   const { unread } = known.configuration;
@@ -145,37 +145,37 @@ async function askServer(
     await checkSeesAllTables(server);
     const [preflight, impact] = await Promise.all([
       observePreflight(server, known, context),
-      retriesInserts(known.version) ? observeImpact(server) : undefined,
+      canRetryInserts(known.version) ? observeImpact(server) : undefined,
     ]);
     return { replicas, preflight, impact };
   } catch (error) {
-    if (error instanceof MigrationError) return { silence: explainSilence(error, server) };
+    if (error instanceof MigrationError) return { queryProblem: explainQueryFailure(error, server) };
     throw error;
   }
 }
 
 async function observePreflight(
   server: ClickHouseServer,
-  known: Known,
+  known: KnownServerFacts,
   context: Context,
 ): Promise<Preflight> {
   const { host } = server;
   const { runtime, consumer } = context;
   const files = known.configuration.loaded?.files ?? [];
   const [merged, claimed, connection, aliased, engine, clusters] = await Promise.all([
-    listMerged(host, files[0]),
-    findSame(host, consumer.configPath, files),
+    listMergeableFiles(host, files[0]),
+    findSameFile(host, consumer.configPath, files),
     // A rollback must not wait for a target that is gone.
     isRollback(context) ? { sessions: [] } : observeConnection(server, known, context),
-    isRollback(context) ? [] : findAliased(host, known, context),
-    readEngine(server, consumer.query.database),
+    isRollback(context) ? [] : findAliasedEnsembles(host, known, context),
+    readDatabaseEngine(server, consumer.query.database),
     consumer.query.cluster === undefined
       ? undefined
       : query(server, "SELECT DISTINCT cluster FROM system.clusters"),
   ]);
   const others = merged.filter((path) => !files.includes(path));
   return {
-    unloaded: await readFiles(host, runtime.migration, others),
+    unloaded: await readConfigFiles(host, runtime.migration, others),
     claimed,
     ...connection,
     aliased,
@@ -185,14 +185,14 @@ async function observePreflight(
 }
 
 /** Lists the files that ClickHouse would merge into its main configuration (ConfigProcessor::getConfigMergeFiles). */
-async function listMerged(host: Host, main: string | undefined): Promise<string[]> {
+async function listMergeableFiles(host: Host, main: string | undefined): Promise<string[]> {
   if (main === undefined) return [];
   const folders = [`${main.slice(0, main.length - extname(main).length)}.d`, `${dirname(main)}/conf.d`];
   const paths = await host.query(listFiles, { args: folders });
   return paths.filter((path) => /\.(xml|conf|ya?ml)$/.test(path));
 }
 
-async function findSame(host: Host, path: string | undefined, files: readonly string[]) {
+async function findSameFile(host: Host, path: string | undefined, files: readonly string[]) {
   if (path === undefined || files.includes(path)) return path;
   const same = await host.query(findSameFiles, { path, args: files });
   return files.find((file) => same.includes(file));
@@ -210,23 +210,23 @@ export const findSameFiles = defineScript<{ path: string; args: readonly string[
 
 async function observeConnection(
   server: ClickHouseServer,
-  { moving = [] }: Known,
+  { moving = [] }: KnownServerFacts,
   sides: Context,
 ): Promise<Pick<Preflight, "sessions" | "unconnected">> {
   try {
     const sessions = await readSessions(server);
     if (sessions) {
-      const sidesOf = await sidesOfNodes(
+      const classifyNodes = await createNodeClassifier(
         server.host,
         sides,
         sessions.map(({ node }) => node),
       );
-      return { sessions: sessions.map((one) => ({ ...one, isOnFrom: sidesOf([one.node]).isFrom })) };
+      return { sessions: sessions.map((session) => ({ ...session, isOnFrom: classifyNodes([session.node]).isFrom })) };
     }
-    if (!moving.includes(MAIN)) return { sessions: [] };
+    if (!moving.includes(MAIN_ENSEMBLE)) return { sessions: [] };
     // A server without replicated tables connects to ZooKeeper lazily, so force a connection.
     await query(server, "SELECT count() FROM system.zookeeper WHERE path = '/'");
-    const { isFrom, found } = await connected(server.host, sides);
+    const { isFrom, found } = await observeEnsembleConnections(server.host, sides);
     return { sessions: [], unconnected: isFrom ? undefined : `that it is ${found} of the migration` };
   } catch (error) {
     if (!(error instanceof QueryFailed) || error.is("ACCESS_DENIED")) throw error;
@@ -234,19 +234,19 @@ async function observeConnection(
   }
 }
 
-async function findAliased(host: Host, known: Known, { runtime, from }: Context): Promise<string[]> {
-  const nodesOf = (name: string): readonly Node[] => known.configuration.loaded?.ensembles.get(name) ?? [];
+async function findAliasedEnsembles(host: Host, known: KnownServerFacts, { runtime, from }: Context): Promise<string[]> {
+  const getNodes = (name: string): readonly Node[] => known.configuration.loaded?.ensembles.get(name) ?? [];
   const { staying = [] } = known;
   if (staying.length === 0) return [];
   const own = await Promise.all(
     from.servers.map(({ name }) => ifReachable(readOwnAddresses(runtime.host(name)))),
   );
-  const addresses = own.flatMap((some) => [...(some ?? [])]).filter((address) => !isLoopback(address));
-  const aliases = addresses.flatMap((address) => allPortsOf(from).map((port) => `${address}:${port}`));
-  const sidesOf = await sidesOfNodes(
+  const addresses = own.flatMap((hostAddresses) => [...(hostAddresses ?? [])]).filter((address) => !isLoopback(address));
+  const aliases = addresses.flatMap((address) => listClientPorts(from).map((port) => `${address}:${port}`));
+  const classifyNodes = await createNodeClassifier(
     host,
     { from: { addresses: aliases }, to: { addresses: [] } },
-    staying.flatMap(nodesOf),
+    staying.flatMap(getNodes),
   );
-  return staying.filter((name) => sidesOf(nodesOf(name)).isFrom);
+  return staying.filter((name) => classifyNodes(getNodes(name)).isFrom);
 }

@@ -10,12 +10,12 @@
  *
  * Pure: facts come from `observe.ts`, and `engine/execute.ts` runs the steps.
  */
-import { namesOf } from "../../arguments/hosts";
-import { isShared } from "../../engine/route";
-import { stagesOf, type Stage, type Step } from "../../engine/step";
-import { mayJoin, type ConsumerMove } from "../driver";
+import { listHostNames } from "../../arguments/hosts";
+import { hasSharedEnsemble } from "../../engine/route";
+import { buildStages, type Stage, type Step } from "../../engine/step";
+import { canJoinDestinationEarly, type ConsumerMove } from "../driver";
 import type { ClickHouseArgs } from "./args";
-import { isWell, type ClickHouseFacts, type ReplicaServerFacts } from "./observe";
+import { isServerHealthy, type ClickHouseFacts, type ReplicaServerFacts } from "./observe";
 import { blockServerStep } from "./steps/block-server";
 import { checkNoneWasStartedStep } from "./steps/check-none-was-started";
 import { editConfigStep } from "./steps/edit-config";
@@ -24,34 +24,34 @@ import { verifyHealthyStep } from "./steps/verify-healthy";
 import { reconnectStep } from "./steps/reconnect";
 import { stopServerStep } from "./steps/stop-server";
 import { tryCanarySteps } from "./steps/try-canary";
-import { tryEditStep, type When } from "./steps/try-edit";
+import { tryEditStep, type TrialTime } from "./steps/try-edit";
 import { tryReloadStep } from "./steps/try-reload";
-import { reloadsZooKeeper } from "./version";
+import { canReloadZooKeeper } from "./version";
 
 export type Move = ConsumerMove<ClickHouseArgs, ClickHouseFacts>;
 
 /**
  * Falls back to earlier facts, or to host names alone, for an offline plan. The state of the tables is then unknown.
  */
-export function serversIn({ consumer, facts, earlierFacts }: Move): readonly ReplicaServerFacts[] {
+export function listServerFacts({ consumer, facts, earlierFacts }: Move): readonly ReplicaServerFacts[] {
   const earlier = earlierFacts?.servers.map((server) => ({ ...server, replicas: undefined }));
-  return facts?.servers ?? earlier ?? namesOf(consumer.hosts).map((name) => ({ name }));
+  return facts?.servers ?? earlier ?? listHostNames(consumer.hosts).map((name) => ({ name }));
 }
 
 /** Rehearses the repointing before any data is copied, so that a failure happens before anything is fenced. */
 export function planPreflight(move: Move): Stage[] {
-  const servers = serversIn(move);
+  const servers = listServerFacts(move);
   return [
-    ...tryFiles(move, servers, "first"),
-    ...stagesOf("prepare", tryCanarySteps(move, servers, `canary ${move.consumer.name} before`)),
+    ...planFileTrials(move, servers, "first"),
+    ...buildStages("prepare", tryCanarySteps(move, servers, `canary ${move.consumer.name} before`)),
   ];
 }
 
-function tryFiles(move: Move, servers: readonly ReplicaServerFacts[], when: When): Stage[] {
+function planFileTrials(move: Move, servers: readonly ReplicaServerFacts[], when: TrialTime): Stage[] {
   const reloading = servers.filter(
-    ({ version }) => reloadsZooKeeper(version) && move.consumer.fence !== "stopped",
+    ({ version }) => canReloadZooKeeper(version) && move.consumer.fence !== "stopped",
   );
-  return stagesOf(
+  return buildStages(
     "prepare",
     servers.map((server) => tryEditStep(move, server, when)),
     reloading.map((server) => tryReloadStep(move, server, when)),
@@ -65,8 +65,8 @@ function tryFiles(move: Move, servers: readonly ReplicaServerFacts[], when: When
  */
 export function planFence(move: Move): Stage[] {
   const { consumer, from, to, route, past } = move;
-  const servers = serversIn(move);
-  const closed = [...(isShared(route) ? [from.side] : []), ...(mayJoin(move) ? [to.side] : [])];
+  const servers = listServerFacts(move);
+  const closed = [...(hasSharedEnsemble(route) ? [from.side] : []), ...(canJoinDestinationEarly(move) ? [to.side] : [])];
   const fence = (server: ReplicaServerFacts): Step[] => {
     const { blockable } = server;
     if (consumer.fence === "readOnly" && blockable && "uid" in blockable)
@@ -75,10 +75,10 @@ export function planFence(move: Move): Stage[] {
   };
   // Repeat the file trials, also in a rollback, because the copy may have taken hours. Unhealthy servers are skipped so
   // that they cannot block a rollback.
-  const working = servers.filter((one) => isWell(one) && one.configuration?.loaded);
+  const working = servers.filter((server) => isServerHealthy(server) && server.configuration?.loaded);
   return [
-    ...(past?.fencedBy === undefined ? tryFiles(move, working, "again") : []),
-    ...stagesOf("fence", servers.flatMap(fence)),
+    ...(past?.fencedBy === undefined ? planFileTrials(move, working, "again") : []),
+    ...buildStages("fence", servers.flatMap(fence)),
   ];
 }
 
@@ -90,12 +90,12 @@ export function planFence(move: Move): Stage[] {
  */
 export function planRepoint(move: Move): Stage[] {
   const { consumer, route, past } = move;
-  const servers = serversIn(move);
+  const servers = listServerFacts(move);
   const canary = tryCanarySteps(move, servers, `canary ${consumer.name}`);
   const edits = servers.map((server) => editConfigStep(move, server));
   const reconnects = servers.map((server) => reconnectStep(move, server));
   const verifications = servers.map((server) => verifyHealthyStep(move, server));
-  return stagesOf(
+  return buildStages(
     "repoint",
     route.fromKeepsServing
       ? servers.map((server) => ensureServerIsDownStep(move, server, past?.fencedBy))

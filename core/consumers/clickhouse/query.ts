@@ -4,7 +4,7 @@
  */
 import { MigrationError } from "../../engine/errors";
 import type { Endpoint, Host } from "../../host/contract";
-import { getText, type TlsOptions } from "../../host/http";
+import { requestText, type TlsOptions } from "../../host/http";
 
 /** A server's HTTP endpoint, and the credentials for querying it. */
 export interface ClickHouseServer extends Endpoint<Host> {
@@ -24,14 +24,14 @@ export class QueryFailed extends MigrationError {
   }
 
   /** Whether ClickHouse's error has one of these names. */
-  is(...names: readonly (keyof typeof CODES)[]): boolean {
+  is(...names: readonly (keyof typeof ERROR_CODES)[]): boolean {
     const code = Number(/^Code: (\d+)/.exec(this.reason)?.[1]);
-    return names.some((name) => CODES[name] === code);
+    return names.some((name) => ERROR_CODES[name] === code);
   }
 }
 
 /** From ClickHouse's ErrorCodes.cpp. Old versions print only the number. */
-const CODES = {
+const ERROR_CODES = {
   UNKNOWN_IDENTIFIER: 47,
   UNKNOWN_TABLE: 60,
   READONLY: 164,
@@ -46,19 +46,19 @@ const CODES = {
  * A `catch` handler that returns undefined if this ClickHouse version lacks the table or column, and rethrows other
  * errors.
  */
-export function ifKnown(error: unknown): undefined {
+export function ignoreUnknownIdentifier(error: unknown): undefined {
   if (error instanceof QueryFailed && error.is("UNKNOWN_TABLE", "UNKNOWN_IDENTIFIER")) return undefined;
   throw error;
 }
 
-export function literal(text: string): string {
+export function quoteSqlString(text: string): string {
   return `'${text.replace(/[\\']/g, "\\$&")}'`;
 }
 
 /** Returns the rows of the answer, with each cell as text. The format is TabSeparated, and its escapes are decoded. */
 export async function query(server: ClickHouseServer, sql: string, timeoutMs = 15_000): Promise<string[][]> {
   const { host, user, password, tls } = server;
-  const { status, body } = await getText(server, "/", {
+  const { status, body } = await requestText(server, "/", {
     method: "POST",
     headers: {
       "X-ClickHouse-User": user,
@@ -68,7 +68,7 @@ export async function query(server: ClickHouseServer, sql: string, timeoutMs = 1
     timeoutMs,
     tls,
   });
-  if (status !== 200) throw new QueryFailed(host.name, sql, firstLine(body) || `HTTP ${status}`);
+  if (status !== 200) throw new QueryFailed(host.name, sql, getFirstLine(body) || `HTTP ${status}`);
   const lines = body.split("\n");
   if (lines[lines.length - 1] === "") lines.pop();
   return lines.map((line) => line.split("\t").map(unescapeCell));
@@ -78,7 +78,7 @@ export async function query(server: ClickHouseServer, sql: string, timeoutMs = 1
  * Runs SYSTEM RELOAD CONFIG.
  * @returns the error if the reload failed
  */
-export async function reload(server: ClickHouseServer): Promise<MigrationError | undefined> {
+export async function reloadConfig(server: ClickHouseServer): Promise<MigrationError | undefined> {
   try {
     await query(server, "SYSTEM RELOAD CONFIG", 60_000);
     return undefined;
@@ -88,7 +88,7 @@ export async function reload(server: ClickHouseServer): Promise<MigrationError |
   }
 }
 
-function firstLine(text: string): string {
+function getFirstLine(text: string): string {
   return (text.trim().split("\n")[0] ?? "").slice(0, 300);
 }
 

@@ -1,10 +1,10 @@
 /** Recognizes a ClickHouse server among the clients of an ensemble, for `init`. */
-import { ifKnown } from "../../engine/fact";
+import { getKnownValue } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import type { Program } from "../../host/programs";
 import { defineScript } from "../../host/script";
-import { commandsOf, supervisorOf } from "../../zookeeper/discovery/supervisor";
-import type { Recognized } from "../driver";
+import { buildSupervisorCommands, findSupervisor } from "../../zookeeper/discovery/supervisor";
+import type { RecognizedConsumer } from "../driver";
 import { identifyCluster } from "./identify-cluster";
 
 /** `clickhouse-server`, or `clickhouse server`. `clickhouse-keeper-client` and `clickhouse-backup` are other clients. */
@@ -12,18 +12,18 @@ export function isClickHouse({ name, args }: Program): boolean {
   return name === "clickhouse-server" || (name === "clickhouse" && args[1]?.replace(/^--/, "") === "server");
 }
 
-export async function recognize(program: Program, host: Host): Promise<Recognized | undefined> {
+export async function recognizeClickHouse(program: Program, host: Host): Promise<RecognizedConsumer | undefined> {
   if (!isClickHouse(program)) return undefined;
   const [supervisor, service] = await Promise.all([
-    supervisorOf(host, program.pid).then(ifKnown),
+    findSupervisor(host, program.pid).then(getKnownValue),
     host.query(findService, { initScript: INIT_SCRIPT }),
   ]);
-  const by = (start: string) => ({ restart: `${start} restart`, stop: `${start} stop` });
+  const toInitCommands = (start: string) => ({ restart: `${start} restart`, stop: `${start} stop` });
   const commands = supervisor
-    ? commandsOf(supervisor)
+    ? buildSupervisorCommands(supervisor)
     : service === "unit"
-      ? UNIT
-      : service && by(INIT_SCRIPT);
+      ? UNIT_COMMANDS
+      : service && toInitCommands(INIT_SCRIPT);
   const isHttps = !program.listens.includes(8123) && program.listens.includes(8443);
   const server = isHttps ? { port: 8443, tls: { insecureSkipVerify: true } } : { port: 8123 };
   return {
@@ -45,7 +45,7 @@ export async function recognize(program: Program, host: Host): Promise<Recognize
   };
 }
 
-const UNIT = commandsOf({ kind: "systemd", unit: "clickhouse-server", restarts: true });
+const UNIT_COMMANDS = buildSupervisorCommands({ kind: "systemd", unit: "clickhouse-server", restarts: true });
 const INIT_SCRIPT = "/etc/init.d/clickhouse-server";
 
 export const findService = defineScript<{ initScript: string }>(

@@ -4,7 +4,7 @@
  */
 import { MigrationError } from "../../engine/errors";
 import type { ReplicaFacts } from "./health";
-import { literal, query, type ClickHouseServer } from "./query";
+import { quoteSqlString, query, type ClickHouseServer } from "./query";
 
 export interface UndeclaredReplica {
   readonly table: string;
@@ -13,7 +13,7 @@ export interface UndeclaredReplica {
   readonly host: string;
 }
 
-interface Answering {
+interface RespondingServer {
   readonly server: ClickHouseServer;
   readonly replicas: readonly ReplicaFacts[];
 }
@@ -22,23 +22,23 @@ interface Answering {
  * Returns the undeclared replicas of the first table that has any. Other tables usually have the same undeclared
  * replicas.
  */
-export async function findUndeclaredReplicas(servers: readonly Answering[]): Promise<UndeclaredReplica[]> {
+export async function findUndeclaredReplicas(servers: readonly RespondingServer[]): Promise<UndeclaredReplica[]> {
   const all = servers.flatMap(({ server, replicas }) => replicas.map((replica) => ({ server, replica })));
   const found = all.find(({ replica: { path, active, total } }) => {
-    const declared = new Set(all.filter((one) => one.replica.path === path).map((one) => one.replica.name));
+    const declared = new Set(all.filter((entry) => entry.replica.path === path).map((entry) => entry.replica.name));
     // Inactive replicas are reported as a separate problem.
     return active === total && total > declared.size;
   });
   if (!found) return [];
   const { server, replica } = found;
-  const declared = all.filter((one) => one.replica.path === replica.path).map((one) => one.replica.name);
+  const declared = all.filter((entry) => entry.replica.path === replica.path).map((entry) => entry.replica.name);
   const unknown = {
     table: replica.table,
     replica: `${replica.total - declared.length} more`,
     host: "unknown",
   };
   try {
-    const names = await query(server, childrenOf(`${replica.path}/replicas`));
+    const names = await query(server, buildChildrenQuery(`${replica.path}/replicas`));
     const others = names.flatMap(([name = ""]) => (declared.includes(name) ? [] : [name]));
     // `system.zookeeper` reads the main ensemble, so it finds nothing for a table on an auxiliary ensemble.
     if (others.length === 0) return [unknown];
@@ -46,7 +46,7 @@ export async function findUndeclaredReplicas(servers: readonly Answering[]): Pro
       others.map(async (name) => ({
         table: replica.table,
         replica: name,
-        host: await whereIs(server, `${replica.path}/replicas/${name}`),
+        host: await readReplicaHost(server, `${replica.path}/replicas/${name}`),
       })),
     );
   } catch (error) {
@@ -56,12 +56,12 @@ export async function findUndeclaredReplicas(servers: readonly Answering[]): Pro
 }
 
 /** The replica's znode `host` has lines such as `host: ck3`. */
-async function whereIs(server: ClickHouseServer, path: string): Promise<string> {
-  const sql = `SELECT value FROM system.zookeeper WHERE path = ${literal(path)} AND name = 'host'`;
+async function readReplicaHost(server: ClickHouseServer, path: string): Promise<string> {
+  const sql = `SELECT value FROM system.zookeeper WHERE path = ${quoteSqlString(path)} AND name = 'host'`;
   const [[value = ""] = []] = await query(server, sql);
   return /^host: (.*)$/m.exec(value)?.[1] ?? "unknown";
 }
 
-function childrenOf(path: string): string {
-  return `SELECT name FROM system.zookeeper WHERE path = ${literal(path)}`;
+function buildChildrenQuery(path: string): string {
+  return `SELECT name FROM system.zookeeper WHERE path = ${quoteSqlString(path)}`;
 }

@@ -21,12 +21,12 @@ export const readInstalledVersion = defineScript(__dirname, "scripts/read-instal
 );
 
 /** Since 20.10, ClickHouse reloads the ZooKeeper section while it runs. Older servers read it only when they start. */
-export function reloadsZooKeeper(version: string | undefined): boolean {
+export function canReloadZooKeeper(version: string | undefined): boolean {
   return isAtLeast(version, 20, 10);
 }
 
 /** Inserts are retried by default since 23.2 (ClickHouse PR 46308), and without a gap since 23.8 (PR 52688). */
-export function retriesInserts(version: string | undefined): boolean {
+export function canRetryInserts(version: string | undefined): boolean {
   return isAtLeast(version, 23, 8);
 }
 

@@ -5,18 +5,18 @@
  * yet cannot write, so the hosts may be restarted one by one. If the old port is forwarded, those hosts even keep
  * working. In all other cases, every host is stopped before the data moves.
  */
-import { namesOf } from "../../arguments/hosts";
+import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, MigrationError, type Problem } from "../../engine/errors";
-import { isShared, movesAll } from "../../engine/route";
-import { stagesOf, type Step } from "../../engine/step";
+import { hasSharedEnsemble, movesWholeEnsemble } from "../../engine/route";
+import { buildStages, type Step } from "../../engine/step";
 import { findSessionsClosedOnRestart } from "../../zookeeper/steps/cutover/kept-sessions";
-import { checkFile, loadFiles, type ConfigFile } from "../config-files";
+import { checkConfigFile, loadConfigFiles, type ConfigFile } from "../config-files";
 import type { ConsumerContext, ConsumerDriver, ConsumerMove, ConsumerSchema, HostContext } from "../driver";
-import { mayJoin } from "../driver";
+import { canJoinDestinationEarly } from "../driver";
 import { defineEditStep, defineTrialWriteStep } from "../steps/config-file";
-import { connectionsOfService, defineServiceSteps, type Health, type ServiceArgs } from "../steps/service";
+import { observeServiceConnections, defineServiceSteps, type Health, type ServiceArgs } from "../steps/service";
 import { genericSchema, type GenericArgs } from "./args";
-import { filesNamedIn } from "./files";
+import { listDeclaredFiles } from "./files";
 
 export interface Facts {
   /** Problems that prevent repointing a host. */
@@ -31,7 +31,7 @@ type ProgramArgs = ServiceArgs & Pick<GenericArgs, "hosts"> & Partial<Pick<Gener
 
 /** The parts of the driver that differ between kinds of programs. */
 interface ProgramKind<Args> {
-  filesOf(consumer: Args): ConfigFile[];
+  listFiles(consumer: Args): ConfigFile[];
   readonly health: Health<Args>;
   /** Additional observations that are specific to this kind. @default none */
   observe?(context: ConsumerContext<Args>): Promise<Omit<Facts, "obstacles">>;
@@ -40,7 +40,7 @@ interface ProgramKind<Args> {
 }
 
 export const generic = defineGenericDriver<GenericArgs, typeof genericSchema>(genericSchema, {
-  filesOf: filesNamedIn,
+  listFiles: listDeclaredFiles,
   health: {
     describe: ({ health }) => health,
     async observe({ host, consumer: { health, healthTimeoutSeconds } }) {
@@ -53,12 +53,12 @@ export const generic = defineGenericDriver<GenericArgs, typeof genericSchema>(ge
 /** Builds a generic driver for a kind with its own schema. The step kinds are prefixed with the consumer's kind. */
 export function defineGenericDriver<Args extends ProgramArgs, Schema>(
   schema: Schema & ConsumerSchema<Args>,
-  { filesOf, health, observe, needsZooKeeperToStop }: ProgramKind<Args>,
+  { listFiles: filesOf, health, observe, needsZooKeeperToStop }: ProgramKind<Args>,
 ): ConsumerDriver<Args, Facts> & { readonly schema: Schema } {
   const isStopped = ({ consumer, route }: Move) =>
-    consumer.fence === "stopped" || isShared(route) || (needsZooKeeperToStop === true && !route.forwards);
-  const goesOn = (move: Move) => move.route.forwards === true && !isStopped(move);
-  const isFenced = (move: Move) => isStopped(move) || (mayJoin(move) && !goesOn(move));
+    consumer.fence === "stopped" || hasSharedEnsemble(route) || (needsZooKeeperToStop === true && !route.forwards);
+  const keepsWorking = (move: Move) => move.route.forwards === true && !isStopped(move);
+  const isFenced = (move: Move) => isStopped(move) || (canJoinDestinationEarly(move) && !keepsWorking(move));
   const kind = schema.shape.kind.value;
   const files = {
     schema,
@@ -84,108 +84,108 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
     async observe(context) {
       const { consumer } = context;
       const all = await Promise.all(
-        namesOf(consumer.hosts).map((name) => observeHost(context, name, filesOf(consumer))),
+        listHostNames(consumer.hosts).map((name) => observeHost(context, name, filesOf(consumer))),
       );
-      const obstacles = all.flatMap((one) => one.obstacles);
+      const obstacles = all.flatMap((hostFacts) => hostFacts.obstacles);
       const own = obstacles.length === 0 ? await observe?.(context) : undefined;
-      return { obstacles, doubts: [...all, own].flatMap((one) => one?.doubts ?? []), last: own?.last };
+      return { obstacles, doubts: [...all, own].flatMap((hostFacts) => hostFacts?.doubts ?? []), last: own?.last };
     },
     keepsSession: ({ fence }) => fence !== "stopped",
     check: ({ consumer, facts, route }, healthMatters) => [
       ...facts.obstacles,
       ...(healthMatters ? facts.doubts : []),
-      ...(movesAll(route) ? [] : [needsEverything(consumer.name)]),
+      ...(movesWholeEnsemble(route) ? [] : [needsWholeEnsembleProblem(consumer.name)]),
     ],
     planPreflight: (move) =>
-      stagesOf(
+      buildStages(
         "prepare",
-        onEach(move, (_, host) =>
+        planPerHost(move, (_, host) =>
           trialWrite.step(move, { id: `try to edit ${move.consumer.name} ${host}`, host, params: {} }),
         ),
-        onEach(move, service.healthyBefore),
+        planPerHost(move, service.healthyBefore),
       ),
-    planFence: (move) => stagesOf("fence", isFenced(move) ? onEach(move, service.stop) : []),
+    planFence: (move) => buildStages("fence", isFenced(move) ? planPerHost(move, service.stop) : []),
     planRepoint(move) {
       const { consumer, route } = move;
       const isLast = (host: string) => Number(host === move.facts?.last);
-      const hosts = namesOf(consumer.hosts).sort((a, b) => isLast(a) - isLast(b));
+      const hosts = listHostNames(consumer.hosts).sort((a, b) => isLast(a) - isLast(b));
       const mayRun = !isStopped(move) && !(move.past?.fencedBy !== undefined && isFenced(move));
       const groups = mayRun && consumer.rollout !== "allAtOnce" ? hosts.map((host) => [host]) : [hosts];
       // A program that can reload may also watch its files.
       const loads = consumer.reload === undefined ? "atStart" : "unknown";
       const flags = loads === "atStart" ? {} : ({ pointOfNoReturn: true } as const);
       const { past } = move;
-      const oldSessions = goesOn(move) && past?.fencedBy ? findSessionsClosedOnRestart(past.lastDone) : [];
-      const repoint = stagesOf(
+      const oldSessions = keepsWorking(move) && past?.fencedBy ? findSessionsClosedOnRestart(past.findLastResult) : [];
+      const repoint = buildStages(
         "repoint",
-        route.fromKeepsServing ? onEach(move, service.stayedStopped) : [],
+        route.fromKeepsServing ? planPerHost(move, service.stayedStopped) : [],
         hosts.map((host) =>
           edit.step(move, { id: `edit ${consumer.name} ${host}`, host, params: { loads }, ...flags }),
         ),
         ...service.rolling(move, groups, { mayReload: mayRun, oldSessions }),
       );
-      return [...stagesOf("release", goesOn(move) ? onEach(move, service.stillHealthy) : []), ...repoint];
+      return [...buildStages("release", keepsWorking(move) ? planPerHost(move, service.stillHealthy) : []), ...repoint];
     },
     describe: (move) => ({
       impact: [
         isFenced(move)
           ? "stopped on all hosts while writes are paused"
-          : `${goesOn(move) ? "is forwarded" : "without ZooKeeper"} until it is restarted, ${move.consumer.rollout === "allAtOnce" ? "on all hosts at once" : "one host after the other"}`,
+          : `${keepsWorking(move) ? "is forwarded" : "without ZooKeeper"} until it is restarted, ${move.consumer.rollout === "allAtOnce" ? "on all hosts at once" : "one host after the other"}`,
       ],
     }),
     // The program keeps working during a repair, so only the hosts with a changed file are restarted, one by one.
     selectRepair: (stages, hosts) =>
       hosts.flatMap((host) => {
-        const isThere = (step: Step) => step.host === host && step.kind.startsWith(`${kind}.`);
-        return stagesOf("repoint", ...stages.map(({ steps }) => steps.filter(isThere)));
+        const isOwnStepOnHost = (step: Step) => step.host === host && step.kind.startsWith(`${kind}.`);
+        return buildStages("repoint", ...stages.map(({ steps }) => steps.filter(isOwnStepOnHost)));
       }),
   };
 }
 
 type Move = ConsumerMove<ProgramArgs, Facts>;
 
-function onEach<Some extends Move>(move: Some, stepOn: (move: Some, host: string) => Step): Step[] {
-  return namesOf(move.consumer.hosts).map((host) => stepOn(move, host));
+function planPerHost<Some extends Move>(move: Some, planStep: (move: Some, host: string) => Step): Step[] {
+  return listHostNames(move.consumer.hosts).map((host) => planStep(move, host));
 }
 
 async function observeHost(
-  asked: ConsumerContext<ProgramArgs>,
+  consumerContext: ConsumerContext<ProgramArgs>,
   name: string,
   files: ConfigFile[],
 ): Promise<Facts> {
-  const context = { ...asked, host: asked.runtime.host(name) };
+  const context = { ...consumerContext, host: consumerContext.runtime.host(name) };
   try {
-    const [found, connection] = await Promise.all([loadFiles(context, files), connectionsOfService(context)]);
-    const checked = await Promise.all(found.map((file) => checkFile(context, file)));
+    const [found, connection] = await Promise.all([loadConfigFiles(context, files), observeServiceConnections(context)]);
+    const checked = await Promise.all(found.map((file) => checkConfigFile(context, file)));
     const isConnected = connection.isFrom && !connection.isTo;
     return {
       obstacles: checked.flatMap(({ unwritable }) => unwritable),
       doubts: [
         ...checked.flatMap(({ foreign }) => foreign),
-        ...(isConnected ? [] : [notConnected(name, connection.found)]),
+        ...(isConnected ? [] : [notConnectedProblem(name, connection.found)]),
       ],
     };
   } catch (error) {
-    if (error instanceof MigrationError) return { obstacles: [unobserved(name, error)], doubts: [] };
+    if (error instanceof MigrationError) return { obstacles: [unobservedHostProblem(name, error)], doubts: [] };
     throw error;
   }
 }
 
-const unobserved = defineProblem("generic-host-unobserved", (where: string, error: MigrationError) => ({
+const unobservedHostProblem = defineProblem("generic-host-unobserved", (where: string, error: MigrationError) => ({
   where,
   found: `that it cannot be checked: ${error.text}`,
   expected: "every host of the consumer to be reachable, with the user runAs if that is set",
   fix: "A host that is left behind would lose its ZooKeeper. Fix it, or take it out of the consumer's hosts.",
 }));
 
-const notConnected = defineProblem("generic-not-connected", (where: string, found: string) => ({
+const notConnectedProblem = defineProblem("generic-not-connected", (where: string, found: string) => ({
   where,
   found: `that it is ${found} of the migration`,
   expected: "a connection to the source only: nothing else can show later that the restart has worked",
   fix: "Start the program, or correct runAs. A container needs the host's own network.",
 }));
 
-const needsEverything = defineProblem("generic-needs-whole-ensemble", (name: string) => ({
+const needsWholeEnsembleProblem = defineProblem("generic-needs-whole-ensemble", (name: string) => ({
   where: `consumers.${name}`,
   found: "a strategy that does not move the whole ensemble",
   expected: "auto, live or snapshot: nothing shows which znodes this program needs",

@@ -1,30 +1,30 @@
 /** Builds the editable configuration files from a generic consumer's `files` argument. */
 import { extname } from "node:path";
-import { allBut, readServers, setServers, type Place } from "../../editors/connect-string/connect-string";
+import { findSpansOutsideSettings, readServers, setServers, type SettingLocation } from "../../editors/connect-string/connect-string";
 import type { Format } from "../../editors/connect-string/find-setting";
 import { decodeText, editBytes } from "../../editors/text";
 import type { ConfigFile } from "../config-files";
 import type { GenericArgs } from "./args";
 
-const BY_EXTENSION: Readonly<Record<string, Format>> = {
+const FORMAT_BY_EXTENSION: Readonly<Record<string, Format>> = {
   ".properties": "properties",
   ".xml": "xml",
   ".yaml": "yaml",
   ".yml": "yaml",
 };
 
-export function filesNamedIn({ files }: Pick<GenericArgs, "files">): ConfigFile[] {
+export function listDeclaredFiles({ files }: Pick<GenericArgs, "files">): ConfigFile[] {
   return [...new Set(files.map(({ path }) => path))].map((path) => {
     const own = files.filter((file) => file.path === path);
-    const format = own.find((file) => file.format)?.format ?? BY_EXTENSION[extname(path)] ?? "env";
+    const format = own.find((file) => file.format)?.format ?? FORMAT_BY_EXTENSION[extname(path)] ?? "env";
     const settings = [...new Set(own.map(({ key }) => key))];
-    const placeOf = (key: string): Place => ({ format, key });
+    const toPlace = (key: string): SettingLocation => ({ format, key });
     return {
       path,
       settings,
-      read: (content, key) => readServers(decodeText(content).text, placeOf(key)),
-      write: (content, key, servers) => editBytes(content, (text) => setServers(text, placeOf(key), servers)),
-      findSecrets: (text) => allBut(text, settings.map(placeOf)),
+      read: (content, key) => readServers(decodeText(content).text, toPlace(key)),
+      write: (content, key, servers) => editBytes(content, (text) => setServers(text, toPlace(key), servers)),
+      findSecrets: (text) => findSpansOutsideSettings(text, settings.map(toPlace)),
       context: 0,
     };
   });

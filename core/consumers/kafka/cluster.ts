@@ -8,7 +8,7 @@ import { MigrationError } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import type { ZooKeeperClient } from "../../zookeeper/protocol/client";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
-import { isLed } from "../../zookeeper/protocol/srvr";
+import { hasLeader } from "../../zookeeper/protocol/srvr";
 
 export interface Broker {
   readonly id: string;
@@ -45,7 +45,7 @@ export async function readBroker(host: Host, configPath: string): Promise<Broker
 
 /** @throws MigrationError if no server serves, or the znodes are not Kafka's */
 export async function readCluster(ensemble: Ensemble, chroot: string): Promise<Cluster> {
-  const serving = (await ensemble.status({ quick: true })).find(isLed);
+  const serving = (await ensemble.status({ quick: true })).find(hasLeader);
   if (!serving)
     throw new MigrationError("kafka-without-zookeeper", `no server of the ${ensemble.side} serves`);
   const client = await serving.server.connect({ chroot });
@@ -53,7 +53,7 @@ export async function readCluster(ensemble: Ensemble, chroot: string): Promise<C
     await client.sync();
     const [{ children: brokers }, [controller], underReplicated] = await Promise.all([
       client.getChildren("/brokers/ids"),
-      readAll(client, ["/controller"], controllerSchema),
+      readJsonZnodes(client, ["/controller"], controllerSchema),
       findUnderReplicated(client),
     ]);
     return { brokers, controller: controller && String(controller.brokerid), underReplicated };
@@ -68,13 +68,13 @@ const stateSchema = z.object({ leader: z.number(), isr: z.array(z.number()) });
 
 async function findUnderReplicated(client: ZooKeeperClient): Promise<string[]> {
   const { children: topics } = await client.getChildren("/brokers/topics");
-  const assignments = await readAll(
+  const assignments = await readJsonZnodes(
     client,
     topics.map((topic) => `/brokers/topics/${topic}`),
     topicSchema,
   );
-  const partitions = topics.flatMap((topic, at) =>
-    Object.entries(assignments[at]?.partitions ?? {}).map(([partition, replicas]) => ({
+  const partitions = topics.flatMap((topic, index) =>
+    Object.entries(assignments[index]?.partitions ?? {}).map(([partition, replicas]) => ({
       topic,
       partition,
       replicas,
@@ -83,27 +83,27 @@ async function findUnderReplicated(client: ZooKeeperClient): Promise<string[]> {
   const paths = partitions.map(
     ({ topic, partition }) => `/brokers/topics/${topic}/partitions/${partition}/state`,
   );
-  const states = await readAll(client, paths, stateSchema);
-  return partitions.flatMap(({ topic, partition, replicas }, at) => {
-    const state = states[at];
-    const isWhole = state && state.leader !== -1 && replicas.every((id) => state.isr.includes(id));
-    return isWhole ? [] : `${topic}-${partition}`;
+  const states = await readJsonZnodes(client, paths, stateSchema);
+  return partitions.flatMap(({ topic, partition, replicas }, index) => {
+    const state = states[index];
+    const isFullyReplicated = state && state.leader !== -1 && replicas.every((id) => state.isr.includes(id));
+    return isFullyReplicated ? [] : `${topic}-${partition}`;
   });
 }
 
 /** Returns the parsed data of each znode, or undefined for a znode that does not exist. */
-async function readAll<Value>(
+async function readJsonZnodes<Value>(
   client: ZooKeeperClient,
   paths: readonly string[],
   schema: z.ZodType<Value>,
 ): Promise<(Value | undefined)[]> {
-  return (await client.getDatas(paths)).map((data, at) => {
+  return (await client.getDatas(paths)).map((data, index) => {
     try {
       return data ? schema.parse(JSON.parse(String(data))) : undefined;
     } catch (cause) {
       throw new MigrationError(
         "kafka-znode-unreadable",
-        `${paths[at]}: found data that Kafka does not write`,
+        `${paths[index]}: found data that Kafka does not write`,
         { cause },
       );
     }
@@ -114,7 +114,7 @@ async function readAll<Value>(
  * Returns the reason why the next broker must not be stopped yet, or undefined if this broker is registered and every
  * replica is in sync.
  */
-export function whyUnhealthy(
+export function explainUnhealthy(
   { id }: Broker,
   { brokers, controller, underReplicated }: Cluster,
 ): string | undefined {

@@ -4,30 +4,30 @@
  * forwarding, the brokers are stopped before the move, because a controlled shutdown needs ZooKeeper.
  */
 import { posix } from "node:path";
-import { namesOf } from "../../arguments/hosts";
+import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, MigrationError } from "../../engine/errors";
-import { ifKnown } from "../../engine/fact";
+import { getKnownValue } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import type { Program } from "../../host/programs";
-import { commandsOf, supervisorOf } from "../../zookeeper/discovery/supervisor";
-import type { ConsumerContext, ConsumerDriver, Recognized } from "../driver";
+import { buildSupervisorCommands, findSupervisor } from "../../zookeeper/discovery/supervisor";
+import type { ConsumerContext, ConsumerDriver, RecognizedConsumer } from "../driver";
 import { defineGenericDriver, type Facts } from "../generic/driver";
-import { filesNamedIn } from "../generic/files";
+import { listDeclaredFiles } from "../generic/files";
 import { kafkaSchema, type KafkaArgs } from "./args";
-import { readBroker, readCluster, whyUnhealthy } from "./cluster";
+import { readBroker, readCluster, explainUnhealthy } from "./cluster";
 import { checkSingleRoot } from "../single-root";
 
 const MAIN_CLASS = "kafka.Kafka";
 
 export const kafka: ConsumerDriver<KafkaArgs, Facts> & { readonly schema: typeof kafkaSchema } = {
   ...defineGenericDriver<KafkaArgs, typeof kafkaSchema>(kafkaSchema, {
-    filesOf: ({ configPath: path }) =>
-      filesNamedIn({ files: [{ path, key: "zookeeper.connect", format: "properties" }] }),
+    listFiles: ({ configPath: path }) =>
+      listDeclaredFiles({ files: [{ path, key: "zookeeper.connect", format: "properties" }] }),
     health: {
       describe: () => "registered, and no partition under-replicated",
       async observe({ host, consumer }, serving) {
         const broker = await readBroker(host, consumer.configPath);
-        const why = whyUnhealthy(broker, await readCluster(serving, broker.chroot));
+        const why = explainUnhealthy(broker, await readCluster(serving, broker.chroot));
         return { done: why === undefined, found: why ?? "healthy" };
       },
     },
@@ -36,11 +36,11 @@ export const kafka: ConsumerDriver<KafkaArgs, Facts> & { readonly schema: typeof
   }),
   selectOwn: (programs, { runAs }) =>
     programs.filter(({ name, user }) => name === MAIN_CLASS && user === (runAs ?? user)),
-  recognize,
+  recognize: recognizeBroker,
 };
 
 async function observeCluster({ runtime, consumer, from, to, past, operation }: ConsumerContext<KafkaArgs>) {
-  const names = namesOf(consumer.hosts);
+  const names = listHostNames(consumer.hosts);
   const isMoved = operation === "repoint" && (past.fencedBy !== undefined || past.worked.on === to.side);
   try {
     const brokers = await Promise.all(
@@ -50,18 +50,18 @@ async function observeCluster({ runtime, consumer, from, to, past, operation }: 
     const mixed = checkSingleRoot(consumer.name, "chroot in zookeeper.connect", roots);
     if (mixed.length > 0) return { doubts: mixed };
     const cluster = await readCluster(isMoved ? to : from, brokers[0]?.chroot ?? "");
-    const reasons = new Set(brokers.flatMap((broker) => whyUnhealthy(broker, cluster) ?? []));
+    const reasons = new Set(brokers.flatMap((broker) => explainUnhealthy(broker, cluster) ?? []));
     return {
-      doubts: [...reasons].map((why) => unhealthy(consumer.name, why)),
+      doubts: [...reasons].map((why) => unhealthyClusterProblem(consumer.name, why)),
       last: names[brokers.findIndex(({ id }) => id === cluster.controller)],
     };
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
-    return { doubts: [unhealthy(consumer.name, `that its state cannot be read: ${error.text}`)] };
+    return { doubts: [unhealthyClusterProblem(consumer.name, `that its state cannot be read: ${error.text}`)] };
   }
 }
 
-const unhealthy = defineProblem("kafka-unhealthy", (name: string, found: string) => ({
+const unhealthyClusterProblem = defineProblem("kafka-unhealthy", (name: string, found: string) => ({
   where: `consumers.${name}`,
   found,
   expected: "every broker registered and every replica in sync, before any broker is restarted",
@@ -69,7 +69,7 @@ const unhealthy = defineProblem("kafka-unhealthy", (name: string, found: string)
 }));
 
 /** Recognizes `java … kafka.Kafka server.properties`, unless `--override` replaces the connect string in that file. */
-async function recognize({ name, args, pid, user }: Program, host: Host): Promise<Recognized | undefined> {
+async function recognizeBroker({ name, args, pid, user }: Program, host: Host): Promise<RecognizedConsumer | undefined> {
   const [file, ...overrides] = args.slice(args.indexOf(MAIN_CLASS) + 1);
   if (
     name !== MAIN_CLASS ||
@@ -78,8 +78,8 @@ async function recognize({ name, args, pid, user }: Program, host: Host): Promis
   )
     return undefined;
   const { stdout: directory } = await host.run(["readlink", `/proc/${pid}/cwd`]);
-  const supervisor = ifKnown(await supervisorOf(host, pid));
-  const { restart, stop } = supervisor ? commandsOf(supervisor) : {};
+  const supervisor = getKnownValue(await findSupervisor(host, pid));
+  const { restart, stop } = supervisor ? buildSupervisorCommands(supervisor) : {};
   const configPath = posix.resolve(directory.trim(), file);
   const broker = await readBroker(host, configPath).catch((error: unknown) => {
     if (error instanceof MigrationError) return undefined;

@@ -1,16 +1,16 @@
 /** Queries a Pegasus process for its loaded options. `/config` is safe to call while the server starts. */
 import { MigrationError } from "../../engine/errors";
 import { DialFailed, type Endpoint } from "../../host/contract";
-import { getText } from "../../host/http";
+import { requestText } from "../../host/http";
 import { readConfigOption, readHttp } from "./read/http";
 
 /**
  * Returns undefined if the server does not report the option because it is stopped, is older than 2.5, or has HTTP
  * disabled.
  */
-export async function askConfig(server: Endpoint, option: string): Promise<string | undefined> {
+export async function queryConfigOption(server: Endpoint, option: string): Promise<string | undefined> {
   try {
-    const reply = await getText(server, `/config?name=${option}`, { timeoutMs: 3000 });
+    const reply = await requestText(server, `/config?name=${option}`, { timeoutMs: 3000 });
     const headers = { location: reply.headers.location };
     const answer = readHttp({ status: reply.status, headers, body: reply.body }, readConfigOption);
     return answer.kind === "ok" ? answer.value.value : undefined;

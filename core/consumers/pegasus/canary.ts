@@ -15,40 +15,40 @@ import { formatShellFailure } from "./read/answer";
 import { readApps, type App } from "./read/apps";
 import { CANARY_PREFIX, isCanary } from "./read/judge";
 import { readNodes } from "./read/nodes";
-import { askShell, type ShellPlace } from "./shell";
+import { queryShell, type ShellLocation } from "./shell";
 
 /**
  * Metas reject unknown keys, so the canary sets a known key to its default value. `default_ttl` is avoided because it
  * crashed every replica server of 2.6.0-SNAPSHOT.
  */
-const ENV = { key: "manual_compact.disabled", value: "false" };
+const CANARY_ENV = { key: "manual_compact.disabled", value: "false" };
 /** `create` waits until every partition has its replicas. */
-const CREATE_WITHIN_SECONDS = 120;
-const HEALTHY_WITHIN_MS = 60_000;
-const HEARD_BEFORE = ["ERR_APP_EXIST", "ERR_APP_NOT_EXIST", "ERR_APP_DROPPED"];
+const CREATE_TIMEOUT_SECONDS = 120;
+const HEALTH_TIMEOUT_MS = 60_000;
+const ALREADY_APPLIED_CODES = ["ERR_APP_EXIST", "ERR_APP_NOT_EXIST", "ERR_APP_DROPPED"];
 /** Pegasus's default replica count. The canary uses fewer replicas if fewer servers are alive. */
-const REPLICAS = 3;
+const MAX_REPLICA_COUNT = 3;
 
 /** @throws MigrationError that names the failed command, or the expected result that did not appear */
-export async function runCanary(
+export async function runPegasusCanary(
   runtime: RuntimeContext,
-  shell: ShellPlace,
+  shell: ShellLocation,
   run: string,
 ): Promise<JsonObject> {
-  const cluster = new Cluster(runtime, shell);
+  const cluster = new CanaryClient(runtime, shell);
   await cluster.dropCanaries();
   const name = `${CANARY_PREFIX}${run.replace(/\W/g, "_")}`;
-  const replicas = Math.min(REPLICAS, await cluster.nodesAlive());
+  const replicas = Math.min(MAX_REPLICA_COUNT, await cluster.countAliveNodes());
   try {
-    await cluster.tell(`create ${name} -p 1 -r ${replicas}`);
-    const made = await cluster.until(name, "one partition, fully healthy", isHealthy);
-    await cluster.tell(`use ${name}\nset_app_envs ${ENV.key} ${ENV.value}`);
-    await cluster.until(name, "its configuration", ({ envs }) => envs === 1);
+    await cluster.runCommand(`create ${name} -p 1 -r ${replicas}`);
+    const created = await cluster.waitForTable(name, "one partition, fully healthy", isHealthy);
+    await cluster.runCommand(`use ${name}\nset_app_envs ${CANARY_ENV.key} ${CANARY_ENV.value}`);
+    await cluster.waitForTable(name, "its configuration", ({ envs }) => envs === 1);
     await cluster.dropCanaries();
     return {
-      table: `${name} (${made.id}), created with ${replicas} replicas and dropped again`,
-      healthy: `${made.health?.fullyHealthy} of ${made.partitions} partitions`,
-      configured: `${ENV.key} = ${ENV.value}`,
+      table: `${name} (${created.id}), created with ${replicas} replicas and dropped again`,
+      healthy: `${created.health?.fullyHealthy} of ${created.partitions} partitions`,
+      configured: `${CANARY_ENV.key} = ${CANARY_ENV.value}`,
     };
   } catch (error) {
     // Report the first error. A table that cannot be dropped now is dropped by the next canary.
@@ -61,26 +61,26 @@ function isHealthy({ status, partitions, health }: App): boolean {
   return status === "AVAILABLE" && health?.fullyHealthy === partitions;
 }
 
-class Cluster {
+class CanaryClient {
   constructor(
     private readonly runtime: RuntimeContext,
-    private readonly shell: ShellPlace,
+    private readonly shell: ShellLocation,
   ) {}
 
   /** Drops all canary tables, including those left by interrupted runs or restored by a recovery. */
   async dropCanaries(): Promise<void> {
-    const left = async () => (await this.tables()).filter((app) => isCanary(app) && app.status !== "DROPPED");
-    const found = await left();
+    const listCanaries = async () => (await this.listTables()).filter((app) => isCanary(app) && app.status !== "DROPPED");
+    const found = await listCanaries();
     // `-r 1` keeps the dropped table for a second, the shortest time; the default is a week.
-    for (const { name } of found) await this.tell(`drop ${name} -r 1`);
+    for (const { name } of found) await this.runCommand(`drop ${name} -r 1`);
     if (found.length === 0) return;
-    const names = (apps: readonly App[]) => apps.map(({ name, status }) => `${name} is ${status}`).join(", ");
+    const formatStatuses = (apps: readonly App[]) => apps.map(({ name, status }) => `${name} is ${status}`).join(", ");
     const observation = await waitFor(
       async () => {
-        const still = await left();
-        return { done: still.length === 0, found: names(still) };
+        const remaining = await listCanaries();
+        return { done: remaining.length === 0, found: formatStatuses(remaining) };
       },
-      { timeoutMs: HEALTHY_WITHIN_MS, everyMs: 500 },
+      { timeoutMs: HEALTH_TIMEOUT_MS, everyMs: 500 },
     );
     if (!observation.done)
       throw new MigrationError(
@@ -89,48 +89,48 @@ class Cluster {
       );
   }
 
-  async nodesAlive(): Promise<number> {
-    const answer = await askShell(this.runtime, this.shell, { command: "nodes -d", read: readNodes });
+  async countAliveNodes(): Promise<number> {
+    const answer = await queryShell(this.runtime, this.shell, { command: "nodes -d", read: readNodes });
     if (!answer.ok)
       throw new MigrationError("pegasus-nodes-unreadable", `nodes -d: ${formatShellFailure(answer.failure)}`);
     return answer.value.filter(({ alive }) => alive).length;
   }
 
-  async tell(command: string): Promise<void> {
-    const answer = await askShell(this.runtime, this.shell, {
+  async runCommand(command: string): Promise<void> {
+    const answer = await queryShell(this.runtime, this.shell, {
       command,
       read: () => undefined,
-      timeoutSeconds: CREATE_WITHIN_SECONDS,
+      timeoutSeconds: CREATE_TIMEOUT_SECONDS,
     });
     // Only the canary uses this table, so these errors mean that an earlier attempt succeeded and its reply was lost.
-    if (answer.ok || (answer.failure.kind === "server-error" && HEARD_BEFORE.includes(answer.failure.code)))
+    if (answer.ok || (answer.failure.kind === "server-error" && ALREADY_APPLIED_CODES.includes(answer.failure.code)))
       return;
-    const said = command.replaceAll("\n", "; ");
+    const commandLine = command.replaceAll("\n", "; ");
     throw new MigrationError(
       "pegasus-canary-refused",
-      `${said}: ${formatShellFailure(answer.failure)}. Check the primary meta's log.`,
+      `${commandLine}: ${formatShellFailure(answer.failure)}. Check the primary meta's log.`,
     );
   }
 
-  async until(name: string, expected: string, holds: (app: App) => boolean): Promise<App> {
+  async waitForTable(name: string, expected: string, isExpected: (app: App) => boolean): Promise<App> {
     let seen: App | undefined;
     const observation = await waitFor(
       async () => {
-        seen = (await this.tables()).find((app) => app.name === name && app.status !== "DROPPED");
-        return { done: seen !== undefined && holds(seen), found: seen ? formatApp(seen) : "no such table" };
+        seen = (await this.listTables()).find((app) => app.name === name && app.status !== "DROPPED");
+        return { done: seen !== undefined && isExpected(seen), found: seen ? formatApp(seen) : "no such table" };
       },
-      { timeoutMs: HEALTHY_WITHIN_MS, everyMs: 500 },
+      { timeoutMs: HEALTH_TIMEOUT_MS, everyMs: 500 },
     );
     if (observation.done && seen) return seen;
     throw new MigrationError(
       "pegasus-canary-timeout",
-      `the canary table ${name}: found ${observation.found} after ${HEALTHY_WITHIN_MS / 1000} s; expected ${expected}. ` +
+      `the canary table ${name}: found ${observation.found} after ${HEALTH_TIMEOUT_MS / 1000} s; expected ${expected}. ` +
         "Check the primary meta's log.",
     );
   }
 
-  private async tables(): Promise<readonly App[]> {
-    const answer = await askShell(this.runtime, this.shell, { command: "ls -a -d", read: readApps });
+  private async listTables(): Promise<readonly App[]> {
+    const answer = await queryShell(this.runtime, this.shell, { command: "ls -a -d", read: readApps });
     if (answer.ok) return answer.value;
     throw new MigrationError("pegasus-tables-unreadable", `ls -a -d: ${formatShellFailure(answer.failure)}`);
   }

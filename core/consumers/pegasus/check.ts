@@ -1,14 +1,14 @@
 /** Preflight checks for a Pegasus cluster, and its description in the preview. Pure. */
 import { defineProblem, type Problem } from "../../engine/errors";
-import { movesAll, type Route } from "../../engine/route";
-import { checkConfig, chrootOf, lockPathOf, readSettings } from "./config";
+import { movesWholeEnsemble, type Route } from "../../engine/route";
+import { checkConfig, parseChroot, readLockPath, readSettings } from "./config";
 import type { PegasusArgs } from "./args";
-import type { ClusterState, Pegasus, PegasusFacts } from "./observe";
-import type { WithoutMeta } from "./leases";
-import { findUnhealthy } from "./read/judge";
-import { PATIENCE_SECONDS } from "./restart-command";
+import type { ClusterState, PegasusMove, PegasusFacts } from "./observe";
+import type { LeaseWindow } from "./leases";
+import { findUnhealthyTables } from "./read/judge";
+import { AUTO_RESTART_TIMEOUT_SECONDS } from "./restart-command";
 
-export function checkPegasus({ consumer, facts, route }: Pegasus, healthMatters: boolean): Problem[] {
+export function checkPegasus({ consumer, facts, route }: PegasusMove, healthMatters: boolean): Problem[] {
   return [
     ...facts.metas.flatMap((meta) => checkMeta(consumer, meta)),
     // A rollback ignores these obstacles, because the file may not need to change.
@@ -16,7 +16,7 @@ export function checkPegasus({ consumer, facts, route }: Pegasus, healthMatters:
     ...checkRoot(consumer, facts),
     ...checkStrategy(consumer, facts, route),
     ...(healthMatters ? checkHealth(consumer, facts) : []),
-    ...checkUncarried(consumer, facts),
+    ...checkRecoveryLosses(consumer, facts),
   ];
 }
 
@@ -45,18 +45,18 @@ export function describePegasus(consumer: PegasusArgs, facts: PegasusFacts): str
     `primary meta ${cluster.primary ?? cluster.info.primaryMetaServer}, level ${cluster.info.level}, root ${cluster.info.zookeeperRoot}`,
     `${cluster.nodes.length} replica servers: ${cluster.nodes.map((node) => `${node.address} ${node.alive ? "ALIVE" : "UNALIVE"}`).join(", ")}`,
     `${live.length} tables, ${partitions} partitions: ${live.map((app) => app.name).join(", ")}`,
-    ...describeImpact(consumer, facts.withoutMeta),
+    ...describeImpact(consumer, facts.leaseWindow),
     ...(consumer.method === "copy" && facts.fencedBy !== undefined
       ? [
           "a meta server runs although the last move is not finished: what it wrote is copied before anything replaces it",
         ]
       : []),
-    ...(facts.uncarried ?? []).map((what) => `method recover does not bring back ${what}`),
+    ...(facts.recoveryLosses ?? []).map((what) => `method recover does not bring back ${what}`),
   ];
 }
 
 /** What clients will notice, computed from the leases that were found. */
-export function describeImpact({ method }: PegasusArgs, leases: WithoutMeta): string[] {
+export function describeImpact({ method }: PegasusArgs, leases: LeaseWindow): string[] {
   const { servesFor, stoppedAfter } = leases;
   const assumed = leases.isAssumed
     ? [
@@ -77,10 +77,10 @@ export function describeImpact({ method }: PegasusArgs, leases: WithoutMeta): st
 }
 
 /** Describes what happens if the machine that runs Pulumi is lost while the metas are stopped. */
-export function formatIfLost({ method }: PegasusArgs, route: Route): string {
+export function formatCrashImpact({ method }: PegasusArgs, route: Route): string {
   const lost = "if this program is lost while the meta servers are stopped";
-  if (method === "copy" && !movesAll(route))
-    return `${lost}, the primary's host starts it again after ${PATIENCE_SECONDS} s`;
+  if (method === "copy" && !movesWholeEnsemble(route))
+    return `${lost}, the primary's host starts it again after ${AUTO_RESTART_TIMEOUT_SECONDS} s`;
   const since = method === "copy" ? "the whole ensemble moves" : "a recovery needs them stopped";
   return `${lost}, NONE COMES BACK, since ${since}: reads and writes stop until the same command is run again`;
 }
@@ -115,7 +115,7 @@ function checkMeta(consumer: PegasusArgs, meta: PegasusFacts["metas"][number]): 
 function checkStrategy(consumer: PegasusArgs, facts: PegasusFacts, route: Route): Problem[] {
   const where = `${consumer.name}.method`;
   const config = facts.metas.find((meta) => meta.config)?.config;
-  const chroot = config ? chrootOf(readSettings(config).hostsList) : "";
+  const chroot = config ? parseChroot(readSettings(config).hostsList) : "";
   if (consumer.method === "recover") {
     if (chroot !== "") {
       return [
@@ -139,11 +139,11 @@ function checkStrategy(consumer: PegasusArgs, facts: PegasusFacts, route: Route)
       },
     ];
   }
-  if (facts.fencedBy !== undefined && facts.record?.recovers) return [halfRecovered(where)];
-  if (movesAll(route)) return [];
-  const below = rootOf(consumer, facts);
+  if (facts.fencedBy !== undefined && facts.record?.recovers) return [halfRecoveredProblem(where)];
+  if (movesWholeEnsemble(route)) return [];
+  const below = getClusterRoot(consumer, facts);
   const root = below === undefined ? undefined : `${chroot}${below}`;
-  const covered = root !== undefined && route.roots?.some((one) => isBelow(root, one));
+  const covered = root !== undefined && route.roots?.some((copiedRoot) => isBelow(root, copiedRoot));
   if (covered || root === undefined) return [];
   return [
     {
@@ -160,7 +160,7 @@ function checkStrategy(consumer: PegasusArgs, facts: PegasusFacts, route: Route)
 }
 
 /** The destination's root is empty until the recovery finishes, so a meta started there would create default tables. */
-const halfRecovered = defineProblem("pegasus-recovery-half-done", (where: string) => ({
+const halfRecoveredProblem = defineProblem("pegasus-recovery-half-done", (where: string) => ({
   where,
   found: "copy, while a recovery is half done",
   expected: "recover, until the recovery is finished",
@@ -181,7 +181,7 @@ function checkHealth(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
       },
     ];
   }
-  return findTroubles(facts.cluster, Object.keys(consumer.metas)).map((found) => ({
+  return findHealthProblems(facts.cluster, Object.keys(consumer.metas)).map((found) => ({
     code: "pegasus-unhealthy",
     where: consumer.name,
     found,
@@ -194,7 +194,7 @@ function checkHealth(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
  * Lists the health problems that prevent a move; empty if the cluster is healthy.
  * @param metas the short names of the meta hosts
  */
-export function findTroubles(cluster: ClusterState, metas: readonly string[]): string[] {
+export function findHealthProblems(cluster: ClusterState, metas: readonly string[]): string[] {
   return [
     ...(cluster.primary === undefined
       ? [
@@ -207,7 +207,7 @@ export function findTroubles(cluster: ClusterState, metas: readonly string[]): s
           `${cluster.info.metaServers.length} meta servers (${cluster.info.metaServers.join(", ")}), while metas names ${metas.length}`,
         ]),
     ...cluster.nodes.filter((node) => !node.alive).map((node) => `replica server ${node.address} is UNALIVE`),
-    ...findUnhealthy(cluster.apps),
+    ...findUnhealthyTables(cluster.apps),
   ];
 }
 
@@ -221,11 +221,11 @@ const UNKNOWN_LOSS =
 function findLosses({ method }: PegasusArgs, facts: PegasusFacts): string[] {
   const isUnderWay = facts.fencedBy !== undefined && facts.record?.recovers === true;
   if (method !== "recover" || !facts.leftHasNewest || isUnderWay || facts.returning === undefined) return [];
-  return [...(facts.uncarried ?? [UNKNOWN_LOSS]), ...facts.returning];
+  return [...(facts.recoveryLosses ?? [UNKNOWN_LOSS]), ...facts.returning];
 }
 
 /** Describes, for the preview, how a recovery affects the metadata. */
-export function formatRecovered(consumer: PegasusArgs, facts: PegasusFacts): string[] {
+export function formatRecoveryImpact(consumer: PegasusArgs, facts: PegasusFacts): string[] {
   if (consumer.method !== "recover") return [];
   return [
     "tables keep their envs; a replica server may use older ones until its next config sync (config_sync_interval_ms)",
@@ -235,7 +235,7 @@ export function formatRecovered(consumer: PegasusArgs, facts: PegasusFacts): str
   ];
 }
 
-function checkUncarried(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
+function checkRecoveryLosses(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
   const found = consumer.acceptLost ? [] : findLosses(consumer, facts);
   return found.map((what) => ({
     code: "pegasus-recovery-would-lose",
@@ -247,22 +247,22 @@ function checkUncarried(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
 }
 
 /** Path of the metadata below the chroot. */
-export function rootOf(consumer: PegasusArgs, facts: PegasusFacts): string | undefined {
+export function getClusterRoot(consumer: PegasusArgs, facts: PegasusFacts): string | undefined {
   return consumer.clusterRoot ?? facts.cluster?.info.zookeeperRoot ?? facts.record?.root;
 }
 
 /** Paths of the metadata and of the queue for the metas' lock, with the chroot. Undefined if they are not known. */
-export function znodesOf(
+export function getClusterZnodes(
   consumer: PegasusArgs,
   facts: PegasusFacts,
 ): { readonly root: string; readonly queue: string } | undefined {
   const config = facts.metas.find((meta) => meta.config)?.config;
-  const root = rootOf(consumer, facts);
+  const root = getClusterRoot(consumer, facts);
   if (!config || root === undefined) return undefined;
-  const chroot = chrootOf(readSettings(config).hostsList);
+  const chroot = parseChroot(readSettings(config).hostsList);
   return {
     root: `${chroot}${root}`,
-    queue: `${chroot}${lockPathOf(config, root).replace(/\/+$/, "")}/dsn.meta.server.leader`,
+    queue: `${chroot}${readLockPath(config, root).replace(/\/+$/, "")}/dsn.meta.server.leader`,
   };
 }
 
@@ -270,8 +270,8 @@ export function znodesOf(
  * Excludes the queue of the metas' lock from the copy, because an ownerless lock node would prevent every meta from
  * leading.
  */
-export function excludedOf(consumer: PegasusArgs, facts: PegasusFacts): string[] {
-  const znodes = znodesOf(consumer, facts);
+export function listLockQueuePaths(consumer: PegasusArgs, facts: PegasusFacts): string[] {
+  const znodes = getClusterZnodes(consumer, facts);
   return znodes ? [znodes.queue] : [];
 }
 

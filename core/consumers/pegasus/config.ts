@@ -13,7 +13,7 @@ export interface ZooKeeperSettings {
   readonly recover?: string;
 }
 
-export const SHIPPED_META_PORT = 34601;
+export const DEFAULT_META_PORT = 34601;
 
 export function readSettings(config: Buffer): ZooKeeperSettings {
   const { text } = decodeText(config);
@@ -38,27 +38,27 @@ export function writeSettings(config: Buffer, settings: ZooKeeperSettings): Buff
 }
 
 /** Returns a `hosts_list` with the new servers and the chroot of the current list. */
-export function hostsListFor(servers: string, current: string): string {
+export function replaceHostsListServers(servers: string, current: string): string {
   const slash = current.indexOf("/");
   return slash < 0 ? servers : `${servers}${current.slice(slash).trim()}`;
 }
 
 /** Returns `/pegasus` for `a:1,b:1/pegasus`, or an empty string if the list has no chroot. */
-export function chrootOf(hostsList: string): string {
+export function parseChroot(hostsList: string): string {
   const slash = hostsList.indexOf("/");
   return slash < 0 ? "" : hostsList.slice(slash).trim().replace(/\/+$/, "");
 }
 
-export function metaPortOf(config: Buffer): number {
+export function readMetaPort(config: Buffer): number {
   const ports = getIniValue(decodeText(config).text, "apps.meta", "ports") ?? "";
-  return Number(/^\d+/.exec(ports)?.[0] ?? SHIPPED_META_PORT);
+  return Number(/^\d+/.exec(ports)?.[0] ?? DEFAULT_META_PORT);
 }
 
-export function lockPathOf(config: Buffer, root: string): string {
+export function readLockPath(config: Buffer, root: string): string {
   return getIniValue(decodeText(config).text, "meta_server", "distributed_lock_service_parameters") || root;
 }
 
-export function explicitNameOf(config: Buffer): string | undefined {
+export function readExplicitHostAddress(config: Buffer): string | undefined {
   return getIniValue(decodeText(config).text, "network", "explicit_host_address");
 }
 

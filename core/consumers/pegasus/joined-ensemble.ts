@@ -2,21 +2,21 @@
  * Determines which ensemble a meta server uses. Files may name the same ensemble differently: the migration writes
  * addresses, while users may write host names or list only some of the servers.
  */
-import { isRollback, type Between } from "../driver";
+import { isRollback, type ConsumerEndpoints } from "../driver";
 import { ifReachable } from "../../engine/errors";
 import { readUnexpectedStarts } from "../../journal/unexpected-starts";
 import type { Host } from "../../host/contract";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { readSettings } from "./config";
 import type { PegasusArgs } from "./args";
-import { observeLoaded } from "./loaded";
-import { isComingBack, readCameBackWith } from "./meta-service";
-import { namesServers, sameZooKeeperHosts } from "./read/judge";
+import { observeLoadedConfig } from "./loaded";
+import { hasPendingRestart, readAutoRestartHostsList } from "./meta-service";
+import { hasSameServers, isSameHostsList } from "./read/judge";
 import type { MetaPort } from "./running";
-import { readUsersConfig } from "./users-config";
+import { readUserConfig } from "./users-config";
 
 /** The ensemble that the metas are repointed to. */
-export interface JoinedEnsemble {
+export interface DestinationEnsemble {
   /** Path of config.ini. */
   readonly path: string;
   /** The destination's connect string, such as `10.0.0.1:2181,10.0.0.2:2181`. */
@@ -28,14 +28,14 @@ export interface JoinedEnsemble {
 }
 
 /** An ensemble that no meta is allowed to use. */
-export type ForbiddenEnsemble = JoinedEnsemble & {
+export type ForbiddenEnsemble = DestinationEnsemble & {
   /** Name of the consumer. */
   readonly consumer: string;
   /** The id of the move that stopped the metas; absent if they are not fenced. */
   readonly since?: string;
 };
 
-export function joinedEnsemble({ consumer, from, to }: Between<PegasusArgs>): JoinedEnsemble {
+export function toDestinationEnsemble({ consumer, from, to }: ConsumerEndpoints<PegasusArgs>): DestinationEnsemble {
   return {
     path: consumer.configPath,
     servers: to.connectString,
@@ -48,15 +48,15 @@ export function joinedEnsemble({ consumer, from, to }: Between<PegasusArgs>): Jo
  * @param hostsList the list that a meta has loaded
  * @param on the host of that meta
  */
-export async function namesEnsemble(
+export async function isHostsListOfEnsemble(
   hostsList: string,
-  ensemble: JoinedEnsemble,
+  ensemble: DestinationEnsemble,
   on: { readonly runtime: RuntimeContext; readonly host: Host },
 ): Promise<boolean> {
-  if (namesServers(hostsList, ensemble.servers)) return true;
+  if (hasSameServers(hostsList, ensemble.servers)) return true;
   if (!ensemble.restore) return false;
-  const users = await readUsersConfig(on.host, on.runtime.migration, ensemble);
-  return users !== undefined && sameZooKeeperHosts(hostsList, readSettings(users).hostsList);
+  const userConfig = await readUserConfig(on.host, on.runtime.migration, ensemble);
+  return userConfig !== undefined && isSameHostsList(hostsList, readSettings(userConfig).hostsList);
 }
 
 /**
@@ -64,21 +64,21 @@ export async function namesEnsemble(
  * against it. A meta that ran there unexpectedly and was stopped again also counts until its writes are copied. Metas
  * on unreachable hosts are omitted.
  */
-export async function findMetasOn(
+export async function findMetasUsingEnsemble(
   runtime: RuntimeContext,
   metas: readonly MetaPort[],
   ensemble: ForbiddenEnsemble,
 ): Promise<string[]> {
   const found = metas.map(async (meta) => {
     const host = runtime.host(meta.name);
-    const lists = (await ifReachable(listsOf(runtime, meta, ensemble))) ?? [];
-    const isOn = await Promise.all(lists.map((list) => namesEnsemble(list, ensemble, { runtime, host })));
-    return isOn.includes(true) ? [meta.name] : [];
+    const lists = (await ifReachable(collectHostsLists(runtime, meta, ensemble))) ?? [];
+    const matches = await Promise.all(lists.map((list) => isHostsListOfEnsemble(list, ensemble, { runtime, host })));
+    return matches.includes(true) ? [meta.name] : [];
   });
   return (await Promise.all(found)).flat();
 }
 
-async function listsOf(
+async function collectHostsLists(
   runtime: RuntimeContext,
   { name, port }: MetaPort,
   ensemble: ForbiddenEnsemble,
@@ -86,10 +86,10 @@ async function listsOf(
   const host = runtime.host(name);
   const meta = { runtime, host, args: { port } };
   // Check for a pending restart first, so that a restart that completes meanwhile is caught by the observations below.
-  const file = (await isComingBack(meta)) ? await host.readFile(ensemble.path) : undefined;
+  const file = (await hasPendingRestart(meta)) ? await host.readFile(ensemble.path) : undefined;
   const [loaded, cameBack, starts] = await Promise.all([
-    observeLoaded(host, { ...ensemble, port }),
-    readCameBackWith(meta),
+    observeLoadedConfig(host, { ...ensemble, port }),
+    readAutoRestartHostsList(meta),
     readUnexpectedStarts(runtime, { ...ensemble, host: name }),
   ]);
   const unsettled = starts && !starts.settled ? starts.on : [];

@@ -15,14 +15,14 @@ import { z } from "zod";
 import type { Host } from "../../host/contract";
 import { getIniValue } from "../../editors/ini/parse-ini";
 import { decodeText } from "../../editors/text";
-import { askConfig } from "./ask-config";
+import { queryConfigOption } from "./ask-config";
 import type { ReplicaServer } from "./read/nodes";
 
 /**
  * The values in Pegasus's stock configuration. The defaults in its code are shorter, and assuming the longer values is
  * safe.
  */
-const SHIPPED = {
+const DEFAULT_LEASE = {
   fd_lease_seconds: 20,
   fd_grace_seconds: 22,
   fd_beacon_interval_seconds: 3,
@@ -33,19 +33,19 @@ export type Lease = Readonly<Record<Key, number>> & {
   /** Whether the values were taken from a meta's file because the server did not report its own. @default false */
   readonly isAssumed?: boolean;
 };
-type Key = keyof typeof SHIPPED;
-const KEYS = Object.keys(SHIPPED) as readonly Key[];
+type Key = keyof typeof DEFAULT_LEASE;
+const KEYS = Object.keys(DEFAULT_LEASE) as readonly Key[];
 
 export const leaseSchema = z.record(z.enum(KEYS), z.number());
 
 /** How long a replica server waits before it tries the next meta. */
-const NEXT_META_SECONDS = 1;
+const META_RETRY_DELAY_SECONDS = 1;
 
 /** A busy server may run its lease check late, and then stops its replicas one by one. */
-const LATE_SECONDS = 1;
+const CHECK_MARGIN_SECONDS = 1;
 
 /** The deadlines that follow from the leases, in seconds after the last meta stops. */
-export interface WithoutMeta {
+export interface LeaseWindow {
   /**
    * All replica servers keep serving if a meta leads again within this time. Defaults to 9 with two metas, and 6 with
    * three.
@@ -61,11 +61,11 @@ export interface WithoutMeta {
  * @param leases the replica servers' settings; if empty, the defaults are used
  * @param metas the number of meta servers
  */
-export function withoutMeta(leases: readonly Lease[], metas: number): WithoutMeta {
-  const known: readonly Lease[] = leases.length > 0 ? leases : [SHIPPED];
+export function computeLeaseWindow(leases: readonly Lease[], metas: number): LeaseWindow {
+  const known: readonly Lease[] = leases.length > 0 ? leases : [DEFAULT_LEASE];
   const shortest = known.map((lease) => {
     const beacon = lease.fd_beacon_interval_seconds;
-    const search = metas * ((2 * beacon) / 3 + NEXT_META_SECONDS);
+    const search = metas * ((2 * beacon) / 3 + META_RETRY_DELAY_SECONDS);
     return lease.fd_lease_seconds - lease.fd_check_interval_seconds - beacon - search;
   });
   // Pegasus requires a server's lease to be shorter than the metas' grace period, which therefore bounds an unknown
@@ -77,7 +77,7 @@ export function withoutMeta(leases: readonly Lease[], metas: number): WithoutMet
   );
   return {
     servesFor: Math.max(0, Math.floor(Math.min(...shortest))),
-    stoppedAfter: Math.ceil(Math.max(...longest) + LATE_SECONDS),
+    stoppedAfter: Math.ceil(Math.max(...longest) + CHECK_MARGIN_SECONDS),
     isAssumed: known.some(({ isAssumed }) => isAssumed) || undefined,
   };
 }
@@ -86,10 +86,10 @@ export function withoutMeta(leases: readonly Lease[], metas: number): WithoutMet
  * Reads the lease settings from a config.ini, which metas and replica servers usually share. Returns the defaults
  * without a file.
  */
-export function leaseIn(config: Buffer | undefined): Lease {
-  if (!config) return SHIPPED;
+export function readLease(config: Buffer | undefined): Lease {
+  if (!config) return DEFAULT_LEASE;
   const { text } = decodeText(config);
-  return leaseFrom((key) => getIniValue(text, "replication", key), SHIPPED);
+  return parseLease((key) => getIniValue(text, "replication", key), DEFAULT_LEASE);
 }
 
 /**
@@ -100,7 +100,7 @@ export function leaseIn(config: Buffer | undefined): Lease {
 export async function observeLeases(
   through: Host,
   nodes: readonly ReplicaServer[],
-  otherwise: Lease,
+  fallback: Lease,
 ): Promise<Lease[]> {
   const servers = nodes.flatMap(({ address, alive }) => {
     const [, host, port] = /^(.*):(\d+)$/.exec(address) ?? [];
@@ -109,19 +109,19 @@ export async function observeLeases(
   return Promise.all(
     servers.map(async ({ host, port }) => {
       const values = await Promise.all(
-        KEYS.map(async (key) => [key, await askConfig({ host: through, port, address: host }, key)] as const),
+        KEYS.map(async (key) => [key, await queryConfigOption({ host: through, port, address: host }, key)] as const),
       );
-      const told = new Map(values);
-      const lease = leaseFrom((key) => told.get(key), otherwise);
-      return told.get("fd_lease_seconds") === undefined ? { ...lease, isAssumed: true } : lease;
+      const reported = new Map(values);
+      const lease = parseLease((key) => reported.get(key), fallback);
+      return reported.get("fd_lease_seconds") === undefined ? { ...lease, isAssumed: true } : lease;
     }),
   );
 }
 
-function leaseFrom(valueOf: (key: Key) => string | undefined, otherwise: Lease): Lease {
+function parseLease(getValue: (key: Key) => string | undefined, fallback: Lease): Lease {
   const read = (key: Key) => {
-    const value = Number(valueOf(key) || otherwise[key]);
-    return [key, Number.isFinite(value) ? value : otherwise[key]] as const;
+    const value = Number(getValue(key) || fallback[key]);
+    return [key, Number.isFinite(value) ? value : fallback[key]] as const;
   };
   return Object.fromEntries(KEYS.map(read)) as Record<Key, number>;
 }

@@ -5,38 +5,38 @@ import { waitFor } from "../../engine/wait";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { formatShellFailure } from "./read/answer";
 import { GET_META_LEVEL, META_LEVELS, readSetMetaLevel, type MetaLevel } from "./read/meta-level";
-import { askShell, type ShellPlace } from "./shell";
+import { queryShell, type ShellLocation } from "./shell";
 
 const LEVEL_TIMEOUT_MS = 120_000;
 
-export async function isLevel(
+export async function observeMetaLevel(
   runtime: RuntimeContext,
-  shell: ShellPlace,
+  shell: ShellLocation,
   level: MetaLevel,
 ): Promise<Observation> {
-  const answer = await askShell(runtime, shell, GET_META_LEVEL);
+  const answer = await queryShell(runtime, shell, GET_META_LEVEL);
   if (!answer.ok) return { done: false, found: formatShellFailure(answer.failure) };
   return { done: answer.value === level, found: `level ${answer.value}` };
 }
 
 /** Waits until a meta leads, and then sets the level if it differs. */
-export async function returnToLevel(
+export async function restoreMetaLevel(
   runtime: RuntimeContext,
-  shell: ShellPlace,
+  shell: ShellLocation,
   level: MetaLevel,
 ): Promise<void> {
   let seen: Observation = { done: false, found: "not asked" };
   await waitFor(
     async () => {
-      seen = await isLevel(runtime, shell, level);
+      seen = await observeMetaLevel(runtime, shell, level);
       return { ...seen, done: seen.done || seen.found.startsWith("level ") };
     },
     { timeoutMs: LEVEL_TIMEOUT_MS, everyMs: 500 },
   );
-  if (!seen.done) await setLevel(runtime, shell, level);
+  if (!seen.done) await setMetaLevel(runtime, shell, level);
 }
 
-export async function setLevel(runtime: RuntimeContext, shell: ShellPlace, level: MetaLevel): Promise<void> {
+export async function setMetaLevel(runtime: RuntimeContext, shell: ShellLocation, level: MetaLevel): Promise<void> {
   // The level may come from a forged journal, and a line break in it would inject a shell command.
   if (!META_LEVELS.includes(level)) {
     throw new MigrationError(
@@ -45,7 +45,7 @@ export async function setLevel(runtime: RuntimeContext, shell: ShellPlace, level
         "Compare the journal on all hosts, and remove the forged lines (SECURITY.md).",
     );
   }
-  const answer = await askShell(runtime, shell, {
+  const answer = await queryShell(runtime, shell, {
     command: `set_meta_level ${level}`,
     read: readSetMetaLevel,
   });

@@ -7,15 +7,15 @@
  */
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
-import { connectionsOfProcesses, listenersOn } from "../../host/sockets";
+import { listProcessConnections, findListeners } from "../../host/sockets";
 import { isRecoveryEnabled, readSettings } from "./config";
-import { sidesInList } from "./users-config";
+import { classifyHostsList } from "./users-config";
 
 /**
  * A meta server and the connect strings of the destination (`servers`) and of the ensemble that the meta leaves
  * (`left`).
  */
-export interface MetaBetween {
+export interface MetaEndpoints {
   readonly port: number;
   /** Path of config.ini. */
   readonly path: string;
@@ -23,7 +23,7 @@ export interface MetaBetween {
   readonly left: string;
 }
 
-export interface Loaded {
+export interface LoadedMetaConfig {
   /**
    * The connect string of the ensemble that the meta is connected to or, without a connection, the list in its file.
    */
@@ -38,21 +38,21 @@ export interface Loaded {
 }
 
 /** Undefined if no meta runs. @throws HostUnreachable */
-export async function observeLoaded(host: Host, meta: MetaBetween): Promise<Loaded | undefined> {
-  const pids = (await listenersOn({ host, port: meta.port })).map(({ pid }) => pid);
+export async function observeLoadedConfig(host: Host, meta: MetaEndpoints): Promise<LoadedMetaConfig | undefined> {
+  const pids = (await findListeners({ host, port: meta.port })).map(({ pid }) => pid);
   const [pid] = pids;
   if (pid === undefined) return undefined;
   // Read the file before checking its age, so that a modification in between is detected.
   const [config, connections] = await Promise.all([
     host.readFile(meta.path),
-    connectionsOfProcesses(host, pids),
+    listProcessConnections(host, pids),
   ]);
   const age = await host.query(compareFileAge, { pid, path: meta.path });
   if (age === "ended") return undefined;
   const file = config && readSettings(config);
   const recover = file && age === "older" ? isRecoveryEnabled(file) : undefined;
   const peers = connections.map(({ peer }) => `${peer.address}:${peer.port}`);
-  const { isTo, isFrom } = await sidesInList(host, peers.join(","), meta);
+  const { isTo, isFrom } = await classifyHostsList(host, peers.join(","), meta);
   if (isTo || isFrom) return { hostsList: isFrom ? meta.left : meta.servers, isCertain: true, recover };
   return { hostsList: file?.hostsList ?? "unknown", isCertain: recover !== undefined, recover };
 }

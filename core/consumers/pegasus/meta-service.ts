@@ -8,11 +8,11 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { MigrationError, type Problem, formatOutput } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
-import { folderOf } from "../../journal/folder";
+import { getMigrationDirectory } from "../../journal/folder";
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { isFree, stopServer } from "../../zookeeper/server/stop-server";
+import { observePortFree, stopServer } from "../../zookeeper/server/stop-server";
 import { readSettings } from "./config";
 import * as restart from "./restart-command";
 
@@ -21,8 +21,8 @@ import * as restart from "./restart-command";
  * the lock node of a killed meta lives that long.
  */
 export const LEAD_TIMEOUT_MS = 120_000;
-const HOLD_EVERY_MS = 1000;
-const UNTIL_IT_ENDS = { timeoutMs: (restart.LONGEST_SECONDS + 30) * 1000 };
+const HOLD_INTERVAL_MS = 1000;
+const RESTART_EXEC_OPTIONS = { timeoutMs: (restart.MAX_RUN_SECONDS + 30) * 1000 };
 
 export interface MetaService {
   readonly port: number;
@@ -45,7 +45,7 @@ export interface Meta<Args = MetaService> {
 type MetaAtPort = Meta<Pick<MetaService, "port">>;
 
 /** Appended to the description of a stop step if {@link MetaService.comesBack} is set. */
-export const COMES_BACK = `its host starts it again if this program is silent for ${restart.PATIENCE_SECONDS} s`;
+export const AUTO_RESTART_NOTE = `its host starts it again if this program is silent for ${restart.AUTO_RESTART_TIMEOUT_SECONDS} s`;
 
 export const findMissingTools = defineScript<{ args: readonly string[] }>(
   __dirname,
@@ -73,9 +73,9 @@ export async function checkTools(host: Host): Promise<Problem[]> {
  */
 export async function keepStopped(meta: Meta): Promise<Observation<never>> {
   const { host, args } = meta;
-  if (!args.comesBack) await tell(meta, "cancel");
-  else if ((await tell(meta, "hold")) === "waits") void keepHolding(meta);
-  return isFree({ host, port: args.port });
+  if (!args.comesBack) await sendRestartSignal(meta, "cancel");
+  else if ((await sendRestartSignal(meta, "hold")) === "waits") void keepHolding(meta);
+  return observePortFree({ host, port: args.port });
 }
 
 /**
@@ -84,17 +84,17 @@ export async function keepStopped(meta: Meta): Promise<Observation<never>> {
  */
 export async function stopService(meta: Meta): Promise<void> {
   const { host, args } = meta;
-  await tell(meta, "cancel");
-  if (args.comesBack) return launch(meta, "stop and wait");
-  await stopServer({ host, port: args.port }, args.stop, { seconds: restart.STOP_SECONDS, detach: true });
-  await host.exec(restart.removeRestartFolder, { directory: folderFor(meta) });
+  await sendRestartSignal(meta, "cancel");
+  if (args.comesBack) return launchRestartTask(meta, "stop and wait");
+  await stopServer({ host, port: args.port }, args.stop, { seconds: restart.STOP_TIMEOUT_SECONDS, detach: true });
+  await host.exec(restart.removeRestartDirectory, { directory: getRestartDirectory(meta) });
 }
 
 /** Starts the meta unless it runs, and waits until it listens. @throws MigrationError when the start fails */
 export async function startService(meta: Meta): Promise<void> {
-  const said = await tell(meta, "go");
-  if (said !== "none") throwFailure(meta, said);
-  else if ((await isFree({ host: meta.host, port: meta.args.port })).done) await launch(meta, "start");
+  const output = await sendRestartSignal(meta, "go");
+  if (output !== "none") throwIfFailed(meta, output);
+  else if ((await observePortFree({ host: meta.host, port: meta.args.port })).done) await launchRestartTask(meta, "start");
 }
 
 /**
@@ -102,64 +102,64 @@ export async function startService(meta: Meta): Promise<void> {
  * @throws MigrationError if the stop or the start fails
  */
 export async function restartService(meta: Meta): Promise<void> {
-  await tell(meta, "cancel");
-  await launch(meta, "stop and start");
+  await sendRestartSignal(meta, "cancel");
+  await launchRestartTask(meta, "stop and start");
 }
 
 /** Whether a detached restart command is running on the meta's host. Changes nothing. */
-export async function isComingBack(meta: MetaAtPort): Promise<boolean> {
-  return (await tell(meta, "look")) !== "none";
+export async function hasPendingRestart(meta: MetaAtPort): Promise<boolean> {
+  return (await sendRestartSignal(meta, "look")) !== "none";
 }
 
 /**
  * Returns the `hosts_list` with which the host auto-restarted the meta, which may have exited again since. Returns
  * undefined if no auto-restart has happened since the last explicit stop or start.
  */
-export async function readCameBackWith(meta: MetaAtPort): Promise<string | undefined> {
-  const config = await meta.host.readFile(`${folderFor(meta)}/${restart.CAME_BACK_WITH}`);
+export async function readAutoRestartHostsList(meta: MetaAtPort): Promise<string | undefined> {
+  const config = await meta.host.readFile(`${getRestartDirectory(meta)}/${restart.AUTO_RESTART_CONFIG_FILE}`);
   return config && readSettings(config).hostsList;
 }
 
 async function keepHolding(meta: Meta): Promise<void> {
   try {
-    do await pause(HOLD_EVERY_MS, undefined, { ref: false });
-    while (!meta.runtime.ending.aborted && (await tell(meta, "hold again")) === "waits");
+    do await pause(HOLD_INTERVAL_MS, undefined, { ref: false });
+    while (!meta.runtime.ending.aborted && (await sendRestartSignal(meta, "hold again")) === "waits");
   } catch {
     // Without `hold` signals, the host restarts the meta. The next observation detects that, or reports the host as
     // unreachable.
   }
 }
 
-async function launch(meta: Meta, task: restart.Task): Promise<void> {
-  const directory = folderFor(meta);
+async function launchRestartTask(meta: Meta, task: restart.Task): Promise<void> {
+  const directory = getRestartDirectory(meta);
   const restartScript = restart.renderRestart(directory, task, meta.args);
-  throwFailure(
+  throwIfFailed(
     meta,
-    await meta.host.exec(restart.launchRestart, { directory, restartScript }, UNTIL_IT_ENDS),
+    await meta.host.exec(restart.launchRestart, { directory, restartScript }, RESTART_EXEC_OPTIONS),
   );
 }
 
-function tell(meta: MetaAtPort, word: restart.Word): Promise<string> {
-  return meta.host.exec(restart.signalRestart, { directory: folderFor(meta), word }, UNTIL_IT_ENDS);
+function sendRestartSignal(meta: MetaAtPort, word: restart.Signal): Promise<string> {
+  return meta.host.exec(restart.signalRestart, { directory: getRestartDirectory(meta), word }, RESTART_EXEC_OPTIONS);
 }
 
 /** @param output `waits`, or the result of `scripts/restart-meta.sh` */
-function throwFailure({ host, args }: Meta, said: string): void {
-  const [what = "", ...rest] = said.split("\n");
+function throwIfFailed({ host, args }: Meta, output: string): void {
+  const [what = "", ...rest] = output.split("\n");
   const details = rest.join("; ");
-  const printed = (lines: readonly string[]) => `It printed: ${formatOutput(lines.join("\n"))}`;
+  const formatPrinted = (lines: readonly string[]) => `It printed: ${formatOutput(lines.join("\n"))}`;
   const failures: Readonly<Record<string, string>> = {
-    "not stopped": `still runs ${restart.STOP_SECONDS} s after "${args.stop}": ${details}`,
-    "not started": `"${args.start}" ended with exit code ${rest[0]}, expected 0. ${printed(rest.slice(1))}`,
-    "too slow": `"${args.start}" did not end within ${restart.START_SECONDS} s. It must leave the server in the background. ${printed(rest)}`,
-    "not listening": `nothing listens on ${args.port} ${restart.START_SECONDS} s after "${args.start}". Check its log. ${printed(rest)}`,
+    "not stopped": `still runs ${restart.STOP_TIMEOUT_SECONDS} s after "${args.stop}": ${details}`,
+    "not started": `"${args.start}" ended with exit code ${rest[0]}, expected 0. ${formatPrinted(rest.slice(1))}`,
+    "too slow": `"${args.start}" did not end within ${restart.START_TIMEOUT_SECONDS} s. It must leave the server in the background. ${formatPrinted(rest)}`,
+    "not listening": `nothing listens on ${args.port} ${restart.START_TIMEOUT_SECONDS} s after "${args.start}". Check its log. ${formatPrinted(rest)}`,
   };
   if (what === "waits" || what === "done") return;
-  const lost = `the command that stops and starts the meta server has ended without a result (${said}). Something may have killed it. Run the same command again.`;
+  const lost = `the command that stops and starts the meta server has ended without a result (${output}). Something may have killed it. Run the same command again.`;
   throw new MigrationError("pegasus-meta-service-failed", `${host.name}: ${failures[what] ?? lost}`);
 }
 
 /** The port may come from a forged journal, so it is coerced to an integer before it goes into a path. */
-function folderFor({ runtime, args }: MetaAtPort): string {
-  return `${folderOf(runtime.migration)}/meta-${Math.trunc(args.port)}`;
+function getRestartDirectory({ runtime, args }: MetaAtPort): string {
+  return `${getMigrationDirectory(runtime.migration)}/meta-${Math.trunc(args.port)}`;
 }

@@ -19,7 +19,7 @@ import type { TableSettings } from "./table-settings";
  * restored. While the marker exists, the envs are not the user's, regardless of the journal. Pegasus ignores the
  * marker.
  */
-export const RECOVERING = "pulumi-zookeeper-recovering";
+export const RECOVERY_MARKER = "pulumi-zookeeper-recovering";
 
 /**
  * Runs `use` with a synced client of the first reachable server.
@@ -78,7 +78,7 @@ export interface TableZnode {
 }
 
 export async function readTables(client: ZooKeeperClient, root: string): Promise<TableZnode[]> {
-  const ids = (await childrenOf(client, `${root}/apps`)).filter(isNumber).map(Number);
+  const ids = (await listChildren(client, `${root}/apps`)).filter(isNumber).map(Number);
   return Promise.all(
     ids
       .sort((a, b) => a - b)
@@ -125,49 +125,49 @@ async function readMetadata(
   client: ZooKeeperClient,
   { root, lock }: { readonly root: string; readonly lock: string },
 ): Promise<Metadata> {
-  const [children, znodes] = await Promise.all([childrenOf(client, root), readTables(client, root)]);
+  const [children, znodes] = await Promise.all([listChildren(client, root), readTables(client, root)]);
   const holdsTables = znodes.length > 0;
-  if (children.includes(RECOVERING)) return { holdsTables, isRecovering: true, tables: [], lost: [] };
-  const below = await Promise.all(znodes.map((znode) => readBelow(client, znode)));
+  if (children.includes(RECOVERY_MARKER)) return { holdsTables, isRecovering: true, tables: [], lost: [] };
+  const below = await Promise.all(znodes.map((znode) => inspectTableZnode(client, znode)));
   const known = ["apps", "backup", "bulk_load", "ranger_policy_meta_root", "dsn.meta.server.leader"];
   const unknown = children.filter(
     (name) => !known.includes(name) && !`${lock}/`.startsWith(`${root}/${name}/`),
   );
   const lost = [
-    ...count(
+    ...formatFindings(
       "duplications",
-      below.flatMap((one) => one.duplications),
+      below.flatMap((table) => table.duplications),
     ),
-    ...count("backup policies", await childrenOf(client, `${root}/backup`)),
-    ...count("bulk loads", await childrenOf(client, `${root}/bulk_load`)),
-    ...count(
+    ...formatFindings("backup policies", await listChildren(client, `${root}/backup`)),
+    ...formatFindings("bulk loads", await listChildren(client, `${root}/bulk_load`)),
+    ...formatFindings(
       "unfinished partition splits",
-      below.flatMap((one) => one.splits),
+      below.flatMap((table) => table.splits),
     ),
     ...(children.includes("ranger_policy_meta_root") ? ["the ranger policies"] : []),
-    ...count("znodes or fields that this program does not know", [
+    ...formatFindings("znodes or fields that this program does not know", [
       ...unknown.map((name) => `${root}/${name}`),
-      ...below.flatMap((one) => one.unknown),
+      ...below.flatMap((table) => table.unknown),
     ]),
   ];
-  return { holdsTables, isRecovering: false, tables: znodes.flatMap(settingsIn), lost };
+  return { holdsTables, isRecovering: false, tables: znodes.flatMap(toTableSettings), lost };
 }
 
 /**
  * Finds a table's duplications, unfinished splits and unknown data. A split doubles `partition_count` first, and adds
  * each new partition's znode once that partition is ready.
  */
-async function readBelow(client: ZooKeeperClient, { id, path, app }: TableZnode) {
-  const children = await childrenOf(client, path);
+async function inspectTableZnode(client: ZooKeeperClient, { id, path, app }: TableZnode) {
+  const children = await listChildren(client, path);
   const duplications = children.includes("duplication")
-    ? await childrenOf(client, `${path}/duplication`)
+    ? await listChildren(client, `${path}/duplication`)
     : [];
   const isSplitting = app && !isDropped(app) && children.filter(isNumber).length < app.partition_count;
   const fields = Object.keys(app ?? {}).filter(
     (key) => !(key in appSchema.shape) && !OTHER_FIELDS.includes(key),
   );
   return {
-    duplications: duplications.map((one) => `table ${id} #${one}`),
+    duplications: duplications.map((duplication) => `table ${id} #${duplication}`),
     splits: isSplitting ? [`table ${id}`] : [],
     unknown: [
       ...(app ? fields.map((field) => `${field} of ${path}`) : [path]),
@@ -179,7 +179,7 @@ async function readBelow(client: ZooKeeperClient, { id, path, app }: TableZnode)
 }
 
 /** Returns an empty list if the znode does not hold a table. */
-export function settingsIn({ id, app }: TableZnode): TableSettings[] {
+export function toTableSettings({ id, app }: TableZnode): TableSettings[] {
   if (!app) return [];
   const atomicIdempotent = app.atomic_idempotent === undefined ? undefined : app.atomic_idempotent !== 0;
   return [{ id, isDropped: isDropped(app), envs: app.envs, name: app.app_name, atomicIdempotent }];
@@ -192,7 +192,7 @@ const PLACEHOLDER = "__drop_holder__";
  * Describes the user's dropped tables, which a recovery would restore because replicas do not record that their table
  * was dropped.
  */
-export function findReturning(tables: readonly Pick<TableSettings, "id" | "name" | "isDropped">[]): string[] {
+export function findResurrectedTables(tables: readonly Pick<TableSettings, "id" | "name" | "isDropped">[]): string[] {
   return tables.flatMap(({ id, name = "", isDropped: dropped }) =>
     dropped && !isCanary({ name }) && !name.startsWith(PLACEHOLDER)
       ? [`the dropped table ${name} (${id}), which the recovery would restore`]
@@ -200,7 +200,7 @@ export function findReturning(tables: readonly Pick<TableSettings, "id" | "name"
   );
 }
 
-async function childrenOf(client: ZooKeeperClient, path: string): Promise<string[]> {
+async function listChildren(client: ZooKeeperClient, path: string): Promise<string[]> {
   return (await client.exists(path)) ? (await client.getChildren(path)).children.sort() : [];
 }
 
@@ -208,9 +208,9 @@ function isNumber(name: string): boolean {
   return /^\d+$/.test(name);
 }
 
-const SHOWN = 5;
+const MAX_FINDINGS_SHOWN = 5;
 
-function count(what: string, found: readonly string[]): string[] {
+function formatFindings(what: string, found: readonly string[]): string[] {
   if (found.length === 0) return [];
-  return [`${found.length} ${what}: ${found.slice(0, SHOWN).join(", ")}${found.length > SHOWN ? ", …" : ""}`];
+  return [`${found.length} ${what}: ${found.slice(0, MAX_FINDINGS_SHOWN).join(", ")}${found.length > MAX_FINDINGS_SHOWN ? ", …" : ""}`];
 }

@@ -3,24 +3,24 @@
  *
  * Metas are queried only through the shell, because an HTTP request would crash a meta that is starting.
  */
-import { namesOf } from "../../arguments/hosts";
+import { listHostNames } from "../../arguments/hosts";
 import type { Problem } from "../../engine/errors";
 import { MigrationError } from "../../engine/errors";
-import { checkReplace } from "../../journal/replaceable";
+import { checkReplaceable } from "../../journal/replaceable";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { addressOf } from "../../zookeeper/config/args";
+import { getHostAddress } from "../../zookeeper/config/args";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import type { ConsumerMove } from "../driver";
 import { defineScript } from "../../host/script";
-import { explicitNameOf, lockPathOf, metaPortOf, SHIPPED_META_PORT } from "./config";
+import { readExplicitHostAddress, readLockPath, readMetaPort, DEFAULT_META_PORT } from "./config";
 import type { PegasusArgs } from "./args";
-import { leaseIn, observeLeases, withoutMeta, type WithoutMeta } from "./leases";
-import { findReturning, isDropped, observeMetadata } from "./metadata";
-import { checkTools, isComingBack } from "./meta-service";
+import { readLease, observeLeases, computeLeaseWindow, type LeaseWindow } from "./leases";
+import { findResurrectedTables, isDropped, observeMetadata } from "./metadata";
+import { checkTools, hasPendingRestart } from "./meta-service";
 import { formatShellFailure } from "./read/answer";
-import { LOOK_AT_CLUSTER, type Cluster } from "./read/cluster";
+import { CLUSTER_STATE_QUERY, type Cluster } from "./read/cluster";
 import type { ClusterRecord } from "./record";
-import { askShell, placeOf, type ShellPlace } from "./shell";
+import { queryShell, toShellLocation, type ShellLocation } from "./shell";
 import { observeSettings } from "./table-settings";
 
 export interface MetaFacts {
@@ -46,7 +46,7 @@ export interface ClusterState extends Cluster {
 
 export interface PegasusFacts {
   readonly metas: readonly MetaFacts[];
-  readonly shell: ShellPlace;
+  readonly shell: ShellLocation;
   /** Absent when no meta leads, or the shell does not work. */
   readonly cluster?: ClusterState;
   /** Why there is no {@link cluster}. */
@@ -57,9 +57,9 @@ export interface PegasusFacts {
    */
   readonly envsUnread?: string;
   /** How long replica servers keep serving without a meta. */
-  readonly withoutMeta: WithoutMeta;
+  readonly leaseWindow: LeaseWindow;
   /** Descriptions of what a recovery would lose; undefined if the metadata could not be read. */
-  readonly uncarried?: readonly string[];
+  readonly recoveryLosses?: readonly string[];
   /** Descriptions of the dropped tables that a recovery would restore; undefined in an offline plan. */
   readonly returning?: readonly string[];
   /** Whether `from` has the newest metadata. If not, the destination's metadata is still valid. */
@@ -71,10 +71,10 @@ export interface PegasusFacts {
 }
 
 /** A cluster's arguments and observed facts, from which its steps are planned. */
-export type Pegasus = ConsumerMove<PegasusArgs, PegasusFacts> & { readonly facts: PegasusFacts };
+export type PegasusMove = ConsumerMove<PegasusArgs, PegasusFacts> & { readonly facts: PegasusFacts };
 
 /** What the journal records about a cluster. */
-export interface FromJournal {
+export interface JournalFacts {
   /** The ensemble that the metas leave. */
   readonly from: Ensemble;
   /**
@@ -89,23 +89,23 @@ export interface FromJournal {
 export async function observePegasus(
   runtime: RuntimeContext,
   consumer: PegasusArgs,
-  { from, newest, fencedBy, record }: FromJournal,
+  { from, newest, fencedBy, record }: JournalFacts,
 ): Promise<PegasusFacts> {
   const metas = await observeMetas(runtime, consumer);
-  const shell = shellPlace(consumer, metas);
+  const shell = chooseShellLocation(consumer, metas);
   const cluster = await observeCluster(runtime, shell, metas);
   const seen = typeof cluster === "string" ? undefined : cluster;
   const root = consumer.clusterRoot ?? seen?.info.zookeeperRoot ?? record?.root;
   const configured = metas.find((meta) => meta.config);
   const config = configured?.config;
-  const lease = leaseIn(config);
+  const lease = readLease(config);
   const leases =
     seen && configured ? await observeLeases(runtime.host(configured.name), seen.nodes, lease) : [lease];
   const settings = seen && (await observeSettings(runtime, shell, seen.apps));
   // Only a recovery needs the metadata to be inspected: a copy loses nothing, and clients may be waiting.
   const left =
     consumer.method === "recover" && root !== undefined && config
-      ? await observeMetadata(from, { root, lock: lockPathOf(config, root) })
+      ? await observeMetadata(from, { root, lock: readLockPath(config, root) })
       : undefined;
   return {
     metas,
@@ -113,10 +113,10 @@ export async function observePegasus(
     cluster: seen,
     silent: typeof cluster === "string" ? cluster : undefined,
     envsUnread: typeof settings === "string" ? settings : undefined,
-    withoutMeta: withoutMeta(leases, metas.length),
+    leaseWindow: computeLeaseWindow(leases, metas.length),
     // Every cluster has tables, so a root without tables has lost its metadata or is the wrong root.
-    uncarried: left?.holdsTables ? left.lost : undefined,
-    returning: findReturning(
+    recoveryLosses: left?.holdsTables ? left.lost : undefined,
+    returning: findResurrectedTables(
       seen?.apps.map((app) => ({ ...app, isDropped: isDropped(app) })) ?? left?.tables ?? [],
     ),
     leftHasNewest: newest === "left" || (newest === "unknown" && (left?.holdsTables ?? true)),
@@ -125,13 +125,13 @@ export async function observePegasus(
   };
 }
 
-function shellPlace(consumer: PegasusArgs, metas: readonly MetaFacts[]): ShellPlace {
-  const asked = metas.map(({ name, port, names }) => ({ name, port, names }));
-  return placeOf(consumer, asked, metas.find((meta) => meta.unreachable === undefined)?.name);
+function chooseShellLocation(consumer: PegasusArgs, metas: readonly MetaFacts[]): ShellLocation {
+  const endpoints = metas.map(({ name, port, names }) => ({ name, port, names }));
+  return toShellLocation(consumer, endpoints, metas.find((meta) => meta.unreachable === undefined)?.name);
 }
 
 export function observeMetas(runtime: RuntimeContext, consumer: PegasusArgs): Promise<MetaFacts[]> {
-  return Promise.all(namesOf(consumer.metas).map((name) => observeMeta(runtime, consumer, name)));
+  return Promise.all(listHostNames(consumer.metas).map((name) => observeMeta(runtime, consumer, name)));
 }
 
 export const readHostNames = defineScript(__dirname, "scripts/read-host-names.sh").returning(({ stdout }) =>
@@ -139,19 +139,19 @@ export const readHostNames = defineScript(__dirname, "scripts/read-host-names.sh
 );
 
 async function observeMeta(runtime: RuntimeContext, consumer: PegasusArgs, name: string): Promise<MetaFacts> {
-  const address = addressOf(consumer.metas, name);
+  const address = getHostAddress(consumer.metas, name);
   try {
     const host = runtime.host(name);
-    const [config, ofFile, ofTools, hostNames] = await Promise.all([
+    const [config, fileProblems, toolProblems, hostNames] = await Promise.all([
       host.readFile(consumer.configPath),
-      checkReplace(host, consumer.configPath),
+      checkReplaceable(host, consumer.configPath),
       checkTools(host),
       host.query(readHostNames, {}),
     ]);
-    const port = config ? metaPortOf(config) : SHIPPED_META_PORT;
-    const names = [name, address, config && explicitNameOf(config), ...hostNames].filter((one) => one);
-    const obstacles = [...ofFile, ...ofTools];
-    const comesBack = await isComingBack({ runtime, host, args: { port } });
+    const port = config ? readMetaPort(config) : DEFAULT_META_PORT;
+    const names = [name, address, config && readExplicitHostAddress(config), ...hostNames].filter((hostName) => hostName);
+    const obstacles = [...fileProblems, ...toolProblems];
+    const comesBack = await hasPendingRestart({ runtime, host, args: { port } });
     return {
       name,
       address,
@@ -159,12 +159,12 @@ async function observeMeta(runtime: RuntimeContext, consumer: PegasusArgs, name:
       obstacles,
       port,
       isComingBack: comesBack,
-      names: names.map((one) => `${one}:${port}`),
+      names: names.map((hostName) => `${hostName}:${port}`),
     };
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
-    const port = SHIPPED_META_PORT;
-    const names = [name, address].map((one) => `${one}:${port}`);
+    const port = DEFAULT_META_PORT;
+    const names = [name, address].map((hostName) => `${hostName}:${port}`);
     return { name, address, unreachable: error.message, port, names };
   }
 }
@@ -172,11 +172,11 @@ async function observeMeta(runtime: RuntimeContext, consumer: PegasusArgs, name:
 /** The cluster as the leading meta reports it, or the reason why there is no answer. */
 export async function observeCluster(
   runtime: RuntimeContext,
-  shell: ShellPlace,
+  shell: ShellLocation,
   metas: readonly Pick<MetaFacts, "name" | "names">[],
 ): Promise<ClusterState | string> {
   try {
-    const answer = await askShell(runtime, shell, LOOK_AT_CLUSTER);
+    const answer = await queryShell(runtime, shell, CLUSTER_STATE_QUERY);
     if (!answer.ok) return formatShellFailure(answer.failure);
     const leads = answer.value.info.primaryMetaServer;
     const primary = metas.find((meta) => leads !== undefined && meta.names.includes(leads))?.name;
@@ -191,18 +191,18 @@ export async function observeCluster(
  * Builds placeholder facts for an offline plan, without contacting any host.
  * @param leaseSeconds the previously observed lease; defaults to the value in Pegasus's stock configuration
  */
-export function offlinePegasus(consumer: PegasusArgs, leaseSeconds?: number): PegasusFacts {
-  const metas = namesOf(consumer.metas).map((name) => ({
+export function buildOfflineFacts(consumer: PegasusArgs, leaseSeconds?: number): PegasusFacts {
+  const metas = listHostNames(consumer.metas).map((name) => ({
     name,
-    address: addressOf(consumer.metas, name),
-    port: SHIPPED_META_PORT,
+    address: getHostAddress(consumer.metas, name),
+    port: DEFAULT_META_PORT,
     names: [],
   }));
-  const shipped = withoutMeta([], metas.length);
+  const shipped = computeLeaseWindow([], metas.length);
   return {
     metas,
-    shell: shellPlace(consumer, metas),
-    withoutMeta: { ...shipped, stoppedAfter: leaseSeconds ?? shipped.stoppedAfter },
+    shell: chooseShellLocation(consumer, metas),
+    leaseWindow: { ...shipped, stoppedAfter: leaseSeconds ?? shipped.stoppedAfter },
     leftHasNewest: true,
   };
 }

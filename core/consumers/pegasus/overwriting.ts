@@ -1,12 +1,12 @@
 /** Prevents a copy from overwriting what a meta server has written to the destination since the last move. */
 import { z } from "zod";
 import { Refusal } from "../../engine/errors";
-import { movesAll } from "../../engine/route";
+import { movesWholeEnsemble } from "../../engine/route";
 import { nameParam } from "../../zookeeper/steps/definition/define-step";
 import type { ConsumerStepContext } from "../define-step";
 import type { PegasusArgs } from "./args";
-import { findMetasOn, joinedEnsemble } from "./joined-ensemble";
-import type { Pegasus } from "./observe";
+import { findMetasUsingEnsemble, toDestinationEnsemble } from "./joined-ensemble";
+import type { PegasusMove } from "./observe";
 import type { MetaPort } from "./running";
 
 /** The params of the steps that check for overwriting before a copy. */
@@ -18,9 +18,9 @@ export const overwritingParams = z.object({
 });
 type Overwriting = z.output<typeof overwritingParams>;
 
-export function overwritingOf({ consumer, facts, route }: Pegasus): Overwriting {
+export function toOverwritingParams({ consumer, facts, route }: PegasusMove): Overwriting {
   return {
-    copiesOver: !movesAll(route) && consumer.method === "copy" && !consumer.acceptLost,
+    copiesOver: !movesWholeEnsemble(route) && consumer.method === "copy" && !consumer.acceptLost,
     since: facts.fencedBy,
   };
 }
@@ -41,8 +41,8 @@ export async function refuseOverwriting(
     params: { copiesOver, since },
   } = context;
   if (!copiesOver) return;
-  const running = await findMetasOn(runtime, metas, {
-    ...joinedEnsemble(context),
+  const running = await findMetasUsingEnsemble(runtime, metas, {
+    ...toDestinationEnsemble(context),
     consumer: consumer.name,
     since,
   });

@@ -19,11 +19,11 @@
  *
  * Replica servers are never touched. Pure: facts come from `observe.ts`, and `engine/execute.ts` runs the steps.
  */
-import { movesAll } from "../../engine/route";
-import { stagesOf, type Stage, type Step } from "../../engine/step";
-import { znodesOf } from "./check";
-import type { MetaFacts, Pegasus, PegasusFacts } from "./observe";
-import { checkNoMetaThereSteps } from "./steps/check-no-meta-there";
+import { movesWholeEnsemble } from "../../engine/route";
+import { buildStages, type Stage, type Step } from "../../engine/step";
+import { getClusterZnodes } from "./check";
+import type { MetaFacts, PegasusMove, PegasusFacts } from "./observe";
+import { checkNoMetaOnDestinationSteps } from "./steps/check-no-meta-there";
 import { clearRootStep } from "./steps/clear-root";
 import { copyAgainStep } from "./steps/copy-again";
 import { editConfigSteps, endRecoverySteps, trialWrite } from "./steps/edit-config";
@@ -38,13 +38,13 @@ import { saveTableSettingsStep } from "./steps/save-settings";
 import { setBlindStep } from "./steps/set-blind";
 import {
   startBackupStep,
-  startForRecoveryId,
+  getStartForRecoveryStepId,
   startForRecoveryStep,
-  startId,
+  getStartStepId,
   startPrimaryStep,
 } from "./steps/start-meta";
 import { stayedDownStep } from "./steps/stayed-down";
-import { stopMetaStep, stopRecoveredMetaId, stopRecoveredMetaStep } from "./steps/stop-meta";
+import { stopMetaStep, getStopRecoveredMetaStepId, stopRecoveredMetaStep } from "./steps/stop-meta";
 import { tryCanarySteps } from "./steps/try-canary";
 import { unlockBackupsSteps } from "./steps/unlock-backups";
 import { waitForLeasesStep } from "./steps/wait-for-leases";
@@ -52,9 +52,9 @@ import { waitForLeasesStep } from "./steps/wait-for-leases";
 /**
  * Plans a trial write of each file and a canary on the current ensemble. A failure here happens before the move begins.
  */
-export function planPreflight(pegasus: Pegasus): Stage[] {
+export function planPreflight(pegasus: PegasusMove): Stage[] {
   const { consumer, facts } = pegasus;
-  return stagesOf(
+  return buildStages(
     "prepare",
     facts.metas.map(({ name }) =>
       trialWrite.step(pegasus, { id: `try ${name}:${consumer.configPath}`, host: name, params: {} }),
@@ -63,13 +63,13 @@ export function planPreflight(pegasus: Pegasus): Stage[] {
   );
 }
 
-export function planFence(pegasus: Pegasus): Stage[] {
+export function planFence(pegasus: PegasusMove): Stage[] {
   const { consumer, facts, route } = pegasus;
-  const [primary, ...backups] = orderOf(facts);
-  const comesBack = consumer.method === "copy" && !movesAll(route);
+  const [primary, ...backups] = sortPrimaryFirst(facts);
+  const comesBack = consumer.method === "copy" && !movesWholeEnsemble(route);
   return [
-    ...stagesOf("prepare", checkNoMetaThereSteps(pegasus)),
-    ...stagesOf(
+    ...buildStages("prepare", checkNoMetaOnDestinationSteps(pegasus)),
+    ...buildStages(
       "fence",
       [recordClusterStep(pegasus)],
       consumer.method === "copy" ? [setBlindStep(pegasus)] : [],
@@ -81,27 +81,27 @@ export function planFence(pegasus: Pegasus): Stage[] {
 }
 
 /** Repoints a fenced cluster to `to`, and verifies that it is healthy there. */
-export function planRepoint(pegasus: Pegasus): Stage[] {
+export function planRepoint(pegasus: PegasusMove): Stage[] {
   const { consumer, facts } = pegasus;
-  const [primary, ...backups] = orderOf(facts);
+  const [primary, ...backups] = sortPrimaryFirst(facts);
   if (!primary) return [];
   const recover = needsRecovery(pegasus);
-  const comesBack = mayBeOutdated(pegasus);
-  const znodes = comesBack ? znodesOf(consumer, facts) : undefined;
-  const downUntil = (meta: MetaFacts) => {
-    if (!recover) return startId(primary.name);
-    return meta === primary ? startForRecoveryId(meta.name) : stopRecoveredMetaId(primary.name);
+  const comesBack = canCopyBeOutdated(pegasus);
+  const znodes = comesBack ? getClusterZnodes(consumer, facts) : undefined;
+  const getDownUntilStepId = (meta: MetaFacts) => {
+    if (!recover) return getStartStepId(primary.name);
+    return meta === primary ? getStartForRecoveryStepId(meta.name) : getStopRecoveredMetaStepId(primary.name);
   };
-  return stagesOf(
+  return buildStages(
     "repoint",
     facts.metas.map((meta) =>
       ensureMetaIsDownStep(pegasus, meta, {
-        until: downUntil(meta),
+        until: getDownUntilStepId(meta),
         comesBack: comesBack && meta === primary,
       }),
     ),
     znodes ? [copyAgainStep(pegasus, znodes)] : [],
-    ...(recover ? rebuildSteps(pegasus, primary) : cutoverSteps(pegasus, primary)),
+    ...(recover ? planRecovery(pegasus, primary) : planCutover(pegasus, primary)),
     [startPrimaryStep(pegasus, primary), ...backups.map((meta) => startBackupStep(pegasus, meta, primary))],
     [restoreLevelStep(pegasus)],
     [verifyHealthyStep(pegasus)],
@@ -113,11 +113,11 @@ export function planRepoint(pegasus: Pegasus): Stage[] {
  * Plans the edits, as lists of concurrent steps. If the primary restarts automatically, its file is edited only after
  * no other meta can use the abandoned ensemble.
  */
-function cutoverSteps(pegasus: Pegasus, primary: MetaFacts): Step[][] {
+function planCutover(pegasus: PegasusMove, primary: MetaFacts): Step[][] {
   const edits = editConfigSteps(pegasus, { recover: false });
   // Shares a stage with the first edits, because every further stage uses up some of the replica servers' lease.
   const record = pegasus.consumer.method === "copy" ? [recordTablesAgainStep(pegasus)] : [];
-  if (!mayBeOutdated(pegasus)) return [[...record, ...edits]];
+  if (!canCopyBeOutdated(pegasus)) return [[...record, ...edits]];
   return [
     [...record, ...edits.filter(({ host }) => host !== primary.name)],
     pegasus.facts.metas.map((meta) =>
@@ -129,7 +129,7 @@ function cutoverSteps(pegasus: Pegasus, primary: MetaFacts): Step[][] {
 }
 
 /** Returns one list of concurrent steps per stage. */
-function rebuildSteps(pegasus: Pegasus, primary: MetaFacts): Step[][] {
+function planRecovery(pegasus: PegasusMove, primary: MetaFacts): Step[][] {
   return [
     [
       saveTableSettingsStep(pegasus),
@@ -137,7 +137,7 @@ function rebuildSteps(pegasus: Pegasus, primary: MetaFacts): Step[][] {
       ...editConfigSteps(pegasus, { recover: true }),
       waitForLeasesStep(pegasus),
     ],
-    [startForRecoveryStep(pegasus, primary, stopRecoveredMetaId(primary.name))],
+    [startForRecoveryStep(pegasus, primary, getStopRecoveredMetaStepId(primary.name))],
     [recoverMetadataStep(pegasus, primary)],
     [stopRecoveredMetaStep(pegasus, primary)],
     [restoreTableSettingsStep(pegasus)],
@@ -146,7 +146,7 @@ function rebuildSteps(pegasus: Pegasus, primary: MetaFacts): Step[][] {
 }
 
 /** If no meta ever led on `from`, the destination's metadata is still valid and needs no recovery. */
-function needsRecovery({ consumer, facts }: Pegasus): boolean {
+function needsRecovery({ consumer, facts }: PegasusMove): boolean {
   return consumer.method === "recover" && facts.leftHasNewest;
 }
 
@@ -155,12 +155,12 @@ function needsRecovery({ consumer, facts }: Pegasus): boolean {
  * on `from`, because the files may be only partly edited. A recovery is unaffected, since it uses only the replica
  * servers' data.
  */
-function mayBeOutdated({ consumer, route }: Pegasus): boolean {
+function canCopyBeOutdated({ consumer, route }: PegasusMove): boolean {
   return consumer.method === "copy" && route.fromKeepsServing;
 }
 
 /** The primary is the current leader or, if no meta runs, the meta that led last. */
-function orderOf(facts: PegasusFacts): MetaFacts[] {
+function sortPrimaryFirst(facts: PegasusFacts): MetaFacts[] {
   const primary =
     facts.cluster?.primary ?? facts.metas.find((meta) => meta.isComingBack)?.name ?? facts.record?.primary;
   return [...facts.metas].sort((a, b) => Number(b.name === primary) - Number(a.name === primary));

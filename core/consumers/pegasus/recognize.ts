@@ -2,28 +2,28 @@
 import { posix } from "node:path";
 import { getIniValue } from "../../editors/ini/parse-ini";
 import { decodeText } from "../../editors/text";
-import { ifKnown } from "../../engine/fact";
+import { getKnownValue } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import type { Program } from "../../host/programs";
 import { defineScript } from "../../host/script";
 import { findProcessOwner, quoteCommandAs } from "../../zookeeper/discovery/process-owner";
-import { commandsOf, supervisorOf } from "../../zookeeper/discovery/supervisor";
-import type { Recognized } from "../driver";
+import { buildSupervisorCommands, findSupervisor } from "../../zookeeper/discovery/supervisor";
+import type { RecognizedConsumer } from "../driver";
 
 /** Matches `pegasus_server config.ini -app_list meta`. No other Pegasus role connects to ZooKeeper. */
 export function isMeta({ name, args }: Program): boolean {
   return name === "pegasus_server" || args.includes("-app_list");
 }
 
-export async function recognize(program: Program, host: Host): Promise<Recognized | undefined> {
+export async function recognizeMetaServer(program: Program, host: Host): Promise<RecognizedConsumer | undefined> {
   const file = program.args.find((arg) => arg.endsWith(".ini"));
   if (!isMeta(program) || file === undefined) return undefined;
   const { path, script } = await host.query(findMetaFiles, { pid: program.pid, config: file });
   const config = path === undefined ? undefined : await host.readFile(path);
   if (path === undefined || !config) return undefined;
   const metas = getIniValue(decodeText(config).text, "meta_server", "server_list")?.replaceAll(" ", "");
-  const supervisor = ifKnown(await supervisorOf(host, program.pid));
-  const { start, stop } = supervisor ? commandsOf(supervisor) : {};
+  const supervisor = getKnownValue(await findSupervisor(host, program.pid));
+  const { start, stop } = supervisor ? buildSupervisorCommands(supervisor) : {};
   const owner = await findProcessOwner(host, program.pid);
   const shell =
     owner && script && metas && quoteCommandAs(owner, [posix.normalize(script), "shell", "--cluster", metas]);

@@ -37,20 +37,20 @@ export interface ClusterRecord {
 }
 
 /** Validates the fields that are passed to Pegasus's shell or to ZooKeeper. The other fields are only compared. */
-const used = z.object({
+const validatedFieldsSchema = z.object({
   level: z.enum(META_LEVELS),
   root: z.string().startsWith("/"),
   nodes: z.array(z.object({ address: z.string().regex(/^\S+$/) })),
   apps: z.array(z.object({})),
 });
 
-export const recordSchema = z.custom<ClusterRecord>((record) => used.safeParse(record).success);
+export const recordSchema = z.custom<ClusterRecord>((record) => validatedFieldsSchema.safeParse(record).success);
 
 /**
  * Returns the record for a step that runs after the metas have stopped.
  * @throws MigrationError if no record existed when the step was planned
  */
-export function recordIn({ record }: { readonly record?: ClusterRecord }): ClusterRecord {
+export function requireRecord({ record }: { readonly record?: ClusterRecord }): ClusterRecord {
   if (record) return record;
   throw new MigrationError(
     "pegasus-record-missing",

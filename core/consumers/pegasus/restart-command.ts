@@ -17,21 +17,21 @@ import { defineScript, renderCommand } from "../../host/script";
  * How long the command waits for a `hold` signal before it restarts the meta. Pulumi uses part of this time between the
  * move and the repointing. If Pulumi takes longer, the meta is stopped again and its writes are copied.
  */
-export const PATIENCE_SECONDS = 5;
+export const AUTO_RESTART_TIMEOUT_SECONDS = 5;
 /** A meta exits 40 ms after SIGTERM. The rest of the timeout allows for whatever else the user's command does. */
-export const STOP_SECONDS = 30;
+export const STOP_TIMEOUT_SECONDS = 30;
 /** Applies once to the user's start command, and once more to the wait until the meta listens. */
-export const START_SECONDS = 60;
+export const START_TIMEOUT_SECONDS = 60;
 /** The longest that the command can run without receiving `hold`. */
-export const LONGEST_SECONDS = 2 * STOP_SECONDS + PATIENCE_SECONDS + 2 * START_SECONDS;
+export const MAX_RUN_SECONDS = 2 * STOP_TIMEOUT_SECONDS + AUTO_RESTART_TIMEOUT_SECONDS + 2 * START_TIMEOUT_SECONDS;
 
 /** The name of the copy of config.ini that the command saves in its directory when it auto-restarts the meta. */
-export const CAME_BACK_WITH = "came-back-with.ini";
+export const AUTO_RESTART_CONFIG_FILE = "came-back-with.ini";
 
 export type Task = "start" | "stop and start" | "stop and wait";
 
 /** `hold again` and `look` return immediately. The other signals wait for a stop or start in progress to finish. */
-export type Word = "hold" | "hold again" | "go" | "cancel" | "look";
+export type Signal = "hold" | "hold again" | "go" | "cancel" | "look";
 
 /** The shell text of the detached command, for {@link launchRestart}. */
 export function renderRestart(
@@ -44,12 +44,12 @@ export function renderRestart(
     task,
     metaPort: meta.port,
     configPath: meta.path,
-    autoRestartConfig: CAME_BACK_WITH,
+    autoRestartConfig: AUTO_RESTART_CONFIG_FILE,
     startCommand: meta.start,
     stopCommand: meta.stop,
-    stopSeconds: STOP_SECONDS,
-    autoRestartSeconds: PATIENCE_SECONDS,
-    startSeconds: START_SECONDS,
+    stopSeconds: STOP_TIMEOUT_SECONDS,
+    autoRestartSeconds: AUTO_RESTART_TIMEOUT_SECONDS,
+    startSeconds: START_TIMEOUT_SECONDS,
   });
 }
 
@@ -74,12 +74,12 @@ export const launchRestart = defineScript<{ directory: string; restartScript: st
 ).returning(({ stdout }) => stdout.trim());
 
 /** Returns `none` if the command is not running, `busy` for `look`, and otherwise the same as {@link launchRestart}. */
-export const signalRestart = defineScript<{ directory: string; word: Word }>(
+export const signalRestart = defineScript<{ directory: string; word: Signal }>(
   __dirname,
   "scripts/signal-restart.sh",
 ).returning(({ stdout }) => stdout.trim() || "none");
 
-export const removeRestartFolder = defineScript<{ directory: string }>(
+export const removeRestartDirectory = defineScript<{ directory: string }>(
   __dirname,
   "scripts/remove-restart-folder.sh",
 );

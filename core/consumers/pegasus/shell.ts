@@ -10,27 +10,27 @@
  * under `/meta/` is never used, because it crashes a meta that is still starting.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { namesOf } from "../../arguments/hosts";
+import { listHostNames } from "../../arguments/hosts";
 import { CommandFailed, HostUnreachable, UnknownHost } from "../../engine/errors";
 import type { Host, RunResult } from "../../host/contract";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { ping } from "../../host/reachable";
+import { pingScript } from "../../host/reachable";
 import { defineScript, renderCommand } from "../../host/script";
 import type { PegasusArgs } from "./args";
 import type { ShellAnswer } from "./read/answer";
 import { readShell, type Reader } from "./read/shell";
-import { thatMayAnswer } from "./running";
+import { selectQueryableMetas } from "./running";
 
 /** Where the shell is run: on a host, or on the operator's machine if `on` is absent. */
-export interface ShellPlace {
+export interface ShellLocation {
   readonly run: string;
   readonly on?: string;
   /** Fallback hosts; absent if the user has chosen where the shell runs. */
   readonly others?: readonly string[];
-  readonly metas: readonly AskedMeta[];
+  readonly metas: readonly MetaEndpoint[];
 }
 
-export interface AskedMeta {
+export interface MetaEndpoint {
   /** The name of the meta's host. */
   readonly name: string;
   readonly port: number;
@@ -43,13 +43,13 @@ export interface AskedMeta {
  * run.
  * @param first the host to try first
  */
-export function placeOf(
+export function toShellLocation(
   { shell, metas: hosts }: PegasusArgs,
-  metas: readonly AskedMeta[],
+  metas: readonly MetaEndpoint[],
   first?: string,
-): ShellPlace {
+): ShellLocation {
   if (typeof shell !== "string") return { ...shell, metas };
-  const [on, ...others] = namesOf(hosts).sort((a, b) => Number(b === first) - Number(a === first));
+  const [on, ...others] = listHostNames(hosts).sort((a, b) => Number(b === first) - Number(a === first));
   return { run: shell, on, others, metas };
 }
 
@@ -57,13 +57,13 @@ export function placeOf(
  * Allows for three commands that each pick a stopped meta three times and hang for 10 s each time, which can happen if
  * `--cluster` is hidden inside the user's script.
  */
-const ANSWER_WITHIN_SECONDS = 100;
-const TRIES = 5;
-const AGAIN_AFTER_MS = 300;
+const SHELL_TIMEOUT_SECONDS = 100;
+const MAX_ATTEMPTS = 5;
+const RETRY_DELAY_MS = 300;
 /** These codes mean that the shell picked a meta that is stopped or still starting. */
-const NO_VERDICT = ["ERR_TIMEOUT", "ERR_NETWORK_FAILURE", "ERR_HANDLER_NOT_FOUND"];
+const RETRYABLE_CODES = ["ERR_TIMEOUT", "ERR_NETWORK_FAILURE", "ERR_HANDLER_NOT_FOUND"];
 
-interface Question<T> {
+interface ShellQuery<T> {
   /** One line, or several if `read` can tell their answers apart. `use TABLE` applies to the lines after it. */
   readonly command: string;
   readonly read: Reader<T>;
@@ -80,34 +80,34 @@ interface Question<T> {
  * than thrown.
  * @throws HostUnreachable if no host can run the shell, or the connection is lost
  */
-export async function askShell<T>(
+export async function queryShell<T>(
   runtime: RuntimeContext,
-  place: ShellPlace,
-  question: Question<T>,
+  place: ShellLocation,
+  question: ShellQuery<T>,
 ): Promise<ShellAnswer<T>> {
-  for (let tried = 1; ; tried++) {
-    const answer = await askShellOnce(runtime, place, question);
-    const isVerdict =
-      answer.ok || answer.failure.kind !== "server-error" || !NO_VERDICT.includes(answer.failure.code);
-    if (isVerdict || tried === TRIES) return answer;
-    await pause(AGAIN_AFTER_MS);
+  for (let attempt = 1; ; attempt++) {
+    const answer = await queryShellOnce(runtime, place, question);
+    const isFinal =
+      answer.ok || answer.failure.kind !== "server-error" || !RETRYABLE_CODES.includes(answer.failure.code);
+    if (isFinal || attempt === MAX_ATTEMPTS) return answer;
+    await pause(RETRY_DELAY_MS);
   }
 }
 
-export async function askShellOnce<T>(
+export async function queryShellOnce<T>(
   runtime: RuntimeContext,
-  place: ShellPlace,
-  question: Question<T>,
+  place: ShellLocation,
+  question: ShellQuery<T>,
 ): Promise<ShellAnswer<T>> {
   const { metas } = place;
   const wanted = metas.filter(({ name }) => question.through === undefined || name === question.through);
-  const asked = await thatMayAnswer(runtime, wanted);
+  const asked = await selectQueryableMetas(runtime, wanted);
   if (asked.length === 0) return { ok: false, failure: { kind: "nobody-to-ask" } };
-  const shellCommand = withoutMetas(
+  const shellCommand = removeMetasFromCommand(
     place.run,
     metas.filter((meta) => !asked.includes(meta)),
   );
-  const { command: input, file, timeoutSeconds = ANSWER_WITHIN_SECONDS } = question;
+  const { command: input, file, timeoutSeconds = SHELL_TIMEOUT_SECONDS } = question;
   const params = { shellCommand, input, hasFile: file !== undefined, fileContent: file };
   return readShell(await runScript(runtime, place, { params, timeoutSeconds }), question.read);
 }
@@ -129,7 +129,7 @@ const CLUSTER = /(--cluster(?:=|\s+)["']?)([\w.,:[\]-]+)/g;
  * Removes the metas from the command's `--cluster` list. Returns the command unchanged if it has no such list, or the
  * list would become empty.
  */
-export function withoutMetas(run: string, metas: readonly Pick<AskedMeta, "names">[]): string {
+export function removeMetasFromCommand(run: string, metas: readonly Pick<MetaEndpoint, "names">[]): string {
   const gone = new Set(metas.flatMap(({ names }) => names));
   return run.replace(CLUSTER, (whole, option: string, list: string) => {
     const left = list.split(",").filter((meta) => !gone.has(meta));
@@ -139,11 +139,11 @@ export function withoutMetas(run: string, metas: readonly Pick<AskedMeta, "names
 
 async function runScript(
   runtime: RuntimeContext,
-  place: ShellPlace,
+  place: ShellLocation,
   { params, timeoutSeconds }: { readonly params: ShellParams; readonly timeoutSeconds: number },
 ): Promise<RunResult> {
   if (place.on !== undefined) {
-    const host = await firstOf(runtime, [place.on, ...(place.others ?? [])]);
+    const host = await findReachableHost(runtime, [place.on, ...(place.others ?? [])]);
     return host.exec(runShell, params, { accept: "any", timeoutMs: timeoutSeconds * 1000 });
   }
   try {
@@ -160,12 +160,12 @@ async function runScript(
  * because Pegasus may have received the command.
  * @throws HostUnreachable if no host is reachable or still declared
  */
-async function firstOf(runtime: RuntimeContext, names: readonly string[]): Promise<Host> {
+async function findReachableHost(runtime: RuntimeContext, names: readonly string[]): Promise<Host> {
   const found: string[] = [];
   for (const name of names) {
     try {
       const host = runtime.host(name);
-      await host.exec(ping, {});
+      await host.exec(pingScript, {});
       return host;
     } catch (error) {
       if (error instanceof UnknownHost) found.push(`${name}: removed from the arguments`);

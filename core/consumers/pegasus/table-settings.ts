@@ -9,13 +9,13 @@
  */
 import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
-import { folderOf, makeFolder } from "../../journal/folder";
+import { getMigrationDirectory, createMigrationDirectory } from "../../journal/folder";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { formatShellFailure, type ShellFailure } from "./read/answer";
 import type { App } from "./read/apps";
-import { envsSchema, getAppEnvs, parseJson, type Envs } from "./read/envs";
+import { envsSchema, buildAppEnvsQuery, parseJson, type Envs } from "./read/envs";
 import { isCanary } from "./read/judge";
-import { askShell, type ShellPlace } from "./shell";
+import { queryShell, type ShellLocation } from "./shell";
 
 const savedSchema = z.object({
   /** False if the metas have run since the settings were saved, and could not be queried again. */
@@ -37,25 +37,25 @@ export type SavedSettings = z.infer<typeof savedSchema>;
 export type TableSettings = SavedSettings["tables"][number];
 
 /** The consumer that owns the settings, and the hosts that store them. */
-export interface SettingsPlace {
+export interface SettingsLocation {
   readonly consumer: string;
   readonly metas: readonly { readonly name: string }[];
 }
 
-export function settingsPath({ migration }: RuntimeContext, { consumer }: SettingsPlace): string {
-  return `${folderOf(migration)}/${consumer}-tables.json`;
+export function getSettingsPath({ migration }: RuntimeContext, { consumer }: SettingsLocation): string {
+  return `${getMigrationDirectory(migration)}/${consumer}-tables.json`;
 }
 
 export async function saveSettings(
   runtime: RuntimeContext,
-  place: SettingsPlace,
+  place: SettingsLocation,
   saved: SavedSettings,
 ): Promise<void> {
   const text = `${JSON.stringify(saved, undefined, 2)}\n`;
   await Promise.all(
     place.metas.map(async ({ name }) => {
-      await makeFolder(runtime.host(name), runtime.migration);
-      await runtime.host(name).writeFile(settingsPath(runtime, place), text, { mode: "0600" });
+      await createMigrationDirectory(runtime.host(name), runtime.migration);
+      await runtime.host(name).writeFile(getSettingsPath(runtime, place), text, { mode: "0600" });
     }),
   );
 }
@@ -66,9 +66,9 @@ export async function saveSettings(
  */
 export async function loadSettings(
   runtime: RuntimeContext,
-  place: SettingsPlace,
+  place: SettingsLocation,
 ): Promise<SavedSettings | undefined> {
-  const path = settingsPath(runtime, place);
+  const path = getSettingsPath(runtime, place);
   for (const { name } of place.metas) {
     const file = await runtime.host(name).readFile(path);
     if (!file) continue;
@@ -84,7 +84,7 @@ export async function loadSettings(
 }
 
 /** Keeps the command for the shell short. */
-const TABLES_PER_RUN = 200;
+const MAX_TABLES_PER_QUERY = 200;
 
 /**
  * Queries the leading meta for the table settings. Dropped tables are omitted, because the meta does not report their
@@ -94,23 +94,23 @@ const TABLES_PER_RUN = 200;
  */
 export async function observeSettings(
   runtime: RuntimeContext,
-  shell: ShellPlace,
+  shell: ShellLocation,
   apps: readonly App[],
 ): Promise<TableSettings[] | string> {
   const live = apps.filter((app) => app.status === "AVAILABLE" && !isCanary(app));
-  const asked = live.filter(({ envs }) => envs > 0);
+  const tablesWithEnvs = live.filter(({ envs }) => envs > 0);
   const envs: Envs[] = [];
-  while (envs.length < asked.length) {
-    const names = asked.slice(envs.length, envs.length + TABLES_PER_RUN).map(({ name }) => name);
-    const answer = await askShell(runtime, shell, getAppEnvs(names));
+  while (envs.length < tablesWithEnvs.length) {
+    const names = tablesWithEnvs.slice(envs.length, envs.length + MAX_TABLES_PER_QUERY).map(({ name }) => name);
+    const answer = await queryShell(runtime, shell, buildAppEnvsQuery(names));
     if (!answer.ok) return `get_app_envs: ${formatWithoutEnvs(answer.failure)}`;
     envs.push(...answer.value);
   }
-  const envsOf = new Map(asked.map(({ id }, at) => [id, envs[at]]));
+  const envsById = new Map(tablesWithEnvs.map(({ id }, index) => [id, envs[index]]));
   return live.map(({ id, name, atomicIdempotent }) => ({
     id,
     isDropped: false,
-    envs: envsOf.get(id) ?? {},
+    envs: envsById.get(id) ?? {},
     name,
     atomicIdempotent,
   }));

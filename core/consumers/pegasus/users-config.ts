@@ -1,5 +1,5 @@
 /** Finds the user's original config.ini for the source, which may use host names or list only some of the servers. */
-import { readOriginal, type NamedSides, sidesNamed } from "../../journal/originals";
+import { readOriginal, type NamedSides, findNamedSides } from "../../journal/originals";
 import type { Host } from "../../host/contract";
 import { isRecoveryEnabled, readSettings } from "./config";
 
@@ -9,7 +9,7 @@ import { isRecoveryEnabled, readSettings } from "./config";
  * names the source.
  * @param options the connect strings of the source (`servers`) and the target (`left`)
  */
-export async function readUsersConfig(
+export async function readUserConfig(
   host: Host,
   migration: string,
   options: { readonly path: string; readonly servers: string; readonly left: string },
@@ -22,21 +22,21 @@ export async function readUsersConfig(
   const settings = readSettings(file);
   // Only the migration enables the recovery flag, so a file with the flag is not the user's original.
   if (isRecoveryEnabled(settings)) return undefined;
-  const named = await sidesInList(host, settings.hostsList, options);
+  const named = await classifyHostsList(host, settings.hostsList, options);
   return named.isTo && !named.isFrom ? file : undefined;
 }
 
 /** Which ensembles a `hosts_list` names, with names resolved on the meta's host. */
-export function sidesInList(
+export function classifyHostsList(
   host: Host,
   hostsList: string,
   { servers, left }: { readonly servers: string; readonly left: string },
 ): Promise<NamedSides> {
-  return sidesNamed(host, serversIn(hostsList), { to: serversIn(servers), from: serversIn(left) });
+  return findNamedSides(host, parseHostsList(hostsList), { to: parseHostsList(servers), from: parseHostsList(left) });
 }
 
 /** The servers in a `hosts_list`, without its chroot. */
-export function serversIn(hostsList: string): readonly string[] {
+export function parseHostsList(hostsList: string): readonly string[] {
   return hostsList
     .replace(/\/.*$/, "")
     .split(",")

@@ -8,33 +8,33 @@
 import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { namesEnsemble, type JoinedEnsemble } from "./joined-ensemble";
-import { observeLoaded } from "./loaded";
+import { isHostsListOfEnsemble, type DestinationEnsemble } from "./joined-ensemble";
+import { observeLoadedConfig } from "./loaded";
 import { observeCluster } from "./observe";
 import type { App, TableLayout } from "./read/apps";
 import {
   findChangedApps,
   findClusterDifferences,
   findMissingNodes,
-  findUnhealthy,
+  findUnhealthyTables,
   isCanary,
 } from "./read/judge";
 import type { MetaLevel } from "./read/meta-level";
-import { aliveIn } from "./read/nodes";
+import { listAliveAddresses } from "./read/nodes";
 import type { ClusterRecord } from "./record";
 import type { MetaPort } from "./running";
-import type { ShellPlace } from "./shell";
+import type { ShellLocation } from "./shell";
 import {
   findChangedSettings,
   loadSettings,
   observeSettings,
-  settingsPath,
+  getSettingsPath,
   type TableSettings,
 } from "./table-settings";
 
-export interface Expected extends JoinedEnsemble {
+export interface ExpectedClusterState extends DestinationEnsemble {
   readonly consumer: string;
-  readonly shell: ShellPlace;
+  readonly shell: ShellLocation;
   readonly metas: readonly MetaPort[];
   /** The cluster's state before its metas stopped. */
   readonly record?: ClusterRecord;
@@ -82,7 +82,7 @@ const MAX_DIFFERENCES_SHOWN = 5;
 /** Observes the cluster once. @throws MigrationError if nothing was recorded to compare with */
 export async function verifyCluster(
   runtime: RuntimeContext,
-  expected: Expected,
+  expected: ExpectedClusterState,
   { workedSince, recordedAgain = [] }: SinceRecord,
 ): Promise<ClusterObservation> {
   const { stopped, misconfigured } = await observeMetaProcesses(runtime, expected);
@@ -91,9 +91,9 @@ export async function verifyCluster(
   const cluster = await observeCluster(runtime, expected.shell, []);
   if (typeof cluster === "string") return toFailure([cluster]);
   // The leading meta reports the list from its own file, and each meta's file may name the servers differently.
-  const namesThem = await Promise.all(
+  const matchesPerMeta = await Promise.all(
     expected.metas.map(({ name }) =>
-      namesEnsemble(cluster.info.zookeeperHosts, expected, { runtime, host: runtime.host(name) }),
+      isHostsListOfEnsemble(cluster.info.zookeeperHosts, expected, { runtime, host: runtime.host(name) }),
     ),
   );
   const before = expected.record;
@@ -106,7 +106,7 @@ export async function verifyCluster(
     ...(cluster.info.zookeeperRoot === before.root
       ? []
       : [`zookeeper_root is ${cluster.info.zookeeperRoot}, expected ${before.root}`]),
-    ...(namesThem.includes(true) ? [] : [`zookeeper_hosts is ${cluster.info.zookeeperHosts}`]),
+    ...(matchesPerMeta.includes(true) ? [] : [`zookeeper_hosts is ${cluster.info.zookeeperHosts}`]),
   ];
   if (wrongEnsemble.length > 0) return toPermanentFailure(wrongEnsemble);
   // Pegasus keeps the znode of a dropped table, so a table that appears only in the first record was lost and is still
@@ -131,10 +131,10 @@ export async function verifyCluster(
   if (hasLoadedTables && changedTables.length > 0) return toPermanentFailure(changedTables);
   const live = cluster.apps.filter((app) => app.status !== "DROPPED" && !isCanary(app));
   const pending = [
-    ...findClusterDifferences(cluster.info, { level: levelFor(before, cluster.info.level) }),
-    ...(expected.mayLackNodes ? [] : findMissingNodes(aliveIn(before.nodes), cluster.nodes)),
+    ...findClusterDifferences(cluster.info, { level: getExpectedLevel(before, cluster.info.level) }),
+    ...(expected.mayLackNodes ? [] : findMissingNodes(listAliveAddresses(before.nodes), cluster.nodes)),
     ...changedTables,
-    ...findUnhealthy(live),
+    ...findUnhealthyTables(live),
   ];
   if (pending.length > 0) return toFailure(pending);
   const settingsFailure = saved && (await compareSettings(runtime, expected, { saved, apps: live }));
@@ -145,7 +145,7 @@ export async function verifyCluster(
     hostsList: cluster.info.zookeeperHosts,
     primary: cluster.info.primaryMetaServer,
     level: cluster.info.level,
-    nodesAlive: aliveIn(cluster.nodes).length,
+    nodesAlive: listAliveAddresses(cluster.nodes).length,
     tables: live.length,
     envs: saved ? "the same values as were saved" : `not compared: ${skipped}`,
     partitionsFullyHealthy: live.reduce((sum, app) => sum + app.partitions, 0),
@@ -155,7 +155,7 @@ export async function verifyCluster(
 }
 
 /** Accepts `freezed` if the cluster was freezed before the move, because no more nodes need to be ALIVE than before. */
-function levelFor({ level, freezed }: ClusterRecord, inForce: MetaLevel): MetaLevel {
+function getExpectedLevel({ level, freezed }: ClusterRecord, inForce: MetaLevel): MetaLevel {
   return freezed && inForce === "freezed" ? inForce : level;
 }
 
@@ -171,13 +171,13 @@ function toPermanentFailure(differences: readonly string[]): ClusterObservation 
  * Separates stopped metas, which a supervisor may still start, from misconfigured metas, which never reread their
  * configuration.
  */
-async function observeMetaProcesses(runtime: RuntimeContext, expected: Expected) {
+async function observeMetaProcesses(runtime: RuntimeContext, expected: ExpectedClusterState) {
   const metas = await Promise.all(
     expected.metas.map(async ({ name, port }) => {
       const host = runtime.host(name);
-      const loaded = await observeLoaded(host, { ...expected, port });
+      const loaded = await observeLoadedConfig(host, { ...expected, port });
       if (!loaded) return { stopped: `${name} does not run` };
-      if (!(await namesEnsemble(loaded.hostsList, expected, { runtime, host })))
+      if (!(await isHostsListOfEnsemble(loaded.hostsList, expected, { runtime, host })))
         return { misconfigured: `${name} runs with hosts_list ${loaded.hostsList}` };
       return loaded.recover ? { misconfigured: `${name} runs with recover_from_replica_server = true` } : {};
     }),
@@ -194,7 +194,7 @@ async function observeMetaProcesses(runtime: RuntimeContext, expected: Expected)
  */
 async function compareSettings(
   runtime: RuntimeContext,
-  expected: Expected,
+  expected: ExpectedClusterState,
   { saved, apps }: { readonly saved: readonly TableSettings[]; readonly apps: readonly App[] },
 ): Promise<ClusterObservation | undefined> {
   const current = await observeSettings(runtime, expected.shell, apps);
@@ -202,6 +202,6 @@ async function compareSettings(
   const changed = findChangedSettings(saved, current);
   if (changed.length === 0) return undefined;
   const failure = toPermanentFailure(changed);
-  const path = settingsPath(runtime, expected);
+  const path = getSettingsPath(runtime, expected);
   return { ...failure, found: `${failure.found}; the previous values are in ${path} on each meta's host` };
 }

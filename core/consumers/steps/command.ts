@@ -5,10 +5,10 @@
  * therefore asks for idempotent commands.
  */
 import { z } from "zod";
-import { isTakenOut, MigrationError } from "../../engine/errors";
+import { isRemovedHostError, MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import type { UserCommand } from "../../host/contract";
-import { nameParam, runsOnce, stepDefiner } from "../../zookeeper/steps/definition/define-step";
+import { nameParam, alwaysApply, createStepDefiner } from "../../zookeeper/steps/definition/define-step";
 import type { ConsumerArgs } from "../driver";
 
 /** A consumer and the user's `verify` commands for that consumer. */
@@ -19,22 +19,22 @@ interface Commands {
 
 /** The list `preflight` runs the `verify` commands before the move. */
 const LISTS = ["pause", "resume", "verify", "preflight"] as const;
-type List = (typeof LISTS)[number];
+type CommandList = (typeof LISTS)[number];
 
 const ROLES = { pause: "fence", resume: "resume", verify: "verify", preflight: "verify" } as const;
 
 /** One step for each command, in the order in which they run. */
-export function commandSteps(subject: Commands, list: List): Step[] {
-  return commandsIn(subject, list).map(({ on = "ops" }, index) =>
+export function commandSteps(subject: Commands, list: CommandList): Step[] {
+  return listCommands(subject, list).map(({ on = "ops" }, index) =>
     userCommand.step(subject, {
-      id: `${purposeOf(subject, list)} ${index + 1}`,
+      id: `${formatPurpose(subject, list)} ${index + 1}`,
       host: on,
       params: { list, index },
     }),
   );
 }
 
-const defineCommandStep = stepDefiner({
+const defineCommandStep = createStepDefiner({
   names: z.object({ consumer: nameParam }),
   name: ({ consumer }: Commands) => ({ consumer: consumer.name }),
   find: ({ consumer }, args) => ({
@@ -52,17 +52,17 @@ export const userCommand = defineCommandStep({
   describe(step) {
     const { list, index } = step.params;
     // Steps are undone in reverse order, so the undo of the first pause runs last and can resume all writers.
-    const undo = list === "pause" && index === 0 ? commandsIn(step, "resume") : [];
+    const undo = list === "pause" && index === 0 ? listCommands(step, "resume") : [];
     return {
       role: ROLES[list],
-      action: `${purposeOf(step, list)}: ${commandOf(step).run}`,
+      action: `${formatPurpose(step, list)}: ${getCommand(step).run}`,
       undo: undo.length > 0 ? undo.map(({ run }) => run).join("; ") : undefined,
       verifies: ROLES[list] === "verify" ? "the business's own check passes" : undefined,
     };
   },
-  observe: runsOnce("it succeeded", "not run by this process"),
+  observe: alwaysApply("it succeeded", "not run by this process"),
   async apply(context) {
-    const command = commandOf(context);
+    const command = getCommand(context);
     const { code, stdout } = await context.runtime.command(command);
     const { expect } = command;
     if (expect === undefined) return { exitCode: code };
@@ -71,15 +71,15 @@ export const userCommand = defineCommandStep({
     return { exitCode: code, expected: `/${expect}/`, matched };
   },
   // Continue after a failed command, so that one lost host does not keep the writers on other hosts paused.
-  async undo({ runtime, consumer, params, say }) {
+  async undo({ runtime, consumer, params, log: say }) {
     if (params.list !== "pause" || params.index > 0) return;
     const failures: Error[] = [];
-    for (const command of commandsIn({ consumer }, "resume")) {
+    for (const command of listCommands({ consumer }, "resume")) {
       try {
         await runtime.command(command);
       } catch (error) {
         if (!(error instanceof MigrationError)) throw error;
-        const isGone = command.on !== undefined && isTakenOut(error, command.on);
+        const isGone = command.on !== undefined && isRemovedHostError(error, command.on);
         say(isGone ? `not run, ${command.on} was removed from the arguments: ${command.run}` : error.message);
         if (!isGone) failures.push(error);
       }
@@ -88,22 +88,22 @@ export const userCommand = defineCommandStep({
   },
 });
 
-function commandsIn({ consumer: { writers }, verify = [] }: Commands, list: List): readonly UserCommand[] {
+function listCommands({ consumer: { writers }, verify = [] }: Commands, list: CommandList): readonly UserCommand[] {
   if (list === "pause") return writers?.pause ?? [];
   return list === "resume" ? (writers?.resume ?? []).toReversed() : verify;
 }
 
-function commandOf(step: Commands & { readonly params: { list: List; index: number } }): UserCommand {
+function getCommand(step: Commands & { readonly params: { list: CommandList; index: number } }): UserCommand {
   const { list, index } = step.params;
-  const command = commandsIn(step, list)[index];
+  const command = listCommands(step, list)[index];
   if (command) return command;
   throw new MigrationError(
     "command-removed",
-    `${purposeOf(step, list)}: found no command ${index + 1}, which the unfinished run has. Put it back, and run the same command.`,
+    `${formatPurpose(step, list)}: found no command ${index + 1}, which the unfinished run has. Put it back, and run the same command.`,
   );
 }
 
-function purposeOf({ consumer: { name } }: Commands, list: List): string {
+function formatPurpose({ consumer: { name } }: Commands, list: CommandList): string {
   if (list === "pause" || list === "resume") return `${list} writers of ${name}`;
   return `verify ${name}${list === "preflight" ? " before the move" : ""}`;
 }

@@ -5,27 +5,27 @@
  */
 import { z } from "zod";
 import { EditError } from "../../editors/errors";
-import { isTakenOut, Refusal } from "../../engine/errors";
+import { isRemovedHostError, Refusal } from "../../engine/errors";
 import { editResultSchema, type EditResult } from "../../engine/file-edit";
 import type { Observation } from "../../engine/step";
-import { readCutOff, type EditedFile } from "../../journal/in-place";
-import { isToBeKept, keepOriginal, readOriginal, replaceContent, rewrite } from "../../journal/originals";
-import { runsOnce } from "../../zookeeper/steps/definition/define-step";
+import { readInterruptedWrite, type EditedFile } from "../../journal/in-place";
+import { shouldSaveOriginal, saveOriginal, readOriginal, replaceContent, rewriteFile } from "../../journal/originals";
+import { alwaysApply } from "../../zookeeper/steps/definition/define-step";
 import {
-  diffOf,
-  loadFiles,
-  missingFile,
-  naming,
-  placeOf,
-  readAll,
-  unlessBroken,
-  writeAll,
+  diffConfigFile,
+  loadConfigFiles,
+  missingConfigFileProblem,
+  toServerLists,
+  formatFileLocation,
+  readServerLists,
+  tryEditing,
+  writeServerLists,
 } from "../config-files";
-import type { ConfigFile, FoundFile, OnHost, Servers } from "../config-files";
-import { sidesOn } from "../connected";
-import { consumerStepDefiner } from "../define-step";
+import type { ConfigFile, LoadedConfigFile, HostScope, ServerLists } from "../config-files";
+import { createServerClassifier } from "../connected";
+import { createConsumerStepDefiner } from "../define-step";
 import { isRollback, type ConsumerArgs, type ConsumerSchema, type HostContext } from "../driver";
-import type { FromTo } from "../../zookeeper/server/ensemble";
+import type { EnsemblePair } from "../../zookeeper/server/ensemble";
 
 interface Files<Args> {
   readonly schema: ConsumerSchema<Args>;
@@ -42,11 +42,11 @@ interface Files<Args> {
  * Defines the step that edits all files of one host. The param `loads` says when the server picks up a changed file.
  */
 export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: Files<Args>) {
-  const changesOn = async (context: HostContext<Args>, direction: Direction) =>
+  const computeChanges = async (context: HostContext<Args>, direction: Direction) =>
     readChanges(context, await files.configFiles(context), direction);
-  const planned = (context: HostContext<Args>) =>
-    changesOn(context, { from: context.from, to: context.to, restores: isRollback(context) });
-  return consumerStepDefiner(files.schema)({
+  const planChanges = (context: HostContext<Args>) =>
+    computeChanges(context, { from: context.from, to: context.to, restores: isRollback(context) });
+  return createConsumerStepDefiner(files.schema)({
     kind,
     role: "edit",
     params: z.object({ loads: z.enum(["atStart", "atOnce", "unknown"]) }),
@@ -64,20 +64,20 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: F
       // Skip the first observation, because clients are waiting and `apply` leaves correct files untouched.
       if (context.params.loads === "atOnce" && !context.applied && !context.has(context.step.id))
         return { done: false, found: "not edited yet" };
-      const all = await Promise.all((await planned(context)).map(observationOf));
+      const all = await Promise.all((await planChanges(context)).map(observeChange));
       return all.find(({ done }) => !done) ?? { done: true, found: all[0]?.found ?? "" };
     },
     async apply(context) {
-      const result = await write(await planned(context));
+      const result = await writeChanges(await planChanges(context));
       if (context.params.loads === "atOnce") await files.loadNow?.(context);
       return result;
     },
     async undo(context) {
-      const changes = await changesOn(context, { from: context.to, to: context.from, restores: true });
+      const changes = await computeChanges(context, { from: context.to, to: context.from, restores: true });
       // The original is saved before the first edit, so a file without an original was never edited.
-      await write(changes.filter(({ hasOriginal }) => hasOriginal));
+      await writeChanges(changes.filter(({ hasOriginal }) => hasOriginal));
     },
-    canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
+    canSkipUndo: async ({ step }, failure) => isRemovedHostError(failure, step.host),
   });
 }
 
@@ -86,7 +86,7 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: F
  * edit. A file that cannot be replaced is thus detected before any writer is fenced.
  */
 export function defineTrialWriteStep<Args extends ConsumerArgs>(kind: string, files: Files<Args>) {
-  return consumerStepDefiner(files.schema)({
+  return createConsumerStepDefiner(files.schema)({
     kind,
     role: "check",
     preview: { name: "a trial write of the consumers' files", runs: "never" },
@@ -94,115 +94,115 @@ export function defineTrialWriteStep<Args extends ConsumerArgs>(kind: string, fi
     describe: ({ consumer, shown = files.formatFiles(consumer) }) => ({
       action: `rewrite ${shown} unchanged, to test write access`,
     }),
-    observe: runsOnce("it was written", "not tried yet"),
+    observe: alwaysApply("it was written", "not tried yet"),
     async apply(context) {
-      for (const file of await loadFiles(context, await files.configFiles(context)))
-        await rewrite(storedAs(context, file), contentOf(file));
+      for (const file of await loadConfigFiles(context, await files.configFiles(context)))
+        await rewriteFile(toEditedFile(context, file), requireContent(file));
     },
   });
 }
 
-interface Direction extends FromTo {
+interface Direction extends EnsemblePair {
   /** Whether each file is restored to the user's original. */
   readonly restores: boolean;
 }
 
 /** The current content of one file, and the servers that it names. */
-interface Current {
-  readonly file: FoundFile;
+interface FileState {
+  readonly file: LoadedConfigFile;
   readonly stored: EditedFile;
   readonly before: Buffer;
-  readonly servers: Servers;
+  readonly servers: ServerLists;
 }
 
 /** A file's current state together with its desired content. */
-interface Change extends Current {
+interface FileChange extends FileState {
   readonly after: Buffer;
-  readonly wanted: Servers;
+  readonly wanted: ServerLists;
   readonly hasOriginal: boolean;
   /** Whether the current content must be saved as the original, for a rollback to restore. */
   readonly isOriginal: boolean;
 }
 
-async function observationOf({ file, stored, servers, wanted }: Change): Promise<Observation<never>> {
-  const where = placeOf(file);
-  if (await readCutOff(stored)) return { done: false, where, found: "an interrupted write" };
+async function observeChange({ file, stored, servers, wanted }: FileChange): Promise<Observation<never>> {
+  const where = formatFileLocation(file);
+  if (await readInterruptedWrite(stored)) return { done: false, where, found: "an interrupted write" };
   const lists = file.settings.map((setting) => [servers, wanted].map((all) => all.get(setting)?.join(", ")));
   const [has, should] = lists.find(([actual, desired]) => actual !== desired) ?? lists[0] ?? [];
   return { done: has === should, where, found: `it names ${has}${has === should ? "" : `, not ${should}`}` };
 }
 
-async function write(changes: readonly Change[]): Promise<EditResult> {
+async function writeChanges(changes: readonly FileChange[]): Promise<EditResult> {
   for (const { stored, after, isOriginal } of changes) {
-    if (isOriginal) await keepOriginal(stored);
+    if (isOriginal) await saveOriginal(stored);
     await replaceContent(stored, after);
   }
   return {
     diffs: changes.map(({ file, before, after }) => ({
-      where: placeOf(file),
-      diff: diffOf(file, before, after),
+      where: formatFileLocation(file),
+      diff: diffConfigFile(file, before, after),
     })),
   };
 }
 
 /** @throws Refusal if any file cannot be edited, before any file is written */
 async function readChanges(
-  on: OnHost,
+  scope: HostScope,
   files: readonly ConfigFile[],
   direction: Direction,
-): Promise<Change[]> {
+): Promise<FileChange[]> {
   return Promise.all(
-    (await loadFiles(on, files)).map(async (file) => {
-      const before = contentOf(file);
+    (await loadConfigFiles(scope, files)).map(async (file) => {
+      const before = requireContent(file);
       try {
-        const current = { file, stored: storedAs(on, file), before, servers: readAll(file, before) };
-        return await (direction.restores ? restoring : editing)(current, direction);
+        const current = { file, stored: toEditedFile(scope, file), before, servers: readServerLists(file, before) };
+        return await (direction.restores ? planRestore : planEdit)(current, direction);
       } catch (error) {
-        if (error instanceof EditError) throw new Refusal([{ where: placeOf(file), ...error.problem }]);
+        if (error instanceof EditError) throw new Refusal([{ where: formatFileLocation(file), ...error.problem }]);
         throw error;
       }
     }),
   );
 }
 
-async function editing(current: Current, sides: FromTo): Promise<Change> {
+async function planEdit(current: FileState, sides: EnsemblePair): Promise<FileChange> {
   const { file, stored, before, servers } = current;
-  const wanted = naming(file, sides.to);
+  const wanted = toServerLists(file, sides.to);
   const named = [...servers.values()].flat();
-  const isOriginal = await isToBeKept(stored, (await sidesOn(stored.host, sides, named))(named));
-  return { ...current, wanted, after: writeAll(file, before, wanted), hasOriginal: false, isOriginal };
+  const isOriginal = await shouldSaveOriginal(stored, (await createServerClassifier(stored.host, sides, named))(named));
+  return { ...current, wanted, after: writeServerLists(file, before, wanted), hasOriginal: false, isOriginal };
 }
 
 /**
  * Restores each setting whose original named the source exactly as the user wrote it, including names and order. Any
  * other setting is changed only if it names `from`.
  */
-async function restoring(current: Current, sides: FromTo): Promise<Change> {
+async function planRestore(current: FileState, sides: EnsemblePair): Promise<FileChange> {
   const { file, stored, before, servers } = current;
   const original = await readOriginal(stored);
-  const had = new Map(
-    file.settings.map((one) => [one, (original && unlessBroken(() => file.read(original, one))) ?? []]),
+  const originalServers = new Map(
+    file.settings.map((setting) => [setting, (original && tryEditing(() => file.read(original, setting))) ?? []]),
   );
-  const sidesOf = await sidesOn(stored.host, sides, [...had.values(), ...servers.values()].flat());
+  const classifyServers = await createServerClassifier(stored.host, sides, [...originalServers.values(), ...servers.values()].flat());
   const wanted = new Map(
     [...servers].map(([setting, now]) => {
-      const then = had.get(setting) ?? [];
-      return [setting, sidesOf(then).isTo ? then : sidesOf(now).isFrom ? sides.to.addresses : now];
+      const then = originalServers.get(setting) ?? [];
+      return [setting, classifyServers(then).isTo ? then : classifyServers(now).isFrom ? sides.to.addresses : now];
     }),
   );
-  const isOurs =
+  const isUnchangedSinceEdit =
     original !== undefined &&
-    [...wanted].every(([setting, some]) => some === had.get(setting)) &&
-    writeAll(file, original, servers).equals(before);
-  const after = isOurs ? original : writeAll(file, before, wanted);
+    [...wanted].every(([setting, wantedServers]) => wantedServers === originalServers.get(setting)) &&
+    writeServerLists(file, original, servers).equals(before);
+  const after = isUnchangedSinceEdit ? original : writeServerLists(file, before, wanted);
   return { ...current, wanted, after, hasOriginal: original !== undefined, isOriginal: false };
 }
 
-function contentOf(file: FoundFile): Buffer {
+function requireContent(file: LoadedConfigFile): Buffer {
   if (file.content) return file.content;
-  throw new Refusal([missingFile(file)]);
+  throw new Refusal([missingConfigFileProblem(file)]);
 }
 
-function storedAs({ host, runtime: { migration } }: OnHost, { path }: ConfigFile): EditedFile {
+function toEditedFile({ host, runtime: { migration } }: HostScope, { path }: ConfigFile): EditedFile {
   return { host, migration, path };
 }

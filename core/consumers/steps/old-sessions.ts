@@ -12,7 +12,7 @@ import { defineScript } from "../../host/script";
 import { SessionExpired } from "../../zookeeper/protocol/client/errors";
 import { zxidParam } from "../../zookeeper/steps/definition/define-step";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
-import { showZxid } from "../../zookeeper/protocol/files/file-name";
+import { formatZxid } from "../../zookeeper/protocol/files/file-name";
 
 /** Sessions in decimal, each with the process that held it before the cutover. */
 export const oldSessionsParam = z.array(z.object({ session: zxidParam, pid: z.int().positive() })).readonly();
@@ -33,7 +33,7 @@ export async function closeOldSessions(sessions: OldSessions, options: CloseOpti
   const { host, ensemble, exitTimeoutMs, log } = options;
   await Promise.all(
     sessions.map(async ({ session, pid }) => {
-      const name = showZxid(BigInt.asUintN(64, BigInt(session)));
+      const name = formatZxid(BigInt.asUintN(64, BigInt(session)));
       const observeExit = async () => ({ done: await host.query(hasExited, { pid }), found: `pid ${pid}` });
       if (!(await waitFor(observeExit, { timeoutMs: exitTimeoutMs })).done)
         log(`session ${name} is left open, because its process ${pid} still runs`);

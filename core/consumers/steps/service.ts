@@ -5,15 +5,15 @@
  * can be skipped.
  */
 import { z } from "zod";
-import { NeedsDecision } from "../../engine/advice";
-import { CommandFailed, isTakenOut, MigrationError } from "../../engine/errors";
+import { DecisionRequiredError } from "../../engine/advice";
+import { CommandFailed, isRemovedHostError, MigrationError } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
-import { orNotYet, waitFor } from "../../engine/wait";
+import { observeToleratingErrors, waitFor } from "../../engine/wait";
 import type { Host } from "../../host/contract";
-import { connected } from "../connected";
-import { consumerStepDefiner, type ConsumerStepContext } from "../define-step";
-import type { Between, ConsumerArgs, ConsumerSchema, HostContext } from "../driver";
-import { isAhead, NOT_YET } from "../../zookeeper/steps/definition/define-step";
+import { observeEnsembleConnections } from "../connected";
+import { createConsumerStepDefiner, type ConsumerStepContext } from "../define-step";
+import type { ConsumerEndpoints, ConsumerArgs, ConsumerSchema, HostContext } from "../driver";
+import { isAboutToApply, NOT_APPLIED_YET } from "../../zookeeper/steps/definition/define-step";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import type { ConsumerSession } from "../../zookeeper/steps/cutover/kept-sessions";
 import { closeOldSessions, oldSessionsParam } from "./old-sessions";
@@ -32,7 +32,7 @@ export interface ServiceArgs extends ConsumerArgs {
 /** The timeout of a command that stops or restarts a server. */
 export const SERVICE_TIMEOUT_MS = 120_000;
 const RELOAD_TIMEOUT_MS = 10_000;
-const RECONNECT_MS = 10_000;
+const RECONNECT_TIMEOUT_MS = 10_000;
 /** How long the old process may outlive its restart command. */
 const EXIT_TIMEOUT_MS = 10_000;
 const DISCONNECT_TIMEOUT_MS = 30_000;
@@ -75,7 +75,7 @@ export function defineStopStep<Args extends ConsumerArgs & Pick<ServiceArgs, "st
   schema: ConsumerSchema<Args>,
   driver: StopDriver<Args>,
 ) {
-  const definition = consumerStepDefiner(schema)({
+  const definition = createConsumerStepDefiner(schema)({
     kind,
     role: "fence",
     params: z.object({}),
@@ -86,9 +86,9 @@ export function defineStopStep<Args extends ConsumerArgs & Pick<ServiceArgs, "st
       await driver.awaitStopped?.(context);
     },
     undo: ({ host, consumer }) => runServiceCommand(host, consumer.restart),
-    canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
+    canSkipUndo: async ({ step }, failure) => isRemovedHostError(failure, step.host),
   });
-  const plan = (subject: Between<Args>, host: string): Step =>
+  const plan = (subject: ConsumerEndpoints<Args>, host: string): Step =>
     definition.step(subject, {
       id: `stop ${subject.consumer.name} ${host}`,
       host,
@@ -108,13 +108,13 @@ export function defineServiceSteps<Args extends ServiceArgs>(
   schema: ConsumerSchema<Args>,
   health: Health<Args>,
 ) {
-  const define = consumerStepDefiner(schema);
+  const define = createConsumerStepDefiner(schema);
   const { value: prefix } = schema.shape.kind;
 
   const stop = defineStopStep(`${prefix}.stop`, schema, {
     describe: (consumer) => ({ action: `stop (${consumer.stop})`, undo: `start (${consumer.restart})` }),
-    observeStopped: async (context) => (isAhead(context) ? NOT_YET : isDisconnected(context)),
-    awaitStopped: (context) => waitFor(() => isDisconnected(context), { timeoutMs: DISCONNECT_TIMEOUT_MS }),
+    observeStopped: async (context) => (isAboutToApply(context) ? NOT_APPLIED_YET : observeDisconnected(context)),
+    awaitStopped: (context) => waitFor(() => observeDisconnected(context), { timeoutMs: DISCONNECT_TIMEOUT_MS }),
   });
 
   const stayedStopped = define({
@@ -123,11 +123,11 @@ export function defineServiceSteps<Args extends ServiceArgs>(
     params: z.object({}),
     describe: ({ from }) => ({ action: `no connection to the ${from.side}` }),
     async observe(context) {
-      const { isFrom, found } = await connectionsOfService(context);
+      const { isFrom, found } = await observeServiceConnections(context);
       return { done: !isFrom, found };
     },
     async apply({ host, consumer, from, to }) {
-      throw new NeedsDecision(
+      throw new DecisionRequiredError(
         "service-started-while-fenced",
         `${host.name}: found ${consumer.name} connected to the ${from.side}, which keeps serving; expected it stopped. What ` +
           `it has written there since the move is not on the ${to.side}. To give that up, stop it (${consumer.stop}), and ` +
@@ -145,13 +145,13 @@ export function defineServiceSteps<Args extends ServiceArgs>(
       return { action: `${brief}, connected to the ${to.side} only`, brief };
     },
     async observe(context) {
-      if (isAhead(context)) return NOT_YET;
+      if (isAboutToApply(context)) return NOT_APPLIED_YET;
       // Allow time to reconnect, because a program may close its first session and open another, as Kafka does to
       // create its chroot.
-      return waitFor(() => connectionsOfService(context), { timeoutMs: context.applied ? RECONNECT_MS : 0 });
+      return waitFor(() => observeServiceConnections(context), { timeoutMs: context.applied ? RECONNECT_TIMEOUT_MS : 0 });
     },
     async apply(context) {
-      const { host, consumer, params, to, say } = context;
+      const { host, consumer, params, to, log: say } = context;
       const { reload, healthTimeoutSeconds } = consumer;
       const closeSessions = (exitTimeoutMs: number) =>
         closeOldSessions(params.oldSessions ?? [], {
@@ -161,11 +161,11 @@ export function defineServiceSteps<Args extends ServiceArgs>(
           log: say,
         });
       if (params.mayReload && reload !== undefined) {
-        const reloaded = await orNotYet(() => reconnect(context, reload, RELOAD_TIMEOUT_MS), CommandFailed);
+        const reloaded = await observeToleratingErrors(() => runAndAwaitReconnect(context, reload, RELOAD_TIMEOUT_MS), CommandFailed);
         if (reloaded.done) return closeSessions(0);
         say(`after the reload: ${reloaded.found}; it is restarted`);
       }
-      const { done, found } = await reconnect(context, consumer.restart, healthTimeoutSeconds * 1000);
+      const { done, found } = await runAndAwaitReconnect(context, consumer.restart, healthTimeoutSeconds * 1000);
       await closeSessions(EXIT_TIMEOUT_MS);
       if (done) return;
       throw new MigrationError(
@@ -187,11 +187,11 @@ export function defineServiceSteps<Args extends ServiceArgs>(
       verifies: `${consumer.name} is healthy`,
     }),
     // Trust the check in `apply`, because a second check could fail intermittently.
-    observe: async ({ applied }) => (applied ? { done: true, found: "healthy" } : NOT_YET),
+    observe: async ({ applied }) => (applied ? { done: true, found: "healthy" } : NOT_APPLIED_YET),
     async apply(context) {
       const { consumer, params, from, to, maxWaitMs = Infinity } = context;
       const seconds = Math.min(consumer.healthTimeoutSeconds, maxWaitMs / 1000);
-      const tryOnce = () => orNotYet(() => health.observe(context, params.beforeMove ? from : to));
+      const tryOnce = () => observeToleratingErrors(() => health.observe(context, params.beforeMove ? from : to));
       const { done, found } = await waitFor(tryOnce, { timeoutMs: seconds * 1000, everyMs: 500 });
       if (done) return;
       throw new MigrationError(
@@ -201,23 +201,23 @@ export function defineServiceSteps<Args extends ServiceArgs>(
     },
   });
 
-  type On = (subject: Between<Args>, host: string) => Step;
-  const idOf = (verb: string, { consumer }: Between<Args>, host: string) =>
+  type StepFactory = (subject: ConsumerEndpoints<Args>, host: string) => Step;
+  const getStepId = (verb: string, { consumer }: ConsumerEndpoints<Args>, host: string) =>
     `${verb} ${consumer.name} ${host}`;
-  const on = (verb: string, subject: Between<Args>, host: string) => ({
-    id: idOf(verb, subject, host),
+  const toStepOptions = (verb: string, subject: ConsumerEndpoints<Args>, host: string) => ({
+    id: getStepId(verb, subject, host),
     host,
     params: {},
   });
-  const untilHealthy: On = (subject, host) => healthy.step(subject, on("healthy", subject, host));
-  const restartOn = (
-    subject: Between<Args>,
+  const healthyStep: StepFactory = (subject, host) => healthy.step(subject, toStepOptions("healthy", subject, host));
+  const restartStep = (
+    subject: ConsumerEndpoints<Args>,
     host: string,
     { mayReload = false, oldSessions = [] }: RestartOptions,
   ) => {
     const own = oldSessions.filter((old) => old.host === host && old.consumer === subject.consumer.name);
     return restart.step(subject, {
-      ...on("restart", subject, host),
+      ...toStepOptions("restart", subject, host),
       params: {
         mayReload,
         oldSessions: own.length > 0 ? own.map(({ session, pid }) => ({ session, pid })) : undefined,
@@ -229,47 +229,47 @@ export function defineServiceSteps<Args extends ServiceArgs>(
   return {
     kinds: [stop.definition, stayedStopped, restart, healthy],
     healthyBefore: ((subject, host) =>
-      healthy.step(subject, { ...on("healthy", subject, host), params: { beforeMove: true } })) satisfies On,
+      healthy.step(subject, { ...toStepOptions("healthy", subject, host), params: { beforeMove: true } })) satisfies StepFactory,
     /** Checks the health of a service that keeps running through the cutover, before it is restarted. */
-    stillHealthy: ((subject, host) => healthy.step(subject, on("still healthy", subject, host))) satisfies On,
+    stillHealthy: ((subject, host) => healthy.step(subject, toStepOptions("still healthy", subject, host))) satisfies StepFactory,
     stop: stop.plan,
     /** Detects a service that a host reboot has reconnected to `from`, if that ensemble keeps serving. */
     stayedStopped: ((subject, host) =>
       stayedStopped.step(subject, {
-        ...on("stayed stopped", subject, host),
-        holdsUntil: idOf("restart", subject, host),
-      })) satisfies On,
+        ...toStepOptions("stayed stopped", subject, host),
+        holdsUntil: getStepId("restart", subject, host),
+      })) satisfies StepFactory,
     /**
      * Restarts the groups of hosts in order, and waits for each group to become healthy.
      * @returns the steps of each stage
      */
-    rolling: (subject: Between<Args>, groups: readonly (readonly string[])[], options: RestartOptions = {}) =>
+    rolling: (subject: ConsumerEndpoints<Args>, groups: readonly (readonly string[])[], options: RestartOptions = {}) =>
       groups.flatMap((hosts) => [
-        hosts.map((host) => restartOn(subject, host, options)),
-        hosts.map((host) => untilHealthy(subject, host)),
+        hosts.map((host) => restartStep(subject, host, options)),
+        hosts.map((host) => healthyStep(subject, host)),
       ]),
   };
 }
 
 /** @throws CommandFailed if there is no user `runAs` */
-export async function connectionsOfService(context: HostContext<ServiceArgs>) {
+export async function observeServiceConnections(context: HostContext<ServiceArgs>) {
   const { host, consumer } = context;
   const id = consumer.runAs === undefined ? undefined : await host.run(["id", "-u", "--", consumer.runAs]);
-  return connected(host, context, id && Number(id.stdout));
+  return observeEnsembleConnections(host, context, id && Number(id.stdout));
 }
 
-async function isDisconnected(context: Context): Promise<Observation<never>> {
-  const { isFrom, isTo, found } = await connectionsOfService(context);
+async function observeDisconnected(context: Context): Promise<Observation<never>> {
+  const { isFrom, isTo, found } = await observeServiceConnections(context);
   const advice = "if that is another program, set runAs";
   return isFrom || isTo ? { done: false, found: `still ${found} (${advice})` } : { done: true, found };
 }
 
 /** Runs the command, and waits for a connection to `to` that was not there before. */
-async function reconnect(context: Context, command: string, timeoutMs: number): Promise<Observation<never>> {
-  const { ports: before } = await connectionsOfService(context);
+async function runAndAwaitReconnect(context: Context, command: string, timeoutMs: number): Promise<Observation<never>> {
+  const { ports: before } = await observeServiceConnections(context);
   await runServiceCommand(context.host, command);
   const observe = async () => {
-    const { done, found, ports } = await connectionsOfService(context);
+    const { done, found, ports } = await observeServiceConnections(context);
     const isNew = ports.some((port) => !before.includes(port));
     return { done: done && isNew, found: done && !isNew ? `${found}, as before` : found };
   };

@@ -3,49 +3,49 @@
  * the file stay as they are.
  */
 import { applyEdits, type Edit, type TextSpan } from "../edit";
-import { EditError, editNotVerified } from "../errors";
-import { lineAt } from "../text";
+import { EditError, editNotVerifiedError } from "../errors";
+import { getLineNumber } from "../text";
 import { findSetting, type Format, type Setting } from "./find-setting";
 
-export interface Place {
+export interface SettingLocation {
   readonly format: Format;
   readonly key: string;
 }
 
-const SERVER = /^(?:[\w.-]+|\[[\da-f:.]+\])(?::\d{1,5})?$/i;
+const SERVER_PATTERN = /^(?:[\w.-]+|\[[\da-f:.]+\])(?::\d{1,5})?$/i;
 
 /**
  * Returns the servers as written, with or without ports.
  * @throws EditError unless the key is set exactly once, to a connect string
  */
-export function readServers(text: string, place: Place): string[] {
-  return find(text, place).servers;
+export function readServers(text: string, place: SettingLocation): string[] {
+  return findConnectString(text, place).servers;
 }
 
 /** @throws EditError like {@link readServers}, or if the edited text would not read as these servers */
-export function setServers(text: string, place: Place, servers: readonly string[]): Edit[] {
-  const { start, end, chroot, servers: before } = find(text, place);
+export function setServers(text: string, place: SettingLocation, servers: readonly string[]): Edit[] {
+  const { start, end, chroot, servers: before } = findConnectString(text, place);
   if (before.join() === servers.join()) return [];
   const [list = ""] = text.slice(start, end).split("/");
   // Keep the escaped colons if the file was written by `Properties.store`.
   const content = list.includes("\\:") ? servers.join().replaceAll(":", "\\:") : servers.join();
   const edits = [{ offset: start, length: list.length, content }];
-  const after = find(applyEdits(text, edits), place);
+  const after = findConnectString(applyEdits(text, edits), place);
   if (after.servers.join() !== servers.join() || after.chroot !== chroot)
-    throw editNotVerified(`the reader of ${place.format}`, `another value of ${place.key}`);
+    throw editNotVerifiedError(`the reader of ${place.format}`, `another value of ${place.key}`);
   return edits;
 }
 
 /** Returns all text outside these settings, for masking: any other setting of an unknown program could be a secret. */
-export function allBut(text: string, places: readonly Place[]): TextSpan[] {
-  const shown = places.map((place) => find(text, place).whole).sort((a, b) => a.start - b.start);
-  return [...shown, { start: text.length }].map(({ start }, at) => {
-    const offset = shown[at - 1]?.end ?? 0;
+export function findSpansOutsideSettings(text: string, places: readonly SettingLocation[]): TextSpan[] {
+  const shown = places.map((place) => findConnectString(text, place).whole).sort((a, b) => a.start - b.start);
+  return [...shown, { start: text.length }].map(({ start }, index) => {
+    const offset = shown[index - 1]?.end ?? 0;
     return { offset, length: start - offset };
   });
 }
 
-function find(text: string, { format, key }: Place): Setting & { servers: string[]; chroot: string } {
+function findConnectString(text: string, { format, key }: SettingLocation): Setting & { servers: string[]; chroot: string } {
   const [setting, ...others] = findSetting(text, format, key);
   if (!setting)
     throw new EditError("setting-not-found", {
@@ -53,7 +53,7 @@ function find(text: string, { format, key }: Place): Setting & { servers: string
       expected: "exactly one",
       fix: "Correct key or format.",
     });
-  const lines = [setting, ...others].map(({ whole }) => lineAt(text, whole.start)).join(" and ");
+  const lines = [setting, ...others].map(({ whole }) => getLineNumber(text, whole.start)).join(" and ");
   if (others.length > 0)
     throw new EditError("setting-found-twice", {
       found: `${key} on lines ${lines}`,
@@ -63,7 +63,7 @@ function find(text: string, { format, key }: Place): Setting & { servers: string
   const [list = "", chroot = ""] = (setting.value ?? "").split(/(\/.*)/s);
   const servers = list.split(",").map((server) => server.trim());
   const isPlain = !/[<>|&]/.test(text.slice(setting.start, setting.end).split("/")[0] ?? "");
-  if (isPlain && !chroot.startsWith("//") && servers.every((server) => SERVER.test(server)))
+  if (isPlain && !chroot.startsWith("//") && servers.every((server) => SERVER_PATTERN.test(server)))
     return { ...setting, servers, chroot };
   throw new EditError("setting-not-connect-string", {
     found: `line ${lines}: a value of ${key} that is not a connect string`,

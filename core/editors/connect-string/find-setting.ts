@@ -1,10 +1,10 @@
 /** Locates a setting in the configuration file of an arbitrary program. */
 import { Pair, parseLines } from "dot-properties";
 import { isNode, isPair, isScalar, LineCounter, parseDocument, visit } from "yaml";
-import { malformedYaml } from "../errors";
+import { malformedYamlError } from "../errors";
 import { readProperties } from "../properties/parse-properties";
-import { readText } from "../xml/character-data";
-import { attribute, children, descendants, parseXml, type Element, type TextRange } from "../xml/tree";
+import { readElementText } from "../xml/character-data";
+import { findAttribute, listChildren, iterateDescendants, parseXml, type Element, type TextRange } from "../xml/tree";
 
 export const FORMATS = ["properties", "xml", "yaml", "env"] as const;
 export type Format = (typeof FORMATS)[number];
@@ -22,44 +22,44 @@ export interface Setting extends TextRange {
  * @throws EditError if the text does not parse
  */
 export function findSetting(text: string, format: Format, key: string): Setting[] {
-  return { properties: inProperties, xml: inXml, yaml: inYaml, env: inEnv }[format](text, key);
+  return { properties: findPropertiesSetting, xml: findXmlSetting, yaml: findYamlSetting, env: findEnvSetting }[format](text, key);
 }
 
-function inProperties(text: string, key: string): Setting[] {
+function findPropertiesSetting(text: string, key: string): Setting[] {
   const value = readProperties(text).get(key)?.trimEnd();
   return parseLines(text, true).flatMap((node) => {
     if (!(node instanceof Pair) || node.key !== key) return [];
     const [first, , start, end] = node.range;
-    return [{ value, ...trimmed(text, { start, end }), whole: { start: first, end } }];
+    return [{ value, ...trimRange(text, { start, end }), whole: { start: first, end } }];
   });
 }
 
 /** `key` is the `<name>` of a Hadoop `<property>`, an element's attribute `name`, or the end of an element's path. */
-function inXml(text: string, key: string): Setting[] {
-  const pathOf = ({ parent, name }: Element): string => `${parent ? pathOf(parent) : ""}/${name}`;
-  const isKey = (name: Element) => name.name === "name" && readText(text, name) === key;
+function findXmlSetting(text: string, key: string): Setting[] {
+  const getElementPath = ({ parent, name }: Element): string => `${parent ? getElementPath(parent) : ""}/${name}`;
+  const isKey = (name: Element) => name.name === "name" && readElementText(text, name) === key;
   const isValue = (element: Element) =>
     element.name === "value" && element.parent?.name === "property"
-      ? children(element.parent).some(isKey)
-      : attribute(element, "name")?.value === key || pathOf(element).endsWith(`/${key}`);
-  return [...descendants(parseXml(text))].filter(isValue).map((element) => ({
-    value: children(element).length === 0 ? readText(text, element) : undefined,
-    ...trimmed(text, { start: element.contentStart, end: element.contentEnd }),
+      ? listChildren(element.parent).some(isKey)
+      : findAttribute(element, "name")?.value === key || getElementPath(element).endsWith(`/${key}`);
+  return [...iterateDescendants(parseXml(text))].filter(isValue).map((element) => ({
+    value: listChildren(element).length === 0 ? readElementText(text, element) : undefined,
+    ...trimRange(text, { start: element.contentStart, end: element.contentEnd }),
     whole: { start: element.start, end: element.end },
   }));
 }
 
 /** `key` is the path from the top, joined by dots. A key may have dots of its own, as in Spring and Flink. */
-function inYaml(text: string, key: string): Setting[] {
+function findYamlSetting(text: string, key: string): Setting[] {
   const lineCounter = new LineCounter();
   const document = parseDocument(text, { lineCounter, prettyErrors: false });
   const [error] = document.errors;
   // The library's message may quote the file.
-  if (error) throw malformedYaml(lineCounter.linePos(error.pos[0]).line, error.code);
+  if (error) throw malformedYamlError(lineCounter.linePos(error.pos[0]).line, error.code);
   const found: Setting[] = [];
   visit(document, {
     Pair(_, pair, above) {
-      const names = [...above, pair].flatMap((one) => (isPair(one) ? [String(one.key)] : []));
+      const names = [...above, pair].flatMap((node) => (isPair(node) ? [String(node.key)] : []));
       const { value } = pair;
       if (names.join(".") !== key || !isScalar(pair.key) || !isNode(value)) return;
       const [start = 0, end = 0] = value.range ?? [];
@@ -76,7 +76,7 @@ function inYaml(text: string, key: string): Setting[] {
 }
 
 /** `KEY=value`, perhaps after `export` and in quotes. Also `-DKEY=value` or `--KEY=value` within another value. */
-function inEnv(text: string, key: string): Setting[] {
+function findEnvSetting(text: string, key: string): Setting[] {
   const name = key.replace(/\W/g, "\\$&");
   const assignment = new RegExp(`(?<=^|[\\s"'=;])((?:export +|-D|--)?${name}=)(["']?)([^\\s"';]*)`, "gm");
   return [...text.matchAll(assignment)].flatMap(({ index, 1: left = "", 2: quote = "", 3: value = "" }) => {
@@ -85,14 +85,14 @@ function inEnv(text: string, key: string): Setting[] {
     const start = index + left.length + quote.length;
     const end = start + value.length;
     // In `KEY="a"$MORE` and in `KEY="a b"`, the value continues past the match.
-    const isAll = new RegExp(`^${quote}["']?(?:[\\s;]|$)`).test(text.slice(end, end + 3));
+    const isWholeValue = new RegExp(`^${quote}["']?(?:[\\s;]|$)`).test(text.slice(end, end + 3));
     return [
-      { value: isAll ? value : undefined, start, end, whole: { start: index, end: end + quote.length } },
+      { value: isWholeValue ? value : undefined, start, end, whole: { start: index, end: end + quote.length } },
     ];
   });
 }
 
-function trimmed(text: string, { start, end }: TextRange): TextRange {
+function trimRange(text: string, { start, end }: TextRange): TextRange {
   const written = text.slice(start, end);
   const first = start + written.length - written.trimStart().length;
   return { start: first, end: first + written.trim().length };

@@ -13,38 +13,38 @@
  * read the old value the same way as Pegasus.
  */
 import { decode } from "ini";
-import { editNotVerified } from "../errors";
+import { editNotVerifiedError } from "../errors";
 import { type IniChange, getIniValue } from "./parse-ini";
 
 /** @throws `edit-not-verified` */
 export function crossCheckWithIni(before: string, after: string, changes: readonly IniChange[]): void {
-  const was = flatten(decode(before));
-  const is = flatten(decode(after));
-  const asked = new Map(changes.map((change) => [`${change.section}.${change.key}`, change]));
+  const oldValues = flattenValues(decode(before));
+  const newValues = flattenValues(decode(after));
+  const changesByPath = new Map(changes.map((change) => [`${change.section}.${change.key}`, change]));
   // `ini` does not recognize some headers, such as `[a] ; comment`. It then adds their keys to the section before.
-  const unseen = changes.filter(({ section, key }) => !is.has(`${section}.${key}`)).map(({ key }) => key);
-  for (const path of new Set([...was.keys(), ...is.keys()])) {
-    const change = asked.get(path);
-    const seen = is.get(path);
+  const unseen = changes.filter(({ section, key }) => !newValues.has(`${section}.${key}`)).map(({ key }) => key);
+  for (const path of new Set([...oldValues.keys(), ...newValues.keys()])) {
+    const change = changesByPath.get(path);
+    const seen = newValues.get(path);
     if (!change) {
-      if (seen === was.get(path) || unseen.some((key) => path === key || path.endsWith(`.${key}`))) continue;
-      throw editNotVerified("npm's ini", "a change of another key");
+      if (seen === oldValues.get(path) || unseen.some((key) => path === key || path.endsWith(`.${key}`))) continue;
+      throw editNotVerifiedError("npm's ini", "a change of another key");
     }
-    const understood = was.has(path) && was.get(path) === getIniValue(before, change.section, change.key);
-    if (understood && seen !== change.value && !DIALECT.test(change.value))
-      throw editNotVerified("npm's ini", "another value");
+    const understood = oldValues.has(path) && oldValues.get(path) === getIniValue(before, change.section, change.key);
+    if (understood && seen !== change.value && !AMBIGUOUS_CHARACTERS.test(change.value))
+      throw editNotVerifiedError("npm's ini", "another value");
   }
 }
 
 /** `ini` reads values with these characters differently: as quotes, escapes or comments. */
-const DIALECT = /["'\\#;]/;
+const AMBIGUOUS_CHARACTERS = /["'\\#;]/;
 
 /**
  * Maps each dotted path to its value as a string, since Pegasus has only strings. A key without a value maps to `true`.
  */
-function flatten(value: unknown, path = "", found = new Map<string, string>()): Map<string, string> {
+function flattenValues(value: unknown, path = "", found = new Map<string, string>()): Map<string, string> {
   if (typeof value !== "object" || value === null) return found.set(path, String(value));
   for (const [key, child] of Object.entries(value))
-    flatten(child, path === "" ? key : `${path}.${key}`, found);
+    flattenValues(child, path === "" ? key : `${path}.${key}`, found);
   return found;
 }

@@ -9,7 +9,7 @@
  * section, or a line starts with `[` and holds `=`; these are errors here too. The value `%name%` reads as empty.
  * `%{name}` is a placeholder of the deployment tools and stays as it is.
  */
-import { malformedIni } from "../errors";
+import { malformedIniError } from "../errors";
 
 export interface IniEntry {
   readonly key: string;
@@ -46,20 +46,20 @@ export interface IniChange {
 
 /** @throws `ini-malformed` where Pegasus would not load the file. */
 export function parseIni(text: string): IniSection[] {
-  if (text === "") throw malformedIni(1, "an empty file");
-  const sections = new Map<string, Growing>();
-  let current: Growing | undefined;
-  for (const line of linesOf(text)) {
+  if (text === "") throw malformedIniError(1, "an empty file");
+  const sections = new Map<string, SectionBuilder>();
+  let current: SectionBuilder | undefined;
+  for (const line of iterateContentLines(text)) {
     const content = text.slice(line.from, line.to);
     if (content.startsWith("[")) {
-      if (content.includes("=")) throw malformedIni(line.number, "a line that starts with [ and holds =");
-      const name = sectionName(content, line.number);
-      if (sections.has(name)) throw malformedIni(line.number, `the section [${name}] for the second time`);
+      if (content.includes("=")) throw malformedIniError(line.number, "a line that starts with [ and holds =");
+      const name = parseSectionName(content, line.number);
+      if (sections.has(name)) throw malformedIniError(line.number, `the section [${name}] for the second time`);
       current = { name, line: line.number, headerEnd: line.end, entries: [], keys: new Set() };
       sections.set(name, current);
     } else {
-      if (!current) throw malformedIni(line.number, "a key before any section (or a byte order mark)");
-      const entry = readEntry(text, line, current.keys);
+      if (!current) throw malformedIniError(line.number, "a key before any section (or a byte order mark)");
+      const entry = parseEntry(text, line, current.keys);
       current.keys.add(entry.key);
       current.entries.push(entry);
     }
@@ -82,17 +82,17 @@ export function getIniValue(text: string, section: string, key: string): string 
 }
 
 /** Converts a raw value into the value that Pegasus reads. */
-export function evaluateIni(raw: string): string {
-  const value = trimIni(unescape(raw));
+export function evaluateIniValue(raw: string): string {
+  const value = trimIniWhitespace(unescapeCommentMarkers(raw));
   return value.length > 2 && value.startsWith("%") && value.endsWith("%") ? "" : value;
 }
 
 /** Trims the same characters as Pegasus' `trim_string`. */
-export function trimIni(text: string): string {
+export function trimIniWhitespace(text: string): string {
   return text.replace(/^[ \t\r\n]+/, "").replace(/(?<![ \t\r\n])[ \t\r\n]+$/, "");
 }
 
-interface Growing extends IniSection {
+interface SectionBuilder extends IniSection {
   readonly entries: IniEntry[];
   readonly keys: Set<string>;
 }
@@ -107,18 +107,18 @@ interface Line {
   readonly end: number;
 }
 
-function* linesOf(text: string): Generator<Line> {
+function* iterateContentLines(text: string): Generator<Line> {
   for (let start = 0, number = 1; start < text.length; number++) {
     const feed = text.indexOf("\n", start);
     const end = feed < 0 ? text.length : feed + 1;
-    const [from, to] = contentOf(text, start, feed < 0 ? text.length : feed);
+    const [from, to] = findContentRange(text, start, feed < 0 ? text.length : feed);
     if (from < to) yield { number, from, to, end };
     start = end;
   }
 }
 
 /** The part of a line before its comment, without the space around it. As in C, a NUL ends the line. */
-function contentOf(text: string, start: number, end: number): [from: number, to: number] {
+function findContentRange(text: string, start: number, end: number): [from: number, to: number] {
   let from = start;
   while (from < end && " \t\r".includes(text[from] ?? "x")) from++;
   let to = from;
@@ -131,28 +131,28 @@ function contentOf(text: string, start: number, end: number): [from: number, to:
   return [from, to];
 }
 
-function sectionName(content: string, line: number): string {
-  const right = unescape(content).indexOf("]");
-  if (right < 0) throw malformedIni(line, "a [ without ]");
-  const name = trimIni(unescape(content).slice(1, right));
-  if (name === "") throw malformedIni(line, "a section without a name");
+function parseSectionName(content: string, line: number): string {
+  const right = unescapeCommentMarkers(content).indexOf("]");
+  if (right < 0) throw malformedIniError(line, "a [ without ]");
+  const name = trimIniWhitespace(unescapeCommentMarkers(content).slice(1, right));
+  if (name === "") throw malformedIniError(line, "a section without a name");
   return name;
 }
 
-function readEntry(text: string, line: Line, earlier: ReadonlySet<string>): IniEntry {
+function parseEntry(text: string, line: Line, earlier: ReadonlySet<string>): IniEntry {
   const { from, to } = line;
   const sign = text.slice(from, to).indexOf("=");
   const equals = sign < 0 ? undefined : from + sign;
   let keyEnd = equals ?? to;
   while (keyEnd > from && " \t\r".includes(text[keyEnd - 1] ?? "x")) keyEnd--;
-  const key = trimIni(unescape(text.slice(from, keyEnd)));
-  if (key === "") throw malformedIni(line.number, "a = without a key");
+  const key = trimIniWhitespace(unescapeCommentMarkers(text.slice(from, keyEnd)));
+  if (key === "") throw malformedIniError(line.number, "a = without a key");
   let valueStart = equals === undefined ? keyEnd : equals + 1;
   while (valueStart < to && " \t\r".includes(text[valueStart] ?? "x")) valueStart++;
   const empty = equals === undefined || valueStart === to;
   if (empty) valueStart = equals === undefined ? keyEnd : equals + 1;
   const valueEnd = empty ? valueStart : to;
-  const value = evaluateIni(text.slice(valueStart, valueEnd));
+  const value = evaluateIniValue(text.slice(valueStart, valueEnd));
   return {
     key,
     value,
@@ -167,6 +167,6 @@ function readEntry(text: string, line: Line, earlier: ReadonlySet<string>): IniE
   };
 }
 
-function unescape(raw: string): string {
+function unescapeCommentMarkers(raw: string): string {
   return raw.replace(/\^([#;])/g, "$1");
 }

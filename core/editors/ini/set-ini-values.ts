@@ -7,10 +7,10 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { type Edit, applyEdits } from "../edit";
-import { editNotVerified, notExpressible, sectionNotFound } from "../errors";
-import { lineEnding } from "../text";
+import { editNotVerifiedError, notExpressibleError, sectionNotFoundError } from "../errors";
+import { detectLineEnding } from "../text";
 import { crossCheckWithIni } from "./cross-check";
-import { type IniChange, type IniEntry, type IniSection, evaluateIni, parseIni, trimIni } from "./parse-ini";
+import { type IniChange, type IniEntry, type IniSection, evaluateIniValue, parseIni, trimIniWhitespace } from "./parse-ini";
 
 export interface IniEdits {
   readonly edits: readonly Edit[];
@@ -24,23 +24,23 @@ export interface IniEdits {
  * @throws `ini-malformed`, `section-not-found`, `value-not-expressible`, `edit-not-verified`
  */
 export function setIniValues(text: string, changes: readonly IniChange[]): IniEdits {
-  changes.forEach(refuseUnfit);
-  refuseTwice(changes);
+  changes.forEach(assertExpressible);
+  assertNoDuplicateChanges(changes);
   const sections = parseIni(text);
   const edits: Edit[] = [];
   const warnings: string[] = [];
-  for (const [name, wanted] of bySection(changes)) {
+  for (const [name, wanted] of groupBySection(changes)) {
     const section = sections.find((candidate) => candidate.name === name);
-    if (!section) throw sectionNotFound(name);
-    warnings.push(...wanted.flatMap((change) => warn(text, section, change)));
-    edits.push(...wanted.flatMap((change) => replace(text, section, change)));
-    edits.push(...insert(text, section, wanted));
+    if (!section) throw sectionNotFoundError(name);
+    warnings.push(...wanted.flatMap((change) => collectWarnings(text, section, change)));
+    edits.push(...wanted.flatMap((change) => replaceValue(text, section, change)));
+    edits.push(...insertMissingKeys(text, section, wanted));
   }
-  if (edits.length > 0) verifyTree(text, applyEdits(text, edits), changes);
+  if (edits.length > 0) verifyEditedIni(text, applyEdits(text, edits), changes);
   return { edits, warnings };
 }
 
-function warn(text: string, section: IniSection, change: IniChange): string[] {
+function collectWarnings(text: string, section: IniSection, change: IniChange): string[] {
   const [entry, ...others] = section.entries.filter(({ key }) => key === change.key);
   if (!entry) return [];
   const where = `[${section.name}] ${entry.key}: line ${entry.line}`;
@@ -52,32 +52,32 @@ function warn(text: string, section: IniSection, change: IniChange): string[] {
   return warnings;
 }
 
-function replace(text: string, section: IniSection, change: IniChange): Edit[] {
+function replaceValue(text: string, section: IniSection, change: IniChange): Edit[] {
   const entry = section.entries.find(({ key }) => key === change.key);
   if (!entry || entry.value === change.value) return [];
   const { valueStart, valueEnd, keyEnd, equals } = entry;
   const raw = text.slice(valueStart, valueEnd);
-  let content = escape(change.value);
+  let content = escapeCommentMarkers(change.value);
   if (equals === undefined) content = ` = ${content}`;
   else if (raw === "" && equals > keyEnd) content = ` ${content}`;
   return [{ offset: valueStart, length: valueEnd - valueStart, content }];
 }
 
 /** Adds all missing keys of a section in one edit, in the order asked for. */
-function insert(text: string, section: IniSection, wanted: readonly IniChange[]): Edit[] {
+function insertMissingKeys(text: string, section: IniSection, wanted: readonly IniChange[]): Edit[] {
   const missing = wanted.filter((change) => !section.entries.some(({ key }) => key === change.key));
   if (missing.length === 0) return [];
   const model = section.entries.at(-1);
   const offset = model?.lineEnd ?? section.headerEnd;
-  const [indent, between] = model ? style(text, model) : ["  ", " = "];
-  const ending = lineEnding(text);
-  const lines = missing.map(({ key, value }) => `${indent}${key}${between}${escape(value)}`);
+  const [indent, between] = model ? detectEntryStyle(text, model) : ["  ", " = "];
+  const ending = detectLineEnding(text);
+  const lines = missing.map(({ key, value }) => `${indent}${key}${between}${escapeCommentMarkers(value)}`);
   const ended = text[offset - 1] === "\n";
   const content = ended ? lines.map((line) => line + ending) : lines.map((line) => ending + line);
   return [{ offset, length: 0, content: content.join("") }];
 }
 
-function style(
+function detectEntryStyle(
   text: string,
   { keyStart, keyEnd, equals, valueStart }: IniEntry,
 ): [indent: string, between: string] {
@@ -88,47 +88,47 @@ function style(
   return [indent, `${before}=${after === "" && before !== "" ? " " : after}`];
 }
 
-function escape(value: string): string {
+function escapeCommentMarkers(value: string): string {
   return value.replace(/[#;]/g, "^$&");
 }
 
-function refuseUnfit({ section, key, value }: IniChange): void {
-  const unfit = /[\0-\x1f\x7f]/;
-  if (section !== trimIni(section) || section === "" || unfit.test(section) || /[\]=#;]/.test(section))
-    throw notExpressible("such a section name", "a name without ], =, #, ; and control characters");
-  if (key !== trimIni(key) || key === "" || unfit.test(key) || /^\[|[=#;]/.test(key))
-    throw notExpressible(`such a key in [${section}]`, "a name without =, #, ; and control characters");
-  if (unfit.test(value) || evaluateIni(escape(value)) !== value)
-    throw notExpressible(
+function assertExpressible({ section, key, value }: IniChange): void {
+  const controlCharacter = /[\0-\x1f\x7f]/;
+  if (section !== trimIniWhitespace(section) || section === "" || controlCharacter.test(section) || /[\]=#;]/.test(section))
+    throw notExpressibleError("such a section name", "a name without ], =, #, ; and control characters");
+  if (key !== trimIniWhitespace(key) || key === "" || controlCharacter.test(key) || /^\[|[=#;]/.test(key))
+    throw notExpressibleError(`such a key in [${section}]`, "a name without =, #, ; and control characters");
+  if (controlCharacter.test(value) || evaluateIniValue(escapeCommentMarkers(value)) !== value)
+    throw notExpressibleError(
       `the value for [${section}] ${key}`,
       "one line without space around it, control characters, or % on both sides (Pegasus reads that as empty)",
     );
 }
 
-function refuseTwice(changes: readonly IniChange[]): void {
+function assertNoDuplicateChanges(changes: readonly IniChange[]): void {
   const seen = new Set<string>();
   for (const { section, key } of changes) {
     const name = JSON.stringify([section, key]);
-    if (seen.has(name)) throw notExpressible(`two values for [${section}] ${key}`, "one value for each key");
+    if (seen.has(name)) throw notExpressibleError(`two values for [${section}] ${key}`, "one value for each key");
     seen.add(name);
   }
 }
 
-function bySection(changes: readonly IniChange[]): Map<string, IniChange[]> {
+function groupBySection(changes: readonly IniChange[]): Map<string, IniChange[]> {
   const grouped = new Map<string, IniChange[]>();
   for (const change of changes) grouped.set(change.section, [...(grouped.get(change.section) ?? []), change]);
   return grouped;
 }
 
-function verifyTree(before: string, after: string, changes: readonly IniChange[]): void {
-  const expected = read(before);
+function verifyEditedIni(before: string, after: string, changes: readonly IniChange[]): void {
+  const expected = readAllValues(before);
   for (const { section, key, value } of changes)
     expected.set(section, (expected.get(section) ?? new Map<string, string>()).set(key, value));
-  if (!isDeepStrictEqual(read(after), expected)) throw editNotVerified("our own reader", "something else");
+  if (!isDeepStrictEqual(readAllValues(after), expected)) throw editNotVerifiedError("our own reader", "something else");
   crossCheckWithIni(before, after, changes);
 }
 
-function read(text: string): Map<string, Map<string, string>> {
+function readAllValues(text: string): Map<string, Map<string, string>> {
   return new Map(
     parseIni(text).map(({ name, entries }) => [
       name,

@@ -5,8 +5,8 @@
  * Text that was decoded as UTF-8 gives the same entries, with readable values.
  */
 import { Pair, parseLines } from "dot-properties";
-import { malformedProperties } from "../errors";
-import { lineAt } from "../text";
+import { malformedPropertiesError } from "../errors";
+import { getLineNumber } from "../text";
 
 /**
  * The entries as the program sees them, in the order in which their keys first appear. Of two equal keys, the last
@@ -21,16 +21,16 @@ export function readProperties(text: string): Map<string, string> {
     if (!(node instanceof Pair)) continue;
     const [start] = node.range;
     const written = lines.slice(start, node.range[3]);
-    if (NO_ENTRY.test(written)) continue;
+    if (EMPTY_CONTINUATION_PATTERN.test(written)) continue;
     if (hasBrokenEscape(written))
-      throw malformedProperties(lineAt(lines, start), "a \\u without four hexadecimal digits");
+      throw malformedPropertiesError(getLineNumber(lines, start), "a \\u without four hexadecimal digits");
     entries.set(node.key, node.value);
   }
   return entries;
 }
 
 /** Lines with only a backslash, before a comment or nothing. The library reads them as the beginning of a key. */
-const NO_ENTRY = /^(?:\\(?:\n[ \t\f]*|$))+(?:[#!]|$)/;
+const EMPTY_CONTINUATION_PATTERN = /^(?:\\(?:\n[ \t\f]*|$))+(?:[#!]|$)/;
 
 /** Detects a malformed `\u` escape, which Java rejects but `dot-properties` accepts. */
 function hasBrokenEscape(written: string): boolean {

@@ -6,25 +6,25 @@
  * the characters themselves.
  */
 import type { Edit } from "../edit";
-import { MalformedNode, notExpressible } from "../errors";
-import { lineAt } from "../text";
-import { type Element, type Piece, type TextRange, isElement } from "./tree";
+import { MalformedNode, notExpressibleError } from "../errors";
+import { getLineNumber } from "../text";
+import { type Element, type TextPiece, type TextRange, isElement } from "./tree";
 
 /** @throws MalformedNode when the element holds other elements or a reference that only a DTD could resolve. */
-export function readText(text: string, element: Element): string {
-  const parts = pieces(text, element);
-  if (parts.some(({ kind, start, end }) => kind === "text" && OTHER_ENTITY.test(text.slice(start, end))))
+export function readElementText(text: string, element: Element): string {
+  const parts = listTextPieces(text, element);
+  if (parts.some(({ kind, start, end }) => kind === "text" && CUSTOM_ENTITY_PATTERN.test(text.slice(start, end))))
     throw new MalformedNode(
-      lineAt(text, element.start),
+      getLineNumber(text, element.start),
       `an entity in <${element.name}> that is not predefined`,
     );
   return trimSpace(parts.map(({ value }) => value).join(""));
 }
 
-const OTHER_ENTITY = /&(?!#|(?:amp|lt|gt|quot|apos);)/;
+const CUSTOM_ENTITY_PATTERN = /&(?!#|(?:amp|lt|gt|quot|apos);)/;
 
-export function replaceText(text: string, element: Element, value: string): Edit {
-  const values = pieces(text, element).filter(
+export function replaceElementText(text: string, element: Element, value: string): Edit {
+  const values = listTextPieces(text, element).filter(
     (piece) => piece.kind === "cdata" || trimSpace(text.slice(piece.start, piece.end)) !== "",
   );
   const [first] = values;
@@ -34,10 +34,10 @@ export function replaceText(text: string, element: Element, value: string): Edit
     return { offset: contentStart, length: contentEnd - contentStart, content: escapeText(value) };
   }
   if (first === last && first.kind === "cdata") {
-    if (value.includes("]]>")) throw notExpressible("]]> in a CDATA section", "a host name or address");
-    return replaceInside(text, { start: first.start + 9, end: first.end - 3 }, value);
+    if (value.includes("]]>")) throw notExpressibleError("]]> in a CDATA section", "a host name or address");
+    return replaceTrimmedRange(text, { start: first.start + 9, end: first.end - 3 }, value);
   }
-  return replaceInside(text, { start: first.start, end: last.end }, escapeText(value));
+  return replaceTrimmedRange(text, { start: first.start, end: last.end }, escapeText(value));
 }
 
 /** Escapes everything that XML could read as markup, in an element or in a quoted attribute. */
@@ -51,23 +51,23 @@ export function trimSpace(value: string): string {
 }
 
 /** Where the white space before `offset` begins. */
-export function spaceBefore(text: string, offset: number): number {
-  let at = offset;
-  while (at > 0 && " \t\r\n".includes(text[at - 1] ?? "x")) at--;
-  return at;
+export function findWhitespaceStart(text: string, offset: number): number {
+  let start = offset;
+  while (start > 0 && " \t\r\n".includes(text[start - 1] ?? "x")) start--;
+  return start;
 }
 
 /** Replaces the text in the range, preserving its leading and trailing whitespace. */
-function replaceInside(text: string, { start, end }: TextRange, content: string): Edit {
+function replaceTrimmedRange(text: string, { start, end }: TextRange, content: string): Edit {
   const raw = text.slice(start, end);
   const value = trimSpace(raw);
   return { offset: start + raw.indexOf(value), length: value.length, content };
 }
 
-function pieces(text: string, element: Element): Piece[] {
+function listTextPieces(text: string, element: Element): TextPiece[] {
   return element.content.flatMap((item) => {
     if (isElement(item))
-      throw new MalformedNode(lineAt(text, item.start), `<${item.name}> inside <${element.name}>`);
+      throw new MalformedNode(getLineNumber(text, item.start), `<${item.name}> inside <${element.name}>`);
     return item.kind === "other" ? [] : [item];
   });
 }

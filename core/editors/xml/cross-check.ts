@@ -8,9 +8,9 @@
 import { isDeepStrictEqual } from "node:util";
 import { Parser } from "xml2js";
 import type { TextChange } from "../edit";
-import { editNotVerified } from "../errors";
-import { type Element, children } from "./tree";
-import { type WantedNode, findEnsemble, isNode } from "./find-ensemble";
+import { editNotVerifiedError } from "../errors";
+import { type Element, listChildren } from "./tree";
+import { type WantedNode, findEnsemble, isZooKeeperNode } from "./find-ensemble";
 
 /** @throws `edit-not-verified` unless only the nodes of `path` have changed, and they are the wanted ones. */
 export function crossCheckNodes(
@@ -18,24 +18,24 @@ export function crossCheckNodes(
   path: string,
   wanted: readonly WantedNode[],
 ): void {
-  const was = findEnsemble(before, path);
-  const is = findEnsemble(after, path);
-  const asWanted = is.nodes.every(({ host, port, secure }, at) => {
-    const node = wanted[at];
+  const oldEnsemble = findEnsemble(before, path);
+  const newEnsemble = findEnsemble(after, path);
+  const asWanted = newEnsemble.nodes.every(({ host, port, secure }, index) => {
+    const node = wanted[index];
     return node?.host === host && node.port === port && (node.secure ?? secure) === secure;
   });
-  if (is.nodes.length !== wanted.length || !asWanted) throw editNotVerified("our own reader", "other nodes");
+  if (newEnsemble.nodes.length !== wanted.length || !asWanted) throw editNotVerifiedError("our own reader", "other nodes");
 
-  const location = pathTo(was.element);
-  if (!isDeepStrictEqual(location, pathTo(is.element)))
-    throw editNotVerified("our own reader", "another element");
-  const sameCount = was.nodes.length === is.nodes.length;
-  const [seenBefore] = split(read(before), location, sameCount);
-  const [seenAfter, nodes] = split(read(after), location, sameCount);
+  const location = getPathFromRoot(oldEnsemble.element);
+  if (!isDeepStrictEqual(location, getPathFromRoot(newEnsemble.element)))
+    throw editNotVerifiedError("our own reader", "another element");
+  const sameCount = oldEnsemble.nodes.length === newEnsemble.nodes.length;
+  const [seenBefore] = extractNodes(parseWithXml2js(before), location, sameCount);
+  const [seenAfter, nodes] = extractNodes(parseWithXml2js(after), location, sameCount);
   if (!isDeepStrictEqual(seenBefore, seenAfter))
-    throw editNotVerified("xml2js", "a change outside the nodes");
-  const asked = wanted.map(({ host, port }) => `${host} ${port}`).sort();
-  if (!isDeepStrictEqual([...nodes].sort(), asked)) throw editNotVerified("xml2js", "other nodes");
+    throw editNotVerifiedError("xml2js", "a change outside the nodes");
+  const expectedNodes = wanted.map(({ host, port }) => `${host} ${port}`).sort();
+  if (!isDeepStrictEqual([...nodes].sort(), expectedNodes)) throw editNotVerifiedError("xml2js", "other nodes");
 }
 
 interface PathPart {
@@ -44,18 +44,18 @@ interface PathPart {
   readonly at: number;
 }
 
-function pathTo(element: Element): PathPart[] {
+function getPathFromRoot(element: Element): PathPart[] {
   const { parent, name } = element;
   if (!parent) return [{ name, at: 0 }];
-  const at = children(parent)
+  const at = listChildren(parent)
     .filter((sibling) => sibling.name === name)
     .indexOf(element);
-  return [...pathTo(parent), { name, at }];
+  return [...getPathFromRoot(parent), { name, at }];
 }
 
-type Reading = { [name: string]: unknown };
+type ParsedXml = { [name: string]: unknown };
 
-function read(text: string): Reading {
+function parseWithXml2js(text: string): ParsedXml {
   const parser = new Parser({ explicitArray: true, explicitCharkey: true, trim: true, normalize: true });
   let failed = false;
   let result: unknown;
@@ -66,7 +66,7 @@ function read(text: string): Reading {
     result = parsed;
   });
   // The parser's error message is omitted because it may quote the file.
-  if (failed || !isReading(result)) throw editNotVerified("xml2js", "text that it cannot read");
+  if (failed || !isParsedXml(result)) throw editNotVerifiedError("xml2js", "text that it cannot read");
   return result;
 }
 
@@ -74,37 +74,37 @@ function read(text: string): Reading {
  * Removes the ZooKeeper nodes from the parsed document, and returns the remainder and each node's host and port.
  * @param keepShape leaves the nodes in place, without host and port: for an edit that adds and removes none
  */
-function split(
-  reading: Reading,
+function extractNodes(
+  parsedXml: ParsedXml,
   path: readonly PathPart[],
   keepShape: boolean,
 ): [rest: unknown, nodes: string[]] {
   // The root is the only element that is not in an array.
-  let ensemble: unknown = { ...reading, [path[0]?.name ?? ""]: [reading[path[0]?.name ?? ""]] };
+  let ensemble: unknown = { ...parsedXml, [path[0]?.name ?? ""]: [parsedXml[path[0]?.name ?? ""]] };
   for (const { name, at } of path) {
-    const siblings: unknown = isReading(ensemble) ? ensemble[name] : undefined;
+    const siblings: unknown = isParsedXml(ensemble) ? ensemble[name] : undefined;
     ensemble = Array.isArray(siblings) ? siblings[at] : undefined;
   }
-  if (!isReading(ensemble)) throw editNotVerified("xml2js", "no such element");
+  if (!isParsedXml(ensemble)) throw editNotVerifiedError("xml2js", "no such element");
 
   const nodes: string[] = [];
-  for (const name of Object.keys(ensemble).filter((key) => isNode({ name: key }))) {
+  for (const name of Object.keys(ensemble).filter((key) => isZooKeeperNode({ name: key }))) {
     const group: unknown = ensemble[name];
     for (const node of Array.isArray(group) ? group : []) {
-      if (!isReading(node)) throw editNotVerified("xml2js", "a node without content");
-      nodes.push(`${content(node["host"]) ?? ""} ${content(node["port"]) ?? "2181"}`);
+      if (!isParsedXml(node)) throw editNotVerifiedError("xml2js", "a node without content");
+      nodes.push(`${getFirstText(node["host"]) ?? ""} ${getFirstText(node["port"]) ?? "2181"}`);
       for (const changed of ["host", "port", "secure"]) delete node[changed];
     }
     if (!keepShape) delete ensemble[name];
   }
-  return [reading, nodes];
+  return [parsedXml, nodes];
 }
 
-function content(elements: unknown): string | undefined {
+function getFirstText(elements: unknown): string | undefined {
   const first: unknown = Array.isArray(elements) ? elements[0] : undefined;
-  return isReading(first) && typeof first["_"] === "string" ? first["_"] : undefined;
+  return isParsedXml(first) && typeof first["_"] === "string" ? first["_"] : undefined;
 }
 
-function isReading(value: unknown): value is Reading {
+function isParsedXml(value: unknown): value is ParsedXml {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }

@@ -6,10 +6,10 @@
  * then searched for at any depth. Every child whose name starts with `node` is a node (ZooKeeperArgs: `node`, but also
  * `node1`, `node2`). By default its port is 2181 and its `secure` is false.
  */
-import { elementFoundTwice, elementNotFound, MalformedNode, noNodes, nodesElsewhere } from "../errors";
-import { lineAt } from "../text";
-import { readText } from "./character-data";
-import { type Element, attribute, children, descendants, parseXml } from "./tree";
+import { duplicateElementError, elementNotFoundError, MalformedNode, noNodesError, nodesElsewhereError } from "../errors";
+import { getLineNumber } from "../text";
+import { readElementText } from "./character-data";
+import { type Element, findAttribute, listChildren, iterateDescendants, parseXml } from "./tree";
 
 /** ClickHouse's default for a node without a `<port>`. */
 export const DEFAULT_PORT = 2181;
@@ -44,85 +44,85 @@ export interface FoundEnsemble {
 export function findEnsemble(text: string, path: string): FoundEnsemble {
   const root = parseXml(text);
   const element = findElement(text, root, path);
-  refuseElsewhere(text, element);
-  const nodes = children(element).filter(isNode);
-  if (nodes.length === 0) throw noNodes(path, lineAt(text, element.start));
+  refuseSubstitutedNodes(text, element);
+  const nodes = listChildren(element).filter(isZooKeeperNode);
+  if (nodes.length === 0) throw noNodesError(path, getLineNumber(text, element.start));
   return { element, nodes: nodes.map((node) => readNode(text, node)) };
 }
 
 /** Whether ClickHouse reads this child of an ensemble as a node. */
-export function isNode(element: { readonly name: string }): boolean {
+export function isZooKeeperNode(element: { readonly name: string }): boolean {
   return element.name.startsWith("node");
 }
 
 function findElement(text: string, root: Element, path: string): Element {
   const names = path.split("/");
   const fromRoot = names.reduce<Element[]>(
-    (found, name) => found.flatMap((element) => children(element).filter((child) => child.name === name)),
+    (found, name) => found.flatMap((element) => listChildren(element).filter((child) => child.name === name)),
     [root],
   );
   const found =
-    fromRoot.length > 0 ? fromRoot : [...descendants(root)].filter((element) => endsWith(element, names));
+    fromRoot.length > 0 ? fromRoot : [...iterateDescendants(root)].filter((element) => hasPathSuffix(element, names));
   const [only] = found;
-  if (!only) throw elementNotFound(path, ensembles(root));
+  if (!only) throw elementNotFoundError(path, listEnsemblePaths(root));
   if (found.length > 1)
-    throw elementFoundTwice(
+    throw duplicateElementError(
       path,
-      found.map((element) => lineAt(text, element.start)),
+      found.map((element) => getLineNumber(text, element.start)),
     );
   return only;
 }
 
-function endsWith(element: Element, names: readonly string[]): boolean {
-  let at: Element | undefined = element;
+function hasPathSuffix(element: Element, names: readonly string[]): boolean {
+  let ancestor: Element | undefined = element;
   for (const name of [...names].reverse()) {
-    if (at?.name !== name) return false;
-    at = at.parent;
+    if (ancestor?.name !== name) return false;
+    ancestor = ancestor.parent;
   }
   return true;
 }
 
 /** Lists the elements that look like ensembles, as suggestions for an error message. */
-function ensembles(root: Element): string[] {
-  const found = [...descendants(root)].filter((element) =>
-    children(element).some((child) => isNode(child) && children(child).some(({ name }) => name === "host")),
+function listEnsemblePaths(root: Element): string[] {
+  const found = [...iterateDescendants(root)].filter((element) =>
+    listChildren(element).some((child) => isZooKeeperNode(child) && listChildren(child).some(({ name }) => name === "host")),
   );
   return found.map((element) =>
     element.parent && element.parent !== root ? `${element.parent.name}/${element.name}` : element.name,
   );
 }
 
-const ELSEWHERE = ["incl", "from_zk", "from_env", "remove"];
+const SUBSTITUTION_ATTRIBUTES = ["incl", "from_zk", "from_env", "remove"];
 
 /** ClickHouse replaces or extends the content of an element that has `incl`, so the ancestors are checked too. */
-function refuseElsewhere(text: string, element: Element): void {
-  for (let at: Element | undefined = element; at; at = at.parent) refuseSubstitution(text, at);
-  for (const child of children(element)) {
+function refuseSubstitutedNodes(text: string, element: Element): void {
+  for (let ancestor: Element | undefined = element; ancestor; ancestor = ancestor.parent) refuseSubstitution(text, ancestor);
+  for (const child of listChildren(element)) {
     if (child.name === "include") refuseSubstitution(text, child);
-    if (isNode(child)) for (const part of descendants(child)) refuseSubstitution(text, part);
+    if (isZooKeeperNode(child)) for (const part of iterateDescendants(child)) refuseSubstitution(text, part);
   }
 }
 
 function refuseSubstitution(text: string, element: Element): void {
-  for (const name of ELSEWHERE) {
-    const found = attribute(element, name);
-    if (found) throw nodesElsewhere(element.name, lineAt(text, element.start), found);
+  for (const name of SUBSTITUTION_ATTRIBUTES) {
+    const found = findAttribute(element, name);
+    if (found) throw nodesElsewhereError(element.name, getLineNumber(text, element.start), found);
   }
 }
 
 export function readNode(text: string, element: Element): FoundNode {
-  const hostElement = one(text, element, "host");
-  if (!hostElement) throw new MalformedNode(lineAt(text, element.start), `<${element.name}> without <host>`);
-  const host = readText(text, hostElement);
-  if (host === "") throw new MalformedNode(lineAt(text, hostElement.start), "an empty <host>");
-  const portElement = one(text, element, "port");
-  const secureElement = one(text, element, "secure");
+  const hostElement = findSingleChild(text, element, "host");
+  if (!hostElement) throw new MalformedNode(getLineNumber(text, element.start), `<${element.name}> without <host>`);
+  const host = readElementText(text, hostElement);
+  if (host === "") throw new MalformedNode(getLineNumber(text, hostElement.start), "an empty <host>");
+  const portElement = findSingleChild(text, element, "port");
+  const secureElement = findSingleChild(text, element, "secure");
   return {
     element,
     host,
     port: portElement ? readPort(text, portElement) : DEFAULT_PORT,
-    secure: secureElement ? POCO_TRUE.test(readText(text, secureElement)) : false,
-    index: attribute(element, "index")?.value,
+    secure: secureElement ? POCO_TRUE.test(readElementText(text, secureElement)) : false,
+    index: findAttribute(element, "index")?.value,
     hostElement,
     portElement,
     secureElement,
@@ -132,16 +132,16 @@ export function readNode(text: string, element: Element): FoundNode {
 /** ClickHouse reads booleans with Poco's `AbstractConfiguration::parseBool`: any non-zero integer, or one of three words. */
 const POCO_TRUE = /^(?:[+-]?0*[1-9][0-9]*|true|yes|on)$/i;
 
-function one(text: string, element: Element, name: string): Element | undefined {
-  const [first, second] = children(element).filter((child) => child.name === name);
-  if (second) throw new MalformedNode(lineAt(text, second.start), `<${name}> twice in one <${element.name}>`);
+function findSingleChild(text: string, element: Element, name: string): Element | undefined {
+  const [first, second] = listChildren(element).filter((child) => child.name === name);
+  if (second) throw new MalformedNode(getLineNumber(text, second.start), `<${name}> twice in one <${element.name}>`);
   return first;
 }
 
 function readPort(text: string, element: Element): number {
-  const value = readText(text, element);
+  const value = readElementText(text, element);
   const port = Number(value);
   if (!/^[0-9]{1,5}$/.test(value) || port < 1 || port > 65535)
-    throw new MalformedNode(lineAt(text, element.start), "a <port> that is not a number from 1 to 65535");
+    throw new MalformedNode(getLineNumber(text, element.start), "a <port> that is not a number from 1 to 65535");
   return port;
 }

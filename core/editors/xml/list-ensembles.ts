@@ -1,8 +1,8 @@
 /** Lists every ZooKeeper ensemble in a ClickHouse configuration. One file may have several. */
 import { MalformedNode } from "../errors";
-import { readText } from "./character-data";
-import { isNode, readNode } from "./find-ensemble";
-import { children, descendants, parseXml, type Element } from "./tree";
+import { readElementText } from "./character-data";
+import { isZooKeeperNode, readNode } from "./find-ensemble";
+import { listChildren, iterateDescendants, parseXml, type Element } from "./tree";
 
 /**
  * Returns the servers of each ensemble, keyed by the element's path below the root. Malformed nodes are skipped here
@@ -11,11 +11,11 @@ import { children, descendants, parseXml, type Element } from "./tree";
  */
 export function listEnsembles(text: string): Map<string, { host: string; port: number }[]> {
   const found = new Map<string, { host: string; port: number }[]>();
-  for (const element of descendants(parseXml(text))) {
-    const nodes = children(element).filter((child) => isNode(child) && isServer(child));
+  for (const element of iterateDescendants(parseXml(text))) {
+    const nodes = listChildren(element).filter((child) => isZooKeeperNode(child) && hasHostElement(child));
     if (nodes.length === 0) continue;
-    const path = pathOf(element);
-    found.set(path, [...(found.get(path) ?? []), ...nodes.flatMap((node) => serverOf(text, node))]);
+    const path = getElementPath(element);
+    found.set(path, [...(found.get(path) ?? []), ...nodes.flatMap((node) => tryReadServer(text, node))]);
   }
   return found;
 }
@@ -26,19 +26,19 @@ export function listEnsembles(text: string): Map<string, { host: string; port: n
  */
 export function listRoots(text: string): Map<string, string> {
   return new Map(
-    [...descendants(parseXml(text))].flatMap((element) => {
-      const root = children(element).some(isNode) && children(element).find(({ name }) => name === "root");
-      return root ? [[pathOf(element), readText(text, root).replace(/\/$/, "")] as const] : [];
+    [...iterateDescendants(parseXml(text))].flatMap((element) => {
+      const root = listChildren(element).some(isZooKeeperNode) && listChildren(element).find(({ name }) => name === "root");
+      return root ? [[getElementPath(element), readElementText(text, root).replace(/\/$/, "")] as const] : [];
     }),
   );
 }
 
 /** Other elements are called `node` too, for example in query rules. */
-function isServer(element: Element): boolean {
-  return children(element).some(({ name }) => name === "host");
+function hasHostElement(element: Element): boolean {
+  return listChildren(element).some(({ name }) => name === "host");
 }
 
-function serverOf(text: string, node: Element): { host: string; port: number }[] {
+function tryReadServer(text: string, node: Element): { host: string; port: number }[] {
   try {
     const { host, port } = readNode(text, node);
     return [{ host, port }];
@@ -48,6 +48,6 @@ function serverOf(text: string, node: Element): { host: string; port: number }[]
   }
 }
 
-function pathOf({ name, parent }: Element): string {
-  return parent?.parent ? `${pathOf(parent)}/${name}` : name;
+function getElementPath({ name, parent }: Element): string {
+  return parent?.parent ? `${getElementPath(parent)}/${name}` : name;
 }

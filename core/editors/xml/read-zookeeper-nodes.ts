@@ -1,7 +1,7 @@
 /** Reads the settings of one ZooKeeper ensemble from a ClickHouse configuration file. */
 import { type FoundEnsemble, findEnsemble } from "./find-ensemble";
-import { readText } from "./character-data";
-import { children } from "./tree";
+import { readElementText } from "./character-data";
+import { listChildren } from "./tree";
 
 export interface ZooKeeperNode {
   readonly host: string;
@@ -32,7 +32,7 @@ export interface ZooKeeperEnsembleConfig {
  */
 export function readZooKeeperNodes(text: string, element: string): ZooKeeperEnsembleConfig {
   const ensemble = findEnsemble(text, element);
-  const root = setting(text, ensemble, "root");
+  const root = readSetting(text, ensemble, "root");
   return {
     nodes: ensemble.nodes.map(({ host, port, secure, index }) => ({
       host,
@@ -41,18 +41,18 @@ export function readZooKeeperNodes(text: string, element: string): ZooKeeperEnse
       ...(index === undefined ? {} : { index }),
     })),
     ...(root === undefined ? {} : { root }),
-    ...milliseconds("sessionTimeoutMs", setting(text, ensemble, "session_timeout_ms")),
-    ...milliseconds("operationTimeoutMs", setting(text, ensemble, "operation_timeout_ms")),
-    hasIdentity: children(ensemble.element).some(({ name }) => name === "identity"),
+    ...toMillisecondsField("sessionTimeoutMs", readSetting(text, ensemble, "session_timeout_ms")),
+    ...toMillisecondsField("operationTimeoutMs", readSetting(text, ensemble, "operation_timeout_ms")),
+    hasIdentity: listChildren(ensemble.element).some(({ name }) => name === "identity"),
   };
 }
 
-function setting(text: string, ensemble: FoundEnsemble, name: string): string | undefined {
-  const element = children(ensemble.element).find((child) => child.name === name);
-  return element ? readText(text, element) : undefined;
+function readSetting(text: string, ensemble: FoundEnsemble, name: string): string | undefined {
+  const element = listChildren(ensemble.element).find((child) => child.name === name);
+  return element ? readElementText(text, element) : undefined;
 }
 
-function milliseconds<Name extends string>(
+function toMillisecondsField<Name extends string>(
   name: Name,
   value: string | undefined,
 ): { [key in Name]?: number } {

@@ -8,8 +8,8 @@
  * One kind of well-formed file is refused: the library ends a `<!DOCTYPE` at its first `]>`, even in a comment.
  */
 import { XmlCdata, XmlElement, XmlError, type XmlNode, XmlText, parseXml as parse } from "@rgrove/parse-xml";
-import { type EditError, malformedXml } from "../errors";
-import { lineAt } from "../text";
+import { type EditError, malformedXmlError } from "../errors";
+import { getLineNumber } from "../text";
 
 export interface TextRange {
   readonly start: number;
@@ -23,7 +23,7 @@ export interface Attribute {
   readonly value: string;
 }
 
-export interface Piece extends TextRange {
+export interface TextPiece extends TextRange {
   /** `other` is a comment or a processing instruction. */
   readonly kind: "text" | "cdata" | "other";
   /** The text with character references resolved, or empty for `other`. Custom entities are left unresolved. */
@@ -34,7 +34,7 @@ export interface Element extends TextRange {
   readonly name: string;
   readonly attributes: readonly Attribute[];
   readonly parent: Element | undefined;
-  readonly content: readonly (Element | Piece)[];
+  readonly content: readonly (Element | TextPiece)[];
   /** The offset after the opening tag. */
   readonly contentStart: number;
   /** Where the closing tag begins; equal to `contentStart` for `<element/>`. */
@@ -42,32 +42,32 @@ export interface Element extends TextRange {
 }
 
 /** Limits the nesting depth, because the tree is walked recursively. */
-const DEPTH_LIMIT = 100;
-const TOO_DEEP = `more than ${DEPTH_LIMIT} levels`;
+const MAX_DEPTH = 100;
+const TOO_DEEP_MESSAGE = `more than ${MAX_DEPTH} levels`;
 /** A UTF-8 byte order mark decoded as Latin-1, which the library does not recognize. */
-const LATIN1_MARK = "\u00ef\u00bb\u00bf";
+const LATIN1_BOM = "\u00ef\u00bb\u00bf";
 
 /** @throws `xml-malformed` with the line of the first mistake. */
 export function parseXml(text: string): Element {
-  const skipped = text.startsWith(LATIN1_MARK) ? LATIN1_MARK.length : 0;
+  const skipped = text.startsWith(LATIN1_BOM) ? LATIN1_BOM.length : 0;
   // In a text with characters beyond U+FFFF, the library gives Infinity for its end.
-  const rangeOf = ({ start, end }: XmlNode): TextRange => ({
+  const getRange = ({ start, end }: XmlNode): TextRange => ({
     start: start + skipped,
     end: Math.min(end + skipped, text.length),
   });
 
   function toElement(node: XmlElement, parent: Element | undefined, depth: number): Element {
-    const { start, end } = rangeOf(node);
-    if (depth > DEPTH_LIMIT) throw malformedXml(lineAt(text, start), TOO_DEEP);
+    const { start, end } = getRange(node);
+    if (depth > MAX_DEPTH) throw malformedXmlError(getLineNumber(text, start), TOO_DEEP_MESSAGE);
     const [first] = node.children;
     const contentEnd = text.endsWith("/>", end) ? end : text.lastIndexOf("<", end - 1);
-    const contentStart = first ? rangeOf(first).start : contentEnd;
+    const contentStart = first ? getRange(first).start : contentEnd;
     const attributes = Object.entries(node.attributes).map(([name, value]) => ({ name, value }));
-    const content: (Element | Piece)[] = [];
+    const content: (Element | TextPiece)[] = [];
     const element = { name: node.name, attributes, parent, content, start, contentStart, contentEnd, end };
     for (const child of node.children)
       content.push(
-        child instanceof XmlElement ? toElement(child, element, depth + 1) : toPiece(child, rangeOf(child)),
+        child instanceof XmlElement ? toElement(child, element, depth + 1) : toPiece(child, getRange(child)),
       );
     return element;
   }
@@ -75,20 +75,20 @@ export function parseXml(text: string): Element {
   return toElement(parseRoot(text.slice(skipped)), undefined, 1);
 }
 
-export function isElement(item: Element | Piece): item is Element {
+export function isElement(item: Element | TextPiece): item is Element {
   return "name" in item;
 }
 
-export function children(element: Element): Element[] {
+export function listChildren(element: Element): Element[] {
   return element.content.filter(isElement);
 }
 
-export function attribute(element: Element, name: string): Attribute | undefined {
+export function findAttribute(element: Element, name: string): Attribute | undefined {
   return element.attributes.find((candidate) => candidate.name === name);
 }
 
 /** Returns the range of an attribute's value, without the quotes. The library provides no offsets for attributes. */
-export function attributeRange(text: string, element: Element, name: string): TextRange | undefined {
+export function findAttributeRange(text: string, element: Element, name: string): TextRange | undefined {
   const tag = text.slice(element.start, element.contentStart);
   const next = /[ \t\r\n]+([^ \t\r\n=]+)[ \t\r\n]*=[ \t\r\n]*(?:"([^"]*)"|'([^']*)')/y;
   next.lastIndex = `<${element.name}`.length;
@@ -100,19 +100,19 @@ export function attributeRange(text: string, element: Element, name: string): Te
 }
 
 /** The element and everything below it, in document order. */
-export function* descendants(element: Element): Generator<Element> {
+export function* iterateDescendants(element: Element): Generator<Element> {
   yield element;
-  for (const child of children(element)) yield* descendants(child);
+  for (const child of listChildren(element)) yield* iterateDescendants(child);
 }
 
-function toPiece(node: XmlNode, range: TextRange): Piece {
+function toPiece(node: XmlNode, range: TextRange): TextPiece {
   if (!(node instanceof XmlText)) return { kind: "other", value: "", ...range };
   return { kind: node instanceof XmlCdata ? "cdata" : "text", value: node.text, ...range };
 }
 
 function parseRoot(text: string): XmlElement {
   const nul = text.indexOf("\0");
-  if (nul >= 0) throw malformedXml(lineAt(text, nul), "a NUL (is the file UTF-16?)");
+  if (nul >= 0) throw malformedXmlError(getLineNumber(text, nul), "a NUL (is the file UTF-16?)");
   try {
     // The library copies a text once for each carriage return in it. A line feed in its place keeps the offsets.
     const { root } = parse(text.replaceAll("\r", "\n"), {
@@ -122,18 +122,18 @@ function parseRoot(text: string): XmlElement {
       // A DTD may define more entities. `readElementText` refuses them in the values that matter.
       ignoreUndefinedEntities: true,
     });
-    if (!root) throw malformedXml(1, "no root element");
+    if (!root) throw malformedXmlError(1, "no root element");
     return root;
   } catch (error) {
-    if (error instanceof XmlError) throw malformed(text, error);
+    if (error instanceof XmlError) throw toEditError(text, error);
     // Deep nesting overflows the library's stack. The error may come from another realm, so `instanceof` would miss it.
-    if ((error as Error).name === "RangeError") throw malformedXml(1, TOO_DEEP);
+    if ((error as Error).name === "RangeError") throw malformedXmlError(1, TOO_DEEP_MESSAGE);
     throw error;
   }
 }
 
 /** Maps the start of each library error message to a description that does not quote the file. */
-const MISTAKES: readonly (readonly [RegExp, string])[] = [
+const PARSE_ERROR_TEXTS: readonly (readonly [RegExp, string])[] = [
   [/^Missing end tag/, "an element that is not closed, or a < that does not start a tag"],
   [/^Unclosed (?:start|end) tag/, "a tag that is not closed"],
   [/^Duplicate attribute/, "an attribute twice in one tag"],
@@ -148,9 +148,9 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/^Extra content/, "text or a second element after the root element"],
 ];
 
-function malformed(text: string, { message, pos }: XmlError): EditError {
+function toEditError(text: string, { message, pos }: XmlError): EditError {
   // `pos` counts code points. The library's own `line` takes it for an offset, and is too low after an emoji.
   const offset = Array.from(text).slice(0, pos).join("").length;
-  const found = MISTAKES.find(([beginning]) => beginning.test(message))?.[1];
-  return malformedXml(lineAt(text, offset), found ?? "markup that XML does not allow");
+  const found = PARSE_ERROR_TEXTS.find(([beginning]) => beginning.test(message))?.[1];
+  return malformedXmlError(getLineNumber(text, offset), found ?? "markup that XML does not allow");
 }

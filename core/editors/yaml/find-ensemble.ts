@@ -16,18 +16,18 @@ import {
   type YAMLMap,
 } from "yaml";
 import {
-  elementNotFound,
+  elementNotFoundError,
   MalformedNode,
-  malformedYaml,
-  noNodes,
-  nodesElsewhere,
-  notExpressible,
+  malformedYamlError,
+  noNodesError,
+  nodesElsewhereError,
+  notExpressibleError,
 } from "../errors";
-import { lineAt } from "../text";
+import { getLineNumber } from "../text";
 
 const DEFAULT_PORT = 2181;
 /** With one of these attributes, ClickHouse takes the content from another place. */
-const ELSEWHERE = ["@incl", "@from_zk", "@from_env", "@remove"];
+const SUBSTITUTION_ATTRIBUTES = ["@incl", "@from_zk", "@from_env", "@remove"];
 
 export interface FoundYamlNode {
   readonly map: YAMLMap;
@@ -45,14 +45,14 @@ export interface FoundYamlNode {
  */
 export function findYamlEnsemble(text: string, path: string): readonly FoundYamlNode[] {
   const element = findElement(text, readYaml(text), path);
-  const line = lineAt(text, element.range?.[0] ?? 0);
-  refuseElsewhere(path, element, line);
+  const line = getLineNumber(text, element.range?.[0] ?? 0);
+  refuseSubstitutedNodes(path, element, line);
   const nodes = element.items.filter(isNodePair).flatMap(({ value }) => {
     const inList = isSeq(value);
     const items = inList ? value.items : [value];
     return items.map((item) => ({ ...readNode(text, item, line), inList }));
   });
-  if (nodes.length === 0) throw noNodes(path, line);
+  if (nodes.length === 0) throw noNodesError(path, line);
   return nodes;
 }
 
@@ -69,16 +69,16 @@ export function listYamlEnsembles(text: string): Map<string, { host: string; por
     if (servers.length > 0)
       found.set(
         path.join("/"),
-        servers.flatMap((node) => serverOf(text, node)),
+        servers.flatMap((node) => tryReadServer(text, node)),
       );
-    for (const { key, value } of map.items) if (isMap(value)) visit(value, [...path, nameOf(key)]);
+    for (const { key, value } of map.items) if (isMap(value)) visit(value, [...path, getKeyName(key)]);
   };
   // ClickHouse accepts a file that has only comments.
   if (/^\s*[^\s#-]/m.test(text)) visit(readYaml(text), []);
   return found;
 }
 
-function serverOf(text: string, node: unknown): { host: string; port: number }[] {
+function tryReadServer(text: string, node: unknown): { host: string; port: number }[] {
   try {
     const { host, port } = readNode(text, node, 1);
     return [{ host, port }];
@@ -95,41 +95,41 @@ export function readYaml(text: string): YAMLMap {
   const [error] = document.errors;
   // The parser's error message is omitted because it may quote the file.
   if (error)
-    throw malformedYaml(lines.linePos(error.pos[0]).line, error.code.toLowerCase().replaceAll("_", " "));
-  if (!isMap(document.contents)) throw malformedYaml(1, "no mapping at the top");
+    throw malformedYamlError(lines.linePos(error.pos[0]).line, error.code.toLowerCase().replaceAll("_", " "));
+  if (!isMap(document.contents)) throw malformedYamlError(1, "no mapping at the top");
   return document.contents;
 }
 
 /** Whether ClickHouse reads this child of an ensemble as a node. */
 export function isNodePair({ key }: Pair): boolean {
-  return nameOf(key).startsWith("node");
+  return getKeyName(key).startsWith("node");
 }
 
 function findElement(text: string, root: YAMLMap, path: string): YAMLMap {
-  let at = root;
+  let current = root;
   for (const name of path.split("/")) {
-    const value = at.items.find(({ key }) => nameOf(key) === name)?.value;
+    const value = current.items.find(({ key }) => getKeyName(key) === name)?.value;
     if (isSeq(value)) {
-      const line = lineAt(text, value.range?.[0] ?? 0);
-      throw notExpressible(`a list at ${name} on line ${line}`, "a mapping, which is one element");
+      const line = getLineNumber(text, value.range?.[0] ?? 0);
+      throw notExpressibleError(`a list at ${name} on line ${line}`, "a mapping, which is one element");
     }
-    if (!isMap(value)) throw elementNotFound(path, ensembles(root));
-    at = value;
+    if (!isMap(value)) throw elementNotFoundError(path, listEnsembleNames(root));
+    current = value;
   }
-  return at;
+  return current;
 }
 
-function ensembles(root: YAMLMap): string[] {
+function listEnsembleNames(root: YAMLMap): string[] {
   return root.items.flatMap(({ key, value }) =>
-    isMap(value) && value.items.some(isNodePair) ? [nameOf(key)] : [],
+    isMap(value) && value.items.some(isNodePair) ? [getKeyName(key)] : [],
   );
 }
 
-function refuseElsewhere(element: string, map: YAMLMap, line: number): void {
+function refuseSubstitutedNodes(element: string, map: YAMLMap, line: number): void {
   for (const { key, value } of map.items) {
-    const name = nameOf(key);
-    if (ELSEWHERE.includes(name))
-      throw nodesElsewhere(element, line, {
+    const name = getKeyName(key);
+    if (SUBSTITUTION_ATTRIBUTES.includes(name))
+      throw nodesElsewhereError(element, line, {
         name: name.slice(1),
         value: isScalar(value) ? String(value.value) : "…",
       });
@@ -139,13 +139,13 @@ function refuseElsewhere(element: string, map: YAMLMap, line: number): void {
 /** @param near the line to report if the node has no position of its own */
 function readNode(text: string, value: unknown, near: number): Omit<FoundYamlNode, "inList"> {
   if (!isMap(value)) throw new MalformedNode(near, "a node that is not a mapping of host and port");
-  const line = lineAt(text, value.range?.[0] ?? 0);
-  const scalar = (name: string) => {
-    const found = value.items.find(({ key }) => nameOf(key) === name)?.value;
+  const line = getLineNumber(text, value.range?.[0] ?? 0);
+  const readScalar = (name: string) => {
+    const found = value.items.find(({ key }) => getKeyName(key) === name)?.value;
     if (found === undefined || isScalar(found)) return found;
     throw new MalformedNode(line, `a ${name} that is not a plain value`);
   };
-  const [hostValue, portValue] = [scalar("host"), scalar("port")];
+  const [hostValue, portValue] = [readScalar("host"), readScalar("port")];
   if (!hostValue || (hostValue.value ?? "") === "") throw new MalformedNode(line, "a node without host");
   const port = portValue ? Number(portValue.value) : DEFAULT_PORT;
   if (!Number.isInteger(port) || port < 1 || port > 65535)
@@ -153,6 +153,6 @@ function readNode(text: string, value: unknown, near: number): Omit<FoundYamlNod
   return { map: value, host: String(hostValue.value), port, hostValue, portValue };
 }
 
-function nameOf(key: unknown): string {
+function getKeyName(key: unknown): string {
   return isScalar(key) ? String(key.value) : "";
 }

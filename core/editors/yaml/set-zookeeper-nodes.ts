@@ -7,7 +7,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { isMap, type Scalar } from "yaml";
 import { applyEdits, type TextChange, type Edit } from "../edit";
-import { editNotVerified, notExpressible } from "../errors";
+import { editNotVerifiedError, notExpressibleError } from "../errors";
 import { findYamlEnsemble, readYaml, type FoundYamlNode } from "./find-ensemble";
 
 interface Node {
@@ -22,37 +22,37 @@ interface Node {
  */
 export function setYamlNodes(text: string, element: string, wanted: readonly Node[]): Edit[] {
   if (wanted.some(({ host }) => !/^[^\s\p{C}"'\\]+$/u.test(host)))
-    throw notExpressible("a host with quotes, white space or control characters", "a host name or address");
+    throw notExpressibleError("a host with quotes, white space or control characters", "a host name or address");
   const nodes = findYamlEnsemble(text, element);
   const last = nodes.at(-1);
-  if (wanted.length === 0 || !last) throw notExpressible("an empty list of nodes", "at least one server");
+  if (wanted.length === 0 || !last) throw notExpressibleError("an empty list of nodes", "at least one server");
   if (wanted.length !== nodes.length && !nodes.every(({ inList }) => inList))
-    throw notExpressible(
+    throw notExpressibleError(
       `${wanted.length} servers for ${nodes.length} nodes that are not a list`,
       "the nodes as a list, `node:` with an item `- host: …` for each",
     );
-  const edits = nodes.flatMap((node, at) => {
-    const next = wanted[at];
-    return next ? rewrite(node, next) : [takeOut(text, nodes[at - 1], node)];
+  const edits = nodes.flatMap((node, index) => {
+    const next = wanted[index];
+    return next ? rewriteNode(node, next) : [removeNode(text, nodes[index - 1], node)];
   });
-  const missing = wanted.slice(nodes.length).map((next) => copy(text, last, next));
-  if (missing.length > 0) edits.push({ offset: endOf(text, last), length: 0, content: missing.join("") });
-  if (edits.length > 0) verifyTree({ before: text, after: applyEdits(text, edits) }, element, wanted);
+  const missing = wanted.slice(nodes.length).map((next) => copyNode(text, last, next));
+  if (missing.length > 0) edits.push({ offset: findNodeEnd(text, last), length: 0, content: missing.join("") });
+  if (edits.length > 0) verifyEditedYaml({ before: text, after: applyEdits(text, edits) }, element, wanted);
   return edits;
 }
 
-function rewrite({ host, port, hostValue, portValue }: FoundYamlNode, wanted: Node): Edit[] {
+function rewriteNode({ host, port, hostValue, portValue }: FoundYamlNode, wanted: Node): Edit[] {
   const edits: Edit[] = [];
-  if (wanted.host !== host) edits.push(replace(hostValue, wanted.host));
+  if (wanted.host !== host) edits.push(replaceScalar(hostValue, wanted.host));
   if (wanted.port === port) return edits;
   if (!portValue)
-    throw notExpressible(`the port ${wanted.port} for a node without port`, "a port in every node");
-  return [...edits, replace(portValue, String(wanted.port))];
+    throw notExpressibleError(`the port ${wanted.port} for a node without port`, "a port in every node");
+  return [...edits, replaceScalar(portValue, String(wanted.port))];
 }
 
 /** Keeps the quotes, and adds them around a host that needs them. */
-function replace(scalar: Scalar, value: string): Edit {
-  const [start, end] = placeOf(scalar);
+function replaceScalar(scalar: Scalar, value: string): Edit {
+  const [start, end] = getRange(scalar);
   const quote = scalar.type === "QUOTE_DOUBLE" ? '"' : scalar.type === "QUOTE_SINGLE" ? "'" : "";
   const isPlain = /^[A-Za-z0-9][A-Za-z0-9._-]*$/.test(value);
   const around = quote === "" && !isPlain ? '"' : quote;
@@ -60,48 +60,48 @@ function replace(scalar: Scalar, value: string): Edit {
 }
 
 /** Removes the node, and what separates it from the node before it. */
-function takeOut(text: string, before: FoundYamlNode | undefined, node: FoundYamlNode): Edit {
-  const offset = before ? endOf(text, before) : placeOf(node.map)[0];
-  return { offset, length: endOf(text, node) - offset, content: "" };
+function removeNode(text: string, before: FoundYamlNode | undefined, node: FoundYamlNode): Edit {
+  const offset = before ? findNodeEnd(text, before) : getRange(node.map)[0];
+  return { offset, length: findNodeEnd(text, node) - offset, content: "" };
 }
 
 /** A separator and the text of the last node, with another host and port. */
-function copy(text: string, last: FoundYamlNode, wanted: Node): string {
-  const [start] = placeOf(last.map);
+function copyNode(text: string, last: FoundYamlNode, wanted: Node): string {
+  const [start] = getRange(last.map);
   // In a block list, each item is on its own line. In [a, b], a comma separates them.
   const isBlock = !last.map.flow || text.slice(text.lastIndexOf("\n", start) + 1, start).trim() === "-";
   const lineStart = text.lastIndexOf("\n", start - 1) + 1;
   const separator = isBlock ? `\n${text.slice(lineStart, start)}` : ", ";
-  const edits = rewrite(last, wanted).map((edit) => ({ ...edit, offset: edit.offset - start }));
-  return separator + applyEdits(text.slice(start, endOf(text, last)), edits);
+  const edits = rewriteNode(last, wanted).map((edit) => ({ ...edit, offset: edit.offset - start }));
+  return separator + applyEdits(text.slice(start, findNodeEnd(text, last)), edits);
 }
 
 /** Where the node ends, without the line feed at the end of a block. */
-function endOf(text: string, { map }: FoundYamlNode): number {
-  const [start, end] = placeOf(map);
+function findNodeEnd(text: string, { map }: FoundYamlNode): number {
+  const [start, end] = getRange(map);
   return start + text.slice(start, end).trimEnd().length;
 }
 
-function placeOf({ range }: { readonly range?: readonly [number, number, number] | null }): [number, number] {
+function getRange({ range }: { readonly range?: readonly [number, number, number] | null }): [number, number] {
   if (!range) throw new Error("a value that was read from no text");
   return [range[0], range[1]];
 }
 
-function verifyTree({ before, after }: TextChange, element: string, wanted: readonly Node[]): void {
-  const is = findYamlEnsemble(after, element).map(({ host, port }) => ({ host, port }));
+function verifyEditedYaml({ before, after }: TextChange, element: string, wanted: readonly Node[]): void {
+  const actual = findYamlEnsemble(after, element).map(({ host, port }) => ({ host, port }));
   if (
     !isDeepStrictEqual(
-      is,
+      actual,
       wanted.map(({ host, port }) => ({ host, port })),
     )
   )
-    throw editNotVerified("the yaml package", "other nodes");
-  if (!isDeepStrictEqual(besideNodes(before, element), besideNodes(after, element)))
-    throw editNotVerified("the yaml package", "a change outside the nodes");
+    throw editNotVerifiedError("the yaml package", "other nodes");
+  if (!isDeepStrictEqual(parseWithoutNodes(before, element), parseWithoutNodes(after, element)))
+    throw editNotVerifiedError("the yaml package", "a change outside the nodes");
 }
 
 /** The whole file without the ensemble's nodes. */
-function besideNodes(text: string, path: string): unknown {
+function parseWithoutNodes(text: string, path: string): unknown {
   const root = readYaml(text);
   const element = root.getIn(path.split("/"));
   if (isMap(element)) element.items = element.items.filter(({ key }) => !String(key).startsWith("node"));

@@ -11,7 +11,7 @@ import { checkServerIdentity, connect } from "node:tls";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
 import { formatEndpoint, type Endpoint } from "../contract";
 import { Deadline, formatMs } from "../deadline";
-import { dialWithin } from "../dial-within";
+import { dialWithDeadline } from "../dial-within";
 
 export interface HttpOptions {
   /** @default "GET"; "POST" if there is a body */
@@ -45,7 +45,7 @@ export class TlsFailed extends MigrationError {
   }
 }
 
-export interface HttpAnswer<Body> {
+export interface HttpResponse<Body> {
   /** Any status, also 307 and 500. */
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
@@ -57,29 +57,29 @@ export interface HttpAnswer<Body> {
  * {@link HostUnreachable} when there is no complete answer in time. Errors do not contain headers, the body or the
  * query, since these may hold a password.
  */
-export async function getText(
+export async function requestText(
   endpoint: Endpoint,
   path: string,
   options: HttpOptions = {},
-): Promise<HttpAnswer<string>> {
+): Promise<HttpResponse<string>> {
   const deadline = new Deadline(options.timeoutMs ?? 10_000);
-  const late = () => broken(endpoint, path, `no complete answer within ${formatMs(deadline.ms)}`);
-  const socket = await dialWithin(endpoint, deadline, late);
+  const createTimeoutError = () => createHttpError(endpoint, path, `no complete answer within ${formatMs(deadline.ms)}`);
+  const socket = await dialWithDeadline(endpoint, deadline, createTimeoutError);
   try {
     const { host, port, address = host.address } = endpoint;
-    const secured = options.tls ? await deadline.race(secure(socket, endpoint, options.tls), late) : socket;
-    const exchanging = exchange(secured, { host: address, port, path }, options);
-    return await deadline.race(exchanging, late);
+    const secured = options.tls ? await deadline.race(startTls(socket, endpoint, options.tls), createTimeoutError) : socket;
+    const exchanging = sendRequest(secured, { host: address, port, path }, options);
+    return await deadline.race(exchanging, createTimeoutError);
   } catch (error) {
     if (error instanceof MigrationError) throw error;
-    throw broken(endpoint, path, (error as Error).message);
+    throw createHttpError(endpoint, path, (error as Error).message);
   } finally {
     socket.on("error", () => {});
     socket.destroy();
   }
 }
 
-function secure(socket: Duplex, endpoint: Endpoint, tls: TlsOptions): Promise<Duplex> {
+function startTls(socket: Duplex, endpoint: Endpoint, tls: TlsOptions): Promise<Duplex> {
   const name = tls.serverName ?? endpoint.address ?? endpoint.host.address;
   return new Promise((resolve, reject) => {
     const secured = connect({
@@ -97,11 +97,11 @@ function secure(socket: Duplex, endpoint: Endpoint, tls: TlsOptions): Promise<Du
   });
 }
 
-function exchange(
+function sendRequest(
   socket: Duplex,
   to: { readonly host: string; readonly port: number; readonly path: string },
   { method, headers = {}, body, maxBytes = 16 * 1024 * 1024 }: HttpOptions,
-): Promise<HttpAnswer<string>> {
+): Promise<HttpResponse<string>> {
   return new Promise((resolve, reject) => {
     const outgoing = request({
       // With any agent (also with `agent: false`), Node would open its own connection from this machine.
@@ -116,7 +116,7 @@ function exchange(
     });
     outgoing.on("error", reject);
     outgoing.on("response", (incoming) => {
-      read(incoming, maxBytes).then(
+      readBody(incoming, maxBytes).then(
         (text) => resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body: text }),
         reject,
       );
@@ -125,7 +125,7 @@ function exchange(
   });
 }
 
-async function read(incoming: IncomingMessage, maxBytes: number): Promise<string> {
+async function readBody(incoming: IncomingMessage, maxBytes: number): Promise<string> {
   const chunks: Buffer[] = [];
   let size = 0;
   for await (const chunk of incoming as AsyncIterable<Buffer>) {
@@ -137,7 +137,7 @@ async function read(incoming: IncomingMessage, maxBytes: number): Promise<string
 }
 
 /** The message omits the query string, which may hold credentials. */
-function broken(endpoint: Endpoint, path: string, reason: string): HostUnreachable {
+function createHttpError(endpoint: Endpoint, path: string, reason: string): HostUnreachable {
   const url = `http://${formatEndpoint(endpoint)}${path.split("?")[0]}`;
   return new HostUnreachable(endpoint.host.name, {
     code: "http-failed",

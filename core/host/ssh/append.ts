@@ -4,22 +4,22 @@
  */
 import { join } from "node:path";
 import { readShellText } from "../script";
-import type { Starter } from "./program";
-import { Resident } from "./resident";
+import type { ExecContext } from "./program";
+import { Coprocess } from "./resident";
 
 /** Appends to one file on one host. */
-export class Appender extends Resident {
-  constructor(host: Starter, path: string) {
+export class Appender extends Coprocess {
+  constructor(host: ExecContext, path: string) {
     super(host, readShellText(join(__dirname, "scripts/append.sh")), path);
   }
 
   /** Resolves when the host has synced all bytes. After a failure it is not known how much was written. */
   async append(content: string): Promise<void> {
     const bytes = Buffer.from(content);
-    let said = "";
-    await this.ask(bytes, (chunk) => {
-      said += chunk.toString();
-      const counts = said.matchAll(/^(\d+) bytes? .*copied/gm);
+    let stdout = "";
+    await this.sendRequest(bytes, (chunk) => {
+      stdout += chunk.toString();
+      const counts = stdout.matchAll(/^(\d+) bytes? .*copied/gm);
       return [...counts].reduce((sum, [, count]) => sum + Number(count), 0) >= bytes.length || undefined;
     });
   }

@@ -10,18 +10,18 @@
  */
 import { HostUnreachable } from "../../engine/errors";
 import type { Connection } from "../contract";
-import { dial, type DialContext } from "./dial";
-import { Link } from "./link";
-import { leave, take } from "./spare";
+import { dialSsh, type DialContext } from "./dial";
+import { SshLink } from "./link";
+import { returnToPool, takeFromPool } from "./spare";
 
-const GIVEN_UP_MS = 30_000;
+const UNREACHABLE_BACKOFF_MS = 30_000;
 
 /** Addresses whose latest connection attempt from this process failed. */
-const unreachable = new Set<string>();
+const unreachableAddresses = new Set<string>();
 
 export class HostConnection {
-  private givenUp: { readonly error: HostUnreachable; readonly at: number } | undefined;
-  private link: Promise<Link> | undefined;
+  private lastFailure: { readonly error: HostUnreachable; readonly at: number } | undefined;
+  private link: Promise<SshLink> | undefined;
   private readonly closing = new AbortController();
 
   constructor(
@@ -39,7 +39,7 @@ export class HostConnection {
    * The open connection, shared by all callers. Connecting has its own time limit (`dialErrorLimit` times
    * `perDialTimeout`), so a call's deadline starts only when this has resolved.
    */
-  open(): Promise<Link> {
+  open(): Promise<SshLink> {
     if (this.closing.signal.aborted) {
       return Promise.reject(
         new HostUnreachable(this.name, {
@@ -49,15 +49,15 @@ export class HostConnection {
         }),
       );
     }
-    if (this.givenUp && performance.now() - this.givenUp.at < GIVEN_UP_MS)
-      return Promise.reject(this.givenUp.error);
+    if (this.lastFailure && performance.now() - this.lastFailure.at < UNREACHABLE_BACKOFF_MS)
+      return Promise.reject(this.lastFailure.error);
     if (!this.link) {
-      const spare = take(this.key);
-      const link = spare ? Promise.resolve(spare) : this.dial();
-      const forget = () => {
+      const pooled = takeFromPool(this.key);
+      const link = pooled ? Promise.resolve(pooled) : this.dial();
+      const clearLink = () => {
         if (this.link === link) this.link = undefined;
       };
-      link.then((opened) => opened.lost.addEventListener("abort", forget), forget);
+      link.then((opened) => opened.lost.addEventListener("abort", clearLink), clearLink);
       this.link = link;
     }
     return this.link;
@@ -67,27 +67,27 @@ export class HostConnection {
   async close(keepInPool = false): Promise<void> {
     this.closing.abort();
     const link = await this.link?.catch(() => undefined);
-    if (link && !link.lost.aborted) await (keepInPool ? leave(this.key, link) : link.close());
+    if (link && !link.lost.aborted) await (keepInPool ? returnToPool(this.key, link) : link.close());
   }
 
   private get key(): string {
     return JSON.stringify([this.name, this.connection, this.options.deadAfterMs]);
   }
 
-  private async dial(): Promise<Link> {
+  private async dial(): Promise<SshLink> {
     const { name } = this;
     const { host, port = 22 } = this.connection;
-    const place = `${host}:${port}`;
-    const connection = unreachable.has(place) ? { ...this.connection, dialErrorLimit: 1 } : this.connection;
+    const address = `${host}:${port}`;
+    const connection = unreachableAddresses.has(address) ? { ...this.connection, dialErrorLimit: 1 } : this.connection;
     try {
-      const dialled = await dial(connection, { ...this.options, name, signal: this.closing.signal });
-      this.givenUp = undefined;
-      unreachable.delete(place);
-      return new Link(dialled, name);
+      const dialled = await dialSsh(connection, { ...this.options, name, signal: this.closing.signal });
+      this.lastFailure = undefined;
+      unreachableAddresses.delete(address);
+      return new SshLink(dialled, name);
     } catch (error) {
       if (error instanceof HostUnreachable && !this.closing.signal.aborted) {
-        this.givenUp = { error, at: performance.now() };
-        unreachable.add(place);
+        this.lastFailure = { error, at: performance.now() };
+        unreachableAddresses.add(address);
       }
       throw error;
     }

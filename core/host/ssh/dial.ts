@@ -9,11 +9,11 @@ import type { Duplex } from "node:stream";
 import { Client } from "ssh2";
 import { HostUnreachable, Refusal } from "../../engine/errors";
 import type { Connection } from "../contract";
-import { checkMismatch, parseHostKey } from "./host-key";
-import { loginConfig } from "./login";
-import { agentOf, waysIn } from "./ways-in";
+import { hostKeyMismatchProblem, parseHostKey } from "./host-key";
+import { buildLoginConfig } from "./login";
+import { findAgentSocket, listAuthMethods } from "./ways-in";
 
-export interface Dialled {
+export interface SshConnection {
   readonly client: Client;
   /**
    * The connections to the jump hosts. The last jump host connects to the host itself. All are closed together with
@@ -33,16 +33,16 @@ export interface DialContext {
 }
 
 /** Connects and logs in. Rejects with {@link Refusal} (host key) or {@link HostUnreachable}. */
-export async function dial(connection: Connection, context: DialContext): Promise<Dialled> {
+export async function dialSsh(connection: Connection, context: DialContext): Promise<SshConnection> {
   const limit = Math.max(1, connection.dialErrorLimit ?? 10);
   for (let attempt = 1; ; attempt++) {
     try {
       return await dialOnce(connection, context);
     } catch (error) {
-      if (!(error instanceof NoConnection)) throw error;
+      if (!(error instanceof ConnectFailed)) throw error;
       if (attempt >= limit || context.signal.aborted) {
         const tries = `${attempt} ${attempt === 1 ? "try" : "tries"}`;
-        throw unreachable(connection, context, `after ${tries}: ${error.message}`);
+        throw createUnreachableError(connection, context, `after ${tries}: ${error.message}`);
       }
     }
     await delay(Math.min(5000, 250 * 2 ** (attempt - 1)), undefined, { signal: context.signal }).catch(
@@ -52,14 +52,14 @@ export async function dial(connection: Connection, context: DialContext): Promis
 }
 
 /** The network failed, or the host did not answer. */
-class NoConnection extends Error {}
+class ConnectFailed extends Error {}
 
-async function dialOnce(connection: Connection, context: DialContext): Promise<Dialled> {
+async function dialOnce(connection: Connection, context: DialContext): Promise<SshConnection> {
   if (!connection.proxy) return { client: await login(connection, context, undefined), through: [] };
   const proxyContext = { ...context, where: `${context.where}.proxy` };
-  const jump = await dial(connection.proxy, proxyContext);
+  const jump = await dialSsh(connection.proxy, proxyContext);
   try {
-    const socket = await tunnel(jump.client, connection);
+    const socket = await openTunnel(jump.client, connection);
     return { client: await login(connection, context, socket), through: [...jump.through, jump.client] };
   } catch (error) {
     for (const client of [jump.client, ...jump.through]) client.destroy();
@@ -68,14 +68,14 @@ async function dialOnce(connection: Connection, context: DialContext): Promise<D
 }
 
 /** Opens a connection from a jump host to the host behind it. */
-export function tunnel(jump: Client, connection: Connection): Promise<Duplex> {
+export function openTunnel(jump: Client, connection: Connection): Promise<Duplex> {
   return new Promise((resolve, reject) => {
     const seconds = connection.perDialTimeout ?? 15;
-    const late = () => reject(new NoConnection(`the jump host did not connect to it within ${seconds} s`));
-    const timer = setTimeout(late, seconds * 1000);
+    const rejectOnTimeout = () => reject(new ConnectFailed(`the jump host did not connect to it within ${seconds} s`));
+    const timer = setTimeout(rejectOnTimeout, seconds * 1000);
     jump.forwardOut("127.0.0.1", 0, connection.host, connection.port ?? 22, (error, channel) => {
       clearTimeout(timer);
-      if (error) reject(new NoConnection(`the jump host says: ${error.message}`));
+      if (error) reject(new ConnectFailed(`the jump host says: ${error.message}`));
       else resolve(channel);
     });
   });
@@ -84,7 +84,7 @@ export function tunnel(jump: Client, connection: Connection): Promise<Duplex> {
 function login(connection: Connection, context: DialContext, socket: Duplex | undefined): Promise<Client> {
   const client = new Client();
   const expected = connection.hostKey === undefined ? undefined : parseHostKey(connection.hostKey);
-  let shown: Buffer | undefined;
+  let presentedKey: Buffer | undefined;
   let agentError: Error | undefined;
   return new Promise<Client>((resolve, reject) => {
     const fail = (error: Error) => {
@@ -94,7 +94,7 @@ function login(connection: Connection, context: DialContext, socket: Duplex | un
       client.destroy();
       reject(error);
     };
-    const stop = () => fail(new NoConnection("the host was closed in the meantime"));
+    const stop = () => fail(new ConnectFailed("the host was closed in the meantime"));
     context.signal.addEventListener("abort", stop);
     client
       // A handshake has a dozen small packets. Nagle's algorithm would delay some of them by 40 ms.
@@ -105,66 +105,66 @@ function login(connection: Connection, context: DialContext, socket: Duplex | un
         resolve(client);
       })
       .on("error", (error: Error & { level?: string }) => {
-        if (shown) fail(new Refusal([checkMismatch(connection, context.where, shown)]));
-        else if (error.level === "handshake") fail(disagreed(connection, context, error));
+        if (presentedKey) fail(new Refusal([hostKeyMismatchProblem(connection, context.where, presentedKey)]));
+        else if (error.level === "handshake") fail(createAlgorithmError(connection, context, error));
         // ssh2 tries the next login method by itself.
         else if (error.level === "agent") agentError = error;
-        else if (error.level !== "client-authentication") fail(new NoConnection(error.message));
-        else fail(agentError ? agentFailed(connection, context, agentError) : denied(connection, context));
+        else if (error.level !== "client-authentication") fail(new ConnectFailed(error.message));
+        else fail(agentError ? createAgentError(connection, context, agentError) : createLoginRefusedError(connection, context));
       })
-      .on("close", () => fail(new NoConnection("the connection was closed before the login")))
+      .on("close", () => fail(new ConnectFailed("the connection was closed before the login")))
       .on("keyboard-interactive", (_name, _text, ...[, prompts, finish]) => {
         finish(prompts.map((prompt) => (prompt.echo ? "" : (connection.password ?? ""))));
       })
       .connect({
-        ...loginConfig(connection, context.deadAfterMs),
+        ...buildLoginConfig(connection, context.deadAfterMs),
         sock: socket,
         hostVerifier: (key: Buffer) => {
           if (connection.insecureIgnoreHostKey && !expected) return true;
           if (expected?.blob.equals(key)) return true;
-          shown = key;
+          presentedKey = key;
           return false;
         },
       });
   });
 }
 
-function denied(connection: Connection, { name, where }: DialContext): HostUnreachable {
+function createLoginRefusedError(connection: Connection, { name, where }: DialContext): HostUnreachable {
   const user = connection.user ?? "root";
-  const tried = waysIn(connection)
-    .map(({ said }) => said)
+  const tried = listAuthMethods(connection)
+    .map(({ description: said }) => said)
     .join(", ");
   return new HostUnreachable(name, {
     code: "ssh-login-refused",
-    reason: `${place(connection)} refuses the login of ${user} (tried ${tried})`,
+    reason: `${formatAddress(connection)} refuses the login of ${user} (tried ${tried})`,
     fix: `Try \`ssh -p ${connection.port ?? 22} ${user}@${connection.host}\` by hand, then fix ${where}.`,
   });
 }
 
-function disagreed(connection: Connection, { name }: DialContext, error: Error): HostUnreachable {
+function createAlgorithmError(connection: Connection, { name }: DialContext, error: Error): HostUnreachable {
   return new HostUnreachable(name, {
     code: "ssh-no-common-algorithm",
-    reason: `${place(connection)} and this program have no SSH algorithm in common: ${error.message}`,
+    reason: `${formatAddress(connection)} and this program have no SSH algorithm in common: ${error.message}`,
     fix: "Look at KexAlgorithms, Ciphers and HostKeyAlgorithms in its sshd_config.",
   });
 }
 
-function agentFailed(connection: Connection, { name, where }: DialContext, error: Error): HostUnreachable {
+function createAgentError(connection: Connection, { name, where }: DialContext, error: Error): HostUnreachable {
   return new HostUnreachable(name, {
     code: "ssh-agent-failed",
-    reason: `the SSH agent at ${agentOf(connection)} failed: ${error.message}`,
-    fix: `Try \`SSH_AUTH_SOCK=${agentOf(connection)} ssh-add -l\`, or set ${where}.privateKey instead.`,
+    reason: `the SSH agent at ${findAgentSocket(connection)} failed: ${error.message}`,
+    fix: `Try \`SSH_AUTH_SOCK=${findAgentSocket(connection)} ssh-add -l\`, or set ${where}.privateKey instead.`,
   });
 }
 
-function unreachable(connection: Connection, { name, where }: DialContext, why: string): HostUnreachable {
+function createUnreachableError(connection: Connection, { name, where }: DialContext, detail: string): HostUnreachable {
   return new HostUnreachable(name, {
     code: "ssh-unreachable",
-    reason: `cannot connect over SSH to ${place(connection)} ${why}`,
+    reason: `cannot connect over SSH to ${formatAddress(connection)} ${detail}`,
     fix: `Check that the host is up and that its SSH port can be reached from here, or correct ${where}.`,
   });
 }
 
-function place(connection: Connection): string {
+function formatAddress(connection: Connection): string {
   return `${connection.host}:${connection.port ?? 22}`;
 }

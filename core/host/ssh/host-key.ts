@@ -19,12 +19,12 @@ export function parseHostKey(text: string): HostKey | undefined {
   const [type, base64] = text.trim().split(/\s+/);
   if (!type || !base64 || !/^[A-Za-z0-9+/]+={0,2}$/.test(base64)) return undefined;
   const blob = Buffer.from(base64, "base64");
-  return keyType(blob) === type ? { type, blob } : undefined;
+  return readKeyType(blob) === type ? { type, blob } : undefined;
 }
 
 /** Writes a key as {@link parseHostKey} reads it. */
 export function formatHostKey(blob: Buffer): string {
-  return `${keyType(blob)} ${blob.toString("base64")}`;
+  return `${readKeyType(blob)} ${blob.toString("base64")}`;
 }
 
 /**
@@ -40,29 +40,29 @@ export function checkHostKey(connection: Connection, where: string): Problem[] {
       where: `${where}.hostKey`,
       found: connection.hostKey === undefined ? "nothing" : "text that is not a public key",
       expected: "the host's public key as in known_hosts, for example ssh-ed25519 AAAA…",
-      fix: `Fetch it with \`${keyscan(connection)}\`, compare it with the host's console, and set it.`,
+      fix: `Fetch it with \`${formatKeyscanCommand(connection)}\`, compare it with the host's console, and set it.`,
     },
   ];
 }
 
-export const checkMismatch = defineProblem(
+export const hostKeyMismatchProblem = defineProblem(
   "host-key-mismatch",
   (connection: Connection, where: string, shown: Buffer) => {
     const expected = parseHostKey(connection.hostKey ?? "");
     return {
       where: `${where}.hostKey`,
-      found: `${connection.host} shows ${keyType(shown)} ${fingerprint(shown)}`,
-      expected: expected ? `${expected.type} ${fingerprint(expected.blob)}` : "a host key",
+      found: `${connection.host} shows ${readKeyType(shown)} ${formatFingerprint(shown)}`,
+      expected: expected ? `${expected.type} ${formatFingerprint(expected.blob)}` : "a host key",
       fix:
         "The host was reinstalled, or another machine answers in its place. No password was sent. Compare the key with " +
         "`ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub` on the host's console. If it is the same, set " +
-        `hostKey to what \`${keyscan(connection)}\` prints.`,
+        `hostKey to what \`${formatKeyscanCommand(connection)}\` prints.`,
     };
   },
 );
 
 /** Formats a key's fingerprint as `ssh-keygen -l` does: `SHA256:…`. */
-export function fingerprint(blob: Buffer): string {
+export function formatFingerprint(blob: Buffer): string {
   return `SHA256:${createHash("sha256").update(blob).digest("base64").replace(/=+$/, "")}`;
 }
 
@@ -70,10 +70,10 @@ export function fingerprint(blob: Buffer): string {
  * The host key algorithms to offer. The algorithm of the expected key comes first. Otherwise a server with several keys
  * would show another key. The other algorithms are offered too, so that a wrong key can be shown to the user.
  */
-export function hostKeyAlgorithms(hostKey: string | undefined): ServerHostKeyAlgorithm[] {
+export function listHostKeyAlgorithms(hostKey: string | undefined): ServerHostKeyAlgorithm[] {
   const type = hostKey === undefined ? undefined : parseHostKey(hostKey)?.type;
-  const own = ALGORITHMS.filter((each) => each === type || (type === "ssh-rsa" && each.startsWith("rsa-")));
-  return [...own, ...ALGORITHMS.filter((each) => !own.includes(each))];
+  const preferred = ALGORITHMS.filter((algorithm) => algorithm === type || (type === "ssh-rsa" && algorithm.startsWith("rsa-")));
+  return [...preferred, ...ALGORITHMS.filter((algorithm) => !preferred.includes(algorithm))];
 }
 
 const ALGORITHMS: readonly ServerHostKeyAlgorithm[] = [
@@ -86,11 +86,11 @@ const ALGORITHMS: readonly ServerHostKeyAlgorithm[] = [
   "ssh-rsa",
 ];
 
-function keyscan(connection: Connection): string {
+function formatKeyscanCommand(connection: Connection): string {
   return `ssh-keyscan -t ed25519 -p ${connection.port ?? 22} ${connection.host}`;
 }
 
-function keyType(blob: Buffer): string {
+function readKeyType(blob: Buffer): string {
   if (blob.length < 4) return "";
   return blob.toString("latin1", 4, 4 + blob.readUInt32BE(0));
 }

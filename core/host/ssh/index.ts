@@ -13,16 +13,16 @@ import { Appender } from "./append";
 import { ChannelSocket } from "./channel-socket";
 import { HostConnection } from "./connection";
 import { checkConnection } from "./login";
-import type { Starter } from "./program";
+import type { ExecContext } from "./program";
 import { readFile, readStream } from "./read";
-import { hold, run, runUserCommand } from "./run";
-import { HostTurn } from "./turn";
-import { write } from "./write";
+import { spawnHeldProcess, runProgram, runUserCommand } from "./run";
+import { SshHostLock } from "./turn";
+import { writeFileAtomically } from "./write";
 import { RangeReader } from "./read-range";
-import { MAX_TIMEOUT_MS, WaitingShell } from "./waiting-shell";
+import { MAX_TIMEOUT_MS, WarmShell } from "./waiting-shell";
 import { quote } from "../quote";
 import { toArgv } from "../script";
-import { READS_COMMAND } from "../user-command";
+import { STDIN_SHELL_ARGV } from "../user-command";
 
 export interface OpenHostOptions {
   /** The argument's path for messages. @default `hosts.${name}` */
@@ -43,22 +43,22 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
   if (problems.length > 0) throw new Refusal(problems);
 
   const connection = new HostConnection(name, host.connection, { where, deadAfterMs });
-  const reader: Starter = { connection, sudo: host.sudo ?? false };
+  const reader: ExecContext = { connection, sudo: host.sudo ?? false };
   const address = host.address ?? host.connection.host;
   const { host: sshAddress, port = 22 } = host.connection;
   const appenders = new Map<string, Appender>();
   const ranges = new RangeReader(reader);
-  const shell = new WaitingShell(reader);
+  const shell = new WarmShell(reader);
   // A call without options may use the shell of `warmUp`, which saves starting a login shell.
-  const runText = (writer: Starter, shellText: ShellText, runOptions: RunOptions) => {
+  const runShellText = (writer: ExecContext, shellText: ShellText, runOptions: RunOptions) => {
     const argv = toArgv(shellText);
     const isPlain = Object.keys(runOptions).length === 0;
     return isPlain && shell.isFree
       ? shell.run({ argv, hostLock: writer.hostLock })
-      : run(writer, argv, runOptions);
+      : runProgram(writer, argv, runOptions);
   };
-  const runHidden = (
-    writer: Starter,
+  const runViaStdin = (
+    writer: ExecContext,
     { text, args }: ShellText,
     { isBrief, ...runOptions }: CommandOptions,
   ) => {
@@ -66,57 +66,57 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     const fitsShell = isBrief && accept === undefined && timeoutMs <= MAX_TIMEOUT_MS;
     if (!fitsShell || !shell.isFree) return runUserCommand(writer, text, { ...runOptions, args });
     const stdin = `set -- ${args.map(quote).join(" ")}\n${text}`;
-    return shell.run({ argv: READS_COMMAND, hostLock: writer.hostLock, stdin, timeoutMs });
+    return shell.run({ argv: STDIN_SHELL_ARGV, hostLock: writer.hostLock, stdin, timeoutMs });
   };
-  const accessOf = (writer: Starter): Host => ({
+  const createHost = (writer: ExecContext): Host => ({
     name,
     address,
     sshAddress: port === 22 && isIP(sshAddress) !== 0 ? sshAddress : undefined,
-    run: (argv, runOptions) => run(writer, argv, runOptions),
+    run: (argv, runOptions) => runProgram(writer, argv, runOptions),
     exec: async (script, params, runOptions = {}) => {
-      const running = (script.runsUserCommand ? runHidden : runText)(
+      const running = (script.runsUserCommand ? runViaStdin : runShellText)(
         writer,
         script.render(params),
         runOptions,
       );
-      return script.parse(await nameFailure(script.name, running));
+      return script.parse(await withScriptName(script.name, running));
     },
     query: async (script, params, runOptions = {}) => {
       const { text, args } = script.render(params);
-      const result = await nameFailure(
+      const result = await withScriptName(
         script.name,
-        runText(writer, { text: `(\n${text}\n)${PRINT_END}`, args }, runOptions),
+        runShellText(writer, { text: `(\n${text}\n)${PRINT_END}`, args }, runOptions),
       );
       if (!result.stdout.endsWith(END_LINE))
         throw new CommandFailed(name, script.name, { code: result.code, output: "its output is incomplete" });
       return script.parse({ ...result, stdout: result.stdout.slice(0, -END_LINE.length) });
     },
-    userCommand: (text, runOptions = {}) => runHidden(writer, { text, args: [] }, runOptions),
+    userCommand: (text, runOptions = {}) => runViaStdin(writer, { text, args: [] }, runOptions),
     spawn: (script, params, input) => {
       const argv = toArgv(script.render(params));
-      return nameFailure(script.name, hold(reader, argv, { input, timeoutMs: dialTimeoutMs }));
+      return withScriptName(script.name, spawnHeldProcess(reader, argv, { input, timeoutMs: dialTimeoutMs }));
     },
     warmUp: async () => {
       await shell.end();
       await shell.run({ argv: ["true"], hostLock: writer.hostLock });
     },
     readFile: async (path, readOptions = {}) => {
-      const from = absolute(name, path);
+      const from = requireAbsolutePath(name, path);
       await writer.hostLock?.acquire();
       return readFile(reader, from, { ...readOptions, stallMs });
     },
     readStream: async (path, readOptions = {}) => {
-      const from = absolute(name, path);
+      const from = requireAbsolutePath(name, path);
       await writer.hostLock?.acquire();
       return readStream(reader, from, { ...readOptions, stallMs });
     },
-    readRange: async (path, range) => ranges.read(absolute(name, path), range),
+    readRange: async (path, range) => ranges.read(requireAbsolutePath(name, path), range),
     writeFile: async (path, content, fileOptions = {}) =>
-      write(writer, [Buffer.from(content)], { ...fileOptions, path: absolute(name, path), stallMs }),
+      writeFileAtomically(writer, [Buffer.from(content)], { ...fileOptions, path: requireAbsolutePath(name, path), stallMs }),
     writeStream: async (path, content, fileOptions = {}) =>
-      write(writer, content, { ...fileOptions, path: absolute(name, path), stallMs }),
+      writeFileAtomically(writer, content, { ...fileOptions, path: requireAbsolutePath(name, path), stallMs }),
     append: async (path, content) => {
-      const appender = appenders.get(path) ?? new Appender(reader, absolute(name, path));
+      const appender = appenders.get(path) ?? new Appender(reader, requireAbsolutePath(name, path));
       appenders.set(path, appender);
       return appender.append(content);
     },
@@ -124,14 +124,14 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
       const link = await connection.open();
       return new ChannelSocket(await link.forward(target, port, new Deadline(dialTimeoutMs)), link.lost);
     },
-    inTurn: (hostLock) => accessOf({ ...reader, hostLock: new HostTurn(reader, hostLock) }),
+    withHostLock: (lockOptions) => createHost({ ...reader, hostLock: new SshHostLock(reader, lockOptions) }),
     close: async ({ keepInPool = false } = {}) => {
       if (keepInPool)
-        await Promise.all([...appenders.values(), ranges, shell].map((resident) => resident.end()));
+        await Promise.all([...appenders.values(), ranges, shell].map((coprocess) => coprocess.end()));
       await connection.close(keepInPool);
     },
   });
-  return accessOf(reader);
+  return createHost(reader);
 }
 
 const END_LINE = "end-of-query\n";
@@ -139,7 +139,7 @@ const END_LINE = "end-of-query\n";
 const PRINT_END = `\nset -- $?; echo ${END_LINE}exit "$1"`;
 
 /** The name of a script tells the user more than the beginning of its text. */
-async function nameFailure<Result>(scriptName: string, running: Promise<Result>): Promise<Result> {
+async function withScriptName<Result>(scriptName: string, running: Promise<Result>): Promise<Result> {
   try {
     return await running;
   } catch (error) {
@@ -149,7 +149,7 @@ async function nameFailure<Result>(scriptName: string, running: Promise<Result>)
 }
 
 /** A relative path would depend on the directory in which the login shell starts. */
-function absolute(name: string, path: string): string {
+function requireAbsolutePath(name: string, path: string): string {
   if (path.startsWith("/") && !path.endsWith("/")) return path;
   const fix = "Give the full path of a file.";
   throw new Refusal([

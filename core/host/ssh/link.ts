@@ -16,9 +16,9 @@ import type { ClientChannel } from "ssh2";
 import { HostUnreachable } from "../../engine/errors";
 import { DialFailed, type DialFailure } from "../contract";
 import { formatMs, type Deadline } from "../deadline";
-import type { Dialled } from "./dial";
+import type { SshConnection } from "./dial";
 
-const PROGRAMS_AT_A_TIME = 8;
+const MAX_CONCURRENT_PROGRAMS = 8;
 
 /** The channel of a program that was started. */
 export interface ProgramChannel {
@@ -29,7 +29,7 @@ export interface ProgramChannel {
   free(): void;
 }
 
-export class Link {
+export class SshLink {
   private readonly losing = new AbortController();
   /** Aborted when the connection is lost or closed, with a {@link HostUnreachable} as its reason. */
   readonly lost: AbortSignal = this.losing.signal;
@@ -37,7 +37,7 @@ export class Link {
   private readonly waiting: (() => void)[] = [];
 
   constructor(
-    private readonly dialled: Dialled,
+    private readonly dialled: SshConnection,
     private readonly name: string,
   ) {
     // Each forwarded connection adds a listener, and there may be any number of them.
@@ -46,8 +46,8 @@ export class Link {
     dialled.client.on("error", (error) => {
       cause = `the SSH connection was lost: ${error.message}`;
     });
-    dialled.client.on("close", () => this.lose(cause));
-    for (const each of dialled.through) each.on("error", () => {});
+    dialled.client.on("close", () => this.markLost(cause));
+    for (const jumpClient of dialled.through) jumpClient.on("error", () => {});
   }
 
   isIdle(): boolean {
@@ -56,30 +56,30 @@ export class Link {
 
   /**
    * Starts `command` through the login shell. Rejects when the connection is lost or the deadline has passed.
-   * @param said the command as messages show it
+   * @param description the command as messages show it
    */
-  async start(command: string, said: string, deadline: Deadline): Promise<ProgramChannel> {
-    const hostLock = this.place();
+  async start(command: string, description: string, deadline: Deadline): Promise<ProgramChannel> {
+    const slot = this.acquireSlot();
     try {
-      await deadline.race(hostLock, () => this.late(`no free channel for \`${said}\``, deadline));
+      await deadline.race(slot, () => this.createTimeoutError(`no free channel for \`${description}\``, deadline));
     } catch (error) {
-      void hostLock.then(() => this.next());
+      void slot.then(() => this.releaseSlot());
       throw error;
     }
     let taken = true;
     const free = () => {
-      if (taken) this.next();
+      if (taken) this.releaseSlot();
       taken = false;
     };
     try {
       for (let refusals = 0; ; refusals++) {
         try {
-          const { channel, exitCode } = await this.exec(command, said, deadline);
+          const { channel, exitCode } = await this.exec(command, description, deadline);
           channel.once("close", free);
           return { channel, exitCode, free };
         } catch (error) {
           this.lost.throwIfAborted();
-          if (!isRefusal(error) || deadline.remaining() === 0) throw this.notStarted(error, said);
+          if (!isSessionRefused(error) || deadline.remaining() === 0) throw this.createNotStartedError(error, description);
         }
         // We do not wait before the second attempt, because the round trip usually gives sshd enough time.
         await delay(Math.min(100, refusals * 10, deadline.remaining()));
@@ -94,18 +94,18 @@ export class Link {
   async forward(address: string, port: number, deadline: Deadline): Promise<ClientChannel> {
     const target = `${address}:${port}`;
     const { client } = this.dialled;
-    const opening = this.open<ClientChannel>((done) =>
+    const opening = this.openChannel<ClientChannel>((done) =>
       client.forwardOut("127.0.0.1", 0, address, port, done),
     );
-    const late = () => this.dialFailed("unanswered", target, `no answer within ${formatMs(deadline.ms)}`);
+    const createTimeoutError = () => this.createDialError("unanswered", target, `no answer within ${formatMs(deadline.ms)}`);
     try {
-      return await deadline.race(opening, late);
+      return await deadline.race(opening, createTimeoutError);
     } catch (error) {
-      opening.then(abandon, () => {});
+      opening.then(discardChannel, () => {});
       this.lost.throwIfAborted();
       if (!(error instanceof Error) || error instanceof HostUnreachable) throw error;
-      throw this.dialFailed(
-        failureOf(error),
+      throw this.createDialError(
+        classifyDialFailure(error),
         target,
         error.message.replace(/^\(SSH\) Channel open failure: /, ""),
       );
@@ -114,11 +114,11 @@ export class Link {
 
   private async exec(
     command: string,
-    said: string,
+    description: string,
     deadline: Deadline,
   ): Promise<Omit<ProgramChannel, "free">> {
     let code: number | undefined;
-    const opening = this.open<ClientChannel>((done) =>
+    const opening = this.openChannel<ClientChannel>((done) =>
       this.dialled.client.exec(command, (error, channel) => {
         // Add this listener before any await: a fast program's exit code comes in the packet that opens the channel.
         channel?.on("exit", (exit: number | null, signal?: string) => {
@@ -128,10 +128,10 @@ export class Link {
       }),
     );
     try {
-      const channel = await deadline.race(opening, () => this.late(`\`${said}\` was not started`, deadline));
+      const channel = await deadline.race(opening, () => this.createTimeoutError(`\`${description}\` was not started`, deadline));
       return { channel, exitCode: () => code };
     } catch (error) {
-      opening.then(abandon, () => {});
+      opening.then(discardChannel, () => {});
       throw error;
     }
   }
@@ -147,10 +147,10 @@ export class Link {
       client.destroy();
       await gone;
     }
-    for (const each of through) each.destroy();
+    for (const jumpClient of through) jumpClient.destroy();
   }
 
-  private open<T>(start: (done: (error: Error | undefined, channel: T) => void) => void): Promise<T> {
+  private openChannel<T>(start: (done: (error: Error | undefined, channel: T) => void) => void): Promise<T> {
     return new Promise((resolve, reject) => {
       this.lost.throwIfAborted();
       // ssh2 throws here when the socket is already half closed.
@@ -158,28 +158,28 @@ export class Link {
     });
   }
 
-  private async place(): Promise<void> {
-    if (this.running < PROGRAMS_AT_A_TIME) {
+  private async acquireSlot(): Promise<void> {
+    if (this.running < MAX_CONCURRENT_PROGRAMS) {
       this.running++;
       return;
     }
     await new Promise<void>((resolve) => this.waiting.push(resolve));
   }
 
-  private next(): void {
+  private releaseSlot(): void {
     const waiting = this.waiting.shift();
     if (waiting) waiting();
     else this.running--;
   }
 
-  private lose(cause: string): void {
+  private markLost(cause: string): void {
     const fix = "The running commands may or may not have ended: check before you run them again.";
     this.losing.abort(new HostUnreachable(this.name, { code: "ssh-connection-lost", reason: cause, fix }));
-    for (const each of this.dialled.through) each.destroy();
+    for (const jumpClient of this.dialled.through) jumpClient.destroy();
     for (const waiting of this.waiting.splice(0)) waiting();
   }
 
-  private late(what: string, deadline: Deadline): HostUnreachable {
+  private createTimeoutError(what: string, deadline: Deadline): HostUnreachable {
     return new HostUnreachable(this.name, {
       code: "ssh-timeout",
       reason: `${what} within ${formatMs(deadline.ms)}`,
@@ -187,24 +187,24 @@ export class Link {
     });
   }
 
-  private notStarted(error: unknown, said: string): Error {
+  private createNotStartedError(error: unknown, description: string): Error {
     if (!(error instanceof Error) || error instanceof HostUnreachable) return error as Error;
     return new HostUnreachable(this.name, {
       code: "ssh-session-refused",
-      reason: `the SSH server did not start \`${said}\`: ${error.message}`,
+      reason: `the SSH server did not start \`${description}\`: ${error.message}`,
       fix: "Check MaxSessions (at least 10) and ForceCommand in sshd_config.",
     });
   }
 
-  private dialFailed(kind: DialFailure, target: string, reason: string): DialFailed {
+  private createDialError(kind: DialFailure, target: string, reason: string): DialFailed {
     return new DialFailed(this.name, kind, {
       reason: `cannot connect to ${target} from the host: ${reason}`,
-      fix: FIX[kind],
+      fix: DIAL_FIXES[kind],
     });
   }
 }
 
-const FIX: Readonly<Record<DialFailure, string>> = {
+const DIAL_FIXES: Readonly<Record<DialFailure, string>> = {
   refused: "Nothing listens there. Check whether the server runs.",
   unanswered: "Check whether that machine is up, and whether a firewall is between the two.",
   forbidden: "Set `AllowTcpForwarding yes` (or `local`) for this user in sshd_config and reload sshd.",
@@ -212,14 +212,14 @@ const FIX: Readonly<Record<DialFailure, string>> = {
 };
 
 /** Whether sshd refused because of MaxSessions: the channel was not opened, so nothing was run. */
-function isRefusal(error: unknown): boolean {
+function isSessionRefused(error: unknown): boolean {
   return (
     error instanceof Error && "reason" in error && error.message.startsWith("(SSH) Channel open failure")
   );
 }
 
 /** SSH's reason codes (RFC 4254, 5.1): 1 prohibited, 2 connect failed. */
-function failureOf(error: Error): DialFailure {
+function classifyDialFailure(error: Error): DialFailure {
   const reason = "reason" in error ? error.reason : undefined;
   if (reason === 1) return "forbidden";
   if (/refused/i.test(error.message)) return "refused";
@@ -227,7 +227,7 @@ function failureOf(error: Error): DialFailure {
 }
 
 /** Closes a channel that was opened too late. */
-function abandon(channel: ClientChannel): void {
+function discardChannel(channel: ClientChannel): void {
   channel.on("error", () => {});
   channel.resume();
   channel.stderr?.resume();

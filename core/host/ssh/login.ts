@@ -7,9 +7,9 @@
 import type { AuthenticationType, ConnectConfig } from "ssh2";
 import type { Problem } from "../../engine/errors";
 import type { Connection } from "../contract";
-import { localPath } from "../local-path";
-import { checkHostKey, hostKeyAlgorithms } from "./host-key";
-import { agentOf, checkKey, readKey, waysIn } from "./ways-in";
+import { resolveLocalPath } from "../local-path";
+import { checkHostKey, listHostKeyAlgorithms } from "./host-key";
+import { findAgentSocket, checkKey, readKey, listAuthMethods } from "./ways-in";
 
 /** All problems about a connection and its jump hosts; `where` is for example `hosts.zk1.connection`. */
 export function checkConnection(connection: Connection, where: string): Problem[] {
@@ -24,22 +24,22 @@ export function checkConnection(connection: Connection, where: string): Problem[
  * ssh2's configuration, without the socket and the check of the host key.
  * @param deadAfterMs a host that does not answer for this long counts as dead
  */
-export function loginConfig(connection: Connection, deadAfterMs: number): ConnectConfig {
+export function buildLoginConfig(connection: Connection, deadAfterMs: number): ConnectConfig {
   return {
     host: connection.host,
     port: connection.port ?? 22,
     username: connection.user ?? "root",
     password: connection.password,
-    agent: agentOf(connection),
+    agent: findAgentSocket(connection),
     // ssh2 accepts names and objects in one list, but its types do not.
-    authHandler: waysIn(connection).map(({ method }) => method) as AuthenticationType[],
+    authHandler: listAuthMethods(connection).map(({ method }) => method) as AuthenticationType[],
     tryKeyboard: connection.password !== undefined,
     readyTimeout: (connection.perDialTimeout ?? 15) * 1000,
     // ssh2 closes the connection one interval after the third unanswered probe: four intervals in all.
     keepaliveInterval: Math.ceil(deadAfterMs / 4),
     keepaliveCountMax: 3,
     algorithms: {
-      serverHostKey: hostKeyAlgorithms(connection.hostKey),
+      serverHostKey: listHostKeyAlgorithms(connection.hostKey),
       // The first cipher that both sides have is used. AES-GCM is the fastest: it needs no separate MAC.
       cipher: [
         "aes128-gcm@openssh.com",
@@ -65,7 +65,7 @@ function checkCredentials(connection: Connection, where: string): Problem[] {
       : [{ code: "private-key-invalid", where: `${where}.privateKey`, found, expected, fix }];
   }
   if (privateKeyFile !== undefined) return checkKeyFile(privateKeyFile, connection, where);
-  if (waysIn(connection).length > 0) return [];
+  if (listAuthMethods(connection).length > 0) return [];
   return [
     {
       code: "ssh-no-login-method",
@@ -81,11 +81,11 @@ function checkKeyFile(file: string, connection: Connection, where: string): Prob
   const key = readKey(file);
   const found =
     key === undefined
-      ? `no file ${localPath(file)} that can be read`
+      ? `no file ${resolveLocalPath(file)} that can be read`
       : checkKey(key, connection.privateKeyPassword);
   // A key with a passphrase may also be in the agent.
   const isForAgent = key !== undefined && connection.privateKeyPassword === undefined;
-  if (found === undefined || (isForAgent && agentOf(connection) !== undefined)) return [];
+  if (found === undefined || (isForAgent && findAgentSocket(connection) !== undefined)) return [];
   return [
     {
       code: "private-key-file-invalid",

@@ -9,19 +9,19 @@ export interface Login {
 
 type Reason = Omit<Problem, "where">;
 
-export function neverRan(login: Login, code: number, said: string): Refusal {
-  const sudo = SUDO.find(({ pattern }) => pattern.test(said));
-  const reason = sudo ? bySudo(login.user, sudo) : byShell(login.user, code, said);
+export function explainStartFailure(login: Login, code: number, output: string): Refusal {
+  const sudo = SUDO_FAILURES.find(({ pattern }) => pattern.test(output));
+  const reason = sudo ? explainSudoFailure(login.user, sudo) : explainShellFailure(login.user, code, output);
   return new Refusal([{ where: login.name, ...reason }]);
 }
 
-function bySudo(user: string, { code, found, fix }: SudoAnswer): Reason {
+function explainSudoFailure(user: string, { code, found, fix }: SudoFailure): Reason {
   const expected = `that ${user} may run \`sudo -n sh\` over SSH`;
   return { code, found: found(user), expected, fix: fix(user) };
 }
 
-function byShell(user: string, code: number, said: string): Reason {
-  const last = said.trim().split("\n").slice(-3).join("; ");
+function explainShellFailure(user: string, code: number, output: string): Reason {
+  const last = output.trim().split("\n").slice(-3).join("; ");
   return {
     code: "login-shell-broken",
     found: `that the login shell of ${user} ended with exit code ${code} and did not run the command: ${last || "(no output)"}`,
@@ -30,18 +30,18 @@ function byShell(user: string, code: number, said: string): Reason {
   };
 }
 
-interface SudoAnswer {
+interface SudoFailure {
   readonly code: ErrorCode;
   readonly pattern: RegExp;
   found(user: string): string;
   fix(user: string): string;
 }
 
-const ALLOW = (user: string) =>
+const formatSudoersFix = (user: string) =>
   `Allow it in sudoers (\`visudo\`): \`${user} ALL=(root) NOPASSWD: /usr/bin/sh, /bin/sh\`, or log in as root.`;
 
 /** These messages are in English, because `buildCommandLine` sets LANGUAGE. */
-const SUDO: readonly SudoAnswer[] = [
+const SUDO_FAILURES: readonly SudoFailure[] = [
   {
     code: "sudo-needs-terminal",
     pattern: /^sudo: .*must have a tty/m,
@@ -59,13 +59,13 @@ const SUDO: readonly SudoAnswer[] = [
     code: "sudo-needs-password",
     pattern: /^sudo: .*(password is required|authentication is required)/m,
     found: (user) => `that sudo asks ${user} for a password`,
-    fix: ALLOW,
+    fix: formatSudoersFix,
   },
   {
     code: "sudo-not-allowed",
     pattern: /not allowed to (execute|run)|is not in the sudoers file|may not run sudo/m,
     found: (user) => `that sudo does not allow ${user} to run it`,
-    fix: ALLOW,
+    fix: formatSudoersFix,
   },
   {
     code: "sudo-missing",

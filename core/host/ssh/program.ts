@@ -10,18 +10,18 @@ import { CommandFailed, HostUnreachable } from "../../engine/errors";
 import { Deadline, formatMs } from "../deadline";
 import { MarkedStream } from "../output";
 import type { HostConnection } from "./connection";
-import { frame, type Framed } from "./frame";
-import type { Link, ProgramChannel } from "./link";
-import { neverRan, type Login } from "./never-ran";
-import { commandLine } from "../quote";
+import { frameCommand, type FramedCommand } from "./frame";
+import type { SshLink, ProgramChannel } from "./link";
+import { explainStartFailure, type Login } from "./never-ran";
+import { buildCommandLine } from "../quote";
 
-const FINISH_MS = 10_000;
+const FINISH_TIMEOUT_MS = 10_000;
 
-export interface Program {
-  /** The program's standard input. Read the output with {@link Program.read}. */
+export interface RemoteProgram {
+  /** The program's standard input. Read the output with {@link RemoteProgram.read}. */
   readonly channel: ClientChannel;
   /** The command as messages show it. */
-  readonly said: string;
+  readonly description: string;
   /**
    * The exit code (128 + n for signal n), after all output was read. Rejects when the connection is lost, and with a
    * Refusal when the host did not start the program.
@@ -42,42 +42,42 @@ export interface Program {
 }
 
 /** A run's exclusive right to change a host. See host-lock.ts. */
-export interface Turn {
+export interface HostLock {
   /** Waits until no command of an earlier run is running on the host. Later calls return at once. */
   acquire(): Promise<void>;
   /** The arguments of `enter_turn` in `scripts/enter-turn.sh`. */
   readonly args: readonly [file: string, owner: string];
 }
 
-export interface Starter {
+export interface ExecContext {
   readonly connection: HostConnection;
   readonly sudo: boolean;
   /** The host lock of the run that starts the commands. */
-  readonly hostLock?: Turn;
+  readonly hostLock?: HostLock;
 }
 
 /**
  * Starts `argv`, under the host lock if the run has one. The deadline begins once the connection is open, and is
  * returned so that it also limits the rest of the call.
  */
-export function start(
-  host: Starter,
+export function startProgram(
+  host: ExecContext,
   argv: readonly string[],
-  newDeadline: () => Deadline,
-): Promise<{ program: Program; deadline: Deadline }> {
-  return launch(host, frame(argv, host.hostLock?.args), newDeadline);
+  createDeadline: () => Deadline,
+): Promise<{ program: RemoteProgram; deadline: Deadline }> {
+  return startFramedProgram(host, frameCommand(argv, host.hostLock?.args), createDeadline);
 }
 
 /** Like {@link startProgram}, but for a command that already has its frame. */
-export async function launch(
-  { connection, sudo, hostLock }: Starter,
-  { argv, mark, said }: Framed,
-  newDeadline: () => Deadline,
-): Promise<{ program: Program; deadline: Deadline }> {
+export async function startFramedProgram(
+  { connection, sudo, hostLock }: ExecContext,
+  { argv, mark, description: said }: FramedCommand,
+  createDeadline: () => Deadline,
+): Promise<{ program: RemoteProgram; deadline: Deadline }> {
   await hostLock?.acquire();
   const link = await connection.open();
-  const deadline = newDeadline();
-  const started = await link.start(commandLine(argv, sudo), said, deadline);
+  const deadline = createDeadline();
+  const started = await link.start(buildCommandLine(argv, sudo), said, deadline);
   const { channel } = started;
   let stderr = "";
   const decoder = new StringDecoder("utf8");
@@ -90,15 +90,15 @@ export async function launch(
   };
   channel.stderr.on("data", (chunk: Buffer) => streams.err.push(chunk));
   channel.on("error", () => {});
-  const ended = ending({ started, link, streams, login: connection, said });
+  const ended = waitForExit({ started, link, streams, login: connection, description: said });
   ended.catch(() => {});
-  const program: Program = {
+  const program: RemoteProgram = {
     channel,
-    said,
+    description: said,
     ended,
     read(next) {
       listener = next;
-      if (!channel.listeners("data").includes(readOut)) channel.on("data", readOut);
+      if (!channel.listeners("data").includes(onStdout)) channel.on("data", onStdout);
     },
     stderr: () => stderr,
     failure: (code, stdout) =>
@@ -108,9 +108,9 @@ export async function launch(
       }),
     finish: async () => {
       channel.end();
-      const patience = new Deadline(FINISH_MS);
+      const finishDeadline = new Deadline(FINISH_TIMEOUT_MS);
       try {
-        await patience.race(ended, () => program.late(patience));
+        await finishDeadline.race(ended, () => program.late(finishDeadline));
       } catch (error) {
         program.abandon();
         throw error;
@@ -132,24 +132,24 @@ export async function launch(
   };
   return { program, deadline };
 
-  function readOut(chunk: Buffer): void {
+  function onStdout(chunk: Buffer): void {
     streams.out.push(chunk);
   }
 }
 
-interface Running {
+interface RunningProgram {
   readonly started: ProgramChannel;
-  readonly link: Link;
+  readonly link: SshLink;
   readonly streams: { readonly out: MarkedStream; readonly err: MarkedStream };
   readonly login: Login;
-  readonly said: string;
+  readonly description: string;
 }
 
-function ending({ started, link, streams: { out, err }, login, said }: Running): Promise<number> {
+function waitForExit({ started, link, streams: { out, err }, login, description: said }: RunningProgram): Promise<number> {
   const { channel } = started;
   return new Promise((resolve, reject) => {
     // A server that the program started may keep the channel open. So we only wait for the program itself to end.
-    const observe = () => {
+    const resolveIfEnded = () => {
       const code = started.exitCode();
       if (code === undefined || !out.ended || !err.ended) return;
       channel.close();
@@ -158,15 +158,15 @@ function ending({ started, link, streams: { out, err }, login, said }: Running):
       started.free();
       resolve(code);
     };
-    channel.on("exit", observe);
-    out.atEnd = observe;
-    err.atEnd = observe;
+    channel.on("exit", resolveIfEnded);
+    out.atEnd = resolveIfEnded;
+    err.atEnd = resolveIfEnded;
     channel.on("close", () => {
       const code = started.exitCode();
       out.finish();
       err.finish();
       if (code !== undefined && (out.begun || err.begun)) resolve(code);
-      else if (code !== undefined) reject(neverRan(login, code, `${out.noise()}\n${err.noise()}`));
+      else if (code !== undefined) reject(explainStartFailure(login, code, `${out.getNoise()}\n${err.getNoise()}`));
       else if (link.lost.aborted) reject(link.lost.reason);
       else
         reject(

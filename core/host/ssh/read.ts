@@ -9,45 +9,45 @@ import { Readable } from "node:stream";
 import { HostUnreachable, Refusal } from "../../engine/errors";
 import type { ReadOptions } from "../contract";
 import { Deadline } from "../deadline";
-import { frame } from "./frame";
-import { start, type Program, type Starter } from "./program";
-import { collect } from "./run";
-import { UNSAFE_LINK_EXIT_CODE, unsafeLink } from "../safe-paths";
+import { frameCommand } from "./frame";
+import { startProgram, type RemoteProgram, type ExecContext } from "./program";
+import { collectOutput } from "./run";
+import { UNSAFE_LINK_EXIT_CODE, unsafeLinkProblem } from "../safe-paths";
 import { defineScript, toArgv } from "../script";
 
 const MIB = 1024 * 1024;
-const LIMIT = 64 * MIB;
+const MAX_FILE_BYTES = 64 * MIB;
 
-const readCheckingLinks = defineScript<{ path: string; maxBytes: number }>(
+const readCheckingLinksScript = defineScript<{ path: string; maxBytes: number }>(
   __dirname,
   "scripts/read-checking-links.sh",
 );
-const sendFile = defineScript<{ path: string; offset: number; withoutPadding: boolean; lastBytes?: number }>(
+const sendFileScript = defineScript<{ path: string; offset: number; withoutPadding: boolean; lastBytes?: number }>(
   __dirname,
   "scripts/send-file.sh",
 );
 
 /** Implements {@link Host.readFile}. */
 export async function readFile(
-  host: Starter,
+  host: ExecContext,
   path: string,
   { stallMs, checkLinks = false }: { readonly stallMs: number; readonly checkLinks?: boolean },
 ): Promise<Buffer | undefined> {
   // We ask for one byte more than allowed, to notice a file that is too large. LC_ALL is set because we check the
   // message below.
   const reader = checkLinks
-    ? toArgv(readCheckingLinks.render({ path, maxBytes: LIMIT + 1 }))
-    : ["head", "-c", String(LIMIT + 1), "--", path];
+    ? toArgv(readCheckingLinksScript.render({ path, maxBytes: MAX_FILE_BYTES + 1 }))
+    : ["head", "-c", String(MAX_FILE_BYTES + 1), "--", path];
   const argv = ["env", "LC_ALL=C", ...reader];
-  const { code, stdout, stderr, failure } = await collect(host, frame(argv, host.hostLock?.args), {
+  const { code, stdout, stderr, failure } = await collectOutput(host, frameCommand(argv, host.hostLock?.args), {
     timeoutMs: stallMs,
     accept: "any",
-    limit: LIMIT + 1,
+    limit: MAX_FILE_BYTES + 1,
   });
-  if (code === UNSAFE_LINK_EXIT_CODE) throw new Refusal([unsafeLink(host.connection.name, stderr)]);
+  if (code === UNSAFE_LINK_EXIT_CODE) throw new Refusal([unsafeLinkProblem(host.connection.name, stderr)]);
   if (code === 1 && /: No such file or directory\s*$/.test(stderr)) return undefined;
   if (code !== 0) throw failure(code);
-  if (stdout.length <= LIMIT) return stdout;
+  if (stdout.length <= MAX_FILE_BYTES) return stdout;
   const where = `${host.connection.name}:${path}`;
   const fix = "Check the path.";
   throw new Refusal([
@@ -60,26 +60,26 @@ export async function readFile(
  * @param options.stallMs how long the reader may wait for the next byte
  */
 export async function readStream(
-  host: Starter,
+  host: ExecContext,
   path: string,
   { start: from = 0, withoutPadding = false, lastBytes, stallMs }: ReadOptions & { readonly stallMs: number },
 ): Promise<Readable> {
-  const argv = toArgv(sendFile.render({ path, offset: from, withoutPadding, lastBytes }));
-  const { program, deadline } = await start(host, argv, () => new Deadline(stallMs));
+  const argv = toArgv(sendFileScript.render({ path, offset: from, withoutPadding, lastBytes }));
+  const { program, deadline } = await startProgram(host, argv, () => new Deadline(stallMs));
   program.channel.end();
   const announced = new Promise<number>((resolve) => {
-    const observe = () => {
-      const length = announcement(program.stderr());
+    const resolveIfAnnounced = () => {
+      const length = parseAnnouncedLength(program.stderr());
       if (length !== undefined) resolve(length);
     };
-    program.channel.stderr.on("data", observe);
-    observe();
+    program.channel.stderr.on("data", resolveIfAnnounced);
+    resolveIfAnnounced();
   });
   const stream = new RemoteReadable(program, stallMs, async (received) => {
     const length = await announced;
     return received === length
       ? undefined
-      : shortened(host.connection.name, path, `${received} of ${length}`);
+      : createTruncatedFileError(host.connection.name, path, `${received} of ${length}`);
   });
   try {
     const failed = once(stream, "error").then(([error]: unknown[]) => Promise.reject(error));
@@ -91,7 +91,7 @@ export async function readStream(
   }
 }
 
-function announcement(stderr: string): number | undefined {
+function parseAnnouncedLength(stderr: string): number | undefined {
   const found = /^length=(\d+)\n/m.exec(stderr);
   return found ? Number(found[1]) : undefined;
 }
@@ -102,7 +102,7 @@ class RemoteReadable extends Readable {
 
   /** @param check returns the error for a stream that ended after `received` bytes; undefined if it is complete */
   constructor(
-    private readonly program: Program,
+    private readonly program: RemoteProgram,
     private readonly stallMs: number,
     check: (received: number) => Promise<Error | undefined>,
   ) {
@@ -139,7 +139,7 @@ class RemoteReadable extends Readable {
   }
 }
 
-function shortened(host: string, path: string, received: string): HostUnreachable {
+function createTruncatedFileError(host: string, path: string, received: string): HostUnreachable {
   return new HostUnreachable(host, {
     code: "file-shortened",
     reason: `${path} became shorter while it was read: received ${received} bytes`,

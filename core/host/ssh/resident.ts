@@ -4,17 +4,17 @@
  * A new program for each request would cost one more round trip, and three times the work on the host.
  */
 import { Deadline } from "../deadline";
-import { start, type Program, type Starter } from "./program";
+import { startProgram, type RemoteProgram, type ExecContext } from "./program";
 
 /** A coprocess of this age is replaced, so that its last request ends before `lifeSeconds` is over. */
-const USED_FOR_MS = 25_000;
-const START_MS = 15_000;
+const MAX_REUSE_AGE_MS = 25_000;
+const START_TIMEOUT_MS = 15_000;
 
 /** Receives each chunk of a response. @returns the response once it is complete */
-export type ReadAnswer<Answer> = (chunk: Buffer) => Answer | undefined;
+export type ResponseParser<Answer> = (chunk: Buffer) => Answer | undefined;
 
-export class Resident {
-  private program: Promise<Program> | undefined;
+export class Coprocess {
+  private program: Promise<RemoteProgram> | undefined;
   private last: Promise<unknown> = Promise.resolve();
   /** If our network is cut, the program on the host does not notice. So it ends by itself after this time. */
   protected readonly lifeSeconds: number = 60;
@@ -26,7 +26,7 @@ export class Resident {
    *   `pkill -f zookeeper` could then kill the program.
    */
   constructor(
-    private readonly host: Starter,
+    private readonly host: ExecContext,
     private readonly script: string,
     private readonly firstLine: string,
   ) {}
@@ -36,19 +36,19 @@ export class Resident {
    * next request starts a new coprocess.
    * @param timeoutMs at most {@link lifeSeconds} minus 30 s
    */
-  ask<Answer>(request: Buffer, read: ReadAnswer<Answer>, timeoutMs = 15_000): Promise<Answer> {
-    const mine = this.last.then(async () => {
-      if (performance.now() - this.startedAt > USED_FOR_MS) await this.end();
+  sendRequest<Answer>(request: Buffer, read: ResponseParser<Answer>, timeoutMs = 15_000): Promise<Answer> {
+    const response = this.last.then(async () => {
+      if (performance.now() - this.startedAt > MAX_REUSE_AGE_MS) await this.end();
       try {
         const program = await (this.program ??= this.start());
-        return await exchange(program, { request, read, deadline: new Deadline(timeoutMs) });
+        return await writeAndAwaitResponse(program, { request, read, deadline: new Deadline(timeoutMs) });
       } catch (error) {
         this.program = undefined;
         throw error;
       }
     });
-    this.last = mine.catch(() => undefined);
-    return mine;
+    this.last = response.catch(() => undefined);
+    return response;
   }
 
   async end(): Promise<void> {
@@ -57,10 +57,10 @@ export class Resident {
     await program?.finish().catch(() => undefined);
   }
 
-  private async start(): Promise<Program> {
+  private async start(): Promise<RemoteProgram> {
     this.startedAt = performance.now();
     const argv = ["sh", "-c", `exec timeout ${this.lifeSeconds} sh -c "$1"`, "sh", this.script];
-    const { program } = await start(this.host, argv, () => new Deadline(START_MS));
+    const { program } = await startProgram(this.host, argv, () => new Deadline(START_TIMEOUT_MS));
     program.channel.write(`${this.firstLine}\n`);
     // If the connection is lost between two requests, the next request reconnects.
     const started = this.program;
@@ -71,9 +71,9 @@ export class Resident {
   }
 }
 
-async function exchange<Answer>(
-  program: Program,
-  { request, read, deadline }: { request: Buffer; read: ReadAnswer<Answer>; deadline: Deadline },
+async function writeAndAwaitResponse<Answer>(
+  program: RemoteProgram,
+  { request, read, deadline }: { request: Buffer; read: ResponseParser<Answer>; deadline: Deadline },
 ): Promise<Answer> {
   const answered = new Promise<Answer>((resolve) => {
     program.read((chunk) => {
@@ -81,13 +81,13 @@ async function exchange<Answer>(
       if (answer !== undefined) resolve(answer);
     });
   });
-  const early = program.ended.then((code) => {
+  const earlyExit = program.ended.then((code) => {
     throw program.failure(code);
   });
-  early.catch(() => undefined);
+  earlyExit.catch(() => undefined);
   program.channel.write(request);
   try {
-    return await deadline.race(Promise.race([answered, early]), () => program.late(deadline));
+    return await deadline.race(Promise.race([answered, earlyExit]), () => program.late(deadline));
   } catch (error) {
     program.abandon();
     throw error;

@@ -2,27 +2,27 @@
  * Runs programs to their end and returns their output, and starts programs that run until they are released.
  */
 import { HostUnreachable, CommandFailed } from "../../engine/errors";
-import type { Held, RunOptions, RunResult } from "../contract";
+import type { HeldProcess, RunOptions, RunResult } from "../contract";
 import { Deadline } from "../deadline";
-import { ENDS_WITHIN_SECONDS } from "../user-command";
-import { frame, frameUserCommand, type Framed } from "./frame";
-import { launch, start, type Program, type Starter } from "./program";
+import { KILL_GRACE_SECONDS } from "../user-command";
+import { frameCommand, frameUserCommand, type FramedCommand } from "./frame";
+import { startFramedProgram, startProgram, type RemoteProgram, type ExecContext } from "./program";
 
 /** More output than this must be a mistake in the command, and would fill our memory. */
-const OUTPUT_LIMIT = 64 * 1024 * 1024;
+const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
 /** Implements {@link Host.run}. The time limit starts when the connection is open. */
-export async function run(
-  host: Starter,
+export async function runProgram(
+  host: ExecContext,
   argv: readonly string[],
   options: RunOptions = {},
 ): Promise<RunResult> {
-  return asText(await collect(host, frame(argv, host.hostLock?.args), options));
+  return toRunResult(await collectOutput(host, frameCommand(argv, host.hostLock?.args), options));
 }
 
 /** Implements {@link Host.userCommand}. The host stops the command when its time is up, so we wait a little longer. */
 export async function runUserCommand(
-  host: Starter,
+  host: ExecContext,
   text: string,
   {
     args,
@@ -32,42 +32,42 @@ export async function runUserCommand(
 ): Promise<RunResult> {
   const seconds = Math.ceil(timeoutMs / 1000);
   const framed = frameUserCommand(text, { args, seconds, hostLock: host.hostLock?.args });
-  const patience = { timeoutMs: (seconds + ENDS_WITHIN_SECONDS) * 1000, stdin: framed.stdin };
-  const result = asText(await collect(host, framed, { ...patience, accept: "any" }));
+  const runOptions = { timeoutMs: (seconds + KILL_GRACE_SECONDS) * 1000, stdin: framed.stdin };
+  const result = toRunResult(await collectOutput(host, framed, { ...runOptions, accept: "any" }));
   const { code, stdout, stderr } = result;
   if (accept === "any" || accept.includes(code)) return result;
   // Our own scripts explain a failure on standard error, but a user's command may do so on either stream.
-  throw new CommandFailed(host.connection.name, framed.said, { code, output: [stdout, stderr] });
+  throw new CommandFailed(host.connection.name, framed.description, { code, output: [stdout, stderr] });
 }
 
-function asText({ code, stdout, stderr }: Collected): RunResult {
+function toRunResult({ code, stdout, stderr }: CollectedOutput): RunResult {
   return { code, stdout: stdout.toString("utf8"), stderr };
 }
 
-export interface Collected {
+export interface CollectedOutput {
   readonly code: number;
   readonly stdout: Buffer;
   readonly stderr: string;
-  readonly failure: Program["failure"];
+  readonly failure: RemoteProgram["failure"];
 }
 
 /**
  * Like {@link runProgram}, but returns standard output as bytes.
  * @param options.limit the most bytes of output that are accepted
  */
-export async function collect(
-  host: Starter,
-  framed: Framed,
-  { limit = OUTPUT_LIMIT, ...options }: RunOptions & { readonly limit?: number },
-): Promise<Collected> {
-  const { program, deadline } = await launch(host, framed, () => new Deadline(options.timeoutMs ?? 30_000));
+export async function collectOutput(
+  host: ExecContext,
+  framed: FramedCommand,
+  { limit = MAX_OUTPUT_BYTES, ...options }: RunOptions & { readonly limit?: number },
+): Promise<CollectedOutput> {
+  const { program, deadline } = await startFramedProgram(host, framed, () => new Deadline(options.timeoutMs ?? 30_000));
   const chunks: Buffer[] = [];
   let size = 0;
   const overflow = new Promise<never>((_, reject) => {
     program.read((chunk) => {
       chunks.push(chunk);
       size += chunk.length;
-      if (size > limit) reject(tooMuch(host.connection.name, program, limit));
+      if (size > limit) reject(createOutputLimitError(host.connection.name, program, limit));
     });
   });
   program.channel.end(options.stdin);
@@ -94,26 +94,26 @@ const HEARTBEAT_MS = 5_000;
  * @param options.input the first input of the program
  * @param options.timeoutMs how long to wait for the first line
  */
-export async function hold(
-  host: Starter,
+export async function spawnHeldProcess(
+  host: ExecContext,
   argv: readonly string[],
   { input = "", timeoutMs }: { readonly input?: string; readonly timeoutMs: number },
-): Promise<Held> {
-  const { program, deadline } = await start(host, argv, () => new Deadline(timeoutMs));
+): Promise<HeldProcess> {
+  const { program, deadline } = await startProgram(host, argv, () => new Deadline(timeoutMs));
   if (input !== "") program.channel.write(input);
   const losing = new AbortController();
   let released = false;
-  const early = program.ended.then((code) => {
+  const earlyExit = program.ended.then((code) => {
     throw program.failure(code);
   });
-  early.catch((error: unknown) => {
+  earlyExit.catch((error: unknown) => {
     if (!released) losing.abort(error);
   });
-  const heart = setInterval(() => program.channel.write("."), HEARTBEAT_MS);
-  heart.unref();
-  void program.ended.catch(() => undefined).then(() => clearInterval(heart));
+  const heartbeat = setInterval(() => program.channel.write("."), HEARTBEAT_MS);
+  heartbeat.unref();
+  void program.ended.catch(() => undefined).then(() => clearInterval(heartbeat));
   try {
-    const firstLine = await deadline.race(Promise.race([line(program), early]), () => program.late(deadline));
+    const firstLine = await deadline.race(Promise.race([readFirstLine(program), earlyExit]), () => program.late(deadline));
     return { firstLine, lost: losing.signal, release };
   } catch (error) {
     program.abandon();
@@ -123,12 +123,12 @@ export async function hold(
   async function release(): Promise<void> {
     if (losing.signal.aborted) return;
     released = true;
-    clearInterval(heart);
+    clearInterval(heartbeat);
     await program.finish();
   }
 }
 
-function line(program: Program): Promise<string> {
+function readFirstLine(program: RemoteProgram): Promise<string> {
   return new Promise((resolve) => {
     let text = Buffer.alloc(0);
     // The listener stays, because the program would block if its output were not read.
@@ -141,10 +141,10 @@ function line(program: Program): Promise<string> {
   });
 }
 
-function tooMuch(name: string, program: Program, limit: number): HostUnreachable {
+function createOutputLimitError(name: string, program: RemoteProgram, limit: number): HostUnreachable {
   return new HostUnreachable(name, {
     code: "command-output-too-large",
-    reason: `\`${program.said}\` printed more than ${limit / 1024 / 1024} MiB`,
+    reason: `\`${program.description}\` printed more than ${limit / 1024 / 1024} MiB`,
     fix: "That is more than such a command should print, so it was stopped.",
   });
 }

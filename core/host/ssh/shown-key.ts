@@ -6,38 +6,38 @@ import type { Duplex } from "node:stream";
 import { Client } from "ssh2";
 import type { Connection } from "../contract";
 import type { DialContext } from "./dial";
-import { dial, tunnel } from "./dial";
-import { hostKeyAlgorithms, formatHostKey } from "./host-key";
+import { dialSsh, openTunnel } from "./dial";
+import { listHostKeyAlgorithms, formatHostKey } from "./host-key";
 
 /** @returns the key in the form of `connection.hostKey`: `ssh-ed25519 AAAA…` */
-export async function shownKey(connection: Connection, context: DialContext): Promise<string> {
+export async function fetchPresentedHostKey(connection: Connection, context: DialContext): Promise<string> {
   const { proxy } = connection;
-  if (!proxy) return firstKey(connection, undefined);
-  const jump = await dial(proxy, { ...context, where: `${context.where}.proxy` });
+  if (!proxy) return readHandshakeKey(connection, undefined);
+  const jump = await dialSsh(proxy, { ...context, where: `${context.where}.proxy` });
   try {
-    return await firstKey(connection, await tunnel(jump.client, connection));
+    return await readHandshakeKey(connection, await openTunnel(jump.client, connection));
   } finally {
     for (const client of [jump.client, ...jump.through]) client.destroy();
   }
 }
 
-function firstKey(
+function readHandshakeKey(
   { host, port, perDialTimeout = 15 }: Connection,
   sock: Duplex | undefined,
 ): Promise<string> {
   const client = new Client();
-  const shown = new Promise<string>((resolve, reject) => {
+  const presentedKey = new Promise<string>((resolve, reject) => {
     client
       .on("error", reject)
       .on("close", () => reject(new Error("the connection was closed before a key was shown")))
       .connect({
         ...{ host, port, sock, username: "nobody", readyTimeout: perDialTimeout * 1000 },
-        algorithms: { serverHostKey: hostKeyAlgorithms(undefined) },
+        algorithms: { serverHostKey: listHostKeyAlgorithms(undefined) },
         hostVerifier: (key: Buffer) => {
           resolve(formatHostKey(key));
           return false;
         },
       });
   });
-  return shown.finally(() => client.destroy());
+  return presentedKey.finally(() => client.destroy());
 }

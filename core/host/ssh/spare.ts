@@ -5,35 +5,35 @@
  * Connections stay in the pool for only a few seconds, because an operation that gets a dead connection notices that
  * only after a timeout.
  */
-import type { Link } from "./link";
+import type { SshLink } from "./link";
 
-const SPARE_MS = 5_000;
+const POOL_IDLE_TIMEOUT_MS = 5_000;
 
-interface Spare {
-  readonly link: Link;
+interface PooledConnection {
+  readonly link: SshLink;
   readonly timer: NodeJS.Timeout;
 }
 
 /** Keyed by host and login. */
-const spares = new Map<string, Spare>();
+const pool = new Map<string, PooledConnection>();
 
 /** Keeps the connection for the next operation. The caller must not use it any more. */
-export async function leave(key: string, link: Link): Promise<void> {
-  if (spares.has(key) || !link.isIdle()) return link.close();
-  const timer = setTimeout(() => void take(key)?.close(), SPARE_MS);
-  spares.set(key, { link, timer });
+export async function returnToPool(key: string, link: SshLink): Promise<void> {
+  if (pool.has(key) || !link.isIdle()) return link.close();
+  const timer = setTimeout(() => void takeFromPool(key)?.close(), POOL_IDLE_TIMEOUT_MS);
+  pool.set(key, { link, timer });
 }
 
 /** Removes a live connection from the pool, if the pool has one for this key. */
-export function take(key: string): Link | undefined {
-  const spare = spares.get(key);
-  if (!spare) return undefined;
-  clearTimeout(spare.timer);
-  spares.delete(key);
-  return spare.link.lost.aborted ? undefined : spare.link;
+export function takeFromPool(key: string): SshLink | undefined {
+  const pooled = pool.get(key);
+  if (!pooled) return undefined;
+  clearTimeout(pooled.timer);
+  pool.delete(key);
+  return pooled.link.lost.aborted ? undefined : pooled.link;
 }
 
 /** Closes all pooled connections, which would otherwise keep the process alive. */
-export async function closeSpares(): Promise<void> {
-  await Promise.all([...spares.keys()].flatMap((key) => take(key)?.close() ?? []));
+export async function closeConnectionPool(): Promise<void> {
+  await Promise.all([...pool.keys()].flatMap((key) => takeFromPool(key)?.close() ?? []));
 }

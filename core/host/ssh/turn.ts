@@ -11,66 +11,66 @@
  * the next run wait for no reason.
  */
 import { MigrationError } from "../../engine/errors";
-import type { TurnOptions } from "../contract";
+import type { HostLockOptions } from "../contract";
 import { defineScript, toArgv } from "../script";
-import type { Starter, Turn } from "./program";
-import { run } from "./run";
+import type { ExecContext, HostLock } from "./program";
+import { runProgram } from "./run";
 
 /** Long enough to stop a server. */
-const PATIENCE_SECONDS = 120;
+const LOCK_TIMEOUT_SECONDS = 120;
 /** Most commands of a run that was just killed end within this time. */
-const AT_ONCE_SECONDS = 2;
+const QUICK_LOCK_TIMEOUT_SECONDS = 2;
 
-const takeTurn = defineScript<{ file: string; owner: string; timeoutSeconds: number }>(
+const acquireHostLockScript = defineScript<{ file: string; owner: string; timeoutSeconds: number }>(
   __dirname,
   "scripts/take-turn.sh",
 );
 
-function stillRunning(host: string, what: string, seconds: number): MigrationError {
+function createStillRunningError(host: string, commands: string, seconds: number): MigrationError {
   return new MigrationError(
     "earlier-command-running",
-    `${host}: a command of an earlier run is still running after ${seconds} s: ${what}. ` +
+    `${host}: a command of an earlier run is still running after ${seconds} s: ${commands}. ` +
       "This run has done nothing on that host. Wait for the command to end, or stop it there (kill PID). " +
       "Then run the same command again.",
   );
 }
 
-export class HostTurn implements Turn {
-  private taking: Promise<void> | undefined;
+export class SshHostLock implements HostLock {
+  private acquiring: Promise<void> | undefined;
 
   /** @param host must not itself be under a host lock */
   constructor(
-    private readonly host: Starter,
-    private readonly options: TurnOptions,
+    private readonly host: ExecContext,
+    private readonly options: HostLockOptions,
   ) {}
 
   acquire(): Promise<void> {
-    this.taking ??= this.take().catch((error: unknown) => {
-      this.taking = undefined;
+    this.acquiring ??= this.waitForLock().catch((error: unknown) => {
+      this.acquiring = undefined;
       throw error;
     });
-    return this.taking;
+    return this.acquiring;
   }
 
   get args(): [file: string, owner: string] {
     return [this.options.file, this.options.owner];
   }
 
-  private async take(): Promise<void> {
+  private async waitForLock(): Promise<void> {
     const { name } = this.host.connection;
-    const { say, lockTimeoutSeconds = PATIENCE_SECONDS } = this.options;
-    const first = await this.tryTake(Math.min(AT_ONCE_SECONDS, lockTimeoutSeconds));
+    const { log: say, lockTimeoutSeconds = LOCK_TIMEOUT_SECONDS } = this.options;
+    const first = await this.tryLock(Math.min(QUICK_LOCK_TIMEOUT_SECONDS, lockTimeoutSeconds));
     if (first === undefined) return;
     say?.(`${name}  waiting for a command of an earlier run that is still running: ${first}`);
-    const second = await this.tryTake(lockTimeoutSeconds);
-    if (second !== undefined) throw stillRunning(name, second, lockTimeoutSeconds);
+    const second = await this.tryLock(lockTimeoutSeconds);
+    if (second !== undefined) throw createStillRunningError(name, second, lockTimeoutSeconds);
   }
 
   /** @returns the commands that still run; undefined once the lock is acquired */
-  private async tryTake(seconds: number): Promise<string | undefined> {
+  private async tryLock(seconds: number): Promise<string | undefined> {
     const { file, owner } = this.options;
-    const argv = toArgv(takeTurn.render({ file, owner, timeoutSeconds: seconds }));
-    const { code, stdout } = await run(this.host, argv, {
+    const argv = toArgv(acquireHostLockScript.render({ file, owner, timeoutSeconds: seconds }));
+    const { code, stdout } = await runProgram(this.host, argv, {
       timeoutMs: (seconds + 30) * 1000,
       accept: [0, 75],
     });

@@ -7,26 +7,26 @@
 import { readFileSync } from "node:fs";
 import { utils, type AuthenticationType, type ParsedKey, type PublicKeyAuthMethod } from "ssh2";
 import type { Connection } from "../contract";
-import { localPath } from "../local-path";
+import { resolveLocalPath } from "../local-path";
 
-export interface WayIn {
+export interface AuthMethod {
   /** The method's name in messages. */
-  readonly said: string;
+  readonly description: string;
   /** For ssh2: a name (the details are in its configuration), or an object. */
   readonly method: AuthenticationType | PublicKeyAuthMethod;
 }
 
 /** The keys that `ssh` tries by default. */
-const USUAL_KEY_FILES = ["~/.ssh/id_ed25519", "~/.ssh/id_ecdsa", "~/.ssh/id_rsa"];
+const DEFAULT_KEY_FILES = ["~/.ssh/id_ed25519", "~/.ssh/id_ecdsa", "~/.ssh/id_rsa"];
 
 /** The method "none" is left out: it would cost a round trip. */
-export function waysIn(connection: Connection): WayIn[] {
-  const agent = agentOf(connection);
+export function listAuthMethods(connection: Connection): AuthMethod[] {
+  const agent = findAgentSocket(connection);
   return [
-    ...byKey("publickey", connection.privateKey, connection),
-    ...keyFilesOf(connection).flatMap((file) => byKey(file, readKey(file), connection)),
-    ...(agent === undefined ? [] : [byName("agent")]),
-    ...(connection.password === undefined ? [] : [byName("password"), byName("keyboard-interactive")]),
+    ...toKeyAuthMethods("publickey", connection.privateKey, connection),
+    ...listKeyFiles(connection).flatMap((file) => toKeyAuthMethods(file, readKey(file), connection)),
+    ...(agent === undefined ? [] : [toNamedAuthMethod("agent")]),
+    ...(connection.password === undefined ? [] : [toNamedAuthMethod("password"), toNamedAuthMethod("keyboard-interactive")]),
   ];
 }
 
@@ -35,14 +35,14 @@ export function waysIn(connection: Connection): WayIn[] {
  * rejects a passphrase for an unencrypted key. The order of preference is a key from the arguments, the agent, and the
  * default key files.
  */
-export function oneLogin(
+export function selectCredentials(
   connection: Connection,
 ): Pick<Connection, "password" | "privateKey" | "privateKeyPassword" | "agentSocketPath"> {
   const { password, privateKeyFile, privateKeyPassword } = connection;
-  const leavesToAgent = privateKeyFile === undefined && agentOf(connection) !== undefined;
+  const prefersAgent = privateKeyFile === undefined && findAgentSocket(connection) !== undefined;
   const privateKey = [
     connection.privateKey,
-    ...(leavesToAgent ? [] : keyFilesOf(connection).map(readKey)),
+    ...(prefersAgent ? [] : listKeyFiles(connection).map(readKey)),
   ].find((text) => text !== undefined && checkKey(text, privateKeyPassword) === undefined);
   const isLocked = privateKey !== undefined && checkKey(privateKey, undefined) !== undefined;
   return {
@@ -53,41 +53,41 @@ export function oneLogin(
     agentSocketPath:
       connection.agentSocketPath === "SSH_AUTH_SOCK"
         ? undefined
-        : connection.agentSocketPath && agentOf(connection),
+        : connection.agentSocketPath && findAgentSocket(connection),
   };
 }
 
 /** Socket of the agent to use. */
-export function agentOf(connection: Connection): string | undefined {
+export function findAgentSocket(connection: Connection): string | undefined {
   const { agentSocketPath } = connection;
-  const isOfLogin = agentSocketPath === "SSH_AUTH_SOCK" || !namesOther(connection);
-  return isOfLogin
+  const usesLoginAgent = agentSocketPath === "SSH_AUTH_SOCK" || !hasExplicitAuthMethod(connection);
+  return usesLoginAgent
     ? process.env["SSH_AUTH_SOCK"]
-    : agentSocketPath?.replace(/^~\/.*/, (path) => localPath(path));
+    : agentSocketPath?.replace(/^~\/.*/, (path) => resolveLocalPath(path));
 }
 
-function keyFilesOf(connection: Connection): readonly string[] {
+function listKeyFiles(connection: Connection): readonly string[] {
   if (connection.privateKeyFile !== undefined) return [connection.privateKeyFile];
-  return namesOther(connection) ? [] : USUAL_KEY_FILES;
+  return hasExplicitAuthMethod(connection) ? [] : DEFAULT_KEY_FILES;
 }
 
 /** Whether the arguments name a method other than a key file. */
-function namesOther({ privateKey, agentSocketPath, password }: Connection): boolean {
-  return [privateKey, agentSocketPath, password].some((one) => one !== undefined);
+function hasExplicitAuthMethod({ privateKey, agentSocketPath, password }: Connection): boolean {
+  return [privateKey, agentSocketPath, password].some((credential) => credential !== undefined);
 }
 
 /** Returns an empty list if the key is missing or unreadable. */
-function byKey(said: string, text: string | undefined, connection: Connection): WayIn[] {
+function toKeyAuthMethods(description: string, text: string | undefined, connection: Connection): AuthMethod[] {
   if (text === undefined) return [];
-  const key = openKey(text, connection.privateKeyPassword);
+  const key = parseKeyCached(text, connection.privateKeyPassword);
   if (key instanceof Error || !key?.isPrivateKey()) return [];
-  return [{ said, method: { type: "publickey", username: connection.user ?? "root", key } }];
+  return [{ description, method: { type: "publickey", username: connection.user ?? "root", key } }];
 }
 
 /** Returns undefined if the file cannot be read. */
 export function readKey(file: string): string | undefined {
   try {
-    return readFileSync(localPath(file), "utf8");
+    return readFileSync(resolveLocalPath(file), "utf8");
   } catch {
     return undefined;
   }
@@ -95,25 +95,25 @@ export function readKey(file: string): string | undefined {
 
 /** Returns undefined for a private key. For any other text, says what it is, without quoting any of it. */
 export function checkKey(text: string, passphrase: string | undefined): string | undefined {
-  const key = openKey(text, passphrase);
+  const key = parseKeyCached(text, passphrase);
   if (key instanceof Error) return `text that cannot be read: ${key.message}`;
   return key?.isPrivateKey() ? undefined : "a public key";
 }
 
 /** Parsed keys, by text and passphrase. */
-const opened = new Map<string, ParsedKey | Error | undefined>();
+const parsedKeys = new Map<string, ParsedKey | Error | undefined>();
 
 /**
  * Opens each key only once. Decrypting is slow on purpose (bcrypt, see `-a` in ssh-keygen's manual), and this process
  * can do nothing else in the meantime. Every operation needs the key for every host, also while writes are paused.
  * @returns undefined for a key file that holds no key
  */
-function openKey(text: string, passphrase: string | undefined): ParsedKey | Error | undefined {
+function parseKeyCached(text: string, passphrase: string | undefined): ParsedKey | Error | undefined {
   const id = JSON.stringify([text, passphrase]);
-  if (!opened.has(id)) opened.set(id, [utils.parseKey(text, passphrase)].flat()[0]);
-  return opened.get(id);
+  if (!parsedKeys.has(id)) parsedKeys.set(id, [utils.parseKey(text, passphrase)].flat()[0]);
+  return parsedKeys.get(id);
 }
 
-function byName(method: AuthenticationType): WayIn {
-  return { said: method, method };
+function toNamedAuthMethod(method: AuthenticationType): AuthMethod {
+  return { description: method, method };
 }

@@ -14,13 +14,13 @@
  */
 import { createHash, randomBytes } from "node:crypto";
 import { Refusal } from "../../engine/errors";
-import type { FileOptions, Written } from "../contract";
+import type { FileOptions, WrittenFile } from "../contract";
 import { Deadline } from "../deadline";
-import { start, type Program, type Starter } from "./program";
-import { UNSAFE_LINK_EXIT_CODE, unsafeLink } from "../safe-paths";
+import { startProgram, type RemoteProgram, type ExecContext } from "./program";
+import { UNSAFE_LINK_EXIT_CODE, unsafeLinkProblem } from "../safe-paths";
 import { defineScript, toArgv } from "../script";
 
-const receiveFile = defineScript<{
+const receiveFileScript = defineScript<{
   path: string;
   suffix: string;
   mode: string;
@@ -37,25 +37,25 @@ export interface WriteOptions extends FileOptions {
 }
 
 /** Implements {@link Host.writeFile} and {@link Host.writeStream}. */
-export async function write(
-  host: Starter,
+export async function writeFileAtomically(
+  host: ExecContext,
   content: AsyncIterable<Buffer> | Iterable<Buffer>,
   { path, mode = "0644", owner = "", stallMs }: WriteOptions,
-): Promise<Written> {
+): Promise<WrittenFile> {
   const suffix = `.pulumi-zookeeper-${randomBytes(6).toString("hex")}`;
-  const { hostLock, ...outside } = host;
+  const { hostLock, ...unlocked } = host;
   await hostLock?.acquire();
   const [turnFile, turnOwner] = hostLock?.args ?? [];
-  const argv = toArgv(receiveFile.render({ path, suffix, mode, owner, turnFile, turnOwner }));
-  const { program } = await start(outside, argv, () => new Deadline(stallMs));
+  const argv = toArgv(receiveFileScript.render({ path, suffix, mode, owner, turnFile, turnOwner }));
+  const { program } = await startProgram(unlocked, argv, () => new Deadline(stallMs));
   let printed = "";
   program.read((chunk) => (printed += chunk.toString("latin1")));
   try {
-    const written = await pump(program, content, stallMs);
+    const written = await sendContent(program, content, stallMs);
     program.channel.end(written.sha256);
     const deadline = new Deadline(stallMs);
     const code = await deadline.race(program.ended, () => program.late(deadline));
-    if (code === 22) throw damaged(`${host.connection.name}:${path}`, written, printed.trim());
+    if (code === 22) throw createChecksumRefusal(`${host.connection.name}:${path}`, written, printed.trim());
     if (code !== 0) throw explainFailure(program, code);
     return written;
   } catch (error) {
@@ -66,18 +66,18 @@ export async function write(
 }
 
 /** Sends the content. There is no overall timeout: only a stall of `stallMs` fails the transfer. */
-async function pump(
-  program: Program,
+async function sendContent(
+  program: RemoteProgram,
   content: AsyncIterable<Buffer> | Iterable<Buffer>,
   stallMs: number,
-): Promise<Written> {
+): Promise<WrittenFile> {
   const hash = createHash("sha256");
   let bytes = 0;
-  let over: Error | undefined;
+  let endError: Error | undefined;
   let pending: ((error: Error) => void) | undefined;
   // ssh2 never calls back for a write to a channel that was closed. So the end of the program stops the wait.
   const stop = (error: Error) => {
-    over = error;
+    endError = error;
     pending?.(error);
   };
   program.ended.then((code) => stop(explainFailure(program, code)), stop);
@@ -87,7 +87,7 @@ async function pump(
   }, stallMs);
   try {
     for await (const chunk of content) {
-      if (over) throw over;
+      if (endError) throw endError;
       hash.update(chunk);
       bytes += chunk.length;
       stalled.refresh();
@@ -106,12 +106,12 @@ async function pump(
   return { bytes, sha256: hash.digest("hex") };
 }
 
-function explainFailure(program: Program, code: number): Error {
+function explainFailure(program: RemoteProgram, code: number): Error {
   const failure = program.failure(code);
-  return code === UNSAFE_LINK_EXIT_CODE ? new Refusal([unsafeLink(failure.host, program.stderr())]) : failure;
+  return code === UNSAFE_LINK_EXIT_CODE ? new Refusal([unsafeLinkProblem(failure.host, program.stderr())]) : failure;
 }
 
-function damaged(where: string, { bytes, sha256 }: Written, found: string): Refusal {
+function createChecksumRefusal(where: string, { bytes, sha256 }: WrittenFile, found: string): Refusal {
   return new Refusal([
     {
       code: "file-damaged-in-writing",

@@ -6,31 +6,31 @@
  */
 import { Refusal } from "../../engine/errors";
 import type { Move } from "../../engine/operation";
-import type { Context } from "../state/context";
+import type { MigrationContext } from "../state/context";
 import { checkResume } from "../session/check-run";
 import { checkFinalize } from "../plan/finalize";
-import { isStandby, type RunOf } from "../state/history";
+import { isStandby, type OperationRun } from "../state/history";
 import { refuseNewClients } from "../plan/rollback";
 import { refuseChangedForwarding } from "../preflight/forwarding";
-import { refuseAnother } from "../session/journals";
+import { refuseConflictingMigration } from "../session/journals";
 
 /** @throws Refusal if the arguments contradict what the journals say about these hosts */
-export async function checkMigration({ runtime, args, history }: Context): Promise<void> {
-  await refuseAnother(runtime, args, history);
+export async function checkMigration({ runtime, args, history }: MigrationContext): Promise<void> {
+  await refuseConflictingMigration(runtime, args, history);
   refuseChangedForwarding(args, history);
 }
 
 /** @throws Refusal if the unfinished run must not continue with these arguments */
 export async function checkBeforeResume(
-  context: Pick<Context, "runtime" | "args">,
-  run: RunOf<Move>,
+  context: Pick<MigrationContext, "runtime" | "args">,
+  run: OperationRun<Move>,
 ): Promise<void> {
   checkResume(run, context.args);
   if (isStandby(run)) await refuseNewClients(context);
 }
 
 /** @throws Refusal if finalizing would cut off a client or delete data */
-export async function checkBeforeFinalize(context: Context): Promise<void> {
+export async function checkBeforeFinalize(context: MigrationContext): Promise<void> {
   const problems = await checkFinalize(context);
   if (problems.length > 0) throw new Refusal(problems);
 }

@@ -1,7 +1,7 @@
 /** Decides whether a failed live rollback can fall back to a snapshot. */
 import { StepFailed } from "../../engine/execute";
 import { closePort } from "../../zookeeper/steps/fence/close-port";
-import { followOrigin } from "../../zookeeper/steps/cutover/follow-step";
+import { replicate } from "../../zookeeper/steps/cutover/follow-step";
 import { keepSessions } from "../../zookeeper/steps/cutover/kept-sessions";
 import { restoreTimeouts } from "../../zookeeper/steps/cutover/timeout-steps";
 import { start } from "../../zookeeper/steps/service/start";
@@ -11,13 +11,13 @@ import { isRefusal, RollbackRefused } from "./guard";
  * Whether the rollback failed only because live replication was refused, before any client was affected. A lost host or
  * a full disk does not qualify.
  */
-export function onlyFollowingFailed(error: unknown): boolean {
+export function isReplicationRefusal(error: unknown): boolean {
   if (!(error instanceof RollbackRefused) || error.hadFenced) return false;
   const { cause } = error;
-  return cause instanceof StepFailed && isRefusal(cause) && ONLY_TO_FOLLOW.includes(cause.failed.kind);
+  return cause instanceof StepFailed && isRefusal(cause) && REPLICATION_STEP_KINDS.includes(cause.failed.kind);
 }
 
 /** Includes `start`, which is refused if the server would delete container and TTL znodes while replicating. */
-const ONLY_TO_FOLLOW = [closePort, keepSessions, followOrigin, restoreTimeouts, start].map(
+const REPLICATION_STEP_KINDS = [closePort, keepSessions, replicate, restoreTimeouts, start].map(
   ({ kind }) => kind,
 );

@@ -10,9 +10,9 @@
  * In both directions, consumers that the previous move left fenced stay fenced, because they may be partly repointed.
  * Nothing is undone once clients may have written to the destination.
  */
-import { adviseDataLoss, commandFor, Ending, needsDecision, otherSide } from "../../engine/advice";
-import { textOf, Refusal, MigrationError } from "../../engine/errors";
-import { isPastReturn, StepFailed } from "../../engine/execute";
+import { formatDataLossAdvice, formatActivateCommand, RunFailedError, requiresDecision, getOppositeSide } from "../../engine/advice";
+import { getErrorText, Refusal, MigrationError } from "../../engine/errors";
+import { isPastPointOfNoReturn, StepFailed } from "../../engine/execute";
 import { CannotUndo, UndoFailed } from "../../engine/undo";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
@@ -21,7 +21,7 @@ import { hasFenced, readHistory } from "../state/history";
 import type { MigrationArgs } from "../state/args";
 import { requireVerified } from "./verification";
 
-export interface Guarded {
+export interface MoveRecoveryOptions {
   readonly args: MigrationArgs;
   readonly to: ActiveSide;
   /** Hosts that serve no clients while `to` is inactive, so that a failed undo on them is harmless. */
@@ -29,9 +29,9 @@ export interface Guarded {
 }
 
 /** Runs a move, and handles its failure as described at the top of this file. */
-export async function guard(
+export async function withMoveRecovery(
   session: Session,
-  { args, to, destinationHosts }: Guarded,
+  { args, to, destinationHosts }: MoveRecoveryOptions,
   act: () => Promise<Run>,
 ): Promise<Run> {
   try {
@@ -44,13 +44,13 @@ export async function guard(
     const failed = pendingMove ?? standby;
     if (!failed) throw error;
     // If only client writes prevent the undo, the operator may choose to discard them.
-    const mayGiveUp = !isPastReturn({ ...failed, kept: false });
-    if (isPastReturn(failed)) throw pastReturn(error, to, mayGiveUp);
-    if (to === "source" && hasFenced(failed) && !isRefusal(error)) throw stoppedFenced(error);
-    session.progress.say(`${error.text}; undoing what was done`);
-    const leftOvers = await undoHarmless(session, failed, destinationHosts).catch((second: Error) => {
-      if (!(second instanceof CannotUndo)) throw notUndone(error, second, to);
-      throw pastReturn(
+    const mayGiveUp = !isPastPointOfNoReturn({ ...failed, kept: false });
+    if (isPastPointOfNoReturn(failed)) throw createPastReturnError(error, to, mayGiveUp);
+    if (to === "source" && hasFenced(failed) && !isRefusal(error)) throw createStoppedFencedError(error);
+    session.progress.log(`${error.text}; undoing what was done`);
+    const leftOvers = await undoIgnoringDestination(session, failed, destinationHosts).catch((second: Error) => {
+      if (!(second instanceof CannotUndo)) throw createUndoFailedError(error, second, to);
+      throw createPastReturnError(
         new MigrationError(second.code, `${error.message}\n${second.message}`, { cause: error }),
         to,
         true,
@@ -66,7 +66,7 @@ export async function guard(
         .filter((name) => awaitsRepointing(name) && !isReleased(name)),
       hadFenced: hasFenced(failed),
     };
-    throw to === "source" ? new RollbackRefused(undone) : moveUndone(undone);
+    throw to === "source" ? new RollbackRefused(undone) : createMoveUndoneError(undone);
   }
 }
 
@@ -74,7 +74,7 @@ export async function guard(
  * Undoes a run. Failures on destination hosts are logged and left for the next run.
  * @throws UndoFailed if the undo fails on any other host
  */
-export async function undoHarmless(
+export async function undoIgnoringDestination(
   session: Session,
   run: Run,
   destinationHosts: ReadonlySet<string>,
@@ -89,8 +89,8 @@ export async function undoHarmless(
     ) {
       throw error;
     }
-    const leftOvers = error.failures.map(({ error: failure }) => textOf(failure));
-    session.progress.say(`left for the next run to clean up: ${leftOvers.join("; ")}`);
+    const leftOvers = error.failures.map(({ error: failure }) => getErrorText(failure));
+    session.progress.log(`left for the next run to clean up: ${leftOvers.join("; ")}`);
     return [...new Set(leftOvers)];
   }
 }
@@ -104,16 +104,16 @@ export function isRefusal(error: MigrationError): boolean {
  * The error for a move that failed after the destination was opened to clients.
  * @param mayGiveUp whether `acceptDataLoss` would still allow an undo
  */
-function pastReturn(cause: Error, to: ActiveSide, mayGiveUp: boolean): Ending {
-  const giveUp = mayGiveUp ? ` If the ${to} cannot be repaired, ${adviseDataLoss(to)}` : "";
-  return new Ending("past-point-of-no-return", {
+function createPastReturnError(cause: Error, to: ActiveSide, mayGiveUp: boolean): RunFailedError {
+  const giveUp = mayGiveUp ? ` If the ${to} cannot be repaired, ${formatDataLossAdvice(to)}` : "";
+  return new RunFailedError("past-point-of-no-return", {
     facts: `${cause.message}\nThe ${to} has all the data, and clients may write there already. So nothing is undone.`,
     advice: `Fix the cause, start each of its servers that is down, and run the same command again.${giveUp}`,
     cause,
   });
 }
 
-interface Undone {
+interface UndoOutcome {
   readonly cause: Error;
   readonly leftOvers: readonly string[];
   /** Consumers that were fenced before the move began. */
@@ -123,15 +123,15 @@ interface Undone {
 }
 
 /** The error for a failed migration that was undone completely. */
-export function moveUndone({ cause, leftOvers, fenced }: Undone): Ending {
+export function createMoveUndoneError({ cause, leftOvers, fenced }: UndoOutcome): RunFailedError {
   const [consumers, advice] =
     fenced.length === 0
       ? ["were resumed", "Fix the cause and run pulumi up again."]
       : [
           `are as they were before: ${fenced.join(", ")} fenced by a rollback that did not end`,
-          `Retry: fix the cause and run pulumi up again. Roll back: ${commandFor("source")} resumes them there.`,
+          `Retry: fix the cause and run pulumi up again. Roll back: ${formatActivateCommand("source")} resumes them there.`,
         ];
-  return new Ending("move-undone", {
+  return new RunFailedError("move-undone", {
     facts: `${cause.message}\nNo consumer was repointed: the source serves again, untouched, and its consumers ${consumers}.`,
     advice: `${advice}${formatLeftOvers(leftOvers)}`,
     cause,
@@ -139,10 +139,10 @@ export function moveUndone({ cause, leftOvers, fenced }: Undone): Ending {
 }
 
 /** The rollback would lose data, or cannot be planned in the current state. The target keeps serving. */
-export class RollbackRefused extends Ending {
+export class RollbackRefused extends RunFailedError {
   readonly hadFenced: boolean;
 
-  constructor({ cause, leftOvers, fenced, hadFenced }: Undone) {
+  constructor({ cause, leftOvers, fenced, hadFenced }: UndoOutcome) {
     const stay =
       fenced.length === 0
         ? ""
@@ -157,10 +157,10 @@ export class RollbackRefused extends Ending {
 }
 
 /** The error for a failed repointing that `onFailure: rollBack` has rolled back. */
-export function rolledBack(cause: Error): Ending {
-  return new Ending("rolled-back", {
+export function createRolledBackError(cause: Error): RunFailedError {
+  return new RunFailedError("rolled-back", {
     facts:
-      `${reasonOf(cause)}\nRolled back, as onFailure: rollBack asks for: the source serves again with everything that was written ` +
+      `${getCauseMessage(cause)}\nRolled back, as onFailure: rollBack asks for: the source serves again with everything that was written ` +
       "since, every consumer works with it, and its writers were resumed.",
     advice: "Fix the cause and run pulumi up again.",
     cause,
@@ -168,40 +168,40 @@ export function rolledBack(cause: Error): Ending {
 }
 
 /** The error for a failed repointing whose automatic rollback failed too. */
-export function notRolledBack(cause: Error, second: Error): Ending {
+export function createRollbackFailedError(cause: Error, second: Error): RunFailedError {
   // The arguments still say `active: target`, so repeating the command would not resume the rollback.
-  const why = second instanceof Ending ? second.facts : second.message;
-  return new Ending("not-rolled-back", {
-    facts: `${reasonOf(cause)}\nRolling back, as onFailure: rollBack asks for, failed too: ${why}\nConsumers may still be fenced.`,
-    advice: `Fix the cause. Then resume the rollback: ${commandFor("source")}. Or try the target again: pulumi up.`,
+  const why = second instanceof RunFailedError ? second.facts : second.message;
+  return new RunFailedError("not-rolled-back", {
+    facts: `${getCauseMessage(cause)}\nRolling back, as onFailure: rollBack asks for, failed too: ${why}\nConsumers may still be fenced.`,
+    advice: `Fix the cause. Then resume the rollback: ${formatActivateCommand("source")}. Or try the target again: pulumi up.`,
     cause,
   });
 }
 
 /** Returns the underlying failure, without the advice that applies only if there is no automatic rollback. */
-function reasonOf(error: Error): string {
+function getCauseMessage(error: Error): string {
   return error.cause instanceof Error ? error.cause.message : error.message;
 }
 
 /** The error for a failed move whose undo failed too. */
-function notUndone(cause: Error, second: Error, to: ActiveSide): Ending {
-  const other = otherSide(to);
-  const advice = `Fix that first. Then the same command continues to the ${to}, and ${commandFor(other)} stays on the ${other}.`;
-  return new Ending("not-undone", {
+function createUndoFailedError(cause: Error, second: Error, to: ActiveSide): RunFailedError {
+  const other = getOppositeSide(to);
+  const advice = `Fix that first. Then the same command continues to the ${to}, and ${formatActivateCommand(other)} stays on the ${other}.`;
+  return new RunFailedError("not-undone", {
     facts: `${cause.message}\nUndoing it failed too: ${second.message}\nConsumers may still be fenced.`,
-    advice: needsDecision(second) ? "" : advice,
+    advice: requiresDecision(second) ? "" : advice,
     cause: second,
   });
 }
 
 /** The error for a rollback that failed after its fence, while moving the only complete copy of the data. */
-function stoppedFenced(cause: Error): Ending {
+function createStoppedFencedError(cause: Error): RunFailedError {
   const advice =
     "Repeating the command resumes the rollback; pulumi up with active: target makes the target serve again, " +
     "even if a host is gone for good; then rolling back is planned without it.";
-  return new Ending("rollback-stopped-fenced", {
+  return new RunFailedError("rollback-stopped-fenced", {
     facts: `${cause.message}\nThe consumers stay fenced, nothing is lost.`,
-    advice: needsDecision(cause) ? "" : advice,
+    advice: requiresDecision(cause) ? "" : advice,
     cause,
   });
 }

@@ -1,46 +1,46 @@
 /** The operations of `ZooKeeperEnsemble`: install, change server by server, compare with the arguments, remove. */
-import { namesOf } from "../../arguments/hosts";
-import { unifiedDiff } from "../../editors/edit";
-import { lineSecrets } from "../../editors/secrets";
+import { listHostNames } from "../../arguments/hosts";
+import { formatUnifiedDiff } from "../../editors/edit";
+import { findLineSecrets } from "../../editors/secrets";
 import { defineProblem, type Problem } from "../../engine/errors";
 import { ifReachable, Refusal, MigrationError } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
-import { runsOf } from "../../engine/journal";
+import { reconstructRuns } from "../../engine/journal";
 import { formatOperation } from "../../engine/operation";
-import type { Span } from "../../engine/timeline";
-import { timelineOf } from "../../engine/timeline";
-import { FINALIZED_MARK } from "../../journal/folder";
+import type { PhaseSpan } from "../../engine/timeline";
+import { buildTimeline } from "../../engine/timeline";
+import { FINALIZED_MARKER_FILE } from "../../journal/folder";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { EnsembleArgs, WrittenEnsemble } from "../../zookeeper/config/args";
-import { argumentsOfInstall } from "../../zookeeper/steps/definition/arguments";
-import { findGone } from "../../zookeeper/steps/install/gone";
-import type { EnsembleObserved } from "../../zookeeper/steps/install/observe";
+import { buildInstallArguments } from "../../zookeeper/steps/definition/arguments";
+import { findLostServers } from "../../zookeeper/steps/install/gone";
+import type { ObservedInstallation } from "../../zookeeper/steps/install/observe";
 import { observeServers } from "../../zookeeper/steps/install/observe";
-import { differing, driftOf, planEnsemble } from "../../zookeeper/steps/install/plan";
+import { listChangedFiles, describeDrift, planEnsemble } from "../../zookeeper/steps/install/plan";
 import { checkPreflight } from "../../zookeeper/steps/install/check-preflight";
-import { preflight } from "../../zookeeper/steps/install/preflight";
+import { inspectHosts } from "../../zookeeper/steps/install/preflight";
 import { checkRelease } from "../../zookeeper/steps/install/check-release";
 import { planRemoval } from "../../zookeeper/steps/install/plan-removal";
-import { enableByHand } from "../../zookeeper/server/disable";
+import { formatEnableCommand } from "../../zookeeper/server/disable";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
-import { namesIn, type Ensemble } from "../../zookeeper/server/ensemble";
+import { listServerNames, type Ensemble } from "../../zookeeper/server/ensemble";
 import { countByClient, formatConnections, observeClients } from "../../zookeeper/observation/clients";
 import { tryPorts } from "../../zookeeper/steps/install/try-ports";
-import { ensembleId } from "../state/args";
+import { getEnsembleId } from "../state/args";
 import { findLostData, NO_LOST_DATA, type KnownInstallation } from "./lost-data";
 import { checkRemovedData } from "./removed-data";
-import { migrationsOn, type FoundMigration } from "../preflight/found-migrations";
-import { isMoving, isOver, namedStill } from "../session/journals";
-import { otherOwner, formatTakenOver } from "../session/owner";
+import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
+import { isStoppedByMove, isMigrationOver, listRemainingConsumers } from "../session/journals";
+import { findOtherOwner, formatTakenOver } from "../session/owner";
 import type { Caller } from "../session/progress";
 import { readJournal, withSession } from "../session/session";
 import { withQuickDial, withRuntime } from "../session/runtime";
-import { forgetEnsemble, keepEnsemble } from "../session/discover";
-import { highestZxid } from "../../zookeeper/protocol/srvr";
+import { deleteEnsembleDiscovery, saveEnsembleDiscovery } from "../session/discover";
+import { findHighestZxid } from "../../zookeeper/protocol/srvr";
 import { requireServing } from "./verification";
 import { checkSecurity } from "../../zookeeper/security/check-own";
 import { collectEnsembleSecrets } from "../session/secrets";
-import { previewChecks } from "../session/preview-checks";
+import { runPreviewChecks } from "../session/preview-checks";
 import type { EnsembleReview } from "../review/summary";
 
 /** Installs what is missing, updates what differs, and starts stopped servers unless they must stay stopped. */
@@ -48,23 +48,23 @@ export async function ensureEnsemble(
   args: EnsembleArgs,
   caller: Caller,
   known: KnownInstallation = {},
-): Promise<readonly Span[]> {
+): Promise<readonly PhaseSpan[]> {
   return withEnsembleRuntime(args, (opened) =>
     withSession(
-      { opened, journalHosts: namesOf(args.hosts), caller, concealed: collectEnsembleSecrets(args) },
+      { opened, journalHosts: listHostNames(args.hosts), caller, concealed: collectEnsembleSecrets(args) },
       async (session) => {
-        const { observed, problems, leftDown } = await observe(session.runtime, args, known);
+        const { observed, problems, leftDown } = await observeInstallation(session.runtime, args, known);
         if (!observed) throw new Refusal(problems);
         await session.own("ensemble");
         const plan = planEnsemble(args, observed, leftDown !== undefined);
         const down = observed.servers.filter(({ mode }) => mode === "down").map(({ name }) => name);
-        if (leftDown && down.length > 0) caller.say(`left stopped: ${down.join(", ")}; ${leftDown}`);
-        if (plan.stages.length === 0 && !leftHalfWay(await session.runs())) return [];
-        await keepEnsemble(session.runtime, args);
-        const zxidBefore = highestZxid(await session.runtime.ensemble("target").status({ quick: true }));
+        if (leftDown && down.length > 0) caller.log(`left stopped: ${down.join(", ")}; ${leftDown}`);
+        if (plan.stages.length === 0 && !isLastRunUnfinished(await session.runs())) return [];
+        await saveEnsembleDiscovery(session.runtime, args);
+        const zxidBefore = findHighestZxid(await session.runtime.ensemble("target").status({ quick: true }));
         const run = await session.run(plan);
         if (!leftDown) await requireServing(session, zxidBefore);
-        return timelineOf(run);
+        return buildTimeline(run);
       },
     ),
   );
@@ -74,18 +74,18 @@ export async function ensureEnsemble(
  * Whether a change or removal of the ensemble is unfinished, or another resource now owns the ensemble. Hosts that do
  * not answer quickly are skipped, because a rollback must work without them.
  */
-export async function isUnsettled(args: WrittenEnsemble, caller: Caller): Promise<boolean> {
-  return withRuntime({ migration: ensembleId(args), hosts: [withQuickDial(args.hosts)] }, async (runtime) => {
-    const entries = await readJournal(runtime, namesOf(args.hosts)).catch((error: unknown) => {
+export async function hasPendingEnsembleWork(args: WrittenEnsemble, caller: Caller): Promise<boolean> {
+  return withRuntime({ migration: getEnsembleId(args), hosts: [withQuickDial(args.hosts)] }, async (runtime) => {
+    const entries = await readJournal(runtime, listHostNames(args.hosts)).catch((error: unknown) => {
       if (error instanceof MigrationError) return [];
       throw error;
     });
-    return leftHalfWay(runsOf(entries)) || otherOwner(entries, "ensemble", caller) !== undefined;
+    return isLastRunUnfinished(reconstructRuns(entries)) || findOtherOwner(entries, "ensemble", caller) !== undefined;
   });
 }
 
 /** Also true after a completed removal, because Pulumi may have been killed before saving its state. */
-function leftHalfWay(runs: readonly Run[]): boolean {
+function isLastRunUnfinished(runs: readonly Run[]): boolean {
   const last = runs[runs.length - 1];
   return last !== undefined && (last.outcome === undefined || last.plan.operation.kind === "remove");
 }
@@ -96,27 +96,27 @@ export async function reviewEnsemble(
   known: KnownInstallation = {},
 ): Promise<EnsembleReview> {
   return withEnsembleRuntime(args, async (runtime) => {
-    const { observed, problems, leftDown, lostData } = await observe(runtime, args, known);
+    const { observed, problems, leftDown, lostData } = await observeInstallation(runtime, args, known);
     if (!observed) return { problems, diffs: {} };
     const isNew = observed.servers.some(({ unpacked }) => !unpacked);
-    const shut = isNew ? (await tryPorts(runtime.ensemble("target"), args)).problems : [];
-    if (shut.length > 0) return { problems: shut, diffs: {} };
+    const portProblems = isNew ? (await tryPorts(runtime.ensemble("target"), args)).problems : [];
+    if (portProblems.length > 0) return { problems: portProblems, diffs: {} };
     const plan = planEnsemble(args, observed, leftDown !== undefined);
-    const checks = await previewChecks(runtime, plan);
+    const checks = await runPreviewChecks(runtime, plan);
     if (checks.problems.length > 0) return { problems: checks.problems, diffs: {} };
-    return { plan, problems, diffs: diffsOf(args, observed), lostData, leftToUp: checks.leftToUp };
+    return { plan, problems, diffs: buildFileDiffs(args, observed), lostData, leftToUp: checks.leftToUp };
   });
 }
 
-function diffsOf(args: EnsembleArgs, observed: EnsembleObserved): Record<string, string[]> {
+function buildFileDiffs(args: EnsembleArgs, observed: ObservedInstallation): Record<string, string[]> {
   const diffs: Record<string, string[]> = {};
   for (const state of observed.servers) {
-    for (const file of differing(args, state)) {
+    for (const file of listChangedFiles(args, state)) {
       const where = `${state.name}:${file.path}`;
       const change = { before: state.files.get(file.path) ?? "", after: file.content };
       diffs[where] = file.secret
         ? formatSecret(state.files.has(file.path))
-        : unifiedDiff(where, change, lineSecrets);
+        : formatUnifiedDiff(where, change, findLineSecrets);
     }
   }
   return diffs;
@@ -127,20 +127,20 @@ function formatSecret(exists: boolean): string[] {
 }
 
 /** Describes how the hosts differ from the arguments. */
-export async function readDrift(args: EnsembleArgs, known: KnownInstallation = {}): Promise<string[]> {
+export async function readEnsembleDrift(args: EnsembleArgs, known: KnownInstallation = {}): Promise<string[]> {
   return withEnsembleRuntime(args, async (runtime) => {
-    const facts = await preflight(runtime, args);
+    const facts = await inspectHosts(runtime, args);
     const unreachable = facts.flatMap((server) =>
       server.seen ? [] : [`${server.name}: ${server.unreachable}`],
     );
     const reached = facts.filter((server) => server.seen);
     const [observed, leftDown] = await Promise.all([
       observeServers(runtime, args, reached),
-      whyLeftDown(runtime, args),
+      findReasonToStayStopped(runtime, args),
     ]);
     const members = observed.servers.map(({ data }) => data);
     const { findings } = leftDown ? NO_LOST_DATA : await findLostData(runtime, members, known);
-    return [...unreachable, ...driftOf(args, observed, leftDown !== undefined), ...findings];
+    return [...unreachable, ...describeDrift(args, observed, leftDown !== undefined), ...findings];
   });
 }
 
@@ -154,35 +154,35 @@ export async function readDrift(args: EnsembleArgs, known: KnownInstallation = {
 export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promise<boolean> {
   return withEnsembleRuntime(args, async (opened) => {
     if (await isFinalized(opened, args)) {
-      caller.say("the migration to this ensemble is finalized: it stays as it is");
+      caller.log("the migration to this ensemble is finalized: it stays as it is");
       return false;
     }
     return withSession(
-      { opened, journalHosts: namesOf(args.hosts), caller, concealed: collectEnsembleSecrets(args) },
+      { opened, journalHosts: listHostNames(args.hosts), caller, concealed: collectEnsembleSecrets(args) },
       async (session) => {
         const { runtime } = session;
-        const owner = await session.otherOwner("ensemble");
+        const owner = await session.findOtherOwner("ensemble");
         if (owner !== undefined) {
-          caller.say(formatTakenOver("ensemble", owner));
+          caller.log(formatTakenOver("ensemble", owner));
           return false;
         }
-        const migrations = await migrationsOn(runtime, namesOf(args.hosts));
-        refuseUnsettled(migrations);
+        const migrations = await findMigrationsOnHosts(runtime, listHostNames(args.hosts));
+        refuseActiveMigrations(migrations);
         const whole = runtime.ensemble("target");
-        const gone = namesIn({ servers: await findGone(whole) });
+        const gone = listServerNames({ servers: await findLostServers(whole) });
         for (const name of gone)
-          caller.say(
+          caller.log(
             `${name}  gone: the others are removed without it. What was installed on it stays there.`,
           );
-        const ensemble = whole.only(namesIn(whole).filter((name) => !gone.includes(name)));
+        const ensemble = whole.only(listServerNames(whole).filter((name) => !gone.includes(name)));
         const facts = await observeEnsemble(ensemble);
         const foreign = countByClient((await observeClients(ensemble, facts)).named);
-        if (foreign.size > 0) throw new Refusal([...foreign].map(([address, n]) => checkClient(address, n)));
+        if (foreign.size > 0) throw new Refusal([...foreign].map(([address, n]) => ensembleHasClientsProblem(address, n)));
         const histories = migrations.map(({ history }) => history);
         const lost = args.removeData ? await checkRemovedData(ensemble, histories) : [];
         if (lost.length > 0) throw new Refusal(lost);
         await session.run(planRemoval(args, ensemble, facts));
-        await forgetEnsemble(runtime, args, namesIn(ensemble));
+        await deleteEnsembleDiscovery(runtime, args, listServerNames(ensemble));
         return true;
       },
     );
@@ -193,12 +193,12 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
  * If `pulumi up` was killed, Pulumi's state may have the ensemble but not the migration. `pulumi destroy` would then
  * remove the ensemble while the source is still fenced, or while the ensemble holds the only complete copy of the data.
  */
-function refuseUnsettled(migrations: readonly FoundMigration[]): void {
-  const unsettled = migrations.filter((migration) => !isOver(migration));
-  if (unsettled.length > 0) throw new Refusal(unsettled.map(checkUnsettled));
+function refuseActiveMigrations(migrations: readonly FoundMigration[]): void {
+  const unsettled = migrations.filter((migration) => !isMigrationOver(migration));
+  if (unsettled.length > 0) throw new Refusal(unsettled.map(ensembleInMigrationProblem));
 }
 
-const checkUnsettled = defineProblem(
+const ensembleInMigrationProblem = defineProblem(
   "ensemble-in-migration",
   ({ folder, history: { pendingMove } }: FoundMigration) => ({
     where: folder,
@@ -217,30 +217,30 @@ export function withEnsembleRuntime<T>(
   act: (runtime: RuntimeContext) => Promise<T>,
 ): Promise<T> {
   return withRuntime(
-    { migration: ensembleId(args), hosts: [args.hosts], args: argumentsOfInstall(args) },
+    { migration: getEnsembleId(args), hosts: [args.hosts], args: buildInstallArguments(args) },
     act,
   );
 }
 
 async function isFinalized(runtime: RuntimeContext, args: EnsembleArgs): Promise<boolean> {
   const marks = await Promise.all(
-    namesOf(args.hosts).map((name) => ifReachable(runtime.host(name).readFile(FINALIZED_MARK))),
+    listHostNames(args.hosts).map((name) => ifReachable(runtime.host(name).readFile(FINALIZED_MARKER_FILE))),
   );
   return marks.some((mark) => mark !== undefined);
 }
 
-async function observe(
+async function observeInstallation(
   runtime: RuntimeContext,
   args: EnsembleArgs,
   known: KnownInstallation,
 ): Promise<{
-  observed?: EnsembleObserved;
+  observed?: ObservedInstallation;
   problems: readonly Problem[];
   /** Why stopped servers must stay stopped, or undefined if they should be started. */
   leftDown?: string;
   lostData?: readonly string[];
 }> {
-  const facts = await preflight(runtime, args);
+  const facts = await inspectHosts(runtime, args);
   const without = facts.flatMap(({ name, seen }) => (seen?.unpacked === false ? runtime.host(name) : []));
   const problems = [...(await checkRelease(args, without)), ...checkPreflight(args, facts)];
   // The key store checks need Java, so they run only after the preflight has passed.
@@ -248,7 +248,7 @@ async function observe(
   if (problems.length > 0) return { problems };
   const [observed, leftDown] = await Promise.all([
     observeServers(runtime, args, facts),
-    whyLeftDown(runtime, args),
+    findReasonToStayStopped(runtime, args),
   ]);
   const members = observed.servers.map(({ data }) => data);
   const lost = leftDown ? NO_LOST_DATA : await findLostData(runtime, members, known);
@@ -256,14 +256,14 @@ async function observe(
   return { observed, problems, leftDown, lostData: lost.findings };
 }
 
-async function whyLeftDown(runtime: RuntimeContext, args: EnsembleArgs): Promise<string | undefined> {
-  const migrations = await migrationsOn(runtime, namesOf(args.hosts));
-  const namedBy = migrations.flatMap((migration) => namedStill(args, migration));
+async function findReasonToStayStopped(runtime: RuntimeContext, args: EnsembleArgs): Promise<string | undefined> {
+  const migrations = await findMigrationsOnHosts(runtime, listHostNames(args.hosts));
+  const namedBy = migrations.flatMap((migration) => listRemainingConsumers(args, migration));
   if (namedBy.length > 0) return `${namedBy.join(", ")} may still use them until repointed to the source`;
-  if (migrations.some((migration) => isMoving(args, migration)))
+  if (migrations.some((migration) => isStoppedByMove(args, migration)))
     return "a move that is not finished starts and stops them";
   if (await isQuorumDisabled(runtime.ensemble("target"))) {
-    const byHand = enableByHand({ ...args, alone: namesOf(args.hosts).length === 1 });
+    const byHand = formatEnableCommand({ ...args, alone: listHostNames(args.hosts).length === 1 });
     return `a move has left them, and their data is out of date. The next move here starts them. To use them for something else, run on each host: ${byHand}`;
   }
   const hasData = migrations.some(({ history }) => history.finalized || !history.isSettledOn("source"));
@@ -275,11 +275,11 @@ async function whyLeftDown(runtime: RuntimeContext, args: EnsembleArgs): Promise
  * move.
  */
 async function isQuorumDisabled({ servers, quorum }: Ensemble): Promise<boolean> {
-  const each = await Promise.all(servers.map((server) => ifReachable(server.isDisabled())));
-  return each.filter((disabled) => !disabled).length < quorum;
+  const disabledFlags = await Promise.all(servers.map((server) => ifReachable(server.isDisabled())));
+  return disabledFlags.filter((disabled) => !disabled).length < quorum;
 }
 
-const checkClient = defineProblem("ensemble-has-clients", (address: string, connections: number) => ({
+const ensembleHasClientsProblem = defineProblem("ensemble-has-clients", (address: string, connections: number) => ({
   where: address,
   found: `${formatConnections(connections)} to the ensemble`,
   expected: "no clients, before the servers are removed",

@@ -1,13 +1,13 @@
 /**
  * Distinguishes an ensemble that has lost its data from one that never had any, before `install.ts` starts its servers.
  */
-import { namesOf } from "../../arguments/hosts";
+import { listHostNames } from "../../arguments/hosts";
 import { MigrationError, type Problem } from "../../engine/errors";
-import { runsOf, type Run } from "../../engine/journal";
-import { stepsOf } from "../../engine/step";
+import { reconstructRuns, type Run } from "../../engine/journal";
+import { listSteps } from "../../engine/step";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { joined } from "../../zookeeper/steps/service/joined";
+import { awaitQuorum } from "../../zookeeper/steps/service/joined";
 import {
   checkAheadOfLeader,
   checkEmptyMajority,
@@ -17,7 +17,7 @@ import {
   type MemberData,
 } from "../../zookeeper/server/member-data";
 import { start } from "../../zookeeper/steps/service/start";
-import { migrationsOn, type FoundMigration } from "../preflight/found-migrations";
+import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
 import { readJournal } from "../session/session";
 
 export interface KnownInstallation {
@@ -62,7 +62,7 @@ async function hasHeldData(
   const args = runtime.installed();
   const runs = await readRuns(runtime, args);
   const sinceRemoval = runs.slice(runs.findLastIndex(({ plan }) => plan.operation.kind === "remove") + 1);
-  const migrations = sinceRemoval.length > 0 ? await migrationsOn(runtime, namesOf(args.hosts)) : [];
+  const migrations = sinceRemoval.length > 0 ? await findMigrationsOnHosts(runtime, listHostNames(args.hosts)) : [];
   if (migrations.some((migration) => hasMovedDataTo(args, migration))) return true;
   // A quorum still has the snapshots of its first start, and no client has connected since.
   const withFiles = members.filter(({ fileZxid }) => fileZxid !== undefined);
@@ -73,9 +73,9 @@ async function hasHeldData(
 
 /** The hosts may also have the journal of a migration whose source they were. */
 function hasMovedDataTo({ hosts }: EnsembleArgs, { history }: FoundMigration): boolean {
-  const move = history.active === "target" ? history.lastMoveTo("target") : undefined;
+  const move = history.active === "target" ? history.findLastMoveTo("target") : undefined;
   return (
-    move !== undefined && stepsOf(move.plan).some(({ kind, host }) => kind === joined.kind && host in hosts)
+    move !== undefined && listSteps(move.plan).some(({ kind, host }) => kind === awaitQuorum.kind && host in hosts)
   );
 }
 
@@ -85,7 +85,7 @@ function hasMovedDataTo({ hosts }: EnsembleArgs, { history }: FoundMigration): b
  */
 async function readRuns(runtime: RuntimeContext, args: EnsembleArgs): Promise<Run[]> {
   try {
-    return runsOf(await readJournal(runtime, namesOf(args.hosts)));
+    return reconstructRuns(await readJournal(runtime, listHostNames(args.hosts)));
   } catch (error) {
     if (error instanceof MigrationError) return [];
     throw error;

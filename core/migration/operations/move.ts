@@ -4,65 +4,65 @@
  * Every operation reads the journal, gets its actions from `state/next.ts`, and runs them. Create, update and delete
  * differ only in the requested side, and in who releases the consumers at the end.
  */
-import { namesOf } from "../../arguments/hosts";
+import { listHostNames } from "../../arguments/hosts";
 import { CannotUndo, UndoFailed } from "../../engine/undo";
-import { show } from "../../engine/progress";
+import { showProgress } from "../../engine/progress";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide, Move } from "../../engine/operation";
-import { movesAll } from "../../engine/route";
+import { movesWholeEnsemble } from "../../engine/route";
 import type { Plan } from "../../engine/step";
-import type { Span } from "../../engine/timeline";
-import { formatTimeline, timelineOf } from "../../engine/timeline";
+import type { PhaseSpan } from "../../engine/timeline";
+import { formatTimeline, buildTimeline } from "../../engine/timeline";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
 import { checkBeforeFinalize, checkBeforeResume, checkMigration } from "./checks";
 import { mayHaveWritten } from "../state/consumers";
-import type { Repointed } from "./repoint";
-import { repointConsumer, StaysFenced, wantedOf } from "./repoint";
+import type { RepointResult } from "./repoint";
+import { repointConsumer, StaysFenced, toRepointRequest } from "./repoint";
 import { withMigrationSession } from "../session/open";
 import { formatTakenOver } from "../session/owner";
 import type { Caller } from "../session/progress";
 import type { Session } from "../session/session";
-import type { Context } from "../state/context";
-import { withChoices } from "../plan/choices";
-import type { History, RunOf } from "../state/history";
+import type { MigrationContext } from "../state/context";
+import { attachChoices } from "../plan/choices";
+import type { History, OperationRun } from "../state/history";
 import { readHistory } from "../state/history";
 import type { Action } from "../state/next";
-import { howToMove, next } from "../state/next";
-import { isUnused } from "../state/unused";
-import { goalOf } from "../session/goal";
+import { chooseMoveMethod, decideNextActions } from "../state/next";
+import { isTargetUnused } from "../state/unused";
+import { toGoal } from "../session/goal";
 import type { MigrationArgs, RepointArgs } from "../state/args";
 import { planFinalize } from "../plan/finalize";
-import type { Guarded } from "./guard";
-import { guard, notRolledBack, rolledBack, undoHarmless } from "./guard";
-import { chooseForward, observeForward, planForward } from "../plan/forward";
-import { foundOf } from "../review/review";
+import type { MoveRecoveryOptions } from "./guard";
+import { withMoveRecovery, createRollbackFailedError, createRolledBackError, undoIgnoringDestination } from "./guard";
+import { chooseMigrationRoute, observeForward, planForward } from "../plan/forward";
+import { summarizeFacts } from "../review/review";
 import { planRollback } from "../plan/rollback";
-import { askedRoute, hasStoppedSource, mayFallBack } from "../state/route";
+import { getRequestedRoute, hasStoppedSource, mayFallBack } from "../state/route";
 import { requireVerified } from "./verification";
-import { onlyFollowingFailed } from "./fallback";
-import { dropCachedDiscovery, forgetMigration, keepMigration } from "../session/discover";
+import { isReplicationRefusal } from "./fallback";
+import { dropCachedDiscovery, deleteMigrationDiscovery, saveMigrationDiscovery } from "../session/discover";
 import { planDeferred } from "../plan/deferred";
 import { planMaintenance } from "../plan/maintenance";
 
-export interface Moved {
+export interface MoveResult {
   readonly active: ActiveSide;
   /** The timeline of the move that made this side active. Empty if nothing had to be moved. */
-  readonly timeline: readonly Span[];
+  readonly timeline: readonly PhaseSpan[];
   /** A history that includes at least this move, for describing the rollback. */
   readonly history: History;
 }
 
 /** Brings the data to `to`. The consumers stay fenced until their own resources repoint and release them. */
-export async function moveData(args: MigrationArgs, to: ActiveSide, caller: Caller): Promise<Moved> {
+export async function moveData(args: MigrationArgs, to: ActiveSide, caller: Caller): Promise<MoveResult> {
   return withMigrationSession(args, caller, async (session) => {
     const history = readHistory(await session.runs());
     await checkMigration({ runtime: session.runtime, args, history });
     await session.own("migration");
-    const moved = await activate(session, { ...args, active: to });
+    const moved = await activateSide(session, { ...args, active: to });
     // Maintenance is postponed while fenced consumers are waiting to be repointed.
-    if (moved.timeline.length === 0 || args.consumers.length === 0) await maintain(session, args);
+    if (moved.timeline.length === 0 || args.consumers.length === 0) await runMaintenance(session, args);
     await requireVerified(session, args);
     return moved;
   });
@@ -75,13 +75,13 @@ export async function moveData(args: MigrationArgs, to: ActiveSide, caller: Call
  */
 export async function rollBack(args: MigrationArgs, caller: Caller): Promise<boolean> {
   return withMigrationSession({ ...args, active: "source" }, caller, async (session) => {
-    const owner = await session.otherOwner("migration");
+    const owner = await session.findOtherOwner("migration");
     if (owner !== undefined) {
-      caller.say(formatTakenOver("migration", owner));
+      caller.log(formatTakenOver("migration", owner));
       return false;
     }
     await returnToSource(session, args);
-    await forgetMigration(session.runtime, args);
+    await deleteMigrationDiscovery(session.runtime, args);
     return true;
   });
 }
@@ -91,24 +91,24 @@ export async function rollBack(args: MigrationArgs, caller: Caller): Promise<boo
  * consumers roll back to the source at once, including what was written on the target.
  * @throws `rolled-back` after a successful rollback, or the repointing's own error if the user chose to stop
  */
-export async function repointOrRollBack(args: RepointArgs, caller: Caller): Promise<Repointed> {
-  const wanted = wantedOf(args);
+export async function repointOrRollBack(args: RepointArgs, caller: Caller): Promise<RepointResult> {
+  const wanted = toRepointRequest(args);
   const { migration } = wanted;
   return withMigrationSession(migration, caller, async (session) => {
     const repointed = await repointConsumer(session, wanted).catch(async (error: unknown) => {
       const chosen = migration.onFailure === "rollBack" && migration.active === "target";
       if (!(error instanceof StaysFenced) || !chosen) throw error;
-      session.progress.say(`${error.message}\nonFailure: rollBack: rolling back to the source`);
+      session.progress.log(`${error.message}\nonFailure: rollBack: rolling back to the source`);
       // Other clients may use the target by now, and must not keep the consumers fenced. The operator has not, however,
       // accepted any loss for the clients of a shared source.
       const isShared = !hasStoppedSource(readHistory(await session.runs()));
       const accepted = { acceptForeignClients: true, acceptDataLoss: migration.acceptDataLoss && !isShared };
       await returnToSource(session, { ...migration, ...accepted }).catch((second: Error) => {
-        throw notRolledBack(error, second);
+        throw createRollbackFailedError(error, second);
       });
-      throw rolledBack(error);
+      throw createRolledBackError(error);
     });
-    await maintain(session, migration);
+    await runMaintenance(session, migration);
     // The next consumer may still be fenced, so only the last repointing verifies.
     const { awaitsRepointing } = readHistory(await session.runs());
     if (!migration.consumers.some(({ name }) => awaitsRepointing(name)))
@@ -118,17 +118,17 @@ export async function repointOrRollBack(args: RepointArgs, caller: Caller): Prom
 }
 
 async function returnToSource(session: Session, args: MigrationArgs): Promise<void> {
-  await activate(session, { ...args, active: "source", finalized: false });
+  await activateSide(session, { ...args, active: "source", finalized: false });
   const history = readHistory(await session.runs());
   for (const consumer of args.consumers) {
     if (!history.awaitsRelease(consumer.name)) continue;
     await repointConsumer(session, { consumer, migration: args, to: "source" });
   }
-  await maintain(session, args);
+  await runMaintenance(session, args);
   await requireVerified(session, args);
 }
 
-async function maintain(session: Session, args: MigrationArgs): Promise<void> {
+async function runMaintenance(session: Session, args: MigrationArgs): Promise<void> {
   await runIfDue(session, args, planDeferred);
   await runIfDue(session, args, planMaintenance);
   if (args.active === "source") dropCachedDiscovery(session.runtime.migration);
@@ -138,7 +138,7 @@ async function maintain(session: Session, args: MigrationArgs): Promise<void> {
 export async function runIfDue(
   session: Session,
   args: MigrationArgs,
-  planDueWork: (context: Context) => Promise<Plan | undefined>,
+  planDueWork: (context: MigrationContext) => Promise<Plan | undefined>,
 ): Promise<void> {
   const history = readHistory(await session.runs());
   const plan = await planDueWork({ runtime: session.runtime, args, history });
@@ -146,76 +146,76 @@ export async function runIfDue(
 }
 
 /** Runs the actions that {@link decideNextActions} returns for `args`. */
-async function activate(session: Session, args: MigrationArgs): Promise<Moved> {
-  const acts = next(readHistory(await session.runs()), goalOf(args));
-  if (acts.length > 0) await runIfDue(session, args, planDeferred);
+async function activateSide(session: Session, args: MigrationArgs): Promise<MoveResult> {
+  const actions = decideNextActions(readHistory(await session.runs()), toGoal(args));
+  if (actions.length > 0) await runIfDue(session, args, planDeferred);
   let last: Run | undefined;
   try {
-    for (const act of acts) last = await carryOut(session, args, act);
+    for (const action of actions) last = await runAction(session, args, action);
   } catch (error) {
     dropCachedDiscovery(session.runtime.migration);
     if (!(error instanceof CannotUndo)) throw error;
     // The journal now shows the move as past its point of no return, so the retry finishes it and then copies the data
     // back.
-    session.progress.say(error.message);
-    return activate(session, args);
+    session.progress.log(error.message);
+    return activateSide(session, args);
   }
-  const timeline = last && last.plan.operation.kind === "move" ? timelineOf(last) : [];
-  if (timeline.length > 0) show(session.progress, formatTimeline(timeline));
+  const timeline = last && last.plan.operation.kind === "move" ? buildTimeline(last) : [];
+  if (timeline.length > 0) showProgress(session.progress, formatTimeline(timeline));
   // Writes may be paused, so the whole journal is read only if nothing was moved.
   return { active: args.active, timeline, history: readHistory(last ? [last] : await session.runs()) };
 }
 
 /** @returns the run that was executed, or undefined after an undo */
-async function carryOut(session: Session, args: MigrationArgs, act: Action): Promise<Run | undefined> {
-  switch (act.kind) {
+async function runAction(session: Session, args: MigrationArgs, action: Action): Promise<Run | undefined> {
+  switch (action.kind) {
     case "resume":
       // Check outside `withMoveRecovery`, which would treat the refusal as a failed step.
-      await checkBeforeResume({ runtime: session.runtime, args }, act.run);
-      return guard(session, guardedBy(args, act.run.plan.operation.to), () => session.resume(act.run));
+      await checkBeforeResume({ runtime: session.runtime, args }, action.run);
+      return withMoveRecovery(session, buildRecoveryOptions(args, action.run.plan.operation.to), () => session.resume(action.run));
     case "undo":
     case "tidy":
-      await undoPending(session, args, act.run);
+      await undoPending(session, args, action.run);
       return undefined;
     case "move":
-      return move(session, args, act.to);
+      return runMove(session, args, action.to);
     case "finalize":
-      return finalize(session, args);
+      return runFinalize(session, args);
   }
 }
 
-async function finalize(session: Session, args: MigrationArgs): Promise<Run> {
+async function runFinalize(session: Session, args: MigrationArgs): Promise<Run> {
   const history = readHistory(await session.runs());
   await checkBeforeFinalize({ runtime: session.runtime, args, history });
   return session.run(planFinalize(args, history));
 }
 
-async function move(session: Session, args: MigrationArgs, to: ActiveSide): Promise<Run | undefined> {
+async function runMove(session: Session, args: MigrationArgs, to: ActiveSide): Promise<Run | undefined> {
   const { runtime, progress } = session;
   const history = readHistory(await session.runs());
-  const how = await howToMove(history, to, () => isUnused({ runtime, args, history }));
+  const how = await chooseMoveMethod(history, to, () => isTargetUnused({ runtime, args, history }));
   if (how.kind === "undo") {
-    progress.say("nobody has used the target yet: the source continues with its own, unchanged files");
-    for (const run of history.halfRepointed) await session.undoRun(run);
-    await undoHarmless(session, how.run, hostsOfSide(args, "target"));
+    progress.log("nobody has used the target yet: the source continues with its own, unchanged files");
+    for (const run of history.partialRepointings) await session.undoRun(run);
+    await undoIgnoringDestination(session, how.run, listSideHosts(args, "target"));
     return undefined;
   }
   const context = await finishLastMove(session, { runtime, args, history }, to);
-  const begin = (planned: Plan) =>
-    guard(session, guardedBy(args, to), () => session.run(withChoices(planned, args)));
+  const runPlan = (planned: Plan) =>
+    withMoveRecovery(session, buildRecoveryOptions(args, to), () => session.run(attachChoices(planned, args)));
   if (to === "target") {
-    const planned = await planThere(context);
-    await keepMigration(runtime, args);
-    return begin(planned);
+    const planned = await planForwardMove(context);
+    await saveMigrationDiscovery(runtime, args);
+    return runPlan(planned);
   }
   const { plan, route } = await planRollback(context);
   try {
-    return await begin(plan);
+    return await runPlan(plan);
   } catch (error) {
-    if (!mayFallBack(args, route) || !onlyFollowingFailed(error)) throw error;
-    progress.say("live replication is not possible: rolling back by snapshot instead");
+    if (!mayFallBack(args, route) || !isReplicationRefusal(error)) throw error;
+    progress.log("live replication is not possible: rolling back by snapshot instead");
     const again = await planRollback({ runtime, args, history: readHistory(await session.runs()) }, false);
-    return begin(again.plan);
+    return runPlan(again.plan);
   }
 }
 
@@ -224,15 +224,15 @@ async function move(session: Session, args: MigrationArgs, to: ActiveSide): Prom
  * A move to that side would overwrite those writes, so the consumer's repointing, which copies them, is finished first.
  * @returns the updated context
  */
-async function finishLastMove(session: Session, context: Context, to: ActiveSide): Promise<Context> {
+async function finishLastMove(session: Session, context: MigrationContext, to: ActiveSide): Promise<MigrationContext> {
   const { args, history } = context;
   // After a whole-ensemble move, the abandoned side does not serve.
-  if (movesAll(askedRoute(args, to))) return context;
+  if (movesWholeEnsemble(getRequestedRoute(args, to))) return context;
   const migration = { ...args, active: history.active };
   let repointed = false;
   for (const consumer of args.consumers) {
     if (!history.awaitsRepointing(consumer.name) || !(await mayHaveWritten(context, consumer, to))) continue;
-    session.progress.say(
+    session.progress.log(
       `${consumer.name} was started on the ${to} after the last move: that move is finished first, so that nothing it wrote is lost`,
     );
     await repointConsumer(session, { consumer, migration, to: history.active });
@@ -241,36 +241,36 @@ async function finishLastMove(session: Session, context: Context, to: ActiveSide
   return repointed ? { ...context, history: readHistory(await session.runs()) } : context;
 }
 
-async function planThere(context: Context): Promise<Plan> {
+async function planForwardMove(context: MigrationContext): Promise<Plan> {
   const { args } = context;
   const facts = await observeForward(context);
-  const { route } = await chooseForward(context, facts);
-  return { ...planForward(args, facts, route), found: foundOf(args, facts, route) };
+  const { route } = await chooseMigrationRoute(context, facts);
+  return { ...planForward(args, facts, route), found: summarizeFacts(args, facts, route) };
 }
 
-export function guardedBy(args: MigrationArgs, to: ActiveSide): Guarded {
-  return { args, to, destinationHosts: hostsOfSide(args, to) };
+export function buildRecoveryOptions(args: MigrationArgs, to: ActiveSide): MoveRecoveryOptions {
+  return { args, to, destinationHosts: listSideHosts(args, to) };
 }
 
-function hostsOfSide(args: MigrationArgs, side: ActiveSide): ReadonlySet<string> {
-  return new Set(namesOf(args[side].hosts));
+function listSideHosts(args: MigrationArgs, side: ActiveSide): ReadonlySet<string> {
+  return new Set(listHostNames(args[side].hosts));
 }
 
 /** Undoes an unfinished move that goes in the wrong direction or no longer matches the arguments. */
-async function undoPending(session: Session, args: MigrationArgs, run: RunOf<Move>): Promise<void> {
+async function undoPending(session: Session, args: MigrationArgs, run: OperationRun<Move>): Promise<void> {
   const { to } = run.plan.operation;
   try {
-    await undoHarmless(session, run, hostsOfSide(args, to));
+    await undoIgnoringDestination(session, run, listSideHosts(args, to));
   } catch (error) {
     // A replanned rollback does not need a serving target, because it works from the target's remaining files.
     const isAnother = to === "source" && args.active === "source";
-    if (!isAnother || !(error instanceof UndoFailed) || (await targetServes(session.runtime))) throw error;
-    session.progress.say(
+    if (!isAnother || !(error instanceof UndoFailed) || (await isTargetServing(session.runtime))) throw error;
+    session.progress.log(
       `${error.text}; the target cannot serve any more, the rollback is planned from what is left`,
     );
   }
 }
 
-async function targetServes(runtime: RuntimeContext): Promise<boolean> {
+async function isTargetServing(runtime: RuntimeContext): Promise<boolean> {
   return checkQuorumServes(await observeEnsemble(runtime.ensemble("target"))).length === 0;
 }

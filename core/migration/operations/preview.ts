@@ -13,8 +13,8 @@ import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ShownPlan } from "../review/plan-page";
 import { writePlanPage } from "../review/plan-page";
-import { historyOf, readEntries, readMigration, withMigrationRuntime } from "../session/open";
-import { otherOwner, formatTakesOver } from "../session/owner";
+import { toHistory, readMigrationEntries, readMigrationHistory, withMigrationRuntime } from "../session/open";
+import { findOtherOwner, formatTakesOver } from "../session/owner";
 import type { Caller } from "../session/progress";
 import { tryHosts } from "../preflight/try-hosts";
 import { checkSourceStopped } from "../preflight/abandoned-side";
@@ -22,26 +22,26 @@ import { checkBeforeFinalize, checkBeforeResume, checkMigration } from "./checks
 import { reviewEnsemble } from "./install";
 import {
   formatLeftToUp,
-  previewChecks,
+  runPreviewChecks,
   type CheckOptions,
   type CheckResults,
 } from "../session/preview-checks";
-import type { Context } from "../state/context";
+import type { MigrationContext } from "../state/context";
 import type { Action } from "../state/next";
-import { howToMove, isSettled, next } from "../state/next";
+import { chooseMoveMethod, isSettled, decideNextActions } from "../state/next";
 import { checkUndo } from "../session/check-run";
-import { isUnused } from "../state/unused";
-import { goalOf } from "../session/goal";
+import { isTargetUnused } from "../state/unused";
+import { toGoal } from "../session/goal";
 import type { MigrationArgs } from "../state/args";
 import { planFinalize, reviewFinalize } from "../plan/finalize";
-import { checkForward, chooseForward, observeForward, planForward } from "../plan/forward";
+import { checkForward, chooseMigrationRoute, observeForward, planForward } from "../plan/forward";
 import { reviewForward } from "../review/review";
 import { planRollback } from "../plan/rollback";
-import { isChosen } from "../state/route";
-import { observeServers, rowsOfStatus } from "./status";
+import { isAutoStrategy } from "../state/route";
+import { observeServers, formatStatusRows } from "./status";
 import { planDeferred } from "../plan/deferred";
 import { planMaintenance } from "../plan/maintenance";
-import { conceal } from "../../report/conceal";
+import { concealSecrets } from "../../report/conceal";
 import { collectMigrationSecrets } from "../session/secrets";
 
 export type Preview =
@@ -56,7 +56,7 @@ interface PreviewOptions {
   readonly runsCheckSteps?: boolean;
 }
 
-type PreviewContext = Context & PreviewOptions;
+type PreviewContext = MigrationContext & PreviewOptions;
 
 /** @throws Refusal if the migration is refused before anything is planned */
 export async function previewMigration(
@@ -65,14 +65,14 @@ export async function previewMigration(
   options: PreviewOptions = {},
 ): Promise<Preview> {
   return withMigrationRuntime(args, async (runtime) => {
-    const { history, acts, owner } = await decide(runtime, args, caller);
+    const { history, acts: actions, owner } = await readPendingActions(runtime, args, caller);
     const context = { runtime, args, history, ...options };
     await checkMigration(context);
     const problems = args.active === "target" ? await checkSourceStopped(context) : [];
     if (problems.length > 0) return { problems };
-    if (acts.some(({ kind }) => kind === "finalize")) await checkBeforeFinalize(context);
+    if (actions.some(({ kind }) => kind === "finalize")) await checkBeforeFinalize(context);
     const [preview, deferred] = await Promise.all([
-      previewActions(context, acts, caller),
+      previewActions(context, actions, caller),
       planDeferred(context),
     ]);
     if (deferred && !("problems" in preview)) return prependDeferred(deferred, preview);
@@ -82,35 +82,35 @@ export async function previewMigration(
 
 async function previewActions(
   context: PreviewContext,
-  acts: readonly Action[],
+  actions: readonly Action[],
   caller: Caller,
 ): Promise<Preview> {
   const { args, history } = context;
-  const [first, then] = acts.filter(({ kind }) => kind !== "tidy");
+  const [first, then] = actions.filter(({ kind }) => kind !== "tidy");
   switch (first?.kind) {
     case undefined:
     case "tidy": {
-      const leftOver = await findReachableLeftOver(context, acts);
-      if (leftOver) return undoRun(leftOver, args, formatThen(undefined, args));
+      const leftOver = await findReachableLeftOver(context, actions);
+      if (leftOver) return previewUndo(leftOver, args, formatNextAction(undefined, args));
       const due = await planMaintenance(context);
-      if (due) return shown([["Plan", due.title]], describeSteps(due));
-      const found = history.runs.length > 0 ? rowsOfStatus(await observeServers(context)) : [];
+      if (due) return buildStepsPreview([["Plan", due.title]], describeSteps(due));
+      const found = history.runs.length > 0 ? formatStatusRows(await observeServers(context)) : [];
       return { isSettled: true, found };
     }
     case "resume":
       await checkBeforeResume(context, first.run);
       return previewResumption(context, first.run);
     case "undo":
-      return undoRun(first.run, args, formatThen(then, args));
+      return previewUndo(first.run, args, formatNextAction(then, args));
     case "finalize": {
       const { problems, leftToUp } = await runCheckSteps(context, planFinalize(args, history));
       if (problems.length > 0) return { problems };
       const { summary, steps } = await reviewFinalize(context);
-      return shown(summary, steps, formatLeftToUp(leftToUp));
+      return buildStepsPreview(summary, steps, formatLeftToUp(leftToUp));
     }
     case "move": {
-      const how = await howToMove(history, first.to, () => isUnused(context));
-      if (how.kind === "undo") return undoRun(how.run, args, "nothing: nobody has used the target yet");
+      const how = await chooseMoveMethod(history, first.to, () => isTargetUnused(context));
+      if (how.kind === "undo") return previewUndo(how.run, args, "nothing: nobody has used the target yet");
       return first.to === "target" ? previewForward(context, caller) : previewRollback(context, caller);
     }
   }
@@ -118,7 +118,7 @@ async function previewActions(
 
 /** Returns a move that was undone except on unreachable hosts, if any of those hosts is reachable again. */
 async function findReachableLeftOver(
-  { runtime }: Context,
+  { runtime }: MigrationContext,
   [first]: readonly Action[],
 ): Promise<Run | undefined> {
   if (first?.kind !== "tidy") return undefined;
@@ -130,7 +130,7 @@ async function findReachableLeftOver(
 /** Deferred steps run before everything else that `up` does. */
 function prependDeferred(deferred: Plan, preview: Exclude<Preview, { problems: unknown }>): Preview {
   const steps = describeSteps(deferred);
-  if ("isSettled" in preview) return shown([["Plan", deferred.title]], steps);
+  if ("isSettled" in preview) return buildStepsPreview([["Plan", deferred.title]], steps);
   return {
     ...preview,
     plan: { deferred: steps, ...preview.plan },
@@ -142,7 +142,7 @@ async function previewForward(context: PreviewContext, progress: Caller): Promis
   const { runtime, args } = context;
   await tryHosts(runtime);
   const facts = await observeForward(context, { isPreview: true });
-  const { route, instead } = await chooseForward(context, facts);
+  const { route, instead } = await chooseMigrationRoute(context, facts);
   const { consumers } = facts;
   const install = await reviewEnsemble(args.target);
   const refuse = async (problems: readonly Problem[]) => {
@@ -160,7 +160,7 @@ async function previewForward(context: PreviewContext, progress: Caller): Promis
     },
   );
   if (problems.length > 0) return refuse(problems);
-  const chosen = isChosen(args) ? route.strategy : undefined;
+  const chosen = isAutoStrategy(args) ? route.strategy : undefined;
   return {
     plan: review,
     chosen,
@@ -188,8 +188,8 @@ async function previewResumption(context: PreviewContext, run: Run): Promise<Pre
     "Warning",
     `pulumi up is expected to fail at a check: ${formatProblem(problem)}`,
   ]);
-  return shown([["Resumes", `the ${formatRun(run)}`]], describeSteps(run.plan), [
-    ...conceal(warnings, collectMigrationSecrets(context.args)),
+  return buildStepsPreview([["Resumes", `the ${formatRun(run)}`]], describeSteps(run.plan), [
+    ...concealSecrets(warnings, collectMigrationSecrets(context.args)),
     ...formatLeftToUp(leftToUp),
   ]);
 }
@@ -199,40 +199,40 @@ async function runCheckSteps(
   plan: Plan,
   options?: CheckOptions,
 ): Promise<CheckResults> {
-  return runsCheckSteps ? previewChecks(runtime, plan, options) : { problems: [], leftToUp: [] };
+  return runsCheckSteps ? runPreviewChecks(runtime, plan, options) : { problems: [], leftToUp: [] };
 }
 
-function undoRun(read: Run, args: MigrationArgs, then: string): Preview {
+function previewUndo(read: Run, args: MigrationArgs, then: string): Preview {
   const { run } = checkUndo(read, args);
   const summary = [["Undoes", `the ${formatRun(run)}`] as const, ["Then", then] as const];
-  return shown(summary, describeUndo(run));
+  return buildStepsPreview(summary, describeUndo(run));
 }
 
 /**
  * Builds a preview without an HTML page, for a few steps that were already reviewed.
  * @param notes rows that are excluded when `up` compares its plan with the reviewed plan
  */
-function shown(summary: readonly Row[], steps: readonly string[], notes: readonly Row[] = []): Preview {
+function buildStepsPreview(summary: readonly Row[], steps: readonly string[], notes: readonly Row[] = []): Preview {
   return {
     plan: { ...Object.fromEntries(summary), steps },
     summary: [...summary, ...notes, ["Steps", steps.join("\n")]],
   };
 }
 
-function formatThen(then: Action | undefined, { active }: MigrationArgs): string {
+function formatNextAction(then: Action | undefined, { active }: MigrationArgs): string {
   return then?.kind === "move"
     ? `the ${formatOperation({ kind: "move", to: then.to })} is planned once that is done, and checked before anything is stopped`
     : `the ${active} serves as before`;
 }
 
 /** Whether `up` has nothing to do for this migration. */
-export async function isAsWanted(args: MigrationArgs, caller: Caller): Promise<boolean> {
+export async function isMigrationUpToDate(args: MigrationArgs, caller: Caller): Promise<boolean> {
   return withMigrationRuntime(args, async (runtime) => {
-    const { history, acts, owner } = await decide(runtime, args, caller);
-    if (!isSettled(acts) || owner !== undefined) return false;
+    const { history, acts: actions, owner } = await readPendingActions(runtime, args, caller);
+    if (!isSettled(actions) || owner !== undefined) return false;
     const context = { runtime, args, history };
     const due = await Promise.all([
-      findReachableLeftOver(context, acts),
+      findReachableLeftOver(context, actions),
       planDeferred(context),
       planMaintenance(context),
     ]);
@@ -241,12 +241,12 @@ export async function isAsWanted(args: MigrationArgs, caller: Caller): Promise<b
 }
 
 /** Reads the active side from the journal, because Pulumi's state may have been restored from a backup. */
-export async function activeSideOf(args: MigrationArgs): Promise<ActiveSide> {
-  return withMigrationRuntime(args, async (runtime) => (await readMigration(runtime, args)).active);
+export async function readActiveSide(args: MigrationArgs): Promise<ActiveSide> {
+  return withMigrationRuntime(args, async (runtime) => (await readMigrationHistory(runtime, args)).active);
 }
 
-async function decide(runtime: RuntimeContext, args: MigrationArgs, caller: Caller) {
-  const entries = await readEntries(runtime, args);
-  const history = historyOf(entries, args);
-  return { history, acts: next(history, goalOf(args)), owner: otherOwner(entries, "migration", caller) };
+async function readPendingActions(runtime: RuntimeContext, args: MigrationArgs, caller: Caller) {
+  const entries = await readMigrationEntries(runtime, args);
+  const history = toHistory(entries, args);
+  return { history, acts: decideNextActions(history, toGoal(args)), owner: findOtherOwner(entries, "migration", caller) };
 }

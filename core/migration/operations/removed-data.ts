@@ -1,10 +1,10 @@
 /** Prevents `removeData` from deleting what clients wrote to an ensemble after a move abandoned it. */
 import type { Problem } from "../../engine/errors";
 import { type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
-import { earlierMove } from "../state/earlier-move";
-import { formatWrites, lastCopied } from "../preflight/left-behind";
+import { readEarlierMove } from "../state/earlier-move";
+import { formatStrayWrites, findLastCopiedZxid } from "../preflight/left-behind";
 import type { History } from "../state/history";
-import { writesSince } from "../../zookeeper/server/writes-since";
+import { readWritesSince } from "../../zookeeper/server/writes-since";
 
 /**
  * Only an abandoned ensemble is checked. For any other, deleting the data is the purpose of `removeData`.
@@ -16,21 +16,21 @@ export async function checkRemovedData(
   histories: readonly History[],
 ): Promise<Problem[]> {
   const lastMoves = histories.flatMap((history) => {
-    const move = history.lastMoveTo(history.active);
+    const move = history.findLastMoveTo(history.active);
     return move ? [{ history, move }] : [];
   });
   const [latest] = lastMoves.sort((a, b) => b.move.begun.localeCompare(a.move.begun));
   if (!latest) return [];
-  const from = earlierMove(latest.move)?.donor;
+  const from = readEarlierMove(latest.move)?.donor;
   if (!ensemble.servers.some(({ name }) => name === from)) return [];
   const side = latest.history.active === "source" ? "target" : "source";
-  const writes = await writesSince(ensemble, lastCopied(latest.history, side));
+  const writes = await readWritesSince(ensemble, findLastCopiedZxid(latest.history, side));
   if (writes.state === "absent") return [];
   return [
     {
       code: "writes-would-be-removed",
       where: formatServers(ensemble),
-      found: formatWrites(writes, side),
+      found: formatStrayWrites(writes, side),
       expected: "only data that the other ensemble got, since removeData leaves no copy",
       fix: "Nothing was removed. Set removeData: false, and after a rollback active: source. Run pulumi up, and then pulumi destroy: the data stays.",
     },

@@ -2,17 +2,17 @@
  * The operations of `ConsumerRepoint`: points one consumer at the migration's active side. Never moves data, and
  * refuses to run before the move has finished.
  */
-import { diffsOf } from "../../consumers/config-files";
-import { Ending, needsDecision } from "../../engine/advice";
+import { diffConfigFiles } from "../../consumers/config-files";
+import { RunFailedError, requiresDecision } from "../../engine/advice";
 import { MigrationError } from "../../engine/errors";
-import { show } from "../../engine/progress";
+import { showProgress } from "../../engine/progress";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
 import { describeSteps } from "../../engine/plan-text";
-import { isClosing, type Plan } from "../../engine/step";
-import type { Span } from "../../engine/timeline";
-import { formatTimeline, isForwardedBy, timelineOf, writesResumedAt } from "../../engine/timeline";
+import { isClosingPhase, type Plan } from "../../engine/step";
+import type { PhaseSpan } from "../../engine/timeline";
+import { formatTimeline, isConsumerForwarded, buildTimeline, findWritesResumedTime } from "../../engine/timeline";
 import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { hasSameChoices } from "../plan/choices";
@@ -20,18 +20,18 @@ import type { MigrationArgs, RepointArgs } from "../state/args";
 import type { History } from "../state/history";
 import { readHistory } from "../state/history";
 import type { RepointAction } from "../state/next";
-import { nextOfConsumer } from "../state/next";
-import { readMigration, withMigrationRuntime } from "../session/open";
-import { timeOfDay } from "../session/progress";
+import { decideRepointAction } from "../state/next";
+import { readMigrationHistory, withMigrationRuntime } from "../session/open";
+import { formatTimeOfDay } from "../session/progress";
 import type { Session } from "../session/session";
 import type { Drift } from "./consumer-drift";
-import { NO_DRIFT, readDrift } from "./consumer-drift";
-import { driverOf } from "../../consumers/drivers";
-import type { Wanted } from "../plan/repoint";
+import { NO_DRIFT, readConsumerDrift } from "./consumer-drift";
+import { getConsumerDriver } from "../../consumers/drivers";
+import type { RepointRequest } from "../plan/repoint";
 import { planRepoint } from "../plan/repoint";
 
-export interface Repointed {
-  readonly timeline: readonly Span[];
+export interface RepointResult {
+  readonly timeline: readonly PhaseSpan[];
   /**
    * Seconds from the fence of the move until the last writer resumed, by the operator's clock. For a consumer
    * that was forwarded, that is the end of the cutover.
@@ -48,18 +48,18 @@ export interface RepointReview {
 }
 
 export async function reviewRepoint(args: RepointArgs): Promise<RepointReview> {
-  const wanted = wantedOf(args);
-  return withMigrationRuntime(wanted.migration, async (runtime) => {
-    const { history, act, drift } = await standing(runtime, wanted);
-    const { plan, observed } = await planRepoint(runtime, wanted, history);
+  const request = toRepointRequest(args);
+  return withMigrationRuntime(request.migration, async (runtime) => {
+    const { history, act: action, drift } = await readRepointState(runtime, request);
+    const { plan, observed } = await planRepoint(runtime, request, history);
     const found = [...drift.changed, ...drift.unseen].map((line) => ["Found", line] as const);
     const isChanged = drift.changed.length > 0;
-    const todo = act.kind !== "nothing" ? plan : isChanged ? repairOf(plan, wanted, drift) : undefined;
+    const todo = action.kind !== "nothing" ? plan : isChanged ? planRepair(plan, request, drift) : undefined;
     const steps = todo ? describeSteps(todo) : [];
-    const isAlone = history.isSettledOn(wanted.to) && todo !== undefined;
+    const isAlone = history.isSettledOn(request.to) && todo !== undefined;
     return {
       steps,
-      diffs: diffsOf(observed.files, runtime.ensemble(wanted.to)),
+      diffs: diffConfigFiles(observed.files, runtime.ensemble(request.to)),
       summary: isAlone ? [["PREVIEW", todo.title], ...found, ["Steps", steps.join("\n")]] : found,
     };
   });
@@ -72,89 +72,89 @@ export interface RepointStatus {
 }
 
 /** Whether the consumer works with the migration's active side, according to the journal and its files. */
-export async function statusOf(args: RepointArgs): Promise<RepointStatus> {
-  const wanted = wantedOf(args);
-  return withMigrationRuntime(wanted.migration, async (runtime) => {
-    const { history, act, drift } = await standing(runtime, wanted);
-    const isSettled = history.isSettledOn(wanted.to) && act.kind === "nothing";
+export async function readRepointStatus(args: RepointArgs): Promise<RepointStatus> {
+  const request = toRepointRequest(args);
+  return withMigrationRuntime(request.migration, async (runtime) => {
+    const { history, act: action, drift } = await readRepointState(runtime, request);
+    const isSettled = history.isSettledOn(request.to) && action.kind === "nothing";
     return { awaits: !isSettled || drift.changed.length > 0, drift };
   });
 }
 
-async function standing(runtime: RuntimeContext, wanted: Wanted) {
-  const history = await readMigration(runtime, wanted.migration);
-  const act = nextOf(wanted, history);
-  const isSettled = history.isSettledOn(wanted.to) && act.kind === "nothing";
-  return { history, act, drift: isSettled ? await readDrift(runtime, wanted, history) : NO_DRIFT };
+async function readRepointState(runtime: RuntimeContext, request: RepointRequest) {
+  const history = await readMigrationHistory(runtime, request.migration);
+  const action = decideAction(request, history);
+  const isSettled = history.isSettledOn(request.to) && action.kind === "nothing";
+  return { history, act: action, drift: isSettled ? await readConsumerDrift(runtime, request, history) : NO_DRIFT };
 }
 
-export function wantedOf(args: RepointArgs): Wanted {
-  const migration = withOwnChecks(args);
+export function toRepointRequest(args: RepointArgs): RepointRequest {
+  const migration = applyConsumerChecks(args);
   return { consumer: args.consumer, migration, to: migration.active };
 }
 
 /** The consumer's own verify commands replace the migration's. */
-function withOwnChecks({ consumer, migration, verify }: RepointArgs): MigrationArgs {
+function applyConsumerChecks({ consumer, migration, verify }: RepointArgs): MigrationArgs {
   if (!verify) return migration;
   return { ...migration, verify: { ...migration.verify, [consumer.name]: verify } };
 }
 
 /** Repoints and verifies one consumer, and resumes its writers, in a session that is already open. */
-export async function repointConsumer(session: Session, wanted: Wanted): Promise<Repointed> {
-  const { consumer, to } = wanted;
+export async function repointConsumer(session: Session, request: RepointRequest): Promise<RepointResult> {
+  const { consumer, to } = request;
   const { runtime, progress } = session;
   const history = readHistory(await session.runs());
-  if (!history.isSettledOn(to)) throw migrationNotThere(to, history);
-  const act = nextOf(wanted, history);
-  if (act.kind === "nothing") return repair(session, wanted, history);
+  if (!history.isSettledOn(to)) throw createDataNotMovedError(to, history);
+  const action = decideAction(request, history);
+  if (action.kind === "nothing") return repairDrift(session, request, history);
   try {
     const run =
-      act.kind === "resume"
-        ? await session.resume(act.run)
-        : await session.run((await planRepoint(runtime, wanted, history)).plan);
-    const timeline = timelineOf(run);
+      action.kind === "resume"
+        ? await session.resume(action.run)
+        : await session.run((await planRepoint(runtime, request, history)).plan);
+    const timeline = buildTimeline(run);
     const pause = findWritePause(history, consumer.name, run);
-    show(progress, formatTimeline(timeline));
+    showProgress(progress, formatTimeline(timeline));
     if (pause) {
       const { until, seconds } = pause;
-      progress.say(`${timeOfDay(until)}  WRITES RESUMED: ${consumer.name}, after ${seconds.toFixed(1)} s`);
+      progress.log(`${formatTimeOfDay(until)}  WRITES RESUMED: ${consumer.name}, after ${seconds.toFixed(1)} s`);
     }
     return { timeline, writePauseSeconds: pause?.seconds };
   } catch (error) {
     if (!(error instanceof MigrationError) || !history.awaitsRepointing(consumer.name)) throw error;
     const runs = await session.runs().catch(() => history.runs);
     throw readHistory(runs).isReleased(consumer.name)
-      ? notRestarted(consumer.name, to, error)
+      ? createNotRestartedError(consumer.name, to, error)
       : new StaysFenced(consumer.name, to, error);
   }
 }
 
 /** Repairs consumer files that were modified after the repointing, without pausing the writers. */
-async function repair(session: Session, wanted: Wanted, history: History): Promise<Repointed> {
+async function repairDrift(session: Session, request: RepointRequest, history: History): Promise<RepointResult> {
   const { runtime, progress } = session;
-  const drift = await readDrift(runtime, wanted, history);
+  const drift = await readConsumerDrift(runtime, request, history);
   const { changed, unseen } = drift;
-  for (const line of [...changed, ...unseen]) progress.say(line);
+  for (const line of [...changed, ...unseen]) progress.log(line);
   if (changed.length === 0) return { timeline: [] };
-  const { plan } = await planRepoint(runtime, wanted, history);
-  return { timeline: timelineOf(await session.run(repairOf(plan, wanted, drift))) };
+  const { plan } = await planRepoint(runtime, request, history);
+  return { timeline: buildTimeline(await session.run(planRepair(plan, request, drift))) };
 }
 
 /** The part of a repointing's plan that corrects changed files. */
-function repairOf(plan: Plan, { consumer }: Wanted, { hosts }: Drift): Plan {
-  const all = plan.stages.filter(({ phase }) => !isClosing(phase));
-  const stages = driverOf(consumer).selectRepair?.(all, hosts) ?? all;
+function planRepair(plan: Plan, { consumer }: RepointRequest, { hosts }: Drift): Plan {
+  const all = plan.stages.filter(({ phase }) => !isClosingPhase(phase));
+  const stages = getConsumerDriver(consumer).selectRepair?.(all, hosts) ?? all;
   return { ...plan, title: `repair the files of ${consumer.name}`, stages };
 }
 
-function nextOf({ consumer, migration, to }: Wanted, history: History): RepointAction {
+function decideAction({ consumer, migration, to }: RepointRequest, history: History): RepointAction {
   const isStillWanted = (run: Run) =>
-    hasSameChoices(run.plan, migration) && !driverOf(consumer).mustReplan?.(run);
-  return nextOfConsumer(history, { consumer: consumer.name, to }, isStillWanted);
+    hasSameChoices(run.plan, migration) && !getConsumerDriver(consumer).mustReplan?.(run);
+  return decideRepointAction(history, { consumer: consumer.name, to }, isStillWanted);
 }
 
 /** The error for a repointing that was requested before the data had moved. */
-function migrationNotThere(to: string, history: History): MigrationError {
+function createDataNotMovedError(to: string, history: History): MigrationError {
   return new MigrationError(
     "migration-not-there",
     `the migration's active side is ${history.active}${history.pendingMove ? `, with a ${formatOperation(history.pendingMove.plan.operation)} left half done` : ""}; ` +
@@ -163,13 +163,13 @@ function migrationNotThere(to: string, history: History): MigrationError {
 }
 
 /** Repointing failed after the data was moved. */
-export class StaysFenced extends Ending {
+export class StaysFenced extends RunFailedError {
   constructor(consumer: string, to: ActiveSide, cause: Error) {
-    const isOpen = !needsDecision(cause);
+    const isOpen = !requiresDecision(cause);
     const lost = isOpen && to === "target" ? "; nothing is lost" : "";
     super("consumer-stays-fenced", {
       facts: `${cause.message}\n${consumer} stays fenced${lost}.`,
-      advice: isOpen ? OPEN[to] : "",
+      advice: isOpen ? RECOVERY_ADVICE[to] : "",
       cause,
     });
   }
@@ -178,8 +178,8 @@ export class StaysFenced extends Ending {
 /**
  * The error for a repointing that failed after the consumer had reconnected by itself, so its writers are not paused.
  */
-function notRestarted(consumer: string, to: ActiveSide, cause: Error): Ending {
-  return new Ending("consumer-not-restarted", {
+function createNotRestartedError(consumer: string, to: ActiveSide, cause: Error): RunFailedError {
+  return new RunFailedError("consumer-not-restarted", {
     facts: `${cause.message}\n${consumer} already uses the ${to}, and its writers are running.`,
     advice: "Fix the cause and run the same command again.",
     cause,
@@ -187,7 +187,7 @@ function notRestarted(consumer: string, to: ActiveSide, cause: Error): Ending {
 }
 
 /** The advice after a failed repointing, by destination. `pulumi destroy` cannot undo a rollback. */
-const OPEN: Readonly<Record<ActiveSide, string>> = {
+const RECOVERY_ADVICE: Readonly<Record<ActiveSide, string>> = {
   target: "Retry: fix the cause and run pulumi up again. Roll back: pulumi destroy.",
   source:
     "Continue rolling back: fix the cause and run the same command again. To cancel it: set active: target and run pulumi up.",
@@ -201,9 +201,9 @@ export function findWritePause(
 ): { until: Date; seconds: number } | undefined {
   // A standby or an undone rollback has not paused this consumer.
   const move = runs.findLast(({ plan, outcome }) => plan.operation.kind === "move" && outcome === "done");
-  const fence = move && timelineOf(move).find((span) => span.phase === "fence");
+  const fence = move && buildTimeline(move).find((span) => span.phase === "fence");
   if (!fence) return undefined;
-  const end = writesResumedAt(isForwardedBy(move, consumer) ? move : repointing);
+  const end = findWritesResumedTime(isConsumerForwarded(move, consumer) ? move : repointing);
   if (end === undefined) return undefined;
   const until = new Date(end);
   return { until, seconds: (until.getTime() - Date.parse(fence.from)) / 1000 };

@@ -8,120 +8,120 @@ import { setTimeout as pause } from "node:timers/promises";
 import { defineProblem, type Problem } from "../../engine/errors";
 import { Refusal, MigrationError } from "../../engine/errors";
 import type { Move } from "../../engine/operation";
-import { moveTo, formatOperation } from "../../engine/operation";
+import { createMoveOperation, formatOperation } from "../../engine/operation";
 import type { Progress } from "../../engine/progress";
-import { show } from "../../engine/progress";
-import { markClosed } from "../../zookeeper/server/disable";
+import { showProgress } from "../../engine/progress";
+import { markPortClosed } from "../../zookeeper/server/disable";
 import type { Server } from "../../zookeeper/server/ensemble";
 import { formatProgress } from "../../zookeeper/steps/cutover/follow-step";
-import { closeAgain } from "../../zookeeper/server/port-rule";
+import { ensureClientPortClosed } from "../../zookeeper/server/port-rule";
 import type { Relay } from "../../zookeeper/relay/relay";
-import { runningRelay } from "../../zookeeper/steps/cutover/running";
+import { getRunningRelay } from "../../zookeeper/steps/cutover/running";
 import type { MigrationArgs } from "../state/args";
-import { withChoices } from "../plan/choices";
-import { goalOf } from "../session/goal";
+import { attachChoices } from "../plan/choices";
+import { toGoal } from "../session/goal";
 import type { History } from "../state/history";
 import { readHistory } from "../state/history";
-import { howToMove } from "../state/next";
-import { isUnused } from "../state/unused";
-import { guard, undoHarmless } from "./guard";
-import { guardedBy, runIfDue } from "./move";
+import { chooseMoveMethod } from "../state/next";
+import { isTargetUnused } from "../state/unused";
+import { withMoveRecovery, undoIgnoringDestination } from "./guard";
+import { buildRecoveryOptions, runIfDue } from "./move";
 import { planDeferred } from "../plan/deferred";
 import { planRollback } from "../plan/rollback";
 import { withMigrationSession } from "../session/open";
 import type { Caller } from "../session/progress";
 import type { Session } from "../session/session";
 import { restoreTimeouts } from "../../zookeeper/steps/cutover/timeout-steps";
-import { serversWith } from "../../zookeeper/server/expiry";
+import { listServersWithExpiry } from "../../zookeeper/server/expiry";
 
 /** The standby stops before the fence, where the write pause would begin. */
-const WAITS = { before: "fence" } as const;
-const SAY_EVERY_MS = 60_000;
+const UNTIL_FENCE = { before: "fence" } as const;
+const LOG_INTERVAL_MS = 60_000;
 
 /**
  * Resolves only if there is no rollback to prepare, because the data is on the source or the migration is finalized.
  * @throws MigrationError if the source cannot replicate, or another run has taken over
  */
-export async function standBy(asked: MigrationArgs, caller: Caller): Promise<void> {
+export async function runStandby(asked: MigrationArgs, caller: Caller): Promise<void> {
   const args = { ...asked, active: "source", finalized: false } as const;
   await withMigrationSession(args, { ...caller, yields: true }, async (session) => {
     const history = readHistory(await session.runs());
-    if (history.finalized) return caller.say("the migration is finalized: there is no rollback to prepare");
-    if (history.active === "source") return caller.say("the data is on the source: nothing to prepare");
-    if (history.pendingMove) throw new Refusal([halfDone(history.pendingMove.plan.operation)]);
+    if (history.finalized) return caller.log("the migration is finalized: there is no rollback to prepare");
+    if (history.active === "source") return caller.log("the data is on the source: nothing to prepare");
+    if (history.pendingMove) throw new Refusal([unfinishedMoveProblem(history.pendingMove.plan.operation)]);
     await runIfDue(session, args, planDeferred);
-    await prepare(session, args, history);
-    caller.say("ready: the source follows, and pulumi up or pulumi destroy can roll back at any time");
-    await followUntilTaken(session);
+    await prepareRollback(session, args, history);
+    caller.log("ready: the source follows, and pulumi up or pulumi destroy can roll back at any time");
+    await replicateUntilTakeover(session);
   });
 }
 
-async function prepare(session: Session, args: MigrationArgs, history: History): Promise<void> {
+async function prepareRollback(session: Session, args: MigrationArgs, history: History): Promise<void> {
   const { runtime } = session;
   const { standby } = history;
-  const guarded = guardedBy(args, "source");
-  if (standby && goalOf(args).isStillWanted(standby)) {
-    await guard(session, guarded, () => session.resume(standby, WAITS));
+  const guarded = buildRecoveryOptions(args, "source");
+  if (standby && toGoal(args).isStillWanted(standby)) {
+    await withMoveRecovery(session, guarded, () => session.resume(standby, UNTIL_FENCE));
     return;
   }
-  if (standby) await undoHarmless(session, standby, guarded.destinationHosts);
-  const how = await howToMove(history, "source", () => isUnused({ runtime, args, history }));
-  if (how.kind === "undo") throw new Refusal([UNUSED]);
+  if (standby) await undoIgnoringDestination(session, standby, guarded.destinationHosts);
+  const how = await chooseMoveMethod(history, "source", () => isTargetUnused({ runtime, args, history }));
+  if (how.kind === "undo") throw new Refusal([TARGET_UNUSED_PROBLEM]);
   const { plan, route } = await planRollback({ runtime, args, history });
-  if (route.strategy !== "live") throw new Refusal([CANNOT_FOLLOW]);
-  const operation: Move = { ...moveTo("source"), standby: true };
+  if (route.strategy !== "live") throw new Refusal([CANNOT_REPLICATE_PROBLEM]);
+  const operation: Move = { ...createMoveOperation("source"), standby: true };
   // Sessions need their extended timeouts for as long as the standby lasts, so only the cutover restores them.
   const stages = plan.stages.filter((stage) => !restoreTimeouts.isIn({ stages: [stage] }));
-  await guard(session, guarded, () => session.run(withChoices({ ...plan, operation, stages }, args), WAITS));
+  await withMoveRecovery(session, guarded, () => session.run(attachChoices({ ...plan, operation, stages }, args), UNTIL_FENCE));
 }
 
 /** @throws MigrationError when another run takes over, or replication fails */
-async function followUntilTaken(session: Session): Promise<never> {
+async function replicateUntilTakeover(session: Session): Promise<never> {
   const { runtime, progress } = session;
-  const following = runtime.ensemble("source");
-  const relay = runningRelay(runtime);
+  const replica = runtime.ensemble("source");
+  const relay = getRunningRelay(runtime);
   if (!relay)
     throw new MigrationError(
       "standby-stopped",
       "the source no longer replicates. Run the same command again.",
     );
-  const ended = relay.ended();
+  const ended = relay.waitUntilEnded();
   ended.catch(() => undefined);
   for (;;) {
-    const before = seenNow(relay);
-    const minute = pause(SAY_EVERY_MS, undefined, { signal: session.lost }).catch(() => undefined);
+    const before = sampleProgress(relay);
+    const minute = pause(LOG_INTERVAL_MS, undefined, { signal: session.lost }).catch(() => undefined);
     await Promise.race([ended, minute]);
     session.lost.throwIfAborted();
-    const suspendsExpiry = (await serversWith(following, "suspended")).length > 0;
-    await Promise.all(following.servers.map((server) => keepUp(server, suspendsExpiry, progress)));
-    show(progress, formatProgress(before, seenNow(relay)));
+    const suspendsExpiry = (await listServersWithExpiry(replica, "suspended")).length > 0;
+    await Promise.all(replica.servers.map((server) => keepReplicaRunning(server, suspendsExpiry, progress)));
+    showProgress(progress, formatProgress(before, sampleProgress(relay)));
   }
 }
 
 /** Restores the firewall rule and restarts the server, both of which a reboot loses. */
-async function keepUp(server: Server, suspendsExpiry: boolean, { say }: Progress): Promise<void> {
+async function keepReplicaRunning(server: Server, suspendsExpiry: boolean, { log: say }: Progress): Promise<void> {
   try {
-    await closeAgain(server);
-    await markClosed(server.endpoint);
-    await server.start({ follows: true, suspendsExpiry });
+    await ensureClientPortClosed(server);
+    await markPortClosed(server.endpoint);
+    await server.start({ isReplicating: true, suspendsExpiry });
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
     say(error.message);
   }
 }
 
-function seenNow(relay: Relay) {
+function sampleProgress(relay: Relay) {
   return { ...relay.progress(), at: performance.now() };
 }
 
-const halfDone = defineProblem("standby-during-move", (operation: Move) => ({
+const unfinishedMoveProblem = defineProblem("standby-during-move", (operation: Move) => ({
   where: "standby",
   found: `a ${formatOperation(operation)} that is half done`,
   expected: "a target that serves",
   fix: "Run pulumi up first.",
 }));
 
-const UNUSED: Problem = {
+const TARGET_UNUSED_PROBLEM: Problem = {
   code: "standby-target-unused",
   where: "standby",
   found: "a target that nobody has used yet",
@@ -129,7 +129,7 @@ const UNUSED: Problem = {
   fix: "Nothing to prepare: pulumi destroy restarts the source on its own files, within seconds.",
 };
 
-const CANNOT_FOLLOW: Problem = {
+const CANNOT_REPLICATE_PROBLEM: Problem = {
   code: "standby-not-possible",
   where: "standby",
   found:

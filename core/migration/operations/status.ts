@@ -4,18 +4,18 @@ import { formatOperation, type ActiveSide } from "../../engine/operation";
 import type { Row } from "../../report/model";
 import { LEVELS, type Finding, type Level } from "../../zookeeper/observation/verify-serving";
 import type { MigrationArgs } from "../state/args";
-import type { Context } from "../state/context";
-import { readDrift } from "./consumer-drift";
+import type { MigrationContext } from "../state/context";
+import { readConsumerDrift } from "./consumer-drift";
 import { verifyMigration, type Verification } from "./verification";
-import { historyOf, readMigration, withMigrationRuntime } from "../session/open";
-import { formatWrites, WRITES_GO_ON } from "../session/status";
+import { toHistory, readMigrationHistory, withMigrationRuntime } from "../session/open";
+import { formatWriteStatus, WRITES_NOT_PAUSED } from "../session/status";
 import type { History } from "../state/history";
 import { readJournal } from "../session/session";
-import { namesOf } from "../../arguments/hosts";
+import { listHostNames } from "../../arguments/hosts";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { formatForwarded, type ForwardedClient } from "../../zookeeper/observation/forwarded-clients";
-import { forwardingOf } from "../../zookeeper/server/forwarding-rules";
-import { forwardedClients, isForwarding } from "../preflight/forwarding";
+import { formatForwardedClient, type ForwardedClient } from "../../zookeeper/observation/forwarded-clients";
+import { readForwardingState } from "../../zookeeper/server/forwarding-rules";
+import { listForwardedClients, isForwarding } from "../preflight/forwarding";
 
 /** `npx pulumi-zookeeper status --json` prints this. */
 export interface MigrationStatus {
@@ -29,12 +29,12 @@ export interface MigrationStatus {
   readonly findings: readonly Finding[];
 }
 
-type OfServers = Pick<MigrationStatus, "servers" | "forwarded" | "findings">;
+type ServersStatus = Pick<MigrationStatus, "servers" | "forwarded" | "findings">;
 
 /** Changes nothing, and takes no lock. */
 export function observeStatus(args: MigrationArgs): Promise<MigrationStatus> {
   return withMigrationRuntime(args, async (runtime) => {
-    const history = await (args.finalized ? readFinalized(runtime, args) : readMigration(runtime, args));
+    const history = await (args.finalized ? readFinalizedHistory(runtime, args) : readMigrationHistory(runtime, args));
     const context = { runtime, args, history };
     const [ofServers, ofConsumers] = await Promise.all([observeServers(context), observeConsumers(context)]);
     const findings = [...ofConsumers, ...ofServers.findings];
@@ -51,24 +51,24 @@ export function observeStatus(args: MigrationArgs): Promise<MigrationStatus> {
 }
 
 /** Reads the journal from the target's hosts only, because the old hosts may be gone. */
-async function readFinalized(runtime: RuntimeContext, args: MigrationArgs): Promise<History> {
-  const entries = await readJournal(runtime, namesOf(args.target.hosts));
-  return { ...historyOf(entries, args), active: "target", finalized: true };
+async function readFinalizedHistory(runtime: RuntimeContext, args: MigrationArgs): Promise<History> {
+  const entries = await readJournal(runtime, listHostNames(args.target.hosts));
+  return { ...toHistory(entries, args), active: "target", finalized: true };
 }
 
-export async function observeServers(context: Context): Promise<OfServers> {
+export async function observeServers(context: MigrationContext): Promise<ServersStatus> {
   const [{ servers, findings }, forwarded, unforwarded] = await Promise.all([
     verifyMigration(context),
-    forwardedClients(context),
+    listForwardedClients(context),
     checkForwards(context),
   ]);
   return { servers, forwarded, findings: [...findings, ...unforwarded] };
 }
 
-async function checkForwards({ runtime, history }: Context): Promise<Finding[]> {
+async function checkForwards({ runtime, history }: MigrationContext): Promise<Finding[]> {
   const { servers } = runtime.ensemble("source");
   const states = await Promise.all(
-    isForwarding(history) ? servers.map(({ endpoint }) => ifReachable(forwardingOf(endpoint))) : [],
+    isForwarding(history) ? servers.map(({ endpoint }) => ifReachable(readForwardingState(endpoint))) : [],
   );
   return states.flatMap((state, index): Finding[] =>
     state && state !== "kept"
@@ -82,18 +82,18 @@ async function checkForwards({ runtime, history }: Context): Promise<Finding[]> 
   );
 }
 
-async function observeConsumers({ runtime, args, history }: Context): Promise<Finding[]> {
+async function observeConsumers({ runtime, args, history }: MigrationContext): Promise<Finding[]> {
   const { active: to, pendingMove } = history;
-  const writes = formatWrites(history, {
+  const writes = formatWriteStatus(history, {
     consumers: args.consumers.map(({ name }) => name),
     active: args.active,
   });
-  if (writes !== WRITES_GO_ON)
+  if (writes !== WRITES_NOT_PAUSED)
     return [{ level: "critical", text: writes.replace(/\n.*/s, " Run pulumi up.") }];
   if (pendingMove)
     return [{ level: "warning", text: `a ${formatOperation(pendingMove.plan.operation)} is half done` }];
   const drifts = await Promise.all(
-    args.consumers.map((consumer) => readDrift(runtime, { consumer, migration: args, to }, history)),
+    args.consumers.map((consumer) => readConsumerDrift(runtime, { consumer, migration: args, to }, history)),
   );
   return drifts.flatMap(({ changed, unseen }) => [
     ...changed.map((text): Finding => ({ level: "warning", text: `${text}. pulumi up repairs it.` })),
@@ -104,11 +104,11 @@ async function observeConsumers({ runtime, args, history }: Context): Promise<Fi
 /**
  * Formats the status as rows, such as `Target  zk1 follower, zk2 leader, zk3 follower`, plus a row for each finding.
  */
-export function rowsOfStatus({ servers, forwarded, findings }: OfServers): Row[] {
-  const titled = (word: string) => word.replace(/^./, (first) => first.toUpperCase());
+export function formatStatusRows({ servers, forwarded, findings }: ServersStatus): Row[] {
+  const capitalize = (word: string) => word.replace(/^./, (first) => first.toUpperCase());
   return [
     ...Object.entries(servers).map(([side, modes]): Row => [
-      titled(side),
+      capitalize(side),
       Object.entries(modes)
         .map((entry) => entry.join(" "))
         .join(", "),
@@ -116,8 +116,8 @@ export function rowsOfStatus({ servers, forwarded, findings }: OfServers): Row[]
     ...(forwarded?.some(({ isCurrent }) => isCurrent) === false ? [["Forwarded", "nobody"] as const] : []),
     ...(forwarded ?? []).map((client): Row => [
       client.isCurrent ? "Forwarded" : "Earlier",
-      formatForwarded(client),
+      formatForwardedClient(client),
     ]),
-    ...findings.map(({ level, text }): Row => [titled(level), text]),
+    ...findings.map(({ level, text }): Row => [capitalize(level), text]),
   ];
 }

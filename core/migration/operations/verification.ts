@@ -2,14 +2,14 @@
  * The one check of a migration's outcome: exactly one ensemble accepts writes for the migrated data, and it has reached
  * the last zxid known to be acknowledged. Every operation ends with it, and `status` and the preview show its findings.
  */
-import { namesOf } from "../../arguments/hosts";
-import { commandFor, otherSide } from "../../engine/advice";
+import { listHostNames } from "../../arguments/hosts";
+import { formatActivateCommand, getOppositeSide } from "../../engine/advice";
 import { MigrationError } from "../../engine/errors";
-import { isPastReturn } from "../../engine/execute";
+import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
-import { show, type Progress } from "../../engine/progress";
-import { stagesOf } from "../../engine/step";
+import { showProgress, type Progress } from "../../engine/progress";
+import { buildStages } from "../../engine/step";
 import { observeServer } from "../../zookeeper/observation/client-access";
 import { formatServers, type ServerStatus } from "../../zookeeper/server/ensemble";
 import {
@@ -18,7 +18,7 @@ import {
   describeReconnected,
 } from "../../zookeeper/steps/cutover/reconnected";
 import { dataGuard, findFenceZxid } from "../../zookeeper/steps/undo/data-guard";
-import { earlierMove } from "../state/earlier-move";
+import { readEarlierMove } from "../state/earlier-move";
 import { tail } from "../../zookeeper/steps/tail/tail";
 import {
   describeUnexpectedMode,
@@ -28,7 +28,7 @@ import {
   type Finding,
 } from "../../zookeeper/observation/verify-serving";
 import type { MigrationArgs } from "../state/args";
-import type { Context } from "../state/context";
+import type { MigrationContext } from "../state/context";
 import { readHistory, type History } from "../state/history";
 import { listDeferred } from "../plan/deferred";
 import { checkAbandonedSide, findAbandonedSide } from "../preflight/abandoned-side";
@@ -48,14 +48,14 @@ export interface Verification {
 
 /** Changes nothing, and never contacts the source of a finalized migration. */
 export async function verifyMigration(
-  context: Context,
+  context: MigrationContext,
   { awaitsElection = false } = {},
 ): Promise<Verification> {
   const { runtime, args, history } = context;
   const side = findServingSide(history);
-  const other = otherSide(side);
-  const observers = side === "source" ? earlierMove(history.lastMoveTo("target"))?.observers : [];
-  const retired = history.finalized ? namesOf(args.source.hosts) : [];
+  const other = getOppositeSide(side);
+  const observers = side === "source" ? readEarlierMove(history.findLastMoveTo("target"))?.observers : [];
+  const retired = history.finalized ? listHostNames(args.source.hosts) : [];
   const [serving, inactive] = await Promise.all([
     verifyServing(runtime.ensemble(side).with({ observers }), {
       clientHosts: runtime.hostNames
@@ -111,18 +111,18 @@ async function reportReconnectedClients(
   history: History,
 ): Promise<void> {
   const { active, runs, finalized, awaitsRepointing } = history;
-  const move = history.isSettledOn(active) && !finalized ? history.lastMoveTo(active) : undefined;
+  const move = history.isSettledOn(active) && !finalized ? history.findLastMoveTo(active) : undefined;
   if (!move || args.consumers.some(({ name }) => awaitsRepointing(name))) return;
-  if (runs.slice(runs.indexOf(move)).some((run) => checkReconnected.resultIn(run))) return;
+  if (runs.slice(runs.indexOf(move)).some((run) => checkReconnected.findResult(run))) return;
   const step = checkReconnectedStep(move, session.runtime.ensemble(active));
   if (!step) return;
   const run = await session.run({
     title: "check that the clients have reconnected",
     operation: { kind: "maintenance" },
-    stages: stagesOf("clean up", [step]),
+    stages: buildStages("clean up", [step]),
   });
-  const result = checkReconnected.resultIn(run);
-  for (const line of result ? describeReconnected(result) : []) session.progress.say(line);
+  const result = checkReconnected.findResult(run);
+  for (const line of result ? describeReconnected(result) : []) session.progress.log(line);
 }
 
 /** Like {@link requireVerified}, for an installation, a rolling change or a repair of the target. */
@@ -151,16 +151,16 @@ function reportFindings(
       `${lines.join("\n")}\nFix that, and run the same command again.`,
     );
   }
-  show(progress, `verified: the ${side} accepts writes on ${formatServers({ servers: open })}`);
-  for (const { level, text } of findings) progress.say(`${level}: ${text}`);
+  showProgress(progress, `verified: the ${side} accepts writes on ${formatServers({ servers: open })}`);
+  for (const { level, text } of findings) progress.log(`${level}: ${text}`);
 }
 
 /** The destination of a move takes over at the point of no return, before the journal calls it active. */
 function findServingSide({ pendingMove, active }: History): ActiveSide {
-  return pendingMove && isPastReturn(pendingMove) ? pendingMove.plan.operation.to : active;
+  return pendingMove && isPastPointOfNoReturn(pendingMove) ? pendingMove.plan.operation.to : active;
 }
 
-async function verifyInactiveSide(context: Context, side: ActiveSide) {
+async function verifyInactiveSide(context: MigrationContext, side: ActiveSide) {
   const servers = await Promise.all(context.runtime.ensemble(side).servers.map(observeServer));
   if (findAbandonedSide(context) !== side) return { servers, findings: [] };
   const problems = await checkAbandonedSide(context, side, servers);
@@ -176,13 +176,13 @@ async function verifyInactiveSide(context: Context, side: ActiveSide) {
  * Takes the zxid from the latest move that recorded it: a finished move to that side, or an undone move that had fenced
  * that side.
  */
-function findAcknowledgedZxid({ runtime, history }: Context, side: ActiveSide): bigint | undefined {
+function findAcknowledgedZxid({ runtime, history }: MigrationContext, side: ActiveSide): bigint | undefined {
   for (const run of history.runs.toReversed()) {
     const { operation } = run.plan;
     if (operation.kind !== "move") continue;
     if (operation.to === side) {
       if (run.outcome !== "done") continue;
-      const zxid = tail.resultIn(run)?.zxid;
+      const zxid = tail.findResult(run)?.zxid;
       return zxid === undefined ? undefined : BigInt(zxid);
     }
     if (hasAcceptedLoss(run)) return undefined;
@@ -198,10 +198,10 @@ function hasAcceptedLoss({ entries }: Run): boolean {
   );
 }
 
-function describeDeferred(context: Context): Finding[] {
+function describeDeferred(context: MigrationContext): Finding[] {
   const { active } = context.history;
   const steps = listDeferred(context).flat();
-  const command = active === "target" ? "pulumi up" : commandFor(active);
+  const command = active === "target" ? "pulumi up" : formatActivateCommand(active);
   return [...new Set(steps.map(({ host }) => host))].map((host) => {
     const descriptions = steps.filter((step) => step.host === host).map(({ description }) => description);
     return {

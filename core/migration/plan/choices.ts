@@ -7,39 +7,39 @@
  * - its places: the directories, ports and files that it works on. If they differ, the run cannot be resumed or undone.
  */
 import type { ConsumerArgs } from "../../consumers/driver";
-import { declaredBy } from "../../consumers/drivers";
+import { getConsumerDeclaration } from "../../consumers/drivers";
 import type { Operation } from "../../engine/operation";
-import { fingerprint } from "../../engine/plan-text";
+import { computeFingerprint } from "../../engine/plan-text";
 import type { Plan } from "../../engine/step";
-import { stepsOf } from "../../engine/step";
+import { listSteps } from "../../engine/step";
 import type { MigrationArgs } from "../state/args";
-import { argumentsOf } from "../state/args";
+import { toStepArguments } from "../state/args";
 import { planOperationOffline } from "./offline";
 
 const SIDES = ["source", "target"] as const;
 
 /** Adds the choices and places to the plan of a move or a repointing, for the journal. */
-export function withChoices(plan: Plan, args: MigrationArgs): Plan {
-  return { ...plan, choices: choicesOf(args, plan.operation), places: placesOf(args, plan.operation) };
+export function attachChoices(plan: Plan, args: MigrationArgs): Plan {
+  return { ...plan, choices: fingerprintChoices(args, plan.operation), places: collectPlaces(args, plan.operation) };
 }
 
 export function hasSameChoices({ choices, operation }: Plan, args: MigrationArgs): boolean {
-  return choices === choicesOf(args, operation);
+  return choices === fingerprintChoices(args, operation);
 }
 
 /** Fingerprints an offline plan, so that every argument which reaches a step's params is covered. */
-function choicesOf(args: MigrationArgs, operation: Operation): string {
+function fingerprintChoices(args: MigrationArgs, operation: Operation): string {
   const { strategy } = args;
-  const { version, membership, juteMaxBuffer, extendedTypes } = argumentsOf(args).ensemble("target");
+  const { version, membership, juteMaxBuffer, extendedTypes } = toStepArguments(args).ensemble("target");
   const isMove = operation.kind === "move";
-  return fingerprint({
-    steps: stepsOf(planOperationOffline(args, operation)).map(({ id, host, kind, params }) => [
+  return computeFingerprint({
+    steps: listSteps(planOperationOffline(args, operation)).map(({ id, host, kind, params }) => [
       id,
       host,
       kind,
       params,
     ]),
-    places: placesOf(args, operation),
+    places: collectPlaces(args, operation),
     roots: typeof strategy !== "string" && strategy.kind === "tree" ? strategy.roots : [],
     // The copied data is converted for these properties of the target.
     target: isMove ? [version, membership, juteMaxBuffer, extendedTypes] : [],
@@ -47,24 +47,24 @@ function choicesOf(args: MigrationArgs, operation: Operation): string {
       .filter(({ name }) => operation.kind !== "repoint" || name === operation.consumer)
       // If a pause command failed to stop the writers, the corrected command must run.
       .map((consumer: ConsumerArgs) => [
-        declaredBy(consumer).choices,
+        getConsumerDeclaration(consumer).choices,
         isMove ? [consumer.writers?.pause, consumer.writers?.addresses] : [],
       ]),
   });
 }
 
 /** Returns the places as JSON values, keyed by argument path. Only a repointing touches a consumer's files. */
-export function placesOf(args: MigrationArgs, operation: Operation): Record<string, string> {
+export function collectPlaces(args: MigrationArgs, operation: Operation): Record<string, string> {
   const ofEnsembles = SIDES.flatMap((side) => {
     const { dataDir, dataLogDir = dataDir, clientPort } = args[side];
-    return named(side, { dataDir, dataLogDir, clientPort });
+    return toPrefixedEntries(side, { dataDir, dataLogDir, clientPort });
   });
   const ofConsumer = args.consumers
     .filter(({ name }) => operation.kind === "repoint" && name === operation.consumer)
-    .flatMap((consumer) => named(`consumers.${consumer.name}`, declaredBy(consumer).places));
+    .flatMap((consumer) => toPrefixedEntries(`consumers.${consumer.name}`, getConsumerDeclaration(consumer).places));
   return Object.fromEntries([...ofEnsembles, ...ofConsumer]);
 }
 
-function named(prefix: string, values: Readonly<Record<string, unknown>>): [string, string][] {
+function toPrefixedEntries(prefix: string, values: Readonly<Record<string, unknown>>): [string, string][] {
   return Object.entries(values).map(([name, value]) => [`${prefix}.${name}`, JSON.stringify(value)]);
 }

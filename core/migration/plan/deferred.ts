@@ -2,7 +2,7 @@
  * Plans the work that earlier runs skipped because hosts were unreachable. This work runs before any other operation,
  * so that a returning host is in the state that the next plan expects.
  */
-import { BEST_EFFORT, stepsOf, type Plan, type Step } from "../../engine/step";
+import { BEST_EFFORT, listSteps, type Plan, type Step } from "../../engine/step";
 import { findReachable } from "../../host/reachable";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { closePort } from "../../zookeeper/steps/fence/close-port";
@@ -11,12 +11,12 @@ import { cleanStaging } from "../../zookeeper/steps/seed/clean-staging";
 import { stage } from "../../zookeeper/steps/seed/stage";
 import { start, startStep } from "../../zookeeper/steps/service/start";
 import { stop } from "../../zookeeper/steps/service/stop";
-import { earlierMove } from "../state/earlier-move";
-import { rejoinId, rejoinStep } from "../../zookeeper/steps/undo/rejoin";
-import type { Context } from "../state/context";
+import { readEarlierMove } from "../state/earlier-move";
+import { getRejoinStepId, rejoinStep } from "../../zookeeper/steps/undo/rejoin";
+import type { MigrationContext } from "../state/context";
 import { isCompletedSince, type History } from "../state/history";
 
-type Sources = Pick<Context, "runtime" | "history">;
+type Sources = Pick<MigrationContext, "runtime" | "history">;
 
 /** @returns undefined if nothing is deferred, or if all the hosts concerned are still unreachable */
 export async function planDeferred(context: Sources): Promise<Plan | undefined> {
@@ -42,10 +42,10 @@ export async function planDeferred(context: Sources): Promise<Plan | undefined> 
 
 /** All outstanding work, as the steps of consecutive stages. Contacts no host. */
 export function listDeferred({ runtime, history }: Sources): (readonly Step[])[] {
-  const { active, finalized, standby, isSettledOn, lastMoveTo } = history;
+  const { active, finalized, standby, isSettledOn, findLastMoveTo: lastMoveTo } = history;
   // While a move is under way, the move controls the hosts' state.
   if (finalized || standby || !isSettledOn(active)) return [];
-  const observers = active === "source" ? earlierMove(lastMoveTo("target"))?.observers : [];
+  const observers = active === "source" ? readEarlierMove(lastMoveTo("target"))?.observers : [];
   const ensemble = runtime.ensemble(active).with({ observers });
   return [
     ...history.deferred.map(({ steps }) => steps),
@@ -56,12 +56,12 @@ export function listDeferred({ runtime, history }: Sources): (readonly Step[])[]
 }
 
 /** An undone move may have left a server of the active side fenced, or its clients held. */
-function listDeferredUndo(ensemble: Ensemble, { runs, active, lastMoveTo }: History): Step[][] {
+function listDeferredUndo(ensemble: Ensemble, { runs, active, findLastMoveTo: lastMoveTo }: History): Step[][] {
   const move = lastMoveTo(active);
   const laterRuns = runs.slice(move ? runs.indexOf(move) + 1 : 0);
   const replace = (kind: string, createStep: (name: string) => Step) => {
     const steps = laterRuns.flatMap((run) =>
-      stepsOf(run.plan)
+      listSteps(run.plan)
         .filter(
           (step) => run.deferredUndo.has(step.id) && step.kind === kind && step.params["side"] === active,
         )
@@ -80,7 +80,7 @@ function listDeferredUndo(ensemble: Ensemble, { runs, active, lastMoveTo }: Hist
 function listStagingToRemove({ runtime, history: { runs } }: Sources): Step[] {
   const move = runs.findLast(({ plan }) => stage.isIn(plan));
   const staging =
-    move && stepsOf(move.plan).find(({ id, kind }) => kind === stage.kind && move.deferredUndo.has(id));
+    move && listSteps(move.plan).find(({ id, kind }) => kind === stage.kind && move.deferredUndo.has(id));
   if (!staging) return [];
   const ensembles = { from: runtime.ensemble("source"), to: runtime.ensemble("target") };
   const step = cleanStaging.step(ensembles, { host: staging.host, params: {} });
@@ -88,12 +88,12 @@ function listStagingToRemove({ runtime, history: { runs } }: Sources): Step[] {
 }
 
 /** A rollback is planned without the source's unreachable hosts, which later rejoin one at a time. */
-function listRejoins(ensemble: Ensemble, { runs, active, lastMoveTo }: History): Step[][] {
+function listRejoins(ensemble: Ensemble, { runs, active, findLastMoveTo: lastMoveTo }: History): Step[][] {
   const move = lastMoveTo(active);
   if (!move || !start.isIn(move.plan)) return [];
-  const started = stepsOf(move.plan).flatMap(({ kind, host }) => (kind === start.kind ? host : []));
+  const started = listSteps(move.plan).flatMap(({ kind, host }) => (kind === start.kind ? host : []));
   const leftOut = ensemble.servers.filter(
-    (server) => !started.includes(server.name) && !isCompletedSince(runs, move, rejoinId(server)),
+    (server) => !started.includes(server.name) && !isCompletedSince(runs, move, getRejoinStepId(server)),
   );
   return leftOut.map((server) => [rejoinStep(server, leftOut)]);
 }

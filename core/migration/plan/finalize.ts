@@ -5,23 +5,23 @@
 import { ifReachable, type Problem } from "../../engine/errors";
 import { describeSteps } from "../../engine/plan-text";
 import { BEST_EFFORT, type Plan, type Stage } from "../../engine/step";
-import { joinedStep } from "../../zookeeper/steps/service/joined";
-import { ensembleOf } from "../../zookeeper/server/ensemble-of";
-import { formatWrites, writesSinceLeft } from "../preflight/left-behind";
-import type { Context } from "../state/context";
+import { awaitQuorumStep } from "../../zookeeper/steps/service/joined";
+import { toEnsemble } from "../../zookeeper/server/ensemble-of";
+import { formatStrayWrites, readWritesSinceAbandoned } from "../preflight/left-behind";
+import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
 import type { MigrationArgs } from "../state/args";
-import { askedRoute, hasStoppedSource } from "../state/route";
+import { getRequestedRoute, hasStoppedSource } from "../state/route";
 import { cleanSourceStep, listSourceData } from "../../zookeeper/steps/finalize/clean-source";
 import { disableSourceStep } from "../../zookeeper/steps/finalize/disable-source";
 import { markFinalizedStep } from "../../zookeeper/steps/finalize/mark-finalized";
 import type { Row } from "../../report/model";
 import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
-import { checkNobodyForwarded, forwardedClients } from "../preflight/forwarding";
+import { checkNoForwardedClients, listForwardedClients } from "../preflight/forwarding";
 
 /** Returns the summary and the steps that a preview of finalizing shows. */
-export async function reviewFinalize(context: Context): Promise<{ summary: Row[]; steps: string[] }> {
-  const earlier = ((await forwardedClients(context)) ?? []).flatMap(({ address }) => address ?? []);
+export async function reviewFinalize(context: MigrationContext): Promise<{ summary: Row[]; steps: string[] }> {
+  const earlier = ((await listForwardedClients(context)) ?? []).flatMap(({ address }) => address ?? []);
   const warning = `${[...new Set(earlier)].sort().join(", ")} came through the old addresses in the last week, and will be refused there`;
   return {
     summary: [
@@ -37,7 +37,7 @@ export async function reviewFinalize(context: Context): Promise<{ summary: Row[]
 }
 
 /** One row for each old host, with the directories that `cleanUpSource` deletes there. */
-async function describeDeletions({ runtime, args }: Context): Promise<Row[]> {
+async function describeDeletions({ runtime, args }: MigrationContext): Promise<Row[]> {
   if (!args.cleanUpSource) return [];
   return Promise.all(
     runtime.ensemble("source").servers.map(async (server): Promise<Row> => {
@@ -48,23 +48,23 @@ async function describeDeletions({ runtime, args }: Context): Promise<Row[]> {
   );
 }
 
-export async function checkFinalize(context: Context): Promise<Problem[]> {
-  return [...checkNobodyForwarded((await forwardedClients(context)) ?? []), ...(await checkCleanUp(context))];
+export async function checkFinalize(context: MigrationContext): Promise<Problem[]> {
+  return [...checkNoForwardedClients((await listForwardedClients(context)) ?? []), ...(await checkCleanUp(context))];
 }
 
 /**
  * Returns the problems that forbid `cleanUpSource`. No argument overrides them, because no copy of the data would
  * remain.
  */
-async function checkCleanUp(context: Context): Promise<Problem[]> {
+async function checkCleanUp(context: MigrationContext): Promise<Problem[]> {
   const { args, history } = context;
   if (!args.cleanUpSource) return [];
-  const writes = await writesSinceLeft(context, "source");
+  const writes = await readWritesSinceAbandoned(context, "source");
   const isShared = !hasStoppedSource(history);
   if (!isShared && writes.state === "absent") return [];
   const found = [
     ...(isShared ? ["a source that the move has left running for other clients"] : []),
-    ...(writes.state === "absent" ? [] : [formatWrites(writes, "source")]),
+    ...(writes.state === "absent" ? [] : [formatStrayWrites(writes, "source")]),
   ];
   return [
     {
@@ -79,12 +79,12 @@ async function checkCleanUp(context: Context): Promise<Problem[]> {
 
 /** @param history absent for an offline plan */
 export function planFinalize(args: MigrationArgs, history?: History): Plan {
-  const isStopped = !askedRoute(args, "target").fromKeepsServing && (!history || hasStoppedSource(history));
-  const target = ensembleOf("target", args.target);
-  const source = ensembleOf("source", args.source);
+  const isStopped = !getRequestedRoute(args, "target").fromKeepsServing && (!history || hasStoppedSource(history));
+  const target = toEnsemble("target", args.target);
+  const source = toEnsemble("source", args.source);
   const first = target.servers[0];
   const stages: Stage[] = [
-    { phase: "clean up", steps: first ? [joinedStep(target, first, 60_000)] : [] },
+    { phase: "clean up", steps: first ? [awaitQuorumStep(target, first, 60_000)] : [] },
     // The fence has already disabled the source, and a host that was retired since must not keep the migration open.
     {
       phase: "clean up",

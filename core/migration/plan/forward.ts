@@ -2,7 +2,7 @@
 import type { ConsumerState } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
-import { movesAll, type Route } from "../../engine/route";
+import { movesWholeEnsemble, type Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
@@ -10,64 +10,64 @@ import { findCrossReferences } from "../preflight/cross-references";
 import { checkServiceCommands } from "../preflight/check-service";
 import { compareSettings } from "../preflight/compare-settings";
 import { observeSettings } from "../../zookeeper/observation/observe-settings";
-import { checkForeign, checkSecure, checkWriters, sortClients } from "../preflight/clients";
-import { checkConsumer, dialledByConsumers, moveOf, observeConsumers } from "../state/consumers";
+import { checkForeignClients, checkSecureSetting, checkWriterAddresses, classifyClients } from "../preflight/clients";
+import { checkConsumer, listConsumerEndpoints, buildConsumerMove, observeConsumers } from "../state/consumers";
 import { checkBeforeMove } from "../preflight/check-ensembles";
 import { findStoppedTarget } from "../preflight/target-data";
 import { checkCommands } from "../preflight/check-commands";
-import { checkNewer } from "../preflight/check-move";
+import { checkTargetVersion } from "../preflight/check-move";
 import { tryPorts } from "../../zookeeper/steps/install/try-ports";
-import type { Context } from "../state/context";
-import { stillFenced } from "../state/context";
+import type { MigrationContext } from "../state/context";
+import { findFencedConsumers } from "../state/context";
 import type { MigrationArgs } from "../state/args";
-import { withFlags } from "../state/sides";
+import { applyObservedTraits } from "../state/sides";
 import { STRATEGIES } from "./strategies";
-import { checkFollowing } from "./live-strategy";
+import { checkLiveSupport } from "./live-strategy";
 import type { ForwardFacts } from "../preflight/facts";
-import { withConsumers } from "./consumer-stages";
-import { checksBefore } from "./verify";
-import type { Chosen } from "../state/route";
-import { askedRoute, chooseRoute } from "../state/route";
+import { addConsumerFence } from "./consumer-stages";
+import { planPreflightChecks } from "./verify";
+import type { RouteChoice } from "../state/route";
+import { getRequestedRoute, chooseRoute } from "../state/route";
 import { checkForwarding, checkForwardingRoute } from "../preflight/forwarding";
 import { checkClientPorts, compareSecurity } from "../preflight/compare-security";
 
 /** How long to wait for consumers after an undo. A consumer that lost its session needs some seconds to reconnect. */
-const WELL_AGAIN_MS = 60_000;
+const RECONNECT_TIMEOUT_MS = 60_000;
 
 /** Observes the hosts before a migration. The target need not be installed yet. */
-export async function observeForward(context: Context, { isPreview = false } = {}): Promise<ForwardFacts> {
+export async function observeForward(context: MigrationContext, { isPreview = false } = {}): Promise<ForwardFacts> {
   const { runtime, args } = context;
-  const fenced = stillFenced(context);
-  const consumers = await observeWorking(context, fenced);
+  const fenced = findFencedConsumers(context);
+  const consumers = await observeConsumersWhenHealthy(context, fenced);
   // Observe the ensembles after the consumers, so that other clients have also had time to reconnect to the source.
   const source = runtime.ensemble("source");
   const target = runtime.ensemble("target");
   const [ensemble, onTarget] = await Promise.all([observeEnsemble(source), observeEnsemble(target)]);
   const [clients, settings, crossReferences, commands, ofService] = await Promise.all([
-    sortClients(context, source, ensemble),
+    classifyClients(context, source, ensemble),
     observeSettings(source, ensemble),
     findCrossReferences(runtime, ensemble, target),
     checkCommands(runtime, args),
-    askedRoute(args, "target").fromKeepsServing ? [] : checkServiceCommands(source, ensemble),
+    getRequestedRoute(args, "target").fromKeepsServing ? [] : checkServiceCommands(source, ensemble),
   ]);
-  const asked = askedRoute(args, "target");
-  const stoppedTarget = movesAll(asked) ? undefined : await findStoppedTarget(context);
+  const requested = getRequestedRoute(args, "target");
+  const stoppedTarget = movesWholeEnsemble(requested) ? undefined : await findStoppedTarget(context);
   const claims = await checkBeforeMove(context, { source: ensemble, target: onTarget }, stoppedTarget);
-  const { forwards = false } = asked;
+  const { forwards = false } = requested;
   const security = { from: source, to: target, facts: ensemble, target: args.target, forwards };
   const ofSecurity = [
     ...checkClientPorts(source, ensemble),
-    ...(movesAll(asked) ? await compareSecurity(security) : []),
+    ...(movesWholeEnsemble(requested) ? await compareSecurity(security) : []),
   ];
   const ofForwarding = forwards ? await checkForwarding(context, { source, target, ensemble, clients }) : [];
   // Probe the ports last, so that no other check mistakes the probe's listeners for servers.
   const ports = await tryPorts(target, args.target, {
-    clients: dialledByConsumers(context),
+    clients: listConsumerEndpoints(context),
     listens: isPreview,
   });
   return {
     ports,
-    source: withFlags(source, ensemble),
+    source: applyObservedTraits(source, ensemble),
     target,
     ensemble,
     stoppedTarget,
@@ -81,30 +81,30 @@ export async function observeForward(context: Context, { isPreview = false } = {
 }
 
 /** Observes every consumer. If a move was just undone, waits for the consumers to reconnect to the restarted source. */
-async function observeWorking(context: Context, fenced: ReadonlySet<string>): Promise<ConsumerState[]> {
+async function observeConsumersWhenHealthy(context: MigrationContext, fenced: ReadonlySet<string>): Promise<ConsumerState[]> {
   const { args, history } = context;
-  const problemsOf = (state: ConsumerState, healthMatters: boolean) =>
-    checkConsumer(moveOf(args, state, askedRoute(args, "target")), healthMatters);
-  const isWell = (state: ConsumerState) =>
-    fenced.has(state.consumer.name) || problemsOf(state, true).length === problemsOf(state, false).length;
+  const listProblems = (state: ConsumerState, healthMatters: boolean) =>
+    checkConsumer(buildConsumerMove(args, state, getRequestedRoute(args, "target")), healthMatters);
+  const isHealthy = (state: ConsumerState) =>
+    fenced.has(state.consumer.name) || listProblems(state, true).length === listProblems(state, false).length;
   let consumers: ConsumerState[] = [];
   await waitFor(
     async () => {
       consumers = await observeConsumers(context, "target");
-      const unwell = consumers.filter((state) => !isWell(state));
-      const isHopeless = unwell.some(({ facts }) => facts?.mayRecover === false);
+      const unhealthy = consumers.filter((state) => !isHealthy(state));
+      const isHopeless = unhealthy.some(({ facts }) => facts?.mayRecover === false);
       return {
-        done: unwell.length === 0 || isHopeless,
-        found: unwell.map(({ consumer }) => consumer.name).join(", "),
+        done: unhealthy.length === 0 || isHopeless,
+        found: unhealthy.map(({ consumer }) => consumer.name).join(", "),
       };
     },
-    { timeoutMs: history.runs.at(-1)?.outcome === "undone" ? WELL_AGAIN_MS : 0, everyMs: 1_000 },
+    { timeoutMs: history.runs.at(-1)?.outcome === "undone" ? RECONNECT_TIMEOUT_MS : 0, everyMs: 1_000 },
   );
   return consumers;
 }
 
-export function chooseForward(context: Context, facts: ForwardFacts): Promise<Chosen> {
-  return chooseRoute(context.args, () => checkFollowing(context, facts));
+export function chooseMigrationRoute(context: MigrationContext, facts: ForwardFacts): Promise<RouteChoice> {
+  return chooseRoute(context.args, () => checkLiveSupport(context, facts));
 }
 
 /** Returns every problem that prevents the migration. */
@@ -114,15 +114,15 @@ export function checkForward(args: MigrationArgs, facts: ForwardFacts, route: Ro
     ...STRATEGIES[route.strategy].check(args, facts),
     ...facts.ensembleProblems,
     ...checkForwardingRoute(args, route),
-    ...checkNewer(args, ensemble),
+    ...checkTargetVersion(args, ensemble),
     ...facts.ports.problems,
-    ...(movesAll(route) ? facts.settings.problems : []),
-    ...(route.fromKeepsServing ? [] : checkForeign(args, clients)),
-    ...checkSecure(args.source, clients),
+    ...(movesWholeEnsemble(route) ? facts.settings.problems : []),
+    ...(route.fromKeepsServing ? [] : checkForeignClients(args, clients)),
+    ...checkSecureSetting(args.source, clients),
     ...consumers.flatMap((state) =>
-      checkConsumer(moveOf(args, state, route), !facts.fenced.has(state.consumer.name)),
+      checkConsumer(buildConsumerMove(args, state, route), !facts.fenced.has(state.consumer.name)),
     ),
-    ...checkWriters(args, clients),
+    ...checkWriterAddresses(args, clients),
     ...facts.commands,
   ];
 }
@@ -133,7 +133,7 @@ export function planForward(args: MigrationArgs, facts: ForwardFacts, route: Rou
   const problems = checkForward(args, facts, route);
   if (problems.length > 0) throw new Refusal(problems);
   const sides = { route, from: source, to: target };
-  const plan = STRATEGIES[route.strategy].plan(withConsumers({ args, ...sides }, consumers, fenced), facts);
+  const plan = STRATEGIES[route.strategy].plan(addConsumerFence({ args, ...sides }, consumers, fenced), facts);
   const working = consumers.filter((state) => !fenced.has(state.consumer.name));
-  return { ...plan, stages: [...checksBefore(args, working, route), ...plan.stages] };
+  return { ...plan, stages: [...planPreflightChecks(args, working, route), ...plan.stages] };
 }

@@ -13,26 +13,26 @@ import {
   checkQuorumPort,
   checkQuotas,
   checkSchemes,
-  whyCannotFollow,
+  findReplicationBlocker,
 } from "../preflight/check-live";
 import { checkReservedAddress } from "../preflight/check-reserved-address";
 import {
   formatEndingSessions,
-  keepsDeadSessions,
-  warnOfDeadSessions,
+  canKeepDeadSessions,
+  formatDeadSessionsWarning,
 } from "../../zookeeper/steps/cutover/kept-sessions";
 import { checkFirewalls } from "../../zookeeper/server/port-rule";
 import { isManaged, type MigrationArgs } from "../state/args";
-import type { Context } from "../state/context";
-import { describeNewest, checkSource, reviewTree, snapshot } from "./snapshot-strategy";
-import { oncePerObservation, type ForwardFacts } from "../preflight/facts";
+import type { MigrationContext } from "../state/context";
+import { describeNewestSnapshot, checkSource, reviewTree, snapshot } from "./snapshot-strategy";
+import { memoizePerObservation, type ForwardFacts } from "../preflight/facts";
 import { checkLoad } from "./load";
 import type { Strategy } from "./strategy";
 import { tryQuorumPort } from "../preflight/try-quorum-port";
-import { driverOf } from "../../consumers/drivers";
-import { hasExpiring, type TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
+import { getConsumerDriver } from "../../consumers/drivers";
+import { hasExpiringZnodes, type TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
 import type { ConsumerState } from "../../consumers/driver";
-import { warnOfReboot } from "../../zookeeper/steps/forwarding/try-forwarding";
+import { collectRebootWarnings } from "../../zookeeper/steps/forwarding/try-forwarding";
 import { checkAddressAcls } from "../../zookeeper/steps/seed/unfit";
 
 export const live: Strategy = {
@@ -48,10 +48,10 @@ export const live: Strategy = {
     const review = await reviewTree(context, facts);
     const ending =
       args.acceptForeignClients && !route.forwards ? await formatEndingSessions(facts.source) : [];
-    const goesOn = ({ consumer }: ConsumerState) =>
-      route.forwards && driverOf(consumer).keepsSession?.(consumer);
-    const restarted = facts.consumers.filter((state) => !goesOn(state)).map(({ consumer }) => consumer.name);
-    const ofConsumers = !facts.consumers.every(goesOn) ? ["sessions and ephemerals of the consumers"] : [];
+    const keepsSession = ({ consumer }: ConsumerState) =>
+      route.forwards && getConsumerDriver(consumer).keepsSession?.(consumer);
+    const restarted = facts.consumers.filter((state) => !keepsSession(state)).map(({ consumer }) => consumer.name);
+    const ofConsumers = !facts.consumers.every(keepsSession) ? ["sessions and ephemerals of the consumers"] : [];
     return {
       ...review,
       cannotMove: [...ofConsumers, ...review.cannotMove, ...ending],
@@ -59,46 +59,46 @@ export const live: Strategy = {
       pause: `about 4 s, whatever the data${restarted.length > 0 ? `; about 10 s for ${restarted.join(", ")}` : ""}`,
       pauseParts: undefined,
       warnings: [
-        ...warningsOf(args, facts.source, await describeNewest(context.runtime, facts)),
-        ...(route.forwards ? await warnOfReboot(facts.source) : []),
+        ...collectWarnings(args, facts.source, await describeNewestSnapshot(context.runtime, facts)),
+        ...(route.forwards ? await collectRebootWarnings(facts.source) : []),
       ],
     };
   },
 };
 
 async function checkForwardedAcls(
-  { runtime }: Pick<Context, "runtime">,
+  { runtime }: Pick<MigrationContext, "runtime">,
   facts: ForwardFacts,
 ): Promise<Problem[]> {
-  const tree = await describeNewest(runtime, facts);
+  const tree = await describeNewestSnapshot(runtime, facts);
   return tree ? checkAddressAcls(formatServers(facts.source), tree) : [];
 }
 
-function warningsOf(
+function collectWarnings(
   { source: written, acceptForeignClients, forwardClientPort }: MigrationArgs,
   source: Ensemble,
   tree: TreeSummary | undefined,
 ): string[] {
-  const isExpiring = tree !== undefined && hasExpiring(tree);
+  const isExpiring = tree !== undefined && hasExpiringZnodes(tree);
   const supervisors = isManaged(written) ? [] : Object.values(written.supervisors ?? {});
   const other = isExpiring ? supervisors.find(({ kind }) => kind !== "systemd") : undefined;
   const why =
-    whyCannotFollow(source) ??
+    findReplicationBlocker(source) ??
     (other && `under ${other.kind}, the old servers would delete containers while replicating`);
   const rollbackKeepsSessions = !why && (acceptForeignClients || forwardClientPort);
   return [
-    ...(isExpiring ? [RESTARTS] : []),
+    ...(isExpiring ? [ROLLING_RESTART_WARNING] : []),
     ...(why ? [`a rollback is by snapshot, with a longer pause, and ends all sessions: ${why}`] : []),
-    ...(rollbackKeepsSessions && keepsDeadSessions(source) ? [warnOfDeadSessions("a rollback")] : []),
+    ...(rollbackKeepsSessions && canKeepDeadSessions(source) ? [formatDeadSessionsWarning("a rollback")] : []),
   ];
 }
 
-const RESTARTS =
+const ROLLING_RESTART_WARNING =
   "there are container or TTL znodes: after the move, the new servers are restarted one at a time, with one election";
 
 /** Returns the problems that rule out a live move but not a snapshot move. */
-export async function checkFollowing(
-  context: Pick<Context, "runtime" | "args">,
+export async function checkLiveSupport(
+  context: Pick<MigrationContext, "runtime" | "args">,
   facts: ForwardFacts,
 ): Promise<Problem[]> {
   const problems = checkSettings(context.args, facts);
@@ -113,22 +113,22 @@ function checkSettings({ target }: MigrationArgs, { ensemble, clients }: Forward
   ];
 }
 
-const checkHosts = oncePerObservation(lookAtHosts);
+const checkHosts = memoizePerObservation(checkHostsUncached);
 
-async function lookAtHosts(
-  { runtime, args }: Pick<Context, "runtime" | "args">,
+async function checkHostsUncached(
+  { runtime, args }: Pick<MigrationContext, "runtime" | "args">,
   facts: ForwardFacts,
 ): Promise<Problem[]> {
   const { source, target } = facts;
-  const tree = await describeNewest(runtime, facts);
+  const tree = await describeNewestSnapshot(runtime, facts);
   return [
     ...(tree ? checkSchemes(formatServers(source), tree, args.target) : []),
     ...(await checkLoad(facts)),
     // Check both sides, because the rollback needs the firewall too.
     ...(await checkFirewalls([...source.servers, ...target.servers])),
-    ...(whyCannotFollow(source) ? [] : await tryQuorumPort(source, facts.ensemble)),
+    ...(findReplicationBlocker(source) ? [] : await tryQuorumPort(source, facts.ensemble)),
     ...(await checkReservedAddress(
-      whyCannotFollow(source) && !source.mayForward ? source.only([]) : source,
+      findReplicationBlocker(source) && !source.mayForward ? source.only([]) : source,
       args.target,
     )),
   ];

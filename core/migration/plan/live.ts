@@ -16,20 +16,20 @@
  */
 import { BEST_EFFORT, type Plan, type Stage } from "../../engine/step";
 import { cutoverStep } from "../../zookeeper/steps/cutover/cutover";
-import { followStep, stillFollowsStep } from "../../zookeeper/steps/cutover/follow-step";
+import { replicateStep, checkReplicationStep } from "../../zookeeper/steps/cutover/follow-step";
 import { keepSessionsStep } from "../../zookeeper/steps/cutover/kept-sessions";
 import { openPortStep, releaseClientsStep } from "../../zookeeper/steps/cutover/open-port";
-import { tellClientsStep } from "../../zookeeper/steps/cutover/tell-clients";
-import { handOverSessionsStep, restoreTimeoutsStep } from "../../zookeeper/steps/cutover/timeout-steps";
+import { resetConnectionsStep } from "../../zookeeper/steps/cutover/tell-clients";
+import { detachSessionsStep, restoreTimeoutsStep } from "../../zookeeper/steps/cutover/timeout-steps";
 import type { MoveArgs, MoveFacts } from "../../zookeeper/steps/definition/move";
 import { closePortStep, holdClientsStep } from "../../zookeeper/steps/fence/close-port";
-import { stillLeadsStep } from "../../zookeeper/steps/fence/still-leads";
+import { checkLeaderStep } from "../../zookeeper/steps/fence/still-leads";
 import { forwardStep, keepForwardingStep } from "../../zookeeper/steps/forwarding/steps";
 import { cleanStagingStep } from "../../zookeeper/steps/seed/clean-staging";
 import { startStep } from "../../zookeeper/steps/service/start";
 import { dataGuardStep } from "../../zookeeper/steps/undo/data-guard";
 import { undoGuardStep } from "../../zookeeper/steps/undo/undo-guard";
-import { expectedTreeStep } from "../../zookeeper/steps/verify/expected-tree";
+import { computeExpectedTreeStep } from "../../zookeeper/steps/verify/expected-tree";
 import { verifyTreeStep } from "../../zookeeper/steps/verify/verify-tree";
 import {
   buildPlan,
@@ -45,7 +45,7 @@ export function planLiveMove(move: MoveArgs, facts: MoveFacts): Plan {
   if (move.route.fromKeepsServing)
     throw new Error("a live move from an ensemble that keeps serving should have been refused");
   const destination = move.to.only(facts.reachableTo);
-  const keepsSessions = move.consumersAt !== undefined;
+  const keepsSessions = move.consumerAddresses !== undefined;
   // Without other clients, nobody has to be held during the cutover or told to reconnect after it.
   const heldServers = keepsSessions ? move.from.only(facts.reachableFrom).servers : [];
   const forwardingServers = move.route.forwards ? heldServers : [];
@@ -61,8 +61,8 @@ export function planLiveMove(move: MoveArgs, facts: MoveFacts): Plan {
     {
       phase: "start",
       steps: [
-        ...destination.servers.map((server) => startStep(move.to, server, { follows: true })),
-        expectedTreeStep(move, facts),
+        ...destination.servers.map((server) => startStep(move.to, server, { isReplicating: true })),
+        computeExpectedTreeStep(move, facts),
       ],
     },
     ...planElection(destination, { isReplicating: true }),
@@ -79,7 +79,7 @@ export function planLiveMove(move: MoveArgs, facts: MoveFacts): Plan {
         ...ifKeepingSessions(keepSessionsStep(move, facts, "before it follows")),
       ],
     },
-    { phase: "replicate", steps: [followStep(move, facts)] },
+    { phase: "replicate", steps: [replicateStep(move, facts)] },
     { phase: "replicate", steps: ifKeepingSessions(keepSessionsStep(move, facts, "before the pause")) },
     // Replicated sessions have extended timeouts, because their clients cannot ping the destination yet.
     { phase: "replicate", steps: ifKeepingSessions(restoreTimeoutsStep(move)) },
@@ -90,7 +90,7 @@ export function planLiveMove(move: MoveArgs, facts: MoveFacts): Plan {
     // files still reach that zxid.
     {
       phase: "fence",
-      steps: [stillLeadsStep(move, facts), stillFollowsStep(move, facts), dataGuardStep(move, facts)],
+      steps: [checkLeaderStep(move, facts), checkReplicationStep(move, facts), dataGuardStep(move, facts)],
     },
     // The pause begins for all other clients. Their packets are dropped rather than refused, so that they wait instead
     // of trying every address and backing off.
@@ -132,11 +132,11 @@ export function planLiveMove(move: MoveArgs, facts: MoveFacts): Plan {
       quorum: BEST_EFFORT,
     },
     { phase: "cutover", steps: heldServers.map(releaseClientsStep), quorum: BEST_EFFORT },
-    { phase: "cutover", steps: heldServers.map(tellClientsStep), quorum: BEST_EFFORT },
+    { phase: "cutover", steps: heldServers.map(resetConnectionsStep), quorum: BEST_EFFORT },
 
     // 9. Clean up. The relay stops keeping the sessions alive, which cannot be deferred because it ends with this
     // process. The forwarding is made to survive firewall reloads and reboots.
-    { phase: "clean up", steps: ifKeepingSessions(handOverSessionsStep(move)) },
+    { phase: "clean up", steps: ifKeepingSessions(detachSessionsStep(move)) },
     { phase: "clean up", steps: forwardingServers.map(keepForwardingStep), quorum: BEST_EFFORT },
     ...planFenceOfUnreachable(move, facts),
   ];

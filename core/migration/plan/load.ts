@@ -1,55 +1,55 @@
 /** Measures a busy or large source during a preview, and estimates how long the move takes before writes pause. */
 import type { Problem } from "../../engine/errors";
-import { megabytes } from "../../engine/progress";
+import { formatMegabytes } from "../../engine/progress";
 import {
-  checkCatchesUp,
+  checkRelayCanCatchUp,
   measureLink,
   measureWrites,
-  type Link,
-  type Writes,
+  type LinkSpeed,
+  type WriteRate,
 } from "../../zookeeper/relay/measure";
 import { countZnodes } from "../../zookeeper/observation/observe";
-import { oncePerObservation, type ForwardFacts } from "../preflight/facts";
+import { memoizePerObservation, type ForwardFacts } from "../preflight/facts";
 
 interface Load {
   readonly leader: string;
-  readonly link: Link;
-  readonly writes?: Writes;
+  readonly link: LinkSpeed;
+  readonly writes?: WriteRate;
   /** The size of the leader's largest snapshot. */
   readonly bytes: number;
 }
 
 /** Below this size, the preparation takes only seconds. */
-const LARGE = 100_000;
+const LARGE_TREE_ZNODES = 100_000;
 /** The rate at which a server loads and writes znodes, which happens twice: to compact, and to start. */
 const ZNODES_PER_SECOND = 100_000;
 
 /** Returns undefined for a small, idle source. */
-const measure = oncePerObservation(async (_: undefined, facts): Promise<Load | undefined> => {
+const measureLoad = memoizePerObservation(async (_: undefined, facts): Promise<Load | undefined> => {
   const { source, target, ensemble } = facts;
   const seen = ensemble.servers.find(({ server }) => server.name === ensemble.leader?.name)?.seen;
   const [first] = target.servers;
   if (!ensemble.leader || !seen || !first) return undefined;
   const leader = source.server(ensemble.leader.name);
   const writes = await measureWrites(leader, seen);
-  if (!writes && countZnodes(ensemble) < LARGE) return undefined;
+  if (!writes && countZnodes(ensemble) < LARGE_TREE_ZNODES) return undefined;
   const bytes = Math.max(0, ...seen.snapshots.map((file) => file.bytes));
   return { leader: leader.name, writes, bytes, link: await measureLink(leader, first.host) };
 });
 
 export async function checkLoad(facts: ForwardFacts): Promise<Problem[]> {
-  const load = await measure(undefined, facts);
-  return load?.writes ? checkCatchesUp(load.leader, load.writes, load.link) : [];
+  const load = await measureLoad(undefined, facts);
+  return load?.writes ? checkRelayCanCatchUp(load.leader, load.writes, load.link) : [];
 }
 
 /** Formats the estimate, such as `about 90 s, at 40 MB/s; the source takes 1200 writes a second`. */
 export async function formatPreparation(facts: ForwardFacts): Promise<string | undefined> {
-  const load = await measure(undefined, facts);
+  const load = await measureLoad(undefined, facts);
   if (!load) return undefined;
   const { bytes, link, writes } = load;
   // The snapshot is copied to one new host, and from that host to every target server.
   const copying = (bytes * (1 + facts.target.servers.length)) / link.bytesPerSecond;
   const seconds = 10 + copying + (2 * countZnodes(facts.ensemble)) / ZNODES_PER_SECOND;
   const busy = writes ? `; the source takes ${Math.round(writes.transactions)} writes a second` : "";
-  return `about ${Math.ceil(seconds / 10) * 10} s, at ${megabytes(link.bytesPerSecond)} MB/s${busy}`;
+  return `about ${Math.ceil(seconds / 10) * 10} s, at ${formatMegabytes(link.bytesPerSecond)} MB/s${busy}`;
 }

@@ -3,30 +3,30 @@
  * it. Maintenance runs are never resumed: what is due is derived from the hosts each time.
  */
 import { ifReachable } from "../../engine/errors";
-import { BEST_EFFORT, stagesOf, type Plan, type Step } from "../../engine/step";
-import { knowsContainers, namesIn, type Server } from "../../zookeeper/server/ensemble";
-import { forwardingOf } from "../../zookeeper/server/forwarding-rules";
+import { BEST_EFFORT, buildStages, type Plan, type Step } from "../../engine/step";
+import { hasContainerSupport, listServerNames, type Server } from "../../zookeeper/server/ensemble";
+import { readForwardingState } from "../../zookeeper/server/forwarding-rules";
 import {
   forwardStep,
   keepForwardingStep,
   removeForwardingStep,
 } from "../../zookeeper/steps/forwarding/steps";
-import { serversWith } from "../../zookeeper/server/expiry";
+import { listServersWithExpiry } from "../../zookeeper/server/expiry";
 import { findReachable } from "../../host/reachable";
-import { earlierMove } from "../state/earlier-move";
-import type { Context } from "../state/context";
+import { readEarlierMove } from "../state/earlier-move";
+import type { MigrationContext } from "../state/context";
 import { isForwarding } from "../preflight/forwarding";
 import { resumeExpiry, resumeExpiryStep } from "../../zookeeper/steps/service/resume-expiry";
 
 /** @returns undefined if there is nothing to do, or not yet */
-export async function planMaintenance(context: Context): Promise<Plan | undefined> {
+export async function planMaintenance(context: MigrationContext): Promise<Plan | undefined> {
   const { args, history } = context;
   const { active, isSettledOn, awaitsRepointing } = history;
   if (!isSettledOn(active) || args.consumers.some(({ name }) => awaitsRepointing(name))) return undefined;
-  const [forwarding, restart] = await Promise.all([forwardingSteps(context), restartSteps(context)]);
+  const [forwarding, restart] = await Promise.all([planForwardingRepair(context), planExpiryRestarts(context)]);
   const stages = [
-    ...stagesOf("clean up", ...forwarding).map((stage) => ({ ...stage, quorum: BEST_EFFORT })),
-    ...stagesOf("clean up", restart),
+    ...buildStages("clean up", ...forwarding).map((stage) => ({ ...stage, quorum: BEST_EFFORT })),
+    ...buildStages("clean up", restart),
   ];
   return stages.length > 0
     ? { title: "maintenance after the move", operation: { kind: "maintenance" }, stages }
@@ -34,12 +34,12 @@ export async function planMaintenance(context: Context): Promise<Plan | undefine
 }
 
 /** The old hosts forward until the migration is finalized. The new hosts forward only during a rollback. */
-async function forwardingSteps({ runtime, args, history }: Context): Promise<Step[][]> {
+async function planForwardingRepair({ runtime, args, history }: MigrationContext): Promise<Step[][]> {
   if (!args.forwardClientPort || history.finalized || history.runs.length === 0) return [];
   const move = { from: runtime.ensemble("source"), to: runtime.ensemble("target") };
   const wanted: readonly Server[] = isForwarding(history) ? move.from.servers : [];
   const servers = [...move.from.servers, ...move.to.servers];
-  const states = await Promise.all(servers.map(({ endpoint }) => ifReachable(forwardingOf(endpoint))));
+  const states = await Promise.all(servers.map(({ endpoint }) => ifReachable(readForwardingState(endpoint))));
   const wrong = servers.filter(
     (server, index) => states[index] && states[index] !== (wanted.includes(server) ? "kept" : "none"),
   );
@@ -55,19 +55,19 @@ async function forwardingSteps({ runtime, args, history }: Context): Promise<Ste
  * Restarts the servers on which expiry of container and TTL znodes was suspended during replication
  * (`server/expiry.ts`).
  */
-async function restartSteps({ runtime, history }: Context): Promise<Step[]> {
-  const { active, runs, lastMoveTo } = history;
+async function planExpiryRestarts({ runtime, history }: MigrationContext): Promise<Step[]> {
+  const { active, runs, findLastMoveTo: lastMoveTo } = history;
   const move = lastMoveTo(active);
-  const source = earlierMove(lastMoveTo("target"))?.traits ?? {};
-  if (move?.plan.route?.strategy !== "live" || !knowsContainers(source)) return [];
+  const source = readEarlierMove(lastMoveTo("target"))?.traits ?? {};
+  if (move?.plan.route?.strategy !== "live" || !hasContainerSupport(source)) return [];
   const earlier = runs.slice(runs.indexOf(move)).findLast(({ plan }) => resumeExpiry.isIn(plan));
   const ensemble = runtime.ensemble(active);
   // An interrupted restart may have left a server stopped, and a stopped server no longer shows its flag.
-  const interrupted = earlier && !earlier.outcome ? (resumeExpiry.paramsIn(earlier.plan)?.servers ?? []) : [];
+  const interrupted = earlier && !earlier.outcome ? (resumeExpiry.findParams(earlier.plan)?.servers ?? []) : [];
   const [reachable, suspended] = await Promise.all([
     findReachable(ensemble.only(interrupted).servers.map(({ host }) => host)),
-    serversWith(ensemble, "suspended"),
+    listServersWithExpiry(ensemble, "suspended"),
   ]);
   const due = ensemble.servers.filter((server) => reachable.has(server.name) || suspended.includes(server));
-  return due.length > 0 ? [resumeExpiryStep(ensemble, namesIn({ servers: due }))] : [];
+  return due.length > 0 ? [resumeExpiryStep(ensemble, listServerNames({ servers: due }))] : [];
 }

@@ -2,19 +2,19 @@
  * The `none` strategy moves no data, because the consumer rebuilds its own. The abandoned ensemble need not be serving.
  */
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
-import { silentIn, withFlags } from "../state/sides";
+import { findNonServing, applyObservedTraits } from "../state/sides";
 import type { Strategy } from "./strategy";
-import { planPart, planPartForward } from "./tree-strategy";
+import { planPartialMove, planPartialMigration } from "./tree-strategy";
 
 export const none: Strategy = {
   check: () => [],
-  plan: planPartForward,
-  offline: (move) => planPart(move),
+  plan: planPartialMigration,
+  offline: (move) => planPartialMove(move),
   async observeRollback({ runtime }, { source, target }) {
     return {
       problems: checkQuorumServes(source),
-      source: withFlags(runtime.ensemble("source"), source),
-      plan: (move) => planPart(move, silentIn(source, target)),
+      source: applyObservedTraits(runtime.ensemble("source"), source),
+      plan: (move) => planPartialMove(move, findNonServing(source, target)),
     };
   },
   async review() {

@@ -6,13 +6,13 @@ import type { ConsumerState } from "../../consumers/driver";
 import type { ActiveSide, Operation } from "../../engine/operation";
 import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
-import { offlineConsumers } from "../state/consumers";
+import { listOfflineConsumers } from "../state/consumers";
 import type { MigrationArgs } from "../state/args";
-import { sidesOf } from "../state/sides";
-import { askedRoute, rollbackRoute } from "../state/route";
+import { getMoveEnsembles } from "../state/sides";
+import { getRequestedRoute, chooseRollbackRoute } from "../state/route";
 import { STRATEGIES } from "./strategies";
-import { repointStages, withConsumers } from "./consumer-stages";
-import { checksBefore, withVerify } from "./verify";
+import { planRepointStages, addConsumerFence } from "./consumer-stages";
+import { planPreflightChecks, insertVerifyStages } from "./verify";
 
 /**
  * Plans the rollback that `pulumi destroy` prints before it begins.
@@ -24,25 +24,25 @@ export function planRollbackOffline(
   consumers: readonly ConsumerState[],
   forward?: Route,
 ): Plan {
-  const route = rollbackRoute(args, forward);
+  const route = chooseRollbackRoute(args, forward);
   const move = planRoute(args, route, consumers);
-  const release = consumers.flatMap((state) => repointStages(args, state, route));
+  const release = consumers.flatMap((state) => planRepointStages(args, state, route));
   return { ...move, stages: [...move.stages, ...release] };
 }
 
 export function planMoveOffline(
   args: MigrationArgs,
   to: ActiveSide,
-  consumers: readonly ConsumerState[] = offlineConsumers(args),
+  consumers: readonly ConsumerState[] = listOfflineConsumers(args),
 ): Plan {
-  return planRoute(args, askedRoute(args, to), consumers);
+  return planRoute(args, getRequestedRoute(args, to), consumers);
 }
 
 function planRoute(args: MigrationArgs, route: Route, consumers: readonly ConsumerState[]): Plan {
   const { to } = route;
-  const move = withConsumers({ args, route, ...sidesOf(args, to) }, consumers);
+  const move = addConsumerFence({ args, route, ...getMoveEnsembles(args, to) }, consumers);
   const plan = STRATEGIES[route.strategy].offline(move);
-  const checks = to === "target" ? checksBefore(args, consumers, route) : [];
+  const checks = to === "target" ? planPreflightChecks(args, consumers, route) : [];
   return { ...plan, stages: [...checks, ...plan.stages] };
 }
 
@@ -50,8 +50,8 @@ function planRoute(args: MigrationArgs, route: Route, consumers: readonly Consum
 export function planOperationOffline(args: MigrationArgs, operation: Operation): Pick<Plan, "stages"> {
   if (operation.kind === "move") return planMoveOffline(args, operation.to);
   if (operation.kind !== "repoint") return { stages: [] };
-  const consumer = offlineConsumers(args).find((state) => state.consumer.name === operation.consumer);
+  const consumer = listOfflineConsumers(args).find((state) => state.consumer.name === operation.consumer);
   if (!consumer) return { stages: [] };
-  const stages = repointStages(args, consumer, askedRoute(args, operation.to));
-  return { stages: withVerify(stages, args, consumer.consumer) };
+  const stages = planRepointStages(args, consumer, getRequestedRoute(args, operation.to));
+  return { stages: insertVerifyStages(stages, args, consumer.consumer) };
 }

@@ -5,16 +5,16 @@ import type { ActiveSide, Repointing } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
 import type { Plan } from "../../engine/step";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { withChoices } from "./choices";
+import { attachChoices } from "./choices";
 import type { MigrationArgs } from "../state/args";
 import type { History } from "../state/history";
-import { repointStages } from "./consumer-stages";
-import { checkRouteAfterMove, routeAfterMove } from "../state/route";
-import { withVerify } from "./verify";
+import { planRepointStages } from "./consumer-stages";
+import { checkRouteAfterMove, chooseRepointRoute } from "../state/route";
+import { insertVerifyStages } from "./verify";
 import type { Consumer } from "../../consumers/drivers";
-import { checkConsumer, moveOf, observeConsumer } from "../state/consumers";
+import { checkConsumer, buildConsumerMove, observeConsumer } from "../state/consumers";
 
-export interface Wanted {
+export interface RepointRequest {
   readonly consumer: Consumer;
   readonly migration: MigrationArgs;
   readonly to: ActiveSide;
@@ -22,21 +22,21 @@ export interface Wanted {
 
 export async function planRepoint(
   runtime: RuntimeContext,
-  { consumer, migration, to }: Wanted,
+  { consumer, migration, to }: RepointRequest,
   history: History,
 ): Promise<{ plan: Plan; observed: ConsumerState }> {
   const operation: Repointing = { kind: "repoint", consumer: consumer.name, to };
   const observed = await observeConsumer({ runtime, args: migration, history }, consumer, operation);
-  const route = routeAfterMove(migration, history, to);
+  const route = chooseRepointRoute(migration, history, to);
   const problems = [
-    ...checkConsumer(moveOf(migration, observed, route), false),
+    ...checkConsumer(buildConsumerMove(migration, observed, route), false),
     ...(history.awaitsRepointing(consumer.name) ? checkRouteAfterMove(route, history) : []),
   ];
   if (problems.length > 0) throw new Refusal(problems);
   const plan: Plan = {
     title: formatOperation(operation),
     operation,
-    stages: withVerify(repointStages(migration, observed, route), migration, consumer),
+    stages: insertVerifyStages(planRepointStages(migration, observed, route), migration, consumer),
   };
-  return { plan: withChoices(plan, migration), observed };
+  return { plan: attachChoices(plan, migration), observed };
 }

@@ -1,7 +1,7 @@
 /** The stages that `live.ts` and `snapshot.ts` have in common. `from` has the data, and `to` is the destination. */
-import { moveTo } from "../../engine/operation";
+import { createMoveOperation } from "../../engine/operation";
 import { BEST_EFFORT, type Plan, type Stage, type StageQuorum, type Step } from "../../engine/step";
-import { formatServers, namesIn, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
+import { formatServers, listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
 import { JOIN_TIMEOUT_MS } from "../../zookeeper/server/start-order";
 import { releaseClientsStep } from "../../zookeeper/steps/cutover/open-port";
 import type { MoveArgs, MoveFacts, ReachableHosts } from "../../zookeeper/steps/definition/move";
@@ -9,7 +9,7 @@ import { stopForwardingStep, tryForwardingStep } from "../../zookeeper/steps/for
 import { compactStep } from "../../zookeeper/steps/seed/compact";
 import { distributeStep } from "../../zookeeper/steps/seed/distribute";
 import { stageStep } from "../../zookeeper/steps/seed/stage";
-import { joinedStep } from "../../zookeeper/steps/service/joined";
+import { awaitQuorumStep } from "../../zookeeper/steps/service/joined";
 import { sessionIdsOnUndoSteps, sessionIdsSteps } from "../../zookeeper/steps/service/session-ids";
 import { fenceStep, stopStep } from "../../zookeeper/steps/service/stop";
 import { tail } from "../../zookeeper/steps/tail/tail";
@@ -26,7 +26,7 @@ export function buildPlan(
 ): Plan {
   return {
     title,
-    operation: moveTo(route.to),
+    operation: createMoveOperation(route.to),
     route,
     stages: stages.filter(({ steps }) => steps.length > 0),
   };
@@ -63,7 +63,7 @@ export function planElection(
   { isReplicating }: { isReplicating?: boolean } = {},
 ): Stage[] {
   return [
-    { phase: "start", steps: [joinedStep(started, started.servers[0] as Server, JOIN_TIMEOUT_MS)] },
+    { phase: "start", steps: [awaitQuorumStep(started, started.servers[0] as Server, JOIN_TIMEOUT_MS)] },
     { phase: "start", steps: sessionIdsSteps(started, isReplicating) },
   ];
 }
@@ -78,7 +78,7 @@ export function planFence({ from }: MoveArgs, facts: MoveFacts, { kill }: { kill
   return [
     { phase: "fence", steps: sessionIdsOnUndoSteps(from) },
     { phase: "fence", steps: followers.map((name) => stop(name, "follower")) },
-    { phase: "fence", steps: [stop(facts.donor, facts.donorIs)] },
+    { phase: "fence", steps: [stop(facts.donor, facts.donorDescription)] },
   ];
 }
 
@@ -106,7 +106,7 @@ export function planStopForwarding({ to }: MoveArgs, { reachableTo }: ReachableH
 
 /** A majority of the destination's voters. Servers that were unreachable during planning have no steps, and no vote. */
 export function requireQuorum(to: Ensemble, { reachableTo }: ReachableHosts): StageQuorum {
-  return { hosts: namesIn(to.only(reachableTo).voters), needs: to.quorum };
+  return { hosts: listServerNames(to.only(reachableTo).voters), needs: to.quorum };
 }
 
 /** Whether a destination server runs for clients outside the migration, so that an undo must leave it running. */

@@ -13,77 +13,77 @@ import { checkEmptyMajority, toMemberData } from "../../zookeeper/server/member-
 import { distribute } from "../../zookeeper/steps/seed/distribute";
 import type { MoveArgs } from "../../zookeeper/steps/definition/move";
 import type { DonorChoice } from "../../zookeeper/observation/donor";
-import { chooseAnyhow } from "../../zookeeper/observation/donor";
+import { chooseRollbackDonor } from "../../zookeeper/observation/donor";
 import { planOwnFiles } from "./snapshot";
 import { planMove } from "./whole-ensemble";
 import { tail } from "../../zookeeper/steps/tail/tail";
 import type { MigrationArgs } from "../state/args";
-import type { Context } from "../state/context";
+import type { MigrationContext } from "../state/context";
 import { checkQuorum } from "../preflight/check-move";
-import { checkReplaced, lastCopied } from "../preflight/left-behind";
-import { checkCutOff, checkForeign, sortClients } from "../preflight/clients";
+import { checkOverwrittenWrites, findLastCopiedZxid } from "../preflight/left-behind";
+import { checkDisconnectedClients, checkForeignClients, classifyClients } from "../preflight/clients";
 import { checkStrayServers } from "../preflight/stray-servers";
-import { withFlags, withTraitsThen } from "../state/sides";
+import { applyObservedTraits, applyRecordedTraits } from "../state/sides";
 import type { Ensembles } from "../preflight/facts";
 import type { DataMove, Rollback } from "./strategy";
-import { whyCannotFollow } from "../preflight/check-live";
+import { findReplicationBlocker } from "../preflight/check-live";
 
-export async function observeSnapshotRollback(context: Context, ensembles: Ensembles): Promise<Rollback> {
+export async function observeSnapshotRollback(context: MigrationContext, ensembles: Ensembles): Promise<Rollback> {
   const { runtime, args, history } = context;
   const target = runtime.ensemble("target");
-  const forward = history.lastMoveTo("target");
-  const source = withTraitsThen(
-    withFlags(runtime.ensemble("source"), ensembles.source),
+  const forward = history.findLastMoveTo("target");
+  const source = applyRecordedTraits(
+    applyObservedTraits(runtime.ensemble("source"), ensembles.source),
     ensembles.source,
     forward,
   );
   const { acceptDataLoss } = args;
-  const choice = await chooseAnyhow(target, { ...ensembles.target, acceptDataLoss });
+  const choice = await chooseRollbackDonor(target, { ...ensembles.target, acceptDataLoss });
   const hosts = {
-    reachableFrom: reachable(ensembles.target),
-    reachableTo: reachable(ensembles.source),
+    reachableFrom: listReachable(ensembles.target),
+    reachableTo: listReachable(ensembles.source),
     runningTo: ensembles.source.servers.filter(hasProcess).map(({ server }) => server.name),
   };
-  const clients = await sortClients(context, target, ensembles.target);
+  const clients = await classifyClients(context, target, ensembles.target);
   const members = ensembles.source.servers.flatMap(({ server, seen }) =>
     seen ? [toMemberData(server.name, seen)] : [],
   );
-  const fenceZxid = lastCopied(history, "source")?.zxid;
+  const fenceZxid = findLastCopiedZxid(history, "source")?.zxid;
   return {
     problems: [
-      ...formatWhatIsLost(choice, args, forward),
+      ...checkDataLoss(choice, args, forward),
       ...(choice.chosen
         ? []
         : checkEmptyMajority(source, members, fenceZxid === undefined ? undefined : BigInt(fenceZxid))),
       ...checkQuorum(source, hosts.reachableTo),
       ...(await checkStrayServers(history, source, hosts.reachableTo)),
       ...(await checkSourceClients(context, source, ensembles.source)),
-      ...(await checkReplaced(context, "source")),
-      ...checkForeign(args, clients, "target"),
+      ...(await checkOverwrittenWrites(context, "source")),
+      ...checkForeignClients(args, clients, "target"),
     ],
     source,
     // Live replication needs a leader, and the relay needs every host, because any server may become the leader.
-    canFollow:
+    canReplicate:
       choice.chosen?.donorLeads === true &&
-      whyCannotFollow(source) === undefined &&
+      findReplicationBlocker(source) === undefined &&
       hosts.reachableFrom.length === target.servers.length &&
       hosts.reachableTo.length === source.servers.length,
     plan(move) {
       const { chosen } = choice;
-      const wanted = moveArgsOf({ ...move, clients });
+      const wanted = toMoveArgs({ ...move, clients });
       if (!chosen) return planOwnFiles(wanted, hosts, members);
       return planMove(wanted, {
         ...chosen,
         ...hosts,
-        compactOn: chosen.donor,
+        compactionHost: chosen.donor,
         toUnchangedSince: acceptDataLoss ? undefined : fenceZxid,
-        membership: distribute.resultIn(forward)?.membershipBefore,
+        membership: distribute.findResult(forward)?.membershipBefore,
       });
     },
   };
 }
 
-export function moveArgsOf(move: DataMove): MoveArgs {
+export function toMoveArgs(move: DataMove): MoveArgs {
   const { route, from, to, args, consumerFence, clients } = move;
   return {
     route,
@@ -91,8 +91,8 @@ export function moveArgsOf(move: DataMove): MoveArgs {
     to,
     consumerFence: [...consumerFence.check, ...consumerFence.stop],
     acceptDataLoss: args.acceptDataLoss,
-    consumersAt: args.acceptForeignClients || args.forwardClientPort ? (clients?.addresses ?? []) : undefined,
-    writersAt: args.consumers.flatMap(({ writers }: ConsumerArgs) => writers?.addresses ?? []),
+    consumerAddresses: args.acceptForeignClients || args.forwardClientPort ? (clients?.addresses ?? []) : undefined,
+    writerAddresses: args.consumers.flatMap(({ writers }: ConsumerArgs) => writers?.addresses ?? []),
   };
 }
 
@@ -100,14 +100,14 @@ export function moveArgsOf(move: DataMove): MoveArgs {
  * Returns the donor's problems. If the target has no usable files, also reports what restarting on the source's own
  * files would lose.
  */
-function formatWhatIsLost(
+function checkDataLoss(
   choice: DonorChoice,
   args: MigrationArgs,
   forward: Run | undefined,
 ): readonly Problem[] {
   if (choice.chosen) return choice.problems;
   if (args.acceptDataLoss) return [];
-  const lastZxid = tail.resultIn(forward)?.lastZxid;
+  const lastZxid = tail.findResult(forward)?.lastZxid;
   const then = lastZxid === undefined ? "the fence" : `zxid 0x${BigInt(lastZxid).toString(16)}`;
   return [
     ...choice.problems,
@@ -128,15 +128,15 @@ function formatWhatIsLost(
  * that, because the flag is also needed for the target's clients.
  */
 async function checkSourceClients(
-  context: Context,
+  context: MigrationContext,
   source: Ensemble,
   facts: EnsembleFacts,
 ): Promise<Problem[]> {
   const { args } = context;
   if (args.acceptForeignClients && args.acceptDataLoss) return [];
   if (!facts.servers.some(({ seen }) => seen?.answer.kind === "serving")) return [];
-  const { foreign, unnamed } = await sortClients(context, source.on(context.runtime), facts);
-  return checkCutOff({ foreign, unnamed }, { side: "source", isRollback: true }).map((problem) => ({
+  const { foreign, unnamed } = await classifyClients(context, source.withHosts(context.runtime), facts);
+  return checkDisconnectedClients({ foreign, unnamed }, { side: "source", isRollback: true }).map((problem) => ({
     ...problem,
     fix:
       "Find out whose it is, and end it for the time of the rollback. To cut it off, and to give up whatever it has " +
@@ -144,6 +144,6 @@ async function checkSourceClients(
   }));
 }
 
-function reachable(facts: EnsembleFacts) {
+function listReachable(facts: EnsembleFacts) {
   return facts.servers.filter((member) => member.seen !== undefined).map((member) => member.server.name);
 }

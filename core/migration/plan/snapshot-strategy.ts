@@ -4,44 +4,44 @@
  */
 import { type Problem, Refusal } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
-import { namesIn, type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
-import { BrokenFile } from "../../zookeeper/protocol/files/broken-file";
+import { listServerNames, type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
+import { BrokenFileError } from "../../zookeeper/protocol/files/broken-file";
 import { parseFileName } from "../../zookeeper/protocol/files/file-name";
 import { describeSnapshot } from "../../zookeeper/protocol/files/refit-snapshot";
 import type { TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
-import { unpacked } from "../../zookeeper/protocol/files/unpack";
-import { type SeenServer, countZnodes } from "../../zookeeper/observation/observe";
-import { targetOf } from "../../zookeeper/steps/definition/move";
+import { decompressSnapshot } from "../../zookeeper/protocol/files/unpack";
+import { type ObservedServer, countZnodes } from "../../zookeeper/observation/observe";
+import { getTarget } from "../../zookeeper/steps/definition/move";
 import {
-  chooseServing,
-  checkFolders,
+  chooseMigrationDonor,
+  checkDataDirArguments,
   checkLeaderHasSnapshot,
   type Donor,
 } from "../../zookeeper/observation/donor";
 import { planMove } from "./whole-ensemble";
-import { checkUnfit, kindsDeletedBy, limitsOf } from "../../zookeeper/steps/seed/unfit";
+import { checkTreeLoadable, listUnsupportedKinds, getServerLimits } from "../../zookeeper/steps/seed/unfit";
 import type { MigrationArgs } from "../state/args";
-import type { Context } from "../state/context";
-import { formatBytes, formatCount, upperBound } from "./bounds";
-import { checkHeap, checkSessions } from "../preflight/check-move";
-import { moveArgsOf, observeSnapshotRollback } from "./snapshot-rollback";
-import { oncePerObservation, type ForwardFacts } from "../preflight/facts";
+import type { MigrationContext } from "../state/context";
+import { formatBytes, formatCount, roundUpToBound } from "./bounds";
+import { checkHeap, checkSessionIds } from "../preflight/check-move";
+import { toMoveArgs, observeSnapshotRollback } from "./snapshot-rollback";
+import { memoizePerObservation, type ForwardFacts } from "../preflight/facts";
 import { formatPreparation } from "./load";
 import type { DataMove, DataReview, Strategy } from "./strategy";
 import { parseMntr } from "../../zookeeper/protocol/four-letter-words";
-import { dataFilePath } from "../../zookeeper/server/data/data-directory";
+import { getDataFilePath } from "../../zookeeper/server/data/data-directory";
 
 export const snapshot: Strategy = {
   check: checkSource,
   plan(move, { ensemble, clients }) {
-    const { chosen } = chooseServing(ensemble);
+    const { chosen } = chooseMigrationDonor(ensemble);
     if (!chosen) throw new Error("a source without a leader should have been refused");
-    return planHealthy({ ...move, clients }, chosen);
+    return planHealthyMove({ ...move, clients }, chosen);
   },
   offline(move) {
-    return planHealthy(move, {
-      donor: firstOf(move.from),
-      donorIs: "or whichever leads then",
+    return planHealthyMove(move, {
+      donor: getFirstServerName(move.from),
+      donorDescription: "or whichever leads then",
       donorLeads: true,
     });
   },
@@ -55,47 +55,47 @@ export const snapshot: Strategy = {
 /** Returns the problems that prevent copying the source's files. */
 export function checkSource(args: MigrationArgs, { ensemble, source }: ForwardFacts): Problem[] {
   return [
-    ...chooseServing(ensemble).problems,
-    ...checkFolders(ensemble, source),
+    ...chooseMigrationDonor(ensemble).problems,
+    ...checkDataDirArguments(ensemble, source),
     ...checkLeaderHasSnapshot(ensemble),
-    ...checkSessions(args, ensemble),
+    ...checkSessionIds(args, ensemble),
   ];
 }
 
 /** Plans a move between two ensembles whose hosts can all be reached. */
-function planHealthy(move: DataMove, donor: Donor): Plan {
-  return planMove(moveArgsOf(move), {
+function planHealthyMove(move: DataMove, donor: Donor): Plan {
+  return planMove(toMoveArgs(move), {
     ...donor,
-    compactOn: firstOf(targetOf(move)),
-    reachableFrom: namesIn(move.from),
-    reachableTo: namesIn(move.to),
+    compactionHost: getFirstServerName(getTarget(move)),
+    reachableFrom: listServerNames(move.from),
+    reachableTo: listServerNames(move.to),
   });
 }
 
-function firstOf({ servers: [first] }: Ensemble): string {
+function getFirstServerName({ servers: [first] }: Ensemble): string {
   if (!first) throw new Error("an ensemble without servers");
   return first.name;
 }
 
 /** @throws Refusal if the target could not load the tree */
 export async function reviewTree(
-  { runtime, args }: Pick<Context, "runtime" | "args">,
+  { runtime, args }: Pick<MigrationContext, "runtime" | "args">,
   facts: ForwardFacts,
 ): Promise<DataReview> {
-  const tree = await describeNewest(runtime, facts);
-  const limits = limitsOf(facts.target, args.acceptDataLoss);
+  const tree = await describeNewestSnapshot(runtime, facts);
+  const limits = getServerLimits(facts.target, args.acceptDataLoss);
   // Prefer the leader's current count, because its newest snapshot may be days old.
   const znodes = Math.max(countZnodes(facts.ensemble), tree?.znodes ?? 0);
   const unfit = [
-    ...(tree ? checkUnfit(formatServers(facts.target), limits, tree) : []),
-    ...checkHeap(args.target, { znodes, bytes: Math.max(tree?.dataBytes ?? 0, await countBytes(facts)) }),
+    ...(tree ? checkTreeLoadable(formatServers(facts.target), limits, tree) : []),
+    ...checkHeap(args.target, { znodes, bytes: Math.max(tree?.dataBytes ?? 0, await queryDataSize(facts)) }),
   ];
   if (unfit.length > 0) throw new Refusal(unfit);
   const bytes = tree ? `, under ${formatBytes(tree.dataBytes)} in the newest snapshot` : "";
   return {
     size: `under ${formatCount(znodes)} znodes${bytes}`,
     data: formatData(znodes, tree),
-    cannotMove: tree && kindsDeletedBy(limits).has("ttl") ? formatTtls(tree) : [],
+    cannotMove: tree && listUnsupportedKinds(limits).has("ttl") ? formatTtls(tree) : [],
     ...formatPause(znodes),
     preparation: await formatPreparation(facts),
   };
@@ -105,7 +105,7 @@ export async function reviewTree(
  * Returns the data size that the leader reports, or 0 if `mntr` is unavailable, in which case the snapshot's size is
  * used.
  */
-async function countBytes({ source, ensemble: { leader } }: ForwardFacts): Promise<number> {
+async function queryDataSize({ source, ensemble: { leader } }: ForwardFacts): Promise<number> {
   const answer = leader && (await source.server(leader.name).ask("mntr"));
   return (
     (answer?.kind === "answered" ? parseMntr(answer.text).numbers.get("zk_approximate_data_size") : 0) ?? 0
@@ -131,7 +131,7 @@ function formatTtls({ ttls }: TreeSummary): string[] {
  * included, because its size is not known in advance.
  */
 function formatPause(znodes: number): Pick<DataReview, "pause" | "pauseParts"> {
-  const start = Math.ceil(4 + upperBound(znodes) / 150_000);
+  const start = Math.ceil(4 + roundUpToBound(znodes) / 150_000);
   const total = 2 + 1 + start + 6;
   return {
     pause: `about ${total} s`,
@@ -140,27 +140,27 @@ function formatPause(znodes: number): Pick<DataReview, "pause" | "pauseParts"> {
 }
 
 /** Describes the newest snapshot on the leader's disk. It may be days old. */
-export const describeNewest = oncePerObservation(readNewest);
+export const describeNewestSnapshot = memoizePerObservation(readNewestSnapshot);
 
-async function readNewest(
-  runtime: Context["runtime"],
+async function readNewestSnapshot(
+  runtime: MigrationContext["runtime"],
   { ensemble, source }: ForwardFacts,
 ): Promise<TreeSummary | undefined> {
   const leader = ensemble.servers.find(({ server }) => server.name === ensemble.leader?.name);
-  const newest = leader?.seen && newestSnapshot(leader.seen);
+  const newest = leader?.seen && findNewestSnapshot(leader.seen);
   if (!leader || !newest) return undefined;
-  const stream = await runtime.host(leader.server.name).readStream(dataFilePath(source.dataDir, newest));
+  const stream = await runtime.host(leader.server.name).readStream(getDataFilePath(source.dataDir, newest));
   try {
-    const plain = unpacked(newest, stream as AsyncIterable<Buffer>);
+    const plain = decompressSnapshot(newest, stream as AsyncIterable<Buffer>);
     return (await describeSnapshot(newest, plain)).summary;
   } catch (error) {
     // The snapshot is truncated or still being written. Staging will fall back to an older snapshot.
-    if (error instanceof BrokenFile) return undefined;
+    if (error instanceof BrokenFileError) return undefined;
     throw error;
   }
 }
 
-function newestSnapshot(seen: SeenServer): string | undefined {
+function findNewestSnapshot(seen: ObservedServer): string | undefined {
   return seen.snapshots
     .flatMap(({ name }) => parseFileName(name) ?? [])
     .sort((a, b) => (a.zxid < b.zxid ? 1 : -1))[0]?.name;

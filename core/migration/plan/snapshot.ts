@@ -10,17 +10,17 @@ import { formatServers } from "../../zookeeper/server/ensemble";
 import { orderMembers, type MemberData } from "../../zookeeper/server/member-data";
 import { findPrematureVoters, JOIN_TIMEOUT_MS } from "../../zookeeper/server/start-order";
 import type { MoveArgs, MoveFacts, ReachableHosts } from "../../zookeeper/steps/definition/move";
-import { noWritesStep } from "../../zookeeper/steps/fence/no-writes";
-import { stillLeadsStep } from "../../zookeeper/steps/fence/still-leads";
+import { awaitNoWritesStep } from "../../zookeeper/steps/fence/no-writes";
+import { checkLeaderStep } from "../../zookeeper/steps/fence/still-leads";
 import { cleanStagingStep } from "../../zookeeper/steps/seed/clean-staging";
 import { planJoins } from "../../zookeeper/steps/service/joined";
 import { startStep } from "../../zookeeper/steps/service/start";
 import { fenceStep, stopStep } from "../../zookeeper/steps/service/stop";
-import { noWritesSinceStep } from "../../zookeeper/steps/tail/no-writes-since";
+import { checkNoWritesSinceStep } from "../../zookeeper/steps/tail/no-writes-since";
 import { tailStep } from "../../zookeeper/steps/tail/tail";
 import { dataGuardStep } from "../../zookeeper/steps/undo/data-guard";
 import { undoGuardStep } from "../../zookeeper/steps/undo/undo-guard";
-import { expectedTreeStep } from "../../zookeeper/steps/verify/expected-tree";
+import { computeExpectedTreeStep } from "../../zookeeper/steps/verify/expected-tree";
 import { verifyTreeStep } from "../../zookeeper/steps/verify/verify-tree";
 import {
   buildPlan,
@@ -47,8 +47,8 @@ export function planSnapshotMove(move: MoveArgs, facts: MoveFacts): Plan {
     {
       phase: "fence",
       steps: fromKeepsServing
-        ? [noWritesStep(move, facts)]
-        : [...(facts.donorLeads ? [stillLeadsStep(move, facts)] : []), dataGuardStep(move, facts)],
+        ? [awaitNoWritesStep(move, facts)]
+        : [...(facts.donorLeads ? [checkLeaderStep(move, facts)] : []), dataGuardStep(move, facts)],
     },
     ...(fromKeepsServing ? [] : planFence(move, facts, { kill: false })),
 
@@ -61,14 +61,14 @@ export function planSnapshotMove(move: MoveArgs, facts: MoveFacts): Plan {
     {
       phase: "start",
       steps: [
-        ...destination.servers.map((server) => startStep(move.to, server, { follows: false })),
-        expectedTreeStep(move, facts),
+        ...destination.servers.map((server) => startStep(move.to, server, { isReplicating: false })),
+        computeExpectedTreeStep(move, facts),
         undoGuardStep(move, facts),
       ],
     },
     ...planElection(destination, { isReplicating: false }),
     { phase: "start", steps: [verifyTreeStep(move, facts)] },
-    { phase: "start", steps: fromKeepsServing ? [noWritesSinceStep(move, facts)] : [] },
+    { phase: "start", steps: fromKeepsServing ? [checkNoWritesSinceStep(move, facts)] : [] },
     { phase: "start", steps: planStopForwarding(move, facts), quorum: requireQuorum(move.to, facts) },
 
     // 5. Clean up. The consumers stay paused until their own resources have repointed them.

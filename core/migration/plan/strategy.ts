@@ -5,10 +5,10 @@
 import type { Problem } from "../../engine/errors";
 import type { Plan, Stage } from "../../engine/step";
 import type { Ensembles, ForwardFacts } from "../preflight/facts";
-import type { Context } from "../state/context";
+import type { MigrationContext } from "../state/context";
 import type { MigrationArgs } from "../state/args";
 import type { Route } from "../../engine/route";
-import type { Ensemble, FromTo } from "../../zookeeper/server/ensemble";
+import type { Ensemble, EnsemblePair } from "../../zookeeper/server/ensemble";
 
 export interface Strategy {
   /** Returns the problems that prevent migrating the observed source. Pure. */
@@ -18,15 +18,15 @@ export interface Strategy {
   /** Plans a move between two healthy ensembles, from the arguments alone. Pure. */
   offline(move: DataMove): Plan;
   /** Inspects both ensembles, either of which may be damaged, before a rollback. */
-  observeRollback(context: Context, ensembles: Ensembles): Promise<Rollback>;
+  observeRollback(context: MigrationContext, ensembles: Ensembles): Promise<Rollback>;
   /**
    * Summarises the source's data, which is the only slow part of a preview.
    * @throws Refusal if the target could not load the data
    */
-  review(context: Pick<Context, "runtime" | "args">, facts: ForwardFacts, route: Route): Promise<DataReview>;
+  review(context: Pick<MigrationContext, "runtime" | "args">, facts: ForwardFacts, route: Route): Promise<DataReview>;
 }
 
-export interface DataMove extends FromTo {
+export interface DataMove extends EnsemblePair {
   readonly route: Route;
   /** The stages that stop the consumers' writes before the data moves. */
   readonly consumerFence: { readonly check: readonly Stage[]; readonly stop: readonly Stage[] };
@@ -42,7 +42,7 @@ export interface Rollback {
   /** The rollback's destination, with the version and limits of its servers. */
   readonly source: Ensemble;
   /** Whether the source can replicate the target live. @default false */
-  readonly canFollow?: boolean;
+  readonly canReplicate?: boolean;
   plan(move: DataMove): Plan;
 }
 

@@ -1,38 +1,38 @@
 /** Copies a part of the tree over the network (`core/zookeeper/tree/`), while both ensembles keep serving others. */
-import { excludedBy } from "../state/consumers";
+import { listExcludedPaths } from "../state/consumers";
 import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
-import { namespaceOn, refuseMasked, surveyTree } from "../../zookeeper/tree";
+import { createNamespace, maskedAclError, surveyTree } from "../../zookeeper/tree";
 import { planTreeMove } from "./tree";
 import { planTargetStart } from "../../zookeeper/steps/tree/start-target";
 import type { ForwardFacts } from "../preflight/facts";
-import { formatBytes, formatCount, upperBound } from "./bounds";
-import { silentIn, withFlags } from "../state/sides";
+import { formatBytes, formatCount, roundUpToBound } from "./bounds";
+import { findNonServing, applyObservedTraits } from "../state/sides";
 import type { DataMove, Strategy } from "./strategy";
-import { moveTo } from "../../engine/operation";
-import { digestsIn } from "../../zookeeper/steps/tree/tree-args";
+import { createMoveOperation } from "../../engine/operation";
+import { createDigestReader } from "../../zookeeper/steps/tree/tree-args";
 
 export const tree: Strategy = {
   check: (_args, { ensemble }) => checkQuorumServes(ensemble),
-  plan: planPartForward,
-  offline: (move) => planPart(move),
+  plan: planPartialMigration,
+  offline: (move) => planPartialMove(move),
   async observeRollback({ runtime }, { source, target }) {
     return {
-      problems: [...checkQuorumServes(source), ...checkQuorumServes(target).map(orRecover)],
-      source: withFlags(runtime.ensemble("source"), source),
-      plan: (move) => planPart(move, silentIn(source, target)),
+      problems: [...checkQuorumServes(source), ...checkQuorumServes(target).map(addRecoveryAdvice)],
+      source: applyObservedTraits(runtime.ensemble("source"), source),
+      plan: (move) => planPartialMove(move, findNonServing(source, target)),
     };
   },
   async review({ runtime }, { consumers }, { roots = [] }) {
     const { servers } = runtime.ensemble("source");
-    const namespace = namespaceOn({ name: "source", servers, digest: digestsIn(runtime) });
-    const left = new Set(consumers.flatMap(excludedBy));
+    const namespace = createNamespace({ name: "source", servers, digest: createDigestReader(runtime) });
+    const left = new Set(consumers.flatMap(listExcludedPaths));
     const survey = await surveyTree(namespace, roots, { excluded: (path) => left.has(path) });
     if (survey.masked.length > 0)
-      throw new Refusal(survey.masked.flatMap((path) => refuseMasked(namespace, path).problems));
-    const copy = Math.ceil(8 + upperBound(survey.znodes) / 20_000);
+      throw new Refusal(survey.masked.flatMap((path) => maskedAclError(namespace, path).problems));
+    const copy = Math.ceil(8 + roundUpToBound(survey.znodes) / 20_000);
     const size = `under ${formatCount(survey.znodes)} znodes, under ${formatBytes(survey.bytes)}`;
     return {
       size: `${roots.join(", ")}: ${size}`,
@@ -44,8 +44,8 @@ export const tree: Strategy = {
   },
 };
 
-export function planPartForward(move: DataMove, { ensemble, stoppedTarget }: ForwardFacts): Plan {
-  const plan = planPart(move, silentIn(ensemble));
+export function planPartialMigration(move: DataMove, { ensemble, stoppedTarget }: ForwardFacts): Plan {
+  const plan = planPartialMove(move, findNonServing(ensemble));
   return stoppedTarget
     ? { ...plan, stages: [...planTargetStart(move.to, stoppedTarget), ...plan.stages] }
     : plan;
@@ -55,14 +55,14 @@ export function planPartForward(move: DataMove, { ensemble, stoppedTarget }: For
  * Plans a move of subtrees, or of no data.
  * @param silent servers that are not serving although a quorum is. The move skips them.
  */
-export function planPart(
+export function planPartialMove(
   { route, from, to, excluded, consumerFence: fence }: DataMove,
   silent?: ReadonlySet<string>,
 ): Plan {
   const { roots = [] } = route;
   return {
     ...planTreeMove({
-      operation: moveTo(route.to),
+      operation: createMoveOperation(route.to),
       from,
       to,
       silent,
@@ -75,7 +75,7 @@ export function planPart(
 }
 
 /** Pegasus's replica servers hold newer data than the source's old metadata, and enough to rebuild it. */
-function orRecover(problem: Problem): Problem {
+function addRecoveryAdvice(problem: Problem): Problem {
   const recovery =
     "If it is lost for good, set strategy { kind: none }, method recover and active: source. That rebuilds the " +
     "metadata on the source from the replica servers.";

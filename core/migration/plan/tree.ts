@@ -10,8 +10,8 @@
  */
 import type { Move } from "../../engine/operation";
 import type { Plan, Stage, Step } from "../../engine/step";
-import { namesIn, formatServers, type Server, type Ensemble } from "../../zookeeper/server/ensemble";
-import { joinedStep } from "../../zookeeper/steps/service/joined";
+import { listServerNames, formatServers, type Server, type Ensemble } from "../../zookeeper/server/ensemble";
+import { awaitQuorumStep } from "../../zookeeper/steps/service/joined";
 import { copyBulkStep } from "../../zookeeper/steps/tree/copy-bulk";
 import { verifyCopyStep } from "../../zookeeper/steps/tree/verify-copy";
 import { backUpDataStep } from "../../zookeeper/steps/tree/back-up-data";
@@ -31,26 +31,26 @@ export interface TreeMoveArgs {
 }
 
 export function planTreeMove(whole: TreeMoveArgs): Plan {
-  const serves = ({ name }: Server) => !whole.silent?.has(name);
-  const serving = (ensemble: Ensemble) =>
-    ensemble.only(namesIn({ servers: ensemble.servers.filter(serves) }));
+  const isServing = ({ name }: Server) => !whole.silent?.has(name);
+  const selectServing = (ensemble: Ensemble) =>
+    ensemble.only(listServerNames({ servers: ensemble.servers.filter(isServing) }));
   const { roots, excluded, fence, operation } = whole;
-  const [from, to] = [serving(whole.from), serving(whole.to)];
+  const [from, to] = [selectServing(whole.from), selectServing(whole.to)];
   const part = { from, to, roots, excluded };
   const copies = roots.length > 0;
   const via = to.servers[0];
   if (!via) throw new Error("an ensemble without servers");
-  const when = (steps: readonly Step[]): readonly Step[] => (copies ? steps : []);
+  const keepIfCopying = (steps: readonly Step[]): readonly Step[] => (copies ? steps : []);
   const stages: Stage[] = [
-    { phase: "prepare", steps: [joinedStep(to, via, 60_000)] },
+    { phase: "prepare", steps: [awaitQuorumStep(to, via, 60_000)] },
     ...fence.check,
-    { phase: "prepare", steps: when([backUpDataStep(part)]) },
-    { phase: "prepare", steps: when([copyBulkStep(part)]) },
+    { phase: "prepare", steps: keepIfCopying([backUpDataStep(part)]) },
+    { phase: "prepare", steps: keepIfCopying([copyBulkStep(part)]) },
     ...fence.stop,
-    { phase: "copy", steps: when([verifyCopyStep(part)]) },
+    { phase: "copy", steps: keepIfCopying([verifyCopyStep(part)]) },
   ];
   const asked = [...(copies ? whole.from.servers : []), ...whole.to.servers];
-  const servers = asked.filter((server) => !serves(server));
+  const servers = asked.filter((server) => !isServing(server));
   const without = servers.length === 0 ? "" : `, without ${formatServers({ servers })}, not serving`;
   const what = copies ? `copy ${roots.join(", ")}` : "move no data";
   return {

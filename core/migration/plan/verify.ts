@@ -6,40 +6,40 @@
  */
 import { commandSteps } from "../../consumers/steps/command";
 import type { ConsumerArgs, ConsumerState } from "../../consumers/driver";
-import { driverOf } from "../../consumers/drivers";
+import { getConsumerDriver } from "../../consumers/drivers";
 import type { Route } from "../../engine/route";
-import { isClosing, stagesOf, type Stage } from "../../engine/step";
-import { argumentsOf, type MigrationArgs } from "../state/args";
-import { moveOf } from "../state/consumers";
+import { isClosingPhase, buildStages, type Stage } from "../../engine/step";
+import { toStepArguments, type MigrationArgs } from "../state/args";
+import { buildConsumerMove } from "../state/consumers";
 import { tryLoginSteps } from "../../zookeeper/steps/install/try-login";
 
 /** Runs the user's commands one at a time, in the declared order. */
-function verifyStages(args: MigrationArgs, consumer: ConsumerArgs, list: "preflight" | "verify"): Stage[] {
-  const steps = commandSteps({ consumer, verify: argumentsOf(args).verifyCommands(consumer.name) }, list);
-  return stagesOf(list === "verify" ? "repoint" : "prepare", ...steps.map((step) => [step]));
+function planVerifyCommands(args: MigrationArgs, consumer: ConsumerArgs, list: "preflight" | "verify"): Stage[] {
+  const steps = commandSteps({ consumer, verify: toStepArguments(args).verifyCommands(consumer.name) }, list);
+  return buildStages(list === "verify" ? "repoint" : "prepare", ...steps.map((step) => [step]));
 }
 
 /** Plans a trial login to the target, followed by each consumer's built-in check and the user's verify commands. */
-export function checksBefore(
+export function planPreflightChecks(
   args: MigrationArgs,
   consumers: readonly ConsumerState[],
   route: Route,
 ): Stage[] {
   const ofConsumers = consumers.flatMap((state) => [
-    ...driverOf(state.consumer).planPreflight(moveOf(args, state, route)),
-    ...verifyStages(args, state.consumer, "preflight"),
+    ...getConsumerDriver(state.consumer).planPreflight(buildConsumerMove(args, state, route)),
+    ...planVerifyCommands(args, state.consumer, "preflight"),
   ]);
-  return [...stagesOf("prepare", tryLoginSteps(args.target)), ...ofConsumers];
+  return [...buildStages("prepare", tryLoginSteps(args.target)), ...ofConsumers];
 }
 
 /** Adds the user's checks to a repointing, right before the writers continue. */
-export function withVerify(
+export function insertVerifyStages(
   stages: readonly Stage[],
   args: MigrationArgs,
   consumer: ConsumerArgs,
 ): readonly Stage[] {
-  const checks = verifyStages(args, consumer, "verify");
-  const release = stages.findIndex(({ phase }) => isClosing(phase));
-  const at = release === -1 ? stages.length : release;
-  return [...stages.slice(0, at), ...checks, ...stages.slice(at)];
+  const checks = planVerifyCommands(args, consumer, "verify");
+  const release = stages.findIndex(({ phase }) => isClosingPhase(phase));
+  const insertIndex = release === -1 ? stages.length : release;
+  return [...stages.slice(0, insertIndex), ...checks, ...stages.slice(insertIndex)];
 }

@@ -3,48 +3,48 @@
  * proxy or another host, in which case a move would query one server and stop another.
  */
 import { defineProblem, ifReachable, type Problem } from "../../engine/errors";
-import { ifKnown } from "../../engine/fact";
+import { getKnownValue } from "../../engine/fact";
 import { waitFor } from "../../engine/wait";
-import { connectionsOf } from "../../host/sockets";
+import { listTcpConnections } from "../../host/sockets";
 import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
 import { isLoopback, readOwnAddresses, resolveNames } from "../../host/addresses";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 
 /** Hosts that cannot be reached are reported elsewhere. */
 export async function checkAddresses(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
-  const each = facts.servers.map(async ({ server: { name, address }, seen }) => {
+  const observations = facts.servers.map(async ({ server: { name, address }, seen }) => {
     const server = ensemble.server(name);
     const found =
       seen &&
       (await ifReachable(Promise.all([resolveNames(server.host, [address]), readOwnAddresses(server.host)])));
-    const pid = seen?.answer.kind === "serving" ? ifKnown(seen.process)?.pid : undefined;
+    const pid = seen?.answer.kind === "serving" ? getKnownValue(seen.process)?.pid : undefined;
     return found ? [{ server, pid, resolved: found[0].get(address) ?? [], own: found[1] }] : [];
   });
-  const hosts = (await Promise.all(each)).flat();
+  const hosts = (await Promise.all(observations)).flat();
   const problems = hosts.map(async ({ server, pid, resolved, own }) => {
     const other = hosts.find((candidate) => resolved.some((ip) => candidate.own.has(ip) && !own.has(ip)));
-    if (other) return [leadsElsewhere(server, `which is an address of ${other.server.name}`)];
+    if (other) return [addressLeadsElsewhereProblem(server, `which is an address of ${other.server.name}`)];
     if (pid === undefined || resolved.some((ip) => own.has(ip) || isLoopback(ip))) return [];
-    const arrives = await ifReachable(leadsTo(server, pid));
+    const arrives = await ifReachable(doesAddressReachServer(server, pid));
     return arrives === false
-      ? [leadsElsewhere(server, "at which connections do not always arrive at this server")]
+      ? [addressLeadsElsewhereProblem(server, "at which connections do not always arrive at this server")]
       : [];
   });
   return (await Promise.all(problems)).flat();
 }
 
 /** A load balancer could pass a single attempt by chance. */
-const TRIES = 4;
+const CONNECTION_ATTEMPTS = 4;
 
 /** Whether every connection that we open to the server's address arrives at the server's process. */
-async function leadsTo({ host, endpoint: { port } }: Server, pid: number): Promise<boolean> {
-  const peers = async () =>
-    (await connectionsOf(host, { own: port }, pid)).map(({ peer }) => `${peer.address} ${peer.port}`);
-  for (let tries = 0; tries < TRIES; tries++) {
-    const before = await peers();
+async function doesAddressReachServer({ host, endpoint: { port } }: Server, pid: number): Promise<boolean> {
+  const listPeers = async () =>
+    (await listTcpConnections(host, { own: port }, pid)).map(({ peer }) => `${peer.address} ${peer.port}`);
+  for (let tries = 0; tries < CONNECTION_ATTEMPTS; tries++) {
+    const before = await listPeers();
     const socket = (await host.dial(port)).on("error", () => undefined);
     const hasArrived = async () => ({
-      done: (await peers()).some((peer) => !before.includes(peer)),
+      done: (await listPeers()).some((peer) => !before.includes(peer)),
       found: "",
     });
     const { done } = await waitFor(hasArrived, { timeoutMs: 2000 }).finally(() => socket.destroy());
@@ -53,7 +53,7 @@ async function leadsTo({ host, endpoint: { port } }: Server, pid: number): Promi
   return true;
 }
 
-const leadsElsewhere = defineProblem(
+const addressLeadsElsewhereProblem = defineProblem(
   "address-leads-elsewhere",
   ({ ensemble, name, address }: Server, why: string) => ({
     where: `${ensemble.side}.hosts.${name}.address`,

@@ -2,7 +2,7 @@
  * Finds user commands that cannot run on their hosts. Most commands run while writes are paused, so they are checked
  * before anything is changed, with the login that will run them.
  */
-import { ensembleOf } from "../../zookeeper/server/ensemble-of";
+import { toEnsemble } from "../../zookeeper/server/ensemble-of";
 import { CommandFailed, MigrationError, UnknownHost, type Problem } from "../../engine/errors";
 import type { UserCommand } from "../../host/contract";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -10,10 +10,10 @@ import { quote } from "../../host/quote";
 import { runLocally } from "../../host/local";
 import { defineScript } from "../../host/script";
 import type { ExistingArgs } from "../../zookeeper/config/args";
-import { declaredBy } from "../../consumers/drivers";
+import { getConsumerDeclaration } from "../../consumers/drivers";
 import type { MigrationArgs } from "../state/args";
 import { isManaged } from "../state/args";
-import { areKnown, programsIn, type Words } from "./programs-in";
+import { areLiteralArgs, parseShellCommands, type CommandWords } from "./programs-in";
 
 const CHECK_TIMEOUT_SECONDS = 60;
 
@@ -30,24 +30,24 @@ export const checkCommandsScript = defineScript<{ args: readonly string[] }>(
   });
 });
 
-interface Planned extends Pick<UserCommand, "run" | "on"> {
+interface DeclaredCommand extends Pick<UserCommand, "run" | "on"> {
   /** The argument that contains the command: `consumers.clickhouse.restart`. */
   readonly where: string;
 }
 
 export async function checkCommands(runtime: RuntimeContext, args: MigrationArgs): Promise<Problem[]> {
-  const commands = commandsOf(args);
+  const commands = listUserCommands(args);
   const places = [...new Set(commands.map(({ on }) => on))];
   const missing = await Promise.all(
     places.map((place) =>
-      lookOn(
+      checkCommandsOnHost(
         runtime,
         place,
         commands.filter(({ on }) => on === place),
       ),
     ),
   );
-  return formatMissing([...commands.flatMap(checkVerb), ...missing.flat()]);
+  return groupIntoProblems([...commands.flatMap(checkVerb), ...missing.flat()]);
 }
 
 /** The verbs that are acceptable in a command, by the name of its argument. */
@@ -59,23 +59,23 @@ const VERBS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Detects a wrong verb, as in `stop: service zookeeper start`. Compound commands are not checked. */
-function checkVerb(command: Planned): Missing[] {
+function checkVerb(command: DeclaredCommand): FailedCommand[] {
   const { where, run } = command;
   const [, name = ""] = /^(?:source|consumers\..*)\.(\w+)$/.exec(where) ?? [];
-  const words = /[;&|\n]/.test(run) ? [] : (programsIn(run)[0] ?? []);
-  const said = words.filter((word) => word === "status" || Object.hasOwn(VERBS, word));
-  const isOther = said.length > 0 && VERBS[name]?.every((verb) => !said.includes(verb));
-  return isOther ? [{ ...command, why: `${said.join(" ")} instead of ${name}` }] : [];
+  const words = /[;&|\n]/.test(run) ? [] : (parseShellCommands(run)[0] ?? []);
+  const verbs = words.filter((word) => word === "status" || Object.hasOwn(VERBS, word));
+  const isOther = verbs.length > 0 && VERBS[name]?.every((verb) => !verbs.includes(verb));
+  return isOther ? [{ ...command, why: `${verbs.join(" ")} instead of ${name}` }] : [];
 }
 
 /** One problem for each command, even if several hosts run it. */
-function formatMissing(missing: readonly Missing[]): Problem[] {
-  const keyOf = ({ where, run, why }: Missing) => JSON.stringify([where, run, why]);
+function groupIntoProblems(missing: readonly FailedCommand[]): Problem[] {
+  const getKey = ({ where, run, why }: FailedCommand) => JSON.stringify([where, run, why]);
   return missing
-    .filter((failure, index) => missing.findIndex((other) => keyOf(other) === keyOf(failure)) === index)
+    .filter((failure, index) => missing.findIndex((other) => getKey(other) === getKey(failure)) === index)
     .map((failure) => {
       const places = missing
-        .filter((other) => keyOf(other) === keyOf(failure))
+        .filter((other) => getKey(other) === getKey(failure))
         .map(({ on }) => on ?? "this machine");
       return {
         code: "command-cannot-run",
@@ -87,44 +87,44 @@ function formatMissing(missing: readonly Missing[]): Problem[] {
     });
 }
 
-function commandsOf({ source, consumers, verify }: MigrationArgs): Planned[] {
+function listUserCommands({ source, consumers, verify }: MigrationArgs): DeclaredCommand[] {
   return [
-    ...(isManaged(source) ? [] : withPlace("source", commandsOfSource(source))),
+    ...(isManaged(source) ? [] : toDeclaredCommands("source", listSourceCommands(source))),
     ...consumers.flatMap((consumer) =>
-      withPlace(`consumers.${consumer.name}`, declaredBy(consumer).commands),
+      toDeclaredCommands(`consumers.${consumer.name}`, getConsumerDeclaration(consumer).commands),
     ),
-    ...withPlace("verify", verify),
+    ...toDeclaredCommands("verify", verify),
   ];
 }
 
-function commandsOfSource(source: ExistingArgs) {
-  const { servers, commandsOn } = ensembleOf("source", source);
-  const onEach = (verb: "start" | "stop") =>
+function listSourceCommands(source: ExistingArgs) {
+  const { servers, getCommands: commandsOn } = toEnsemble("source", source);
+  const listForEachServer = (verb: "start" | "stop") =>
     servers.map(({ name }) => ({ run: commandsOn(name)[verb], on: name }));
-  return { start: onEach("start"), stop: onEach("stop") };
+  return { start: listForEachServer("start"), stop: listForEachServer("stop") };
 }
 
-function withPlace(place: string, commands: Readonly<Record<string, readonly UserCommand[]>>): Planned[] {
-  return Object.entries(commands).flatMap(([name, each]) =>
-    each.map(({ run, on }) => ({ where: `${place}.${name}`, run, on })),
+function toDeclaredCommands(place: string, commands: Readonly<Record<string, readonly UserCommand[]>>): DeclaredCommand[] {
+  return Object.entries(commands).flatMap(([name, list]) =>
+    list.map(({ run, on }) => ({ where: `${place}.${name}`, run, on })),
   );
 }
 
-interface Missing extends Planned {
+interface FailedCommand extends DeclaredCommand {
   readonly why: string;
 }
 
 const UNCHECKED = "that it cannot be checked";
 
-async function lookOn(
+async function checkCommandsOnHost(
   runtime: RuntimeContext,
   on: string | undefined,
-  commands: readonly Planned[],
-): Promise<Missing[]> {
+  commands: readonly DeclaredCommand[],
+): Promise<FailedCommand[]> {
   const args = commands.flatMap(({ run }, index) => [
     "command",
     String(index),
-    ...programsIn(run).flatMap(listChecks),
+    ...parseShellCommands(run).flatMap(listChecks),
   ]);
   const failAll = (why: string) => commands.map((command) => ({ ...command, why }));
   try {
@@ -152,20 +152,20 @@ async function runChecks(runtime: RuntimeContext, on: string | undefined, args: 
 }
 
 /** The arguments with which scripts/check-commands.sh checks one program of a command. */
-function listChecks(words: Words): string[] {
+function listChecks(words: CommandWords): string[] {
   const [program, ...args] = words;
   const isInstalled = ["program", program];
   if (program !== "sudo") return [...isInstalled, ...listUnitChecks(words)];
   const [bySudo, ...itsArgs] = args.slice(args.findIndex((arg) => arg !== "-n"));
   // Other options of sudo may not work together with `-l`.
-  if (bySudo === undefined || bySudo.startsWith("-") || !areKnown(args)) return isInstalled;
+  if (bySudo === undefined || bySudo.startsWith("-") || !areLiteralArgs(args)) return isInstalled;
   const isAllowed = ["sudo", [bySudo, ...itsArgs].map(quote).join(" ")];
   return [...isInstalled, ...isAllowed, ...listUnitChecks([bySudo, ...itsArgs])];
 }
 
-function listUnitChecks([program, ...args]: Words): string[] {
+function listUnitChecks([program, ...args]: CommandWords): string[] {
   const [verb = "", ...units] = args.filter((arg) => !arg.startsWith("-"));
-  if (program !== "systemctl" || !["start", "stop", "restart", "reload"].includes(verb) || !areKnown(units))
+  if (program !== "systemctl" || !["start", "stop", "restart", "reload"].includes(verb) || !areLiteralArgs(units))
     return [];
   return units.flatMap((unit) => ["unit", unit]);
 }

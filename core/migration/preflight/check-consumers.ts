@@ -4,7 +4,7 @@ import type { Problem } from "../../engine/errors";
 import type { MigrationArgs, RepointArgs } from "../state/args";
 
 /** The journal identifies a consumer by its name. If two had the same name, the second would count as repointed. */
-export function checkNames({ consumers }: Pick<MigrationArgs, "consumers">): Problem[] {
+export function checkConsumerNames({ consumers }: Pick<MigrationArgs, "consumers">): Problem[] {
   const names = consumers.map(({ name }) => name);
   const repeated = new Set(names.filter((name, index) => names.indexOf(name) !== index));
   return [...repeated].map((name) => ({
@@ -20,7 +20,7 @@ export function checkNames({ consumers }: Pick<MigrationArgs, "consumers">): Pro
  * Only a consumer that the migration declares can be repointed, because no other consumer was fenced when the data
  * moved.
  */
-export function checkUnknown({
+export function checkConsumerDeclared({
   consumer,
   migration,
 }: Pick<RepointArgs, "consumer"> & { readonly migration: Pick<MigrationArgs, "consumers"> }): Problem[] {
@@ -38,7 +38,7 @@ export function checkUnknown({
     ];
   }
   const differing = [...new Set([...Object.keys(known), ...Object.keys(consumer)])].filter(
-    (key) => !isDeepStrictEqual(valueOf(known, key), valueOf(consumer, key)),
+    (key) => !isDeepStrictEqual(getProperty(known, key), getProperty(consumer, key)),
   );
   if (differing.length === 0) return [];
   return [
@@ -52,6 +52,6 @@ export function checkUnknown({
   ];
 }
 
-function valueOf(consumer: object, key: string): unknown {
+function getProperty(consumer: object, key: string): unknown {
   return (consumer as Readonly<Record<string, unknown>>)[key];
 }

@@ -2,25 +2,25 @@
 import type { Problem } from "../../engine/errors";
 import { checkMembers } from "./check-members";
 import { checkConfigsKnown, checkVisible } from "./check-visible";
-import type { Context } from "../state/context";
-import { askedRoute } from "../state/route";
+import type { MigrationContext } from "../state/context";
+import { getRequestedRoute } from "../state/route";
 import type { Ensembles } from "./facts";
-import { movesAll } from "../../engine/route";
+import { movesWholeEnsemble } from "../../engine/route";
 import { checkAddresses } from "./check-addresses";
 import { checkTargetReplaceable } from "./target-data";
 import type { StoppedTarget } from "../../zookeeper/steps/tree/start-target";
 import { checkDataDirectories } from "./data-directories";
 
 export async function checkBeforeMove(
-  context: Context,
+  context: MigrationContext,
   ensembles: Ensembles,
   stoppedTarget?: StoppedTarget,
 ): Promise<Problem[]> {
   const { runtime, args } = context;
   const source = runtime.ensemble("source");
   const target = runtime.ensemble("target");
-  const route = askedRoute(args, "target");
-  const replaces = movesAll(route);
+  const route = getRequestedRoute(args, "target");
+  const replaces = movesWholeEnsemble(route);
   const ofDirectories =
     replaces || !route.fromKeepsServing ? await checkDataDirectories(source, ensembles.source) : [];
   const problems = await Promise.all([
@@ -39,13 +39,13 @@ export async function checkBeforeMove(
 /**
  * A whole-ensemble rollback must work on damaged ensembles, so it is refused only if it would leave a server running.
  */
-export async function checkBeforeRollback(context: Context, ensembles: Ensembles): Promise<Problem[]> {
+export async function checkBeforeRollback(context: MigrationContext, ensembles: Ensembles): Promise<Problem[]> {
   const sides = ["source", "target"] as const;
   return (await Promise.all(sides.map((side) => checkStoppable(context, ensembles, side)))).flat();
 }
 
 async function checkStoppable(
-  { runtime }: Context,
+  { runtime }: MigrationContext,
   ensembles: Ensembles,
   side: keyof Ensembles,
 ): Promise<Problem[]> {

@@ -5,8 +5,8 @@
 import { isIPv4 } from "node:net";
 import { defineProblem, type Problem } from "../../engine/errors";
 import { formatClient, type Client } from "../../zookeeper/observation/clients";
-import { portPairsOf } from "../../zookeeper/server/forwarding-pairs";
-import type { FromTo } from "../../zookeeper/server/ensemble";
+import { listPortPairs } from "../../zookeeper/server/forwarding-pairs";
+import type { EnsemblePair } from "../../zookeeper/server/ensemble";
 
 /** @param limit the new servers' `maxClientCnxns`, where 0 means unlimited */
 export function checkConnectionLimit(clients: readonly Client[], limit: number): Problem[] {
@@ -25,10 +25,10 @@ export function checkConnectionLimit(clients: readonly Client[], limit: number):
 
 export function checkIpv4(clients: readonly Client[]): Problem[] {
   const others = clients.filter(({ own }) => !isIPv4(own.address)).map(formatClient);
-  return [...new Set(others)].map((client) => cannotForward(client, "a client that connects over IPv6"));
+  return [...new Set(others)].map((client) => cannotForwardProblem(client, "a client that connects over IPv6"));
 }
 
-export const cannotForward = defineProblem("forwarding-unsupported", (where: string, found: string) => ({
+export const cannotForwardProblem = defineProblem("forwarding-unsupported", (where: string, found: string) => ({
   where,
   found,
   expected:
@@ -37,8 +37,8 @@ export const cannotForward = defineProblem("forwarding-unsupported", (where: str
 }));
 
 /** A plain or TLS port is forwarded only if both ensembles offer that kind of port to other hosts. */
-export function checkPortsForwarded(move: FromTo, clients: readonly Client[]): Problem[] {
-  const forwarded = portPairsOf(move).map(([port]) => port);
+export function checkPortsForwarded(move: EnsemblePair, clients: readonly Client[]): Problem[] {
+  const forwarded = listPortPairs(move).map(([port]) => port);
   const others = clients.filter(({ own }) => !forwarded.includes(own.port));
   const found = new Map(others.map((client) => [formatClient(client), client.own.port]));
   return [...found].map(([where, port]) => ({

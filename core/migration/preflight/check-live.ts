@@ -5,19 +5,19 @@
  */
 import { BlockList, isIPv4 } from "node:net";
 import type { Problem } from "../../engine/errors";
-import { ifKnown } from "../../engine/fact";
+import { getKnownValue } from "../../engine/fact";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { formatClient, type Client } from "../../zookeeper/observation/clients";
 import { getCustomSettings } from "../../zookeeper/config/config-files";
 import type { TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
-import { entriesOf, type EnsembleFacts } from "../../zookeeper/observation/observe";
+import { getConfigEntries, type EnsembleFacts } from "../../zookeeper/observation/observe";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { isEnabled } from "../../zookeeper/config/setting-values";
-import { isProvider } from "../../zookeeper/config/settings";
+import { isAuthProviderKey } from "../../zookeeper/config/settings";
 
 type Target = Pick<EnsembleArgs, "hosts" | "zooCfg" | "jvm">;
 
-const FIX = "Use strategy snapshot.";
+const USE_SNAPSHOT_ADVICE = "Use strategy snapshot.";
 
 /** The relay connects to the destination's leader on the quorum port, which a standalone server does not have. */
 export function checkQuorumPort(target: Target): Problem[] {
@@ -28,13 +28,13 @@ export function checkQuorumPort(target: Target): Problem[] {
       where: "target",
       found: "one host",
       expected: "for strategy live, an ensemble whose leader takes observers",
-      fix: FIX,
+      fix: USE_SNAPSHOT_ADVICE,
     },
   ];
 }
 
 /** Explains why the source could not replicate in a live rollback, or returns undefined if it could. */
-export function whyCannotFollow({ servers }: Ensemble): string | undefined {
+export function findReplicationBlocker({ servers }: Ensemble): string | undefined {
   return servers.length === 1 ? "the source is a single server" : undefined;
 }
 
@@ -44,7 +44,7 @@ export function whyCannotFollow({ servers }: Ensemble): string | undefined {
  */
 export function checkContainers(source: EnsembleFacts, clients: readonly Client[]): Problem[] {
   return source.servers.flatMap(({ server, seen }): Problem[] => {
-    const container = ifKnown(seen?.config)?.container;
+    const container = getKnownValue(seen?.config)?.container;
     if (!container) return [];
     const near = new BlockList();
     for (const [network = "", bits] of container.subnets.map((subnet) => subnet.split("/")))
@@ -60,7 +60,7 @@ export function checkContainers(source: EnsembleFacts, clients: readonly Client[
           ? `a client in the network of the server's container: ${formatClient(direct)}`
           : "a container without the host's /run/pulumi-zookeeper",
         expected: "for strategy live, a container that can be kept closed to clients while it replicates",
-        fix: direct ? FIX : `${FIX} Or mount that directory into it, at the same path.`,
+        fix: direct ? USE_SNAPSHOT_ADVICE : `${USE_SNAPSHOT_ADVICE} Or mount that directory into it, at the same path.`,
       },
     ];
   });
@@ -68,7 +68,7 @@ export function checkContainers(source: EnsembleFacts, clients: readonly Client[
 
 /** A target that enforces quotas would reject writes that the source has accepted. */
 export function checkQuotas(source: EnsembleFacts, target: Target): Problem[] {
-  const enforces = source.servers.every(({ seen }) => isEnabled(entriesOf(seen), "enforceQuota"));
+  const enforces = source.servers.every(({ seen }) => isEnabled(getConfigEntries(seen), "enforceQuota"));
   if (enforces || !isEnabled(getCustomSettings(target), "enforceQuota")) return [];
   return [
     {
@@ -76,7 +76,7 @@ export function checkQuotas(source: EnsembleFacts, target: Target): Problem[] {
       where: "target.zooCfg.enforceQuota",
       found: "true, while the source does not enforce quotas",
       expected: "for strategy live, a target that takes every write of the source",
-      fix: `${FIX} Or set enforceQuota after the move.`,
+      fix: `${USE_SNAPSHOT_ADVICE} Or set enforceQuota after the move.`,
     },
   ];
 }
@@ -86,7 +86,7 @@ export function checkQuotas(source: EnsembleFacts, target: Target): Problem[] {
  * class name of the provider contains the scheme: `SASLAuthenticationProvider`.
  */
 export function checkSchemes(where: string, { aclSchemes }: TreeSummary, target: Target): Problem[] {
-  const providers = providersOf(target).join(" ").toLowerCase();
+  const providers = listAuthProviders(target).join(" ").toLowerCase();
   return [...aclSchemes]
     .filter(([scheme]) => scheme !== "ip" && !providers.includes(scheme.toLowerCase()))
     .map(([scheme, { count, paths }]) => ({
@@ -94,14 +94,14 @@ export function checkSchemes(where: string, { aclSchemes }: TreeSummary, target:
       where,
       found: `${count} znodes with an ACL of the scheme ${scheme}, for example ${paths[0] || "/"}`,
       expected: `for strategy live, a target with a provider for ${scheme}: without one it refuses new ACLs of that kind`,
-      fix: `${FIX} Or name the provider in target.zooCfg: authProvider.1, as the source has it.`,
+      fix: `${USE_SNAPSHOT_ADVICE} Or name the provider in target.zooCfg: authProvider.1, as the source has it.`,
     }));
 }
 
 /** Lists the target's authentication providers, as class names or other strings that contain the scheme. */
-function providersOf(target: Target): string[] {
+function listAuthProviders(target: Target): string[] {
   const settings = getCustomSettings(target);
-  const classNames = [...settings].flatMap(([key, value]) => (isProvider(key) ? [value] : []));
+  const classNames = [...settings].flatMap(([key, value]) => (isAuthProviderKey(key) ? [value] : []));
   // A server with a TLS port adds this provider by itself (`QuorumPeerConfig.configureSSLAuth`).
   const hasTlsPort = settings.has("secureClientPort") || isEnabled(settings, "client.portUnification");
   return hasTlsPort ? [...classNames, "x509"] : classNames;

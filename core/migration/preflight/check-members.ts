@@ -7,25 +7,25 @@
  */
 import { readProperties } from "../../editors/properties/parse-properties";
 import { defineProblem, ifReachable, type Problem } from "../../engine/errors";
-import { ifKnown } from "../../engine/fact";
-import { connectionsOf } from "../../host/sockets";
+import { getKnownValue } from "../../engine/fact";
+import { listTcpConnections } from "../../host/sockets";
 import { parseMntr } from "../../zookeeper/protocol/four-letter-words";
-import { observersIn, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
-import { membersIn, type Member } from "../../zookeeper/config/members";
+import { listObserverNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
+import { parseMembers, type Member } from "../../zookeeper/config/members";
 import { isLoopback, readOwnAddresses, resolveNames } from "../../host/addresses";
-import { entriesOf, type EnsembleFacts, type ServerFacts } from "../../zookeeper/observation/observe";
+import { getConfigEntries, type EnsembleFacts, type ServerFacts } from "../../zookeeper/observation/observe";
 
 type Declaration = Pick<Ensemble, "side">;
 
-interface Declared extends ServerFacts {
+interface DeclaredHost extends ServerFacts {
   readonly server: Server;
   /** The declared address, the addresses that it resolves to, and the addresses of the host's interfaces. */
   readonly addresses: ReadonlySet<string>;
 }
 
 /** The membership according to one server. */
-interface View {
-  readonly owner: Declared;
+interface MembershipView {
+  readonly owner: DeclaredHost;
   /** The origin of this view, such as `zk1:/etc/zoo.cfg`. */
   readonly where: string;
   /** The members, with their host names resolved on the owner's host. */
@@ -43,7 +43,7 @@ export async function checkMembers(
 ): Promise<Problem[]> {
   if (!facts.servers.some(isMember)) return [];
   const found = ensemble.with({
-    observers: observersIn({ servers: facts.servers.map(({ server }) => server) }),
+    observers: listObserverNames({ servers: facts.servers.map(({ server }) => server) }),
   });
   const hosts = await Promise.all(
     facts.servers.map((member) => observeDeclared(found.server(member.server.name), member)),
@@ -65,7 +65,7 @@ function isMember({ seen }: ServerFacts): boolean {
   return seen?.config.state === "known" && !isAlone;
 }
 
-async function observeDeclared(server: Server, facts: ServerFacts): Promise<Declared> {
+async function observeDeclared(server: Server, facts: ServerFacts): Promise<DeclaredHost> {
   const { host, address } = server;
   const found =
     facts.seen && (await ifReachable(Promise.all([resolveNames(host, [address]), readOwnAddresses(host)])));
@@ -74,14 +74,14 @@ async function observeDeclared(server: Server, facts: ServerFacts): Promise<Decl
 }
 
 /** Reads the membership from the server's configuration files and, from 3.5 on, from its answer to `conf`. */
-async function readViews(owner: Declared): Promise<View[]> {
+async function readViews(owner: DeclaredHost): Promise<MembershipView[]> {
   const { server, seen } = owner;
   const { host } = server;
   const answer = seen?.answer.kind === "serving" ? await server.ask("conf") : undefined;
   const conf = answer?.kind === "answered" ? answer.text : undefined;
-  const inMemory = membersIn(readProperties((conf?.match(/^server\.\d+=[^\\\n]*/gm) ?? []).join("\n")));
+  const inMemory = parseMembers(readProperties((conf?.match(/^server\.\d+=[^\\\n]*/gm) ?? []).join("\n")));
   const views = [
-    { where: `${server.name}:${ifKnown(seen?.config)?.path}`, members: membersIn(entriesOf(seen)) },
+    { where: `${server.name}:${getKnownValue(seen?.config)?.path}`, members: parseMembers(getConfigEntries(seen)) },
     ...(inMemory.length > 0 ? [{ where: `${server.name}, in its answer to conf`, members: inMemory }] : []),
   ];
   const known = await resolveNames(
@@ -96,27 +96,27 @@ async function readViews(owner: Declared): Promise<View[]> {
 }
 
 /** Whether a `server.N` line from one of the views refers to the given host. */
-function means(member: Member, host: Declared, views: readonly View[]): boolean {
+function refersToHost(member: Member, host: DeclaredHost, views: readonly MembershipView[]): boolean {
   const owner = views.find(({ members }) => members.includes(member))?.owner;
-  const isAt = (addresses: Iterable<string>) =>
+  const hasMemberAddress = (addresses: Iterable<string>) =>
     [...addresses].some((address) => member.hosts.includes(address));
   const myid = host.seen?.myid;
-  if (myid === undefined) return isAt(host.addresses);
+  if (myid === undefined) return hasMemberAddress(host.addresses);
   if (myid !== member.id) return false;
-  if (host === owner || isAt(host.addresses)) return true;
+  if (host === owner || hasMemberAddress(host.addresses)) return true;
   // Behind NAT, a host does not know the address at which its peers reach it. Accept the line if the host serves and
   // all peers agree.
   const others = views.filter((view) => view.owner !== host).flatMap(({ members }) => members);
-  return host.seen?.answer.kind === "serving" && others.every(({ id, hosts }) => id !== myid || isAt(hosts));
+  return host.seen?.answer.kind === "serving" && others.every(({ id, hosts }) => id !== myid || hasMemberAddress(hosts));
 }
 
 function checkUndeclared(
-  views: readonly View[],
-  hosts: readonly Declared[],
+  views: readonly MembershipView[],
+  hosts: readonly DeclaredHost[],
   { side }: Declaration,
 ): Problem[] {
   const problems = views.flatMap((view) => {
-    const isMeant = (member: Member, host: Declared) => means(member, host, views);
+    const isMeant = (member: Member, host: DeclaredHost) => refersToHost(member, host, views);
     const unknown = view.members.filter((member) => !hosts.some((host) => isMeant(member, host)));
     // A host that cannot be reached may be a member under another address.
     const unasked = hosts.filter(
@@ -130,10 +130,10 @@ function checkUndeclared(
   });
   return problems
     .filter(({ id }, index) => problems.findIndex((first) => first.id === id) === index)
-    .map(({ where, found }) => undeclaredMember(where, found, side));
+    .map(({ where, found }) => undeclaredMemberProblem(where, found, side));
 }
 
-const undeclaredMember = defineProblem(
+const undeclaredMemberProblem = defineProblem(
   "member-undeclared",
   (where: string, found: string, side: Declaration["side"]) => ({
     where,
@@ -146,15 +146,15 @@ const undeclaredMember = defineProblem(
 );
 
 /** A voter must appear in every server's configuration. An observer only needs to appear in its own. */
-function checkUnlisted(views: readonly View[], hosts: readonly Declared[], { side }: Declaration): Problem[] {
-  const without = (host: Declared) =>
+function checkUnlisted(views: readonly MembershipView[], hosts: readonly DeclaredHost[], { side }: Declaration): Problem[] {
+  const findViewMissingHost = (host: DeclaredHost) =>
     views.find(
       (view) =>
-        !view.members.some((member) => means(member, host, views)) &&
+        !view.members.some((member) => refersToHost(member, host, views)) &&
         (view.owner === host || !host.server.observer),
     );
   return hosts.flatMap((host) => {
-    const view = host.seen && without(host);
+    const view = host.seen && findViewMissingHost(host);
     if (!view) return [];
     const myid = host.seen?.myid === undefined ? "no myid" : `myid ${host.seen.myid}`;
     return {
@@ -168,17 +168,17 @@ function checkUnlisted(views: readonly View[], hosts: readonly Declared[], { sid
 }
 
 /** Finds members that no configuration file lists, which is possible because a leader accepts any observer. */
-async function checkLeader(leader: Declared, hosts: readonly Declared[]): Promise<Problem[]> {
+async function checkLeader(leader: DeclaredHost, hosts: readonly DeclaredHost[]): Promise<Problem[]> {
   const { server, seen, addresses } = leader;
   const { host } = server;
   const { side } = server.ensemble;
-  const own = membersIn(entriesOf(seen)).find(({ id }) => id === seen?.myid);
+  const own = parseMembers(getConfigEntries(seen)).find(({ id }) => id === seen?.myid);
   const [connections, answer] = await Promise.all([
-    own ? connectionsOf(host, { own: own.quorumPort }, ifKnown(seen?.process)?.pid) : [],
+    own ? listTcpConnections(host, { own: own.quorumPort }, getKnownValue(seen?.process)?.pid) : [],
     server.ask("mntr"),
   ]);
   const mntr = answer.kind === "answered" ? parseMntr(answer.text) : undefined;
-  const check = (found: string) => [undeclaredMember(server.name, found, side)];
+  const toProblems = (found: string) => [undeclaredMemberProblem(server.name, found, side)];
   // Our own relay joins from the leader's host.
   const peers = [...new Set(connections.map(({ peer }) => peer.address))].filter(
     (ip) => !isLoopback(ip) && !addresses.has(ip),
@@ -192,10 +192,10 @@ async function checkLeader(leader: Declared, hosts: readonly Declared[]): Promis
       !peers.some((peer) => candidate.addresses.has(peer)),
   );
   if (strangers.length > unaccounted.length)
-    return check(`a leader that is followed from ${strangers.join(", ")}, which is not in ${side}.hosts`);
+    return toProblems(`a leader that is followed from ${strangers.join(", ")}, which is not in ${side}.hosts`);
   // `followers` also counts our relay and dead connections, so it is used only if the connections cannot be listed.
   const count = Math.max(mntr?.quorumSize ?? 0, connections.length === 0 ? (mntr?.followers ?? 0) + 1 : 0);
   return count > hosts.length
-    ? check(`${count} members in its answer to mntr, and ${hosts.length} in ${side}.hosts`)
+    ? toProblems(`${count} members in its answer to mntr, and ${hosts.length} in ${side}.hosts`)
     : [];
 }

@@ -1,14 +1,14 @@
 /** Checks that apply to a move as a whole, rather than to one ensemble or consumer. Pure. */
 import { gt, lt } from "semver";
 import type { Problem } from "../../engine/errors";
-import { entriesOf, type EnsembleFacts } from "../../zookeeper/observation/observe";
+import { getConfigEntries, type EnsembleFacts } from "../../zookeeper/observation/observe";
 import type { MigrationArgs } from "../state/args";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
-import { kibibytesOf } from "../../zookeeper/steps/install/check-preflight";
+import { parseHeapKiB } from "../../zookeeper/steps/install/check-preflight";
 import { getCustomSettings } from "../../zookeeper/config/config-files";
 import { isEnabled } from "../../zookeeper/config/setting-values";
 
-export function checkNewer(
+export function checkTargetVersion(
   args: Pick<MigrationArgs, "target">,
   ensemble: Pick<EnsembleFacts, "version">,
 ): Problem[] {
@@ -30,10 +30,10 @@ export function checkNewer(
  * then fails to start. Servers before 3.4.6 have issued such ids since 2022 (ZOOKEEPER-1622), as does any server whose
  * id is 255.
  */
-export function checkSessions({ target }: Pick<MigrationArgs, "target">, ensemble: EnsembleFacts): Problem[] {
+export function checkSessionIds({ target }: Pick<MigrationArgs, "target">, ensemble: EnsembleFacts): Problem[] {
   const { version } = ensemble;
   const isOld = version !== undefined && lt(version, "3.4.6");
-  const is255 = ensemble.servers.some(({ seen }) => entriesOf(seen).has("server.255"));
+  const is255 = ensemble.servers.some(({ seen }) => getConfigEntries(seen).has("server.255"));
   if (!isEnabled(getCustomSettings(target), "extendedTypesEnabled") || !(isOld || is255)) return [];
   return [
     {
@@ -56,7 +56,7 @@ export function checkHeap(
   { znodes, bytes }: { readonly znodes: number; readonly bytes: number },
 ): Problem[] {
   const mebibytes = Math.ceil((znodes * BYTES_PER_ZNODE + bytes) / 2 ** 20);
-  if (mebibytes * 1024 <= kibibytesOf(maxHeap)) return [];
+  if (mebibytes * 1024 <= parseHeapKiB(maxHeap)) return [];
   return [
     {
       code: "heap-too-small",

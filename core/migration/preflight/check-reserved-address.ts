@@ -6,15 +6,15 @@ import { ifReachable, type Problem } from "../../engine/errors";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { RESERVED_ADDRESS } from "../../zookeeper/protocol/srvr";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
-import { containerAddressOf } from "../../zookeeper/discovery/process";
+import { findContainerAddress } from "../../zookeeper/discovery/process";
 import { usesTls } from "../../zookeeper/config/client-ports";
-import { clientPortsOf } from "../../zookeeper/server/ensemble-of";
+import { getClientPorts } from "../../zookeeper/server/ensemble-of";
 
 export async function checkReservedAddress(source: Ensemble, target: EnsembleArgs): Promise<Problem[]> {
   const unreached = await Promise.all(
     source.servers.map(async (server) => {
       // A server in a container is reached at the container's own address instead.
-      if ((await ifReachable(containerAddressOf(server.endpoint))) !== undefined) return [];
+      if ((await ifReachable(findContainerAddress(server.endpoint))) !== undefined) return [];
       const [usual, reserved] = await Promise.all([
         ifReachable(server.status({ address: server.address })),
         ifReachable(server.status({ address: RESERVED_ADDRESS })),
@@ -23,7 +23,7 @@ export async function checkReservedAddress(source: Ensemble, target: EnsembleArg
       return { where: server.name, found: `a server that does not answer at ${RESERVED_ADDRESS}` };
     }),
   );
-  const key = usesTls(clientPortsOf(target)) ? "secureClientPortAddress" : "clientPortAddress";
+  const key = usesTls(getClientPorts(target)) ? "secureClientPortAddress" : "clientPortAddress";
   const bound = target.zooCfg[key] ?? "0.0.0.0";
   const ofTarget = ["0.0.0.0", "::"].includes(bound) ? [] : [{ where: `target.zooCfg.${key}`, found: bound }];
   return [...unreached.flat(), ...ofTarget].map((finding) => ({

@@ -4,13 +4,13 @@
  */
 import { posix } from "node:path";
 import { defineProblem, ifReachable, type Problem } from "../../engine/errors";
-import { ifKnown } from "../../engine/fact";
+import { getKnownValue } from "../../engine/fact";
 import { defineScript } from "../../host/script";
 import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
-import type { EnsembleFacts, SeenServer } from "../../zookeeper/observation/observe";
-import { pathSeenBy } from "../../zookeeper/discovery/running-config";
-import { commandsOf, formatSupervisor } from "../../zookeeper/discovery/supervisor";
-import { areKnown, programsIn, type Words } from "./programs-in";
+import type { EnsembleFacts, ObservedServer } from "../../zookeeper/observation/observe";
+import { resolveProcessPath } from "../../zookeeper/discovery/running-config";
+import { buildSupervisorCommands, formatSupervisor } from "../../zookeeper/discovery/supervisor";
+import { areLiteralArgs, parseShellCommands, type CommandWords } from "./programs-in";
 import type { Supervisor, Commands } from "../../zookeeper/config/supervisor-schema";
 
 export const checkUnitsScript = defineScript<{ pid: number; args: readonly string[] }>(
@@ -30,45 +30,45 @@ type Verb = keyof Commands;
 
 export async function checkServiceCommands(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
   if (ensemble.managed) return [];
-  const each = facts.servers.map(async ({ server: { name }, seen }) =>
+  const results = facts.servers.map(async ({ server: { name }, seen }) =>
     seen?.process.state === "known" ? ifReachable(checkServer(ensemble.server(name), seen)) : [],
   );
-  return (await Promise.all(each)).flatMap((problems) => problems ?? []);
+  return (await Promise.all(results)).flatMap((problems) => problems ?? []);
 }
 
-async function checkServer(server: Server, seen: SeenServer): Promise<Problem[]> {
-  const commands = server.ensemble.commandsOn(server.name);
-  const supervisor = ifKnown(seen.supervisor);
+async function checkServer(server: Server, seen: ObservedServer): Promise<Problem[]> {
+  const commands = server.ensemble.getCommands(server.name);
+  const supervisor = getKnownValue(seen.supervisor);
   if (supervisor?.restarts && /\b(zkServer(\.sh)?|p?kill|killall)\b/.test(commands.stop))
-    return [restartsServer(server.name, supervisor, commands.stop)];
-  const each = (["start", "stop"] as const).map(async (verb) => {
-    const [words, ...more] = programsIn(commands[verb]);
+    return [supervisorRestartsProblem(server.name, supervisor, commands.stop)];
+  const results = (["start", "stop"] as const).map(async (verb) => {
+    const [words, ...more] = parseShellCommands(commands[verb]);
     // Environment variables may select a different configuration.
-    if (!words || more.length > 0 || !areKnown(words) || /\b[A-Z_]+=/.test(commands[verb])) return [];
-    const why = await whyOtherServer(server, seen, words);
-    return why === undefined ? [] : [otherServer({ server, verb, supervisor }, why)];
+    if (!words || more.length > 0 || !areLiteralArgs(words) || /\b[A-Z_]+=/.test(commands[verb])) return [];
+    const why = await explainCommandMismatch(server, seen, words);
+    return why === undefined ? [] : [wrongServerProblem({ server, verb, supervisor }, why)];
   });
-  return (await Promise.all(each)).flat();
+  return (await Promise.all(results)).flat();
 }
 
-async function whyOtherServer({ host }: Server, seen: SeenServer, words: Words): Promise<string | undefined> {
-  const [pid, config] = [ifKnown(seen.process)?.pid, ifKnown(seen.config)];
-  const at = words.findIndex((word) => /(^|\/)(systemctl|zkServer\.sh)$/.test(word));
-  const [program = "", ...args] = words.slice(at);
-  if (at === -1 || pid === undefined || !config) return undefined;
+async function explainCommandMismatch({ host }: Server, seen: ObservedServer, words: CommandWords): Promise<string | undefined> {
+  const [pid, config] = [getKnownValue(seen.process)?.pid, getKnownValue(seen.config)];
+  const programIndex = words.findIndex((word) => /(^|\/)(systemctl|zkServer\.sh)$/.test(word));
+  const [program = "", ...args] = words.slice(programIndex);
+  if (programIndex === -1 || pid === undefined || !config) return undefined;
   if (program.endsWith("systemctl")) {
     const [, ...units] = args.filter((arg) => !arg.startsWith("-"));
     const { isOutside } = await host.query(checkUnitsScript, { pid, args: units });
     return isOutside ? `while pid ${pid} does not run in ${units.join(", ")}` : undefined;
   }
-  const [folder, , file = "zoo.cfg"] =
+  const [directory, , file = "zoo.cfg"] =
     args[0] === "--config" ? args.slice(1) : [`${posix.dirname(program)}/../conf`, ...args];
-  const path = file.startsWith("/") ? file : `${folder}/${file}`;
+  const path = file.startsWith("/") ? file : `${directory}/${file}`;
   if (config.path === undefined || !path.startsWith("/")) return undefined;
   const mismatch = await host.query(compareConfigScript, {
     config: path,
-    configSeenByServer: pathSeenBy(pid, path),
-    runningConfig: pathSeenBy(pid, config.path),
+    configSeenByServer: resolveProcessPath(pid, path),
+    runningConfig: resolveProcessPath(pid, config.path),
   });
   // If the command names no file, zkEnv.sh may choose a directory other than conf/.
   if (mismatch === "missing") return path === file ? `but ${path} does not exist` : undefined;
@@ -78,30 +78,30 @@ async function whyOtherServer({ host }: Server, seen: SeenServer, words: Words):
 }
 
 /** The supervisor would restart the server during the move, and race with our start command in a rollback. */
-const restartsServer = defineProblem(
+const supervisorRestartsProblem = defineProblem(
   "supervisor-restarts-server",
   (where: string, by: Supervisor, stop: string) => ({
     where,
     found: `a server that ${formatSupervisor(by)} starts again after "${stop}"`,
     expected: "the supervisor's own commands",
-    fix: `Leave out source.stop and source.start. They are then ${commandsOf(by).stop} and ${commandsOf(by).start}.`,
+    fix: `Leave out source.stop and source.start. They are then ${buildSupervisorCommands(by).stop} and ${buildSupervisorCommands(by).start}.`,
   }),
 );
 
-interface Claim {
+interface ServiceCommand {
   readonly server: Server;
   readonly verb: Verb;
   readonly supervisor?: Supervisor;
 }
 
-const otherServer = defineProblem(
+const wrongServerProblem = defineProblem(
   "command-not-for-server",
-  ({ server, verb, supervisor }: Claim, why: string) => ({
+  ({ server, verb, supervisor }: ServiceCommand, why: string) => ({
     where: `source.${verb} on ${server.name}`,
-    found: `"${server.ensemble.commandsOn(server.name)[verb]}", ${why}`,
+    found: `"${server.ensemble.getCommands(server.name)[verb]}", ${why}`,
     expected: `a command that ${verb}s this server`,
     fix: supervisor
-      ? `Leave it out. It is then ${commandsOf(supervisor)[verb]}.`
+      ? `Leave it out. It is then ${buildSupervisorCommands(supervisor)[verb]}.`
       : "Correct it, or start the server by the command that you name.",
   }),
 );

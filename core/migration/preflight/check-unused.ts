@@ -2,26 +2,26 @@
  * Refuses to replace the data of a target that is in use. The znodes are read from the data files, which needs no ACL
  * permissions and works whether or not the servers run.
  */
-import { defineProblem, formatSome, ifReachable, type Problem } from "../../engine/errors";
+import { defineProblem, formatTruncatedList, ifReachable, type Problem } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import { countByClient, type Client } from "../../zookeeper/observation/clients";
 import { type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
-import { zxidOf } from "../../zookeeper/protocol/files/file-name";
-import { judgeSnapshot, type SnapshotVisitor } from "../../zookeeper/protocol/files/snapshot";
-import { changesOf } from "../../zookeeper/protocol/files/txn";
+import { parseFileZxid } from "../../zookeeper/protocol/files/file-name";
+import { validateSnapshot, type SnapshotVisitor } from "../../zookeeper/protocol/files/snapshot";
+import { listTxnChanges } from "../../zookeeper/protocol/files/txn";
 import { OpCode } from "../../zookeeper/protocol/files/txn-types";
-import { unpacked } from "../../zookeeper/protocol/files/unpack";
+import { decompressSnapshot } from "../../zookeeper/protocol/files/unpack";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 import {
-  listFiles,
-  type Folders,
-  dataFilePath,
-  versionDirs,
+  listServerFiles,
+  type DataDirectories,
+  getDataFilePath,
+  listVersionDirs,
 } from "../../zookeeper/server/data/data-directory";
 import { walkLogs } from "../../zookeeper/server/data/walk-logs";
 
-const EXPECTED = "a target that nobody uses: this strategy replaces all its data";
-const USE_TREE = "To add to what is there, use strategy { kind: tree, roots: [/path] }.";
+const EXPECTED_UNUSED_TARGET = "a target that nobody uses: this strategy replaces all its data";
+const USE_TREE_ADVICE = "To add to what is there, use strategy { kind: tree, roots: [/path] }.";
 
 /** @param clients the target's clients, except those that this migration has repointed or forwarded */
 export function checkNoClients(clients: readonly Client[]): Problem[] {
@@ -30,15 +30,15 @@ export function checkNoClients(clients: readonly Client[]): Problem[] {
     return {
       code: "target-has-clients",
       where,
-      found: `clients of the target: ${formatSome(named, LISTED)}`,
-      expected: EXPECTED,
-      fix: `${USE_TREE} Or stop these clients. If they only wait for the move, stop the target's servers and set strategy: live.`,
+      found: `clients of the target: ${formatTruncatedList(named, MAX_LISTED_ITEMS)}`,
+      expected: EXPECTED_UNUSED_TARGET,
+      fix: `${USE_TREE_ADVICE} Or stop these clients. If they only wait for the move, stop the target's servers and set strategy: live.`,
     };
   });
 }
 
 /** An empty server counts the root twice, /zookeeper, and its children quota and config. */
-const OWN_ZNODES = 5;
+const BUILT_IN_ZNODE_COUNT = 5;
 
 /** Parts of the tree that an earlier move has copied to the target. */
 export interface CopiedTree {
@@ -61,7 +61,7 @@ export async function checkNoZnodes(
         ? await ifReachable(readForeignZnodes(target.server(server.name).host, target, copies))
         : [];
       const more =
-        seen.answer.kind === "serving" && copies.length === 0 ? seen.answer.nodeCount - OWN_ZNODES : 0;
+        seen.answer.kind === "serving" && copies.length === 0 ? seen.answer.nodeCount - BUILT_IN_ZNODE_COUNT : 0;
       // A server that serves has counted its znodes, even if its files are damaged.
       const isKnown = paths !== undefined || seen.answer.kind === "serving";
       return isKnown ? { server, paths: paths ?? [], more } : undefined;
@@ -71,23 +71,23 @@ export async function checkNoZnodes(
   const holders = known.filter(({ paths, more }) => paths.length > 0 || more > 0);
   // Every acknowledged write is on a quorum.
   if (holders.length === 0)
-    return servers.length - known.length < target.quorum ? [] : [unknownData(target, known.length)];
+    return servers.length - known.length < target.quorum ? [] : [unknownDataProblem(target, known.length)];
   const paths = [...new Set(holders.flatMap((holder) => holder.paths))].sort();
   return [
     {
       code: "target-has-data",
       where: formatServers({ servers: holders.map(({ server }) => server) }),
-      found: `znodes that this migration did not put there: ${formatSome(paths, LISTED) || `${holders[0]?.more} by its own count`}`,
-      expected: EXPECTED,
-      fix: `${USE_TREE} If nobody needs them, stop the target's servers and rename ${versionDirs(target).join(" and ")} on each.`,
+      found: `znodes that this migration did not put there: ${formatTruncatedList(paths, MAX_LISTED_ITEMS) || `${holders[0]?.more} by its own count`}`,
+      expected: EXPECTED_UNUSED_TARGET,
+      fix: `${USE_TREE_ADVICE} If nobody needs them, stop the target's servers and rename ${listVersionDirs(target).join(" and ")} on each.`,
     },
   ];
 }
 
-const unknownData = defineProblem("target-data-unknown", (target: Ensemble, reached: number) => ({
+const unknownDataProblem = defineProblem("target-data-unknown", (target: Ensemble, reached: number) => ({
   where: formatServers(target),
   found: `${reached} of ${target.servers.length} hosts reachable with readable files, too few to tell whether the target has data`,
-  expected: EXPECTED,
+  expected: EXPECTED_UNUSED_TARGET,
   fix: "Bring the hosts back, or start their servers, and run the same command again.",
 }));
 
@@ -98,7 +98,7 @@ const unknownData = defineProblem("target-data-unknown", (target: Ensemble, reac
  */
 async function readForeignZnodes(
   host: Host,
-  folders: Folders,
+  directories: DataDirectories,
   copies: readonly CopiedTree[],
 ): Promise<string[] | undefined> {
   /** Maps each path to the session that owns the znode, or to 0. */
@@ -115,24 +115,24 @@ async function readForeignZnodes(
       if (!isCopied(copies, node, mtime)) owners.set(node.path, ephemeralOwner);
     },
   };
-  const { snapshots, logs } = await listFiles(host, folders);
+  const { snapshots, logs } = await listServerFiles(host, directories);
   let from = 0n;
   let hasBase = snapshots.length === 0;
   for (const { name } of snapshots.toReversed()) {
-    const bytes = await host.readStream(dataFilePath(folders.dataDir, name));
-    const { complete } = await judgeSnapshot(name, unpacked(name, bytes as AsyncIterable<Buffer>), visitor);
+    const bytes = await host.readStream(getDataFilePath(directories.dataDir, name));
+    const { complete } = await validateSnapshot(name, decompressSnapshot(name, bytes as AsyncIterable<Buffer>), visitor);
     if (!complete) continue;
-    from = zxidOf(name);
+    from = parseFileZxid(name);
     hasBase = true;
     break;
   }
   const isIntact = await walkLogs(
     host,
-    { dataLogDir: folders.dataLogDir, logs, after: from },
+    { dataLogDir: directories.dataLogDir, logs, after: from },
     (txn, file) => {
       if (txn.type === OpCode.closeSession)
         for (const [path, owner] of owners) if (owner === txn.clientId) owners.delete(path);
-      for (const change of changesOf(file, txn).filter(({ path }) => isListed(path))) {
+      for (const change of listTxnChanges(file, txn).filter(({ path }) => isListed(path))) {
         if (change.kind === "setACL") continue;
         if (change.kind === "delete" || isCopied(copies, change, txn.time)) owners.delete(change.path);
         else
@@ -157,4 +157,4 @@ function isCopied(
   return copies.some(({ roots, copiedAtMs }) => writtenAtMs <= copiedAtMs && roots.some(isPart));
 }
 
-const LISTED = 10;
+const MAX_LISTED_ITEMS = 10;

@@ -4,15 +4,15 @@
  * which would be mistaken for "stopped" and "no clients".
  */
 import { ifReachable, type Problem } from "../../engine/errors";
-import { whyUnknown } from "../../engine/fact";
+import { getUnknownReason } from "../../engine/fact";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import type { EnsembleFacts, ServerFacts } from "../../zookeeper/observation/observe";
-import { processesOf } from "../../zookeeper/discovery/process";
-import { PATIENCE_MS } from "../../zookeeper/server/stopped";
+import { findServerProcesses } from "../../zookeeper/discovery/process";
+import { STOP_PROBE_TIMEOUT_MS } from "../../zookeeper/server/stopped";
 
 /** Hosts that cannot be reached are reported elsewhere. */
 export async function checkVisible(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
-  const reasons = await Promise.all(facts.servers.map((server) => ifReachable(whyHidden(ensemble, server))));
+  const reasons = await Promise.all(facts.servers.map((server) => ifReachable(explainInvisibility(ensemble, server))));
   return facts.servers.flatMap(({ server }, index) => {
     const found = reasons[index];
     if (found === undefined) return [];
@@ -28,21 +28,21 @@ export async function checkVisible(ensemble: Ensemble, facts: EnsembleFacts): Pr
   });
 }
 
-async function whyHidden(
+async function explainInvisibility(
   ensemble: Ensemble,
   { server: { name }, seen }: ServerFacts,
 ): Promise<string | undefined> {
-  if (seen?.process.state !== "absent") return whyUnknown(seen?.process);
+  if (seen?.process.state !== "absent") return getUnknownReason(seen?.process);
   const server = ensemble.server(name);
-  const { done, found } = await server.observeStopped(PATIENCE_MS.preview);
+  const { done, found } = await server.observeStopped(STOP_PROBE_TIMEOUT_MS.preview);
   // If a process is listening now, the server has only just started.
-  return done || (await processesOf(server.endpoint)).length > 0 ? undefined : found;
+  return done || (await findServerProcesses(server.endpoint)).length > 0 ? undefined : found;
 }
 
 /** Without a server's configuration, neither its directories nor its ensemble's membership can be checked. */
 export function checkConfigsKnown({ servers }: EnsembleFacts): Problem[] {
   return servers.flatMap(({ server, seen }) => {
-    const found = whyUnknown(seen?.config) ?? whyUnknown(seen?.supervisor);
+    const found = getUnknownReason(seen?.config) ?? getUnknownReason(seen?.supervisor);
     if (found === undefined || seen?.process.state === "unknown") return [];
     return {
       code: "server-config-unknown",

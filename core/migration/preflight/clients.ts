@@ -11,16 +11,16 @@ import {
   type Clients,
 } from "../../zookeeper/observation/clients";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
-import { connectsFrom, type EnsembleFacts } from "../../zookeeper/observation/observe";
+import { listOutgoingAddresses, type EnsembleFacts } from "../../zookeeper/observation/observe";
 import { selectConsumerClients } from "../../zookeeper/observation/client-processes";
 import { listConsumerHosts, type MigrationArgs } from "../state/args";
-import { clientsOf, hostsOfConsumers } from "../state/consumers";
-import type { Context } from "../state/context";
-import { addressesOf } from "../../zookeeper/observation/forwarded-clients";
-import { partnerOf } from "../../zookeeper/server/forwarding-pairs";
-import { allPortsOf, type ClientPorts } from "../../zookeeper/config/client-ports";
+import { listClientHosts, getAllConsumerHosts } from "../state/consumers";
+import type { MigrationContext } from "../state/context";
+import { listHostAddresses } from "../../zookeeper/observation/forwarded-clients";
+import { getForwardingPartner } from "../../zookeeper/server/forwarding-pairs";
+import { listClientPorts, type ClientPorts } from "../../zookeeper/config/client-ports";
 
-export interface SortedClients extends Clients {
+export interface ClassifiedClients extends Clients {
   /** Every address from which consumers or their writers may be connected. */
   readonly addresses: readonly string[];
   /** Names of the consumers' hosts that are connected. */
@@ -37,26 +37,26 @@ export interface SortedClients extends Clients {
   readonly foreign: readonly Client[];
 }
 
-export async function sortClients(
-  context: Pick<Context, "runtime" | "args">,
+export async function classifyClients(
+  context: Pick<MigrationContext, "runtime" | "args">,
   ensemble: Ensemble,
   facts: EnsembleFacts,
-): Promise<SortedClients> {
+): Promise<ClassifiedClients> {
   const { runtime } = context;
   const { consumers } = context.args;
   // A host that is declared by name, or reaches the ensemble over another network, appears under a different address.
   const observeAddresses = async ({ name, address }: { name: string; address: string }) => {
     const seen = await ifReachable(
-      Promise.all(allPortsOf(ensemble).map((port) => connectsFrom(runtime.host(name), port))),
+      Promise.all(listClientPorts(ensemble).map((port) => listOutgoingAddresses(runtime.host(name), port))),
     );
     return [address, ...(seen ?? []).flat()];
   };
   const isForwardedTo = ensemble.mayForward && ensemble.side === "target";
   const forwardingHosts = isForwardedTo ? runtime.ensemble("source").servers.map(({ host }) => host) : [];
   const [{ unreachable, ...clients }, addresses, forwarders = []] = await Promise.all([
-    observeClients(ensemble, facts, [...hostsOfConsumers(context), ...forwardingHosts]),
-    Promise.all(consumers.flatMap(clientsOf).map(observeAddresses)),
-    isForwardedTo ? addressesOfSource(runtime) : undefined,
+    observeClients(ensemble, facts, [...getAllConsumerHosts(context), ...forwardingHosts]),
+    Promise.all(consumers.flatMap(listClientHosts).map(observeAddresses)),
+    isForwardedTo ? listSourceAddresses(runtime) : undefined,
   ]);
   const owned = listConsumerHosts(context.args).map((place) => ({
     ...place,
@@ -90,20 +90,20 @@ export async function sortClients(
   };
 }
 
-async function addressesOfSource({ ensemble }: Context["runtime"]): Promise<string[]> {
+async function listSourceAddresses({ ensemble }: MigrationContext["runtime"]): Promise<string[]> {
   const move = { from: ensemble("source"), to: ensemble("target") };
   return (
-    await Promise.all(move.from.servers.map((server) => addressesOf(server, partnerOf(move, server.name))))
+    await Promise.all(move.from.servers.map((server) => listHostAddresses(server, getForwardingPartner(move, server.name))))
   ).flat();
 }
 
-type Others = Pick<SortedClients, "foreign" | "unnamed">;
+type OtherClients = Pick<ClassifiedClients, "foreign" | "unnamed">;
 
 /** @param left the side that is about to be stopped */
-export function checkForeign(
+export function checkForeignClients(
   args: Pick<MigrationArgs, "acceptForeignClients" | "fence"> &
     Partial<Pick<MigrationArgs, "forwardClientPort">>,
-  others: Others,
+  others: OtherClients,
   left: ActiveSide = "source",
 ): Problem[] {
   const isRollback = left === "target";
@@ -112,14 +112,14 @@ export function checkForeign(
     (!isRollback && (args.fence === "consumersOnly" || args.forwardClientPort))
   )
     return [];
-  return checkCutOff(others, { side: left, isRollback });
+  return checkDisconnectedClients(others, { side: left, isRollback });
 }
 
 /**
  * Refuses clients that the move would disconnect. An unknown connection count blocks a migration, but not a rollback.
  */
-export function checkCutOff(
-  { foreign, unnamed }: Others,
+export function checkDisconnectedClients(
+  { foreign, unnamed }: OtherClients,
   { side: left, isRollback }: { readonly side: ActiveSide; readonly isRollback: boolean },
 ): Problem[] {
   const mayServeOn = !isRollback;
@@ -153,7 +153,7 @@ export function checkCutOff(
  * The fence waits until no connection from the writers' addresses remains, which never happens if a running consumer
  * shares an address.
  */
-export function checkWriters({ consumers }: MigrationArgs, { ofConsumers }: SortedClients): Problem[] {
+export function checkWriterAddresses({ consumers }: MigrationArgs, { ofConsumers }: ClassifiedClients): Problem[] {
   return consumers.flatMap(({ name, writers }: ConsumerArgs) =>
     (writers?.addresses ?? [])
       .filter((address) => ofConsumers.some(({ peer }) => peer.address === address))
@@ -171,9 +171,9 @@ export function checkWriters({ consumers }: MigrationArgs, { ofConsumers }: Sort
  * Validates each consumer's `secure` setting. A connection on the other port would be dropped, and its address never
  * repointed.
  */
-export function checkSecure(
+export function checkSecureSetting(
   source: ClientPorts,
-  { ofConsumers }: Pick<SortedClients, "ofConsumers">,
+  { ofConsumers }: Pick<ClassifiedClients, "ofConsumers">,
 ): Problem[] {
   const { tls } = source;
   if (!tls) return [];

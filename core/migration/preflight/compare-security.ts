@@ -4,34 +4,34 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { defineProblem, type Problem } from "../../engine/errors";
-import { ifKnown } from "../../engine/fact";
+import { getKnownValue } from "../../engine/fact";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
-import { clientPortsIn, formatPorts, usesTls } from "../../zookeeper/config/client-ports";
-import type { Ensemble, FromTo } from "../../zookeeper/server/ensemble";
-import { partnerOf } from "../../zookeeper/server/forwarding-pairs";
+import { parseClientPorts, formatClientPorts, usesTls } from "../../zookeeper/config/client-ports";
+import type { Ensemble, EnsemblePair } from "../../zookeeper/server/ensemble";
+import { getForwardingPartner } from "../../zookeeper/server/forwarding-pairs";
 import { isLoopback } from "../../host/addresses";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 import { JAAS } from "../../zookeeper/config/settings";
 import {
-  isFor,
+  isCertificateForAddress,
   isTrusted,
-  mayBeClient,
-  namesIn,
+  allowsClientAuth,
+  listCertificateNames,
   needsCertificate,
-  principalOf,
-  problemsOf,
-  namesItsHost,
+  getPrincipal,
+  collectRefusalProblems,
+  isPrincipalForHost,
 } from "../../zookeeper/security/check-own";
 import {
-  configuredBy,
-  configuredFor,
+  toRunningServerConfig,
+  toPlannedServerConfig,
   readCredentials,
   type Credentials,
 } from "../../zookeeper/security/credentials";
-import { isKerberos, usersOf, type LoginModule } from "../../zookeeper/security/jaas";
+import { isKerberos, listDigestUsers, type LoginModule } from "../../zookeeper/security/jaas";
 import { splitPrincipal } from "../../zookeeper/security/keytab";
 
-interface Compared extends FromTo {
+interface SecurityComparison extends EnsemblePair {
   /** The observed facts of the source. */
   readonly facts: EnsembleFacts;
   readonly target: EnsembleArgs;
@@ -39,29 +39,29 @@ interface Compared extends FromTo {
   readonly forwards: boolean;
 }
 
-export function compareSecurity(move: Compared): Promise<Problem[]> {
-  return problemsOf(async () => {
+export function compareSecurity(move: SecurityComparison): Promise<Problem[]> {
+  return collectRefusalProblems(async () => {
     const running = move.facts.servers.flatMap(({ server, seen }) => {
-      const [process, config] = [ifKnown(seen?.process), ifKnown(seen?.config)];
-      return process && config ? configuredBy(move.from.server(server.name).host, process.pid, config) : [];
+      const [process, config] = [getKnownValue(seen?.process), getKnownValue(seen?.config)];
+      return process && config ? toRunningServerConfig(move.from.server(server.name).host, process.pid, config) : [];
     });
     const [olds, news] = await Promise.all([
       Promise.all(running.map(readCredentials)),
-      Promise.all(move.to.servers.map(({ host }) => readCredentials(configuredFor(host, move.target)))),
+      Promise.all(move.to.servers.map(({ host }) => readCredentials(toPlannedServerConfig(host, move.target)))),
     ]);
     const isCompared = (setting: string) => !move.target.notInherited.includes(setting);
     const logins = isCompared(JAAS)
       ? await Promise.all(news.map((credentials) => compareLogins(olds, credentials)))
       : [];
-    const throughOld = (old: Credentials) => {
-      const { name } = partnerOf(move, old.server.host.name);
+    const checkForwardedIdentity = (old: Credentials) => {
+      const { name } = getForwardingPartner(move, old.server.host.name);
       return checkOldName(old, news.find(({ server }) => server.host.name === name) as Credentials);
     };
     return [
       ...olds.flatMap((old) => checkOwnCertificate(move.from, old)),
       ...logins.flat(),
       ...(isCompared(TRUST_STORE) ? news.flatMap((credentials) => compareTrust(olds, credentials)) : []),
-      ...(move.forwards ? olds.flatMap(throughOld) : []),
+      ...(move.forwards ? olds.flatMap(checkForwardedIdentity) : []),
     ];
   });
 }
@@ -69,14 +69,14 @@ export function compareSecurity(move: Compared): Promise<Problem[]> {
 /** Every client port is closed while a server replicates, so all ports must be known. */
 export function checkClientPorts(ensemble: Ensemble, { servers }: EnsembleFacts): Problem[] {
   return servers.flatMap(({ server, seen }) => {
-    const config = ifKnown(seen?.config);
-    const ports = config && clientPortsIn(config.entries, seen?.myid);
+    const config = getKnownValue(seen?.config);
+    const ports = config && parseClientPorts(config.entries, seen?.myid);
     if (!ports || isDeepStrictEqual(ports.tls, ensemble.tls)) return [];
     return {
       code: "client-ports-differ",
       where: server.name,
-      found: `client ports ${formatPorts(ports)}`,
-      expected: `${formatPorts(ensemble)} on every old server, as first discovered`,
+      found: `client ports ${formatClientPorts(ports)}`,
+      expected: `${formatClientPorts(ensemble)} on every old server, as first discovered`,
       fix: "Give all old servers the same ports. If they have changed since an earlier move, run pulumi destroy first.",
     };
   });
@@ -90,36 +90,36 @@ async function compareLogins(
   const logins = olds.flatMap((old) => old.login ?? []);
   const [first] = logins;
   if (!first || !server.settings.has(JAAS)) return [];
-  const differs = (found: string, expected: string) => [loginsDiffer(server.host.name, found, expected)];
-  if (!login) return differs("a JAAS file without a section for the server", "one, as the old servers have");
-  if (isKerberos(login) !== isKerberos(first)) return differs(login.name, first.name);
+  const toProblems = (found: string, expected: string) => [loginsDifferProblem(server.host.name, found, expected)];
+  if (!login) return toProblems("a JAAS file without a section for the server", "one, as the old servers have");
+  if (isKerberos(login) !== isKerberos(first)) return toProblems(login.name, first.name);
   if (!isKerberos(login)) {
-    const known = usersOf(login);
+    const known = listDigestUsers(login);
     const lost = logins
-      .flatMap((oldLogin) => [...usersOf(oldLogin)])
+      .flatMap((oldLogin) => [...listDigestUsers(oldLogin)])
       .filter(([user, password]) => known.get(user) !== password);
     const users = [...new Set(lost.map(([user]) => user))].join(", ");
     return lost.length > 0
-      ? differs(`no password, or another one, for ${users}`, "every user of the old servers")
+      ? toProblems(`no password, or another one, for ${users}`, "every user of the old servers")
       : [];
   }
   if (logins.length > 1 && logins.every((oldLogin) => isSamePrincipal(oldLogin, login))) return [];
-  const [had, gets] = [splitPrincipal(principalOf(first)), splitPrincipal(principalOf(login))];
+  const [had, gets] = [splitPrincipal(getPrincipal(first)), splitPrincipal(getPrincipal(login))];
   const isSameService =
     had.service === gets.service && (had.realm ?? gets.realm) === (gets.realm ?? had.realm);
-  if (isSameService && (await namesItsHost(server.host, login))) return [];
+  if (isSameService && (await isPrincipalForHost(server.host, login))) return [];
   const wanted = `${had.service}/NAME${had.realm ? `@${had.realm}` : ""}`;
-  return differs(
-    `the principal ${principalOf(login)}`,
+  return toProblems(
+    `the principal ${getPrincipal(login)}`,
     `${wanted} with a name of ${server.host.address}: clients ask for that ticket`,
   );
 }
 
 function isSamePrincipal(a: LoginModule, b: LoginModule): boolean {
-  return principalOf(a) === principalOf(b);
+  return getPrincipal(a) === getPrincipal(b);
 }
 
-const loginsDiffer = defineProblem("logins-differ", (where: string, found: string, expected: string) => ({
+const loginsDifferProblem = defineProblem("logins-differ", (where: string, found: string, expected: string) => ({
   where,
   found,
   expected,
@@ -172,7 +172,7 @@ function formatName(name: string): string {
  */
 function checkOwnCertificate(source: Ensemble, { server, tls: { ssl } }: Credentials): Problem[] {
   if (!ssl || !usesTls(source) || !needsCertificate(server.settings)) return [];
-  if (mayBeClient(ssl.own) && isTrusted(ssl.chain, ssl.trusted)) return [];
+  if (allowsClientAuth(ssl.own) && isTrusted(ssl.chain, ssl.trusted)) return [];
   return [
     {
       code: "tls-port-closed-to-us",
@@ -193,17 +193,17 @@ function checkOldName(old: Credentials, partner: Credentials): Problem[] {
   const [had, gets] = [old.tls.ssl?.own, partner.tls.ssl?.own];
   const lacking =
     had && gets
-      ? namesIn(had).filter(
-          (name) => !isLoopback(name) && !isFor(gets, name) && !namesIn(gets).includes(name),
+      ? listCertificateNames(had).filter(
+          (name) => !isLoopback(name) && !isCertificateForAddress(gets, name) && !listCertificateNames(gets).includes(name),
         )
       : [];
   return [
-    ...(isOtherPrincipal ? [needsOldPrincipal(host.name)] : []),
-    ...(lacking.length > 0 ? [needsOldNames(partner.server.host.name, host.name, lacking)] : []),
+    ...(isOtherPrincipal ? [oldPrincipalProblem(host.name)] : []),
+    ...(lacking.length > 0 ? [oldNamesProblem(partner.server.host.name, host.name, lacking)] : []),
   ];
 }
 
-const needsOldPrincipal = defineProblem("forwarding-kerberos", (where: string) => ({
+const oldPrincipalProblem = defineProblem("forwarding-kerberos", (where: string) => ({
   where,
   found: "a server that takes Kerberos logins under a principal of its own",
   expected:
@@ -213,7 +213,7 @@ const needsOldPrincipal = defineProblem("forwarding-kerberos", (where: string) =
     "and the new principal the same key, or if names and principals move to the new hosts.",
 }));
 
-const needsOldNames = defineProblem(
+const oldNamesProblem = defineProblem(
   "forwarding-certificate",
   (where: string, old: string, names: readonly string[]) => ({
     where,

@@ -1,24 +1,24 @@
 /** Compares the old ensemble's settings with the settings that the new ensemble will get. Pure. */
 import { defineProblem, type Problem } from "../../engine/errors";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
-import { settingsOf } from "../../zookeeper/config/config-files";
+import { getConfiguredSettings } from "../../zookeeper/config/config-files";
 import { withTlsProtocol } from "../../zookeeper/security/credentials";
-import type { EnsembleSettings, Kind, Settings } from "../../zookeeper/config/settings";
+import type { EnsembleSettings, SettingKind, Settings } from "../../zookeeper/config/settings";
 import {
-  inheritedOf,
-  isFlag,
+  selectInheritedSettings,
+  isJvmFlag,
   isInherited,
-  isProvider,
-  kindOf,
-  LIMITS,
-  namesPlace,
-  TICKS,
-  WORDS,
-  wordsIn,
+  isAuthProviderKey,
+  classifySetting,
+  CLIENT_LIMITS,
+  isPathOrPortSetting,
+  TICK_SETTINGS,
+  WHITELIST_KEY,
+  parseWhitelist,
 } from "../../zookeeper/config/settings";
 import { isSameValue } from "../../zookeeper/config/setting-values";
 
-export interface Comparison {
+export interface SettingsComparison {
   /** Missing settings that would lock clients out or weaken access control, and that `notInherited` does not list. */
   readonly problems: readonly Problem[];
   /** Differences that the user has configured and that clients may notice. */
@@ -29,87 +29,87 @@ export interface Comparison {
   readonly unknown: readonly string[];
 }
 
-export function compareSettings(source: EnsembleSettings, target: EnsembleArgs): Comparison {
-  const has = withTlsProtocol(settingsOf(target), target.version);
+export function compareSettings(source: EnsembleSettings, target: EnsembleArgs): SettingsComparison {
+  const targetSettings = withTlsProtocol(getConfiguredSettings(target), target.version);
   const servers = [...source.servers.values()];
   const all = servers.flatMap((settings) =>
-    [...settings].map(([key, value]) => ({ key, value, kind: kindOf(key, value, source.version) })),
+    [...settings].map(([key, value]) => ({ key, value, kind: classifySetting(key, value, source.version) })),
   );
-  const lacking = all.filter((setting) => setting.kind !== "own" && !isMet(setting, has));
+  const lacking = all.filter((setting) => setting.kind !== "own" && !isSatisfiedByTarget(setting, targetSettings));
   const isChosen = ({ key }: Setting) =>
-    target.notInherited.includes(key) || (has.has(key) && !isProvider(key) && key !== "clientPort");
+    target.notInherited.includes(key) || (targetSettings.has(key) && !isAuthProviderKey(key) && key !== "clientPort");
   const isVital = (setting: Setting) =>
     (setting.kind === "access" || setting.kind === "site") && !isChosen(setting);
   const isNoticed = ({ key, kind }: Setting) =>
-    kind !== "unknown" && !(key in LIMITS) && !TICKS.includes(key);
+    kind !== "unknown" && !(key in CLIENT_LIMITS) && !TICK_SETTINGS.includes(key);
   const vital = lacking
     .filter(isVital)
     .filter((setting, index, list) => list.findIndex(({ key }) => key === setting.key) === index);
   return {
-    problems: vital.map((setting) => notOnTarget([...source.servers.keys()].join(", "), setting)),
-    warnings: distinct([
-      ...servers.flatMap((settings) => formatLowered(settings, has)),
+    problems: vital.map((setting) => missingSettingProblem([...source.servers.keys()].join(", "), setting)),
+    warnings: sortUnique([
+      ...servers.flatMap((settings) => formatLowered(settings, targetSettings)),
       ...lacking
         .filter((setting) => isNoticed(setting) && !isVital(setting))
-        .map((setting) => formatDiffering(setting, has)),
+        .map((setting) => formatDiffering(setting, targetSettings)),
     ]),
-    inherited: Object.entries(inheritedOf(source).inherited)
+    inherited: Object.entries(selectInheritedSettings(source).inherited)
       .filter(
         ([key, value]) =>
-          isMet({ key, value, kind: kindOf(key, value) }, has) &&
-          !(namesPlace(key) && has.get(key) !== value),
+          isSatisfiedByTarget({ key, value, kind: classifySetting(key, value) }, targetSettings) &&
+          !(isPathOrPortSetting(key) && targetSettings.get(key) !== value),
       )
       .map(([key, value]) => `${key}=${value}`),
-    unknown: distinct(lacking.filter(({ kind }) => kind === "unknown").map(({ key }) => printable(key))),
+    unknown: sortUnique(lacking.filter(({ kind }) => kind === "unknown").map(({ key }) => sanitizeKey(key))),
   };
 }
 
 interface Setting {
   readonly key: string;
   readonly value: string;
-  readonly kind: Kind;
+  readonly kind: SettingKind;
 }
 
-function isMet({ key, value, kind }: Setting, target: Settings): boolean {
-  if (isProvider(key)) return [...target].some(([other, name]) => isProvider(other) && name === value);
-  if (key === WORDS) return missingWords(value, target).length === 0;
+function isSatisfiedByTarget({ key, value, kind }: Setting, target: Settings): boolean {
+  if (isAuthProviderKey(key)) return [...target].some(([other, name]) => isAuthProviderKey(other) && name === value);
+  if (key === WHITELIST_KEY) return listMissingWords(value, target).length === 0;
   // Secrets, paths and ports differ on the new hosts, so only their presence is compared.
-  if (!isInherited(kind) || namesPlace(key)) return target.has(key);
+  if (!isInherited(kind) || isPathOrPortSetting(key)) return target.has(key);
   return isSameValue(key, target.get(key), value);
 }
 
-function missingWords(list: string, target: Settings): string[] {
-  const allowed = wordsIn(target.get(WORDS));
-  return allowed.includes("*") ? [] : wordsIn(list).filter((word) => !allowed.includes(word));
+function listMissingWords(list: string, target: Settings): string[] {
+  const allowed = parseWhitelist(target.get(WHITELIST_KEY));
+  return allowed.includes("*") ? [] : parseWhitelist(list).filter((word) => !allowed.includes(word));
 }
 
 function formatLowered(source: Settings, target: Settings): string[] {
-  return Object.entries(LIMITS).flatMap(([key, limitIn]) => {
+  return Object.entries(CLIENT_LIMITS).flatMap(([key, limitIn]) => {
     const [had, gets] = [limitIn(source), limitIn(target)];
     if (had <= gets) return [];
     const [before, after] = [had, gets].map((limit) => (limit === Infinity ? "0" : String(Math.abs(limit))));
-    return `${key} is ${before} on the old servers, and ${after} on the new ones. To keep it, ${addToTarget(key, before)}`;
+    return `${key} is ${before} on the old servers, and ${after} on the new ones. To keep it, ${formatAddAdvice(key, before)}`;
   });
 }
 
 function formatDiffering({ key, value, kind }: Setting, target: Settings): string {
-  if (key === WORDS)
-    return `the new servers do not answer ${missingWords(value, target).join(", ")} (${WORDS})`;
-  if (!isInherited(kind)) return `the old servers have ${printable(key)}, and the new ones do not`;
+  if (key === WHITELIST_KEY)
+    return `the new servers do not answer ${listMissingWords(value, target).join(", ")} (${WHITELIST_KEY})`;
+  if (!isInherited(kind)) return `the old servers have ${sanitizeKey(key)}, and the new ones do not`;
   return `${key} is ${value} on the old servers, and ${target.get(key) ?? "not set"} on the new ones`;
 }
 
-function addToTarget(key: string, value = "…"): string {
-  return `add to target: ${isFlag(key) ? `jvm: { flags: ["${key}=${value}"] }` : `zooCfg: { ${key}: "${value}" }`}`;
+function formatAddAdvice(key: string, value = "…"): string {
+  return `add to target: ${isJvmFlag(key) ? `jvm: { flags: ["${key}=${value}"] }` : `zooCfg: { ${key}: "${value}" }`}`;
 }
 
-const notOnTarget = defineProblem("setting-not-on-target", (where: string, { key, value, kind }: Setting) => {
-  const name = printable(key);
+const missingSettingProblem = defineProblem("setting-not-on-target", (where: string, { key, value, kind }: Setting) => {
+  const name = sanitizeKey(key);
   const isClass = kind === "site" && /^(authProvider|serverCnxn)|class$/.test(key);
   const how = isClass ? "Put its jar on the class path of each new host, and" : "To keep it,";
   const add = /superDigest$/.test(key)
     ? `It is a secret, so run: pulumi config set --secret --path 'target.secretSettings["${name}"]'`
-    : `${how} ${addToTarget(name, isInherited(kind) ? value : undefined)}`;
+    : `${how} ${formatAddAdvice(name, isInherited(kind) ? value : undefined)}`;
   return {
     where,
     found: `${isInherited(kind) ? `${name}=${value}` : name}, which the new servers would not have`,
@@ -119,10 +119,10 @@ const notOnTarget = defineProblem("setting-not-on-target", (where: string, { key
   };
 });
 
-function printable(key: string): string {
+function sanitizeKey(key: string): string {
   return key.replace(/[^\w.-]/g, "?").slice(0, 80);
 }
 
-function distinct(texts: readonly string[]): string[] {
+function sortUnique(texts: readonly string[]): string[] {
   return [...new Set(texts)].sort();
 }

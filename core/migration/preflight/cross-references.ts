@@ -3,12 +3,12 @@
  * The protocol does not tell ensembles apart: servers that can elect each other become one ensemble.
  */
 import type { Problem } from "../../engine/errors";
-import { ifKnown } from "../../engine/fact";
+import { getKnownValue } from "../../engine/fact";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
-import { membersIn } from "../../zookeeper/config/members";
+import { parseMembers } from "../../zookeeper/config/members";
 import { resolveNames } from "../../host/addresses";
-import { entriesOf, type EnsembleFacts, type ServerFacts } from "../../zookeeper/observation/observe";
+import { getConfigEntries, type EnsembleFacts, type ServerFacts } from "../../zookeeper/observation/observe";
 
 /** Host names are resolved on the host whose configuration contains them. */
 export async function findCrossReferences(
@@ -16,15 +16,15 @@ export async function findCrossReferences(
   { servers }: EnsembleFacts,
   other: Ensemble,
 ): Promise<Problem[]> {
-  return (await Promise.all(servers.map((server) => referencesOf(runtime, server, other)))).flat();
+  return (await Promise.all(servers.map((server) => findServerReferences(runtime, server, other)))).flat();
 }
 
-async function referencesOf(
+async function findServerReferences(
   runtime: RuntimeContext,
   { server, seen }: ServerFacts,
   other: Ensemble,
 ): Promise<Problem[]> {
-  const members = membersIn(entriesOf(seen));
+  const members = parseMembers(getConfigEntries(seen));
   if (members.length === 0) return [];
   const named = members.flatMap(({ hosts }) => hosts);
   const known = await resolveNames(runtime.host(server.name), [
@@ -37,7 +37,7 @@ async function referencesOf(
     .filter(({ hosts }) => hosts.some(isOther))
     .map(({ line }) => ({
       code: "ensembles-know-each-other",
-      where: `${server.name}:${ifKnown(seen?.config)?.path ?? "zoo.cfg"}`,
+      where: `${server.name}:${getKnownValue(seen?.config)?.path ?? "zoo.cfg"}`,
       found: `${line}, a server of the other ensemble`,
       expected: "two ensembles that do not know each other",
       fix: "Take the line out and restart that server: servers that can elect each other become one ensemble.",

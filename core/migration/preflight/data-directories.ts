@@ -4,15 +4,15 @@
  */
 import { posix } from "node:path";
 import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/errors";
-import { ifKnown } from "../../engine/fact";
+import { getKnownValue } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import { checkLinks } from "../../host/safe-paths";
 import { defineScript } from "../../host/script";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
-import { isIn } from "../../zookeeper/config/own-folders";
-import type { EnsembleFacts, SeenServer } from "../../zookeeper/observation/observe";
-import { pathSeenBy } from "../../zookeeper/discovery/running-config";
-import { versionDir } from "../../zookeeper/server/data/data-directory";
+import { containsPath } from "../../zookeeper/config/own-folders";
+import type { EnsembleFacts, ObservedServer } from "../../zookeeper/observation/observe";
+import { resolveProcessPath } from "../../zookeeper/discovery/running-config";
+import { getVersionDir } from "../../zookeeper/server/data/data-directory";
 
 const UNIT_HOOKS = ["ExecStartPre", "ExecStop", "ExecStopPost"];
 
@@ -45,7 +45,7 @@ export const readUnitScript = defineScript<{ pid: number; dataDir: string; dataL
  *   which would destroy the data.
  */
 export async function checkDataDirectories(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
-  const checkEach = async (check: (host: Host, seen: SeenServer) => Promise<Problem[]>) => {
+  const checkEach = async (check: (host: Host, seen: ObservedServer) => Promise<Problem[]>) => {
     const problems = facts.servers.map(
       async ({ server, seen }) => (seen && (await check(ensemble.server(server.name).host, seen))) ?? [],
     );
@@ -53,17 +53,17 @@ export async function checkDataDirectories(ensemble: Ensemble, facts: EnsembleFa
   };
   const transient = await checkEach(checkOutlivesServer);
   if (transient.length > 0) throw new Refusal(transient);
-  const versionDirs = [ensemble.dataDir, ensemble.dataLogDir].map(versionDir);
+  const versionDirs = [ensemble.dataDir, ensemble.dataLogDir].map(getVersionDir);
   return checkEach(async (host) => (await ifReachable(checkLinks(host, versionDirs))) ?? []);
 }
 
-async function checkOutlivesServer(host: Host, seen: SeenServer): Promise<Problem[]> {
-  const [pid, config] = [ifKnown(seen.process)?.pid, ifKnown(seen.config)];
+async function checkOutlivesServer(host: Host, seen: ObservedServer): Promise<Problem[]> {
+  const [pid, config] = [getKnownValue(seen.process)?.pid, getKnownValue(seen.config)];
   if (pid === undefined || !config) return [];
-  const { folders, entries, hiddenFolders = [] } = config;
+  const { directories: folders, entries, hiddenDirectories: hiddenFolders = [] } = config;
   const { dataDir, dataLogDir } = folders;
   const { realPaths, unit } = await host.query(readUnitScript, { pid, dataDir, dataLogDir });
-  const supervisor = ifKnown(seen.supervisor)?.kind;
+  const supervisor = getKnownValue(seen.supervisor)?.kind;
   const keepsContainer = supervisor === "docker" || supervisor === "podman";
   const isShared = dataDir === dataLogDir;
   return (["dataDir", "dataLogDir"] as const).flatMap((key) => {
@@ -74,7 +74,7 @@ async function checkOutlivesServer(host: Host, seen: SeenServer): Promise<Proble
     const reason = hiddenFolders.includes(key)
       ? "exists only in the server's own mount namespace (a container's layer, or a private tmpfs or mount)"
       : paths.map((path) => explainRemoval(path, unit, keepsContainer)).find(Boolean);
-    return reason ? [transientDirectory({ host: host.name, pid, setting, configured }, reason)] : [];
+    return reason ? [transientDirectoryProblem({ host: host.name, pid, setting, configured }, reason)] : [];
   });
 }
 
@@ -86,11 +86,11 @@ async function checkOutlivesServer(host: Host, seen: SeenServer): Promise<Proble
 function explainRemoval(path: string, unit: Unit, keepsContainer: boolean): string | undefined {
   if (path.includes("/systemd-private-"))
     return "is in the unit's private /tmp (PrivateTmp or DynamicUser), which systemd deletes when the server stops";
-  if (!unit.preservesRuntimeDirs && unit.runtimeDirs.some((name) => isIn(`/run/${name}`, path)))
+  if (!unit.preservesRuntimeDirs && unit.runtimeDirs.some((name) => containsPath(`/run/${name}`, path)))
     return "is in the unit's RuntimeDirectory, which systemd deletes when the server stops";
-  if (isIn("/run/user", path))
+  if (containsPath("/run/user", path))
     return "is in a user's runtime directory, which systemd deletes when that user's last session ends";
-  if (isIn("/dev/shm", path) && unit.removesIpc)
+  if (containsPath("/dev/shm", path) && unit.removesIpc)
     return "is in /dev/shm, where systemd deletes the server's files when it stops (RemoveIPC or DynamicUser)";
   if (!keepsContainer && /\/volumes\/[0-9a-f]{64}\/_data(\/|$)/.test(path))
     return "is an anonymous volume of a container that is removed when it stops";
@@ -107,7 +107,7 @@ function removesDirectory(command: string, path: string): boolean {
   );
   return operands.some(
     (operand) =>
-      operand.startsWith("/") && isIn(operand.replace(/\/\*$/, "/"), posix.join(path, "version-2")),
+      operand.startsWith("/") && containsPath(operand.replace(/\/\*$/, "/"), posix.join(path, "version-2")),
   );
 }
 
@@ -120,7 +120,7 @@ interface ServerDirectory {
   readonly configured: string;
 }
 
-const transientDirectory = defineProblem(
+const transientDirectoryProblem = defineProblem(
   "data-directory-transient",
   ({ host, pid, setting, configured }: ServerDirectory, reason: string) => ({
     where: host,
@@ -129,7 +129,7 @@ const transientDirectory = defineProblem(
       "a directory of the host that outlives the server, because the move stops it and reads its files",
     fix:
       "Do not stop or restart this server yet: that may destroy its data. If it is the only server, first stop its clients. " +
-      `Copy the data while it runs, with \`cp -a ${pathSeenBy(pid, configured)}/. NEW_DIR\`. Then set ${setting} to NEW_DIR ` +
+      `Copy the data while it runs, with \`cp -a ${resolveProcessPath(pid, configured)}/. NEW_DIR\`. Then set ${setting} to NEW_DIR ` +
       "(with DynamicUser, its StateDirectory; in a container, mount NEW_DIR as a volume), and restart it. " +
       "Do one server at a time, and wait until each has rejoined.",
   }),

@@ -4,9 +4,9 @@ import type { Problem } from "../../engine/errors";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 import type { TriedPorts } from "../../zookeeper/steps/install/try-ports";
-import type { Comparison } from "./compare-settings";
+import type { SettingsComparison } from "./compare-settings";
 import type { StoppedTarget } from "../../zookeeper/steps/tree/start-target";
-import type { SortedClients } from "./clients";
+import type { ClassifiedClients } from "./clients";
 
 /** Everything that a migration is planned from and that its preview shows. */
 export interface ForwardFacts {
@@ -18,9 +18,9 @@ export interface ForwardFacts {
   /** Mismatches between the arguments and the real ensembles, such as undeclared members or a target that is in use. */
   readonly ensembleProblems: readonly Problem[];
   readonly consumers: readonly ConsumerState[];
-  readonly clients: SortedClients;
+  readonly clients: ClassifiedClients;
   /** The source's settings, compared with the target's. */
-  readonly settings: Comparison;
+  readonly settings: SettingsComparison;
   readonly ports: TriedPorts;
   /** Consumers that a rollback left fenced, and whose health is therefore not checked. */
   readonly fenced: ReadonlySet<string>;
@@ -38,7 +38,7 @@ export interface Ensembles {
  * Caches a query for each observation, because a preview needs the answer twice: to choose the strategy, and to review
  * it.
  */
-export function oncePerObservation<Where, Found>(
+export function memoizePerObservation<Where, Found>(
   observe: (where: Where, facts: ForwardFacts) => Promise<Found>,
 ): typeof observe {
   const known = new WeakMap<ForwardFacts["ensemble"], Promise<Found>>();

@@ -1,34 +1,34 @@
 /** The checks of `forwardClientPort`. */
 import { Refusal, type Problem } from "../../engine/errors";
-import { isPastReturn } from "../../engine/execute";
-import { ifKnown } from "../../engine/fact";
+import { isPastPointOfNoReturn } from "../../engine/execute";
+import { getKnownValue } from "../../engine/fact";
 import type { Route } from "../../engine/route";
-import { settingsOf } from "../../zookeeper/config/config-files";
-import { cannotForward, checkConnectionLimit, checkIpv4, checkPortsForwarded } from "./check-forwarding";
+import { getConfiguredSettings } from "../../zookeeper/config/config-files";
+import { cannotForwardProblem, checkConnectionLimit, checkIpv4, checkPortsForwarded } from "./check-forwarding";
 import {
-  formatForwarded,
-  observeForwarded,
+  formatForwardedClient,
+  observeForwardedClients,
   type ForwardedClient,
 } from "../../zookeeper/observation/forwarded-clients";
 import { formatEndingSessions } from "../../zookeeper/steps/cutover/kept-sessions";
 import { listConsumerHosts, type MigrationArgs } from "../state/args";
-import type { Context } from "../state/context";
+import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
-import { forwardRoute } from "../state/route";
+import { findMigrationRoute } from "../state/route";
 import type { ForwardFacts } from "./facts";
 import { readInteger } from "../../zookeeper/config/setting-values";
 
 /** Returns the problems with forwarding that can be found without trying it. */
 export async function checkForwarding(
-  { args }: Pick<Context, "args">,
+  { args }: Pick<MigrationContext, "args">,
   { source, target, ensemble, clients }: Pick<ForwardFacts, "source" | "target" | "ensemble" | "clients">,
 ): Promise<Problem[]> {
   const ofServers = ensemble.servers.flatMap(({ server: { name, address }, seen }) => [
-    ...(ifKnown(seen?.config)?.container
-      ? [cannotForward(name, "a server in a container with its own network")]
+    ...(getKnownValue(seen?.config)?.container
+      ? [cannotForwardProblem(name, "a server in a container with its own network")]
       : []),
     ...(target.servers.some((server) => server.address === address)
-      ? [cannotForward(name, "a host of both ensembles")]
+      ? [cannotForwardProblem(name, "a host of both ensembles")]
       : []),
   ]);
   const endsSessions = listConsumerHosts(args).some(({ keepsSession }) => !keepsSession);
@@ -37,12 +37,12 @@ export async function checkForwarding(
     ...ofServers,
     ...checkPortsForwarded({ from: source, to: target }, clients.named),
     ...checkIpv4(clients.named),
-    ...checkConnectionLimit(clients.named, readInteger(settingsOf(args.target), "maxClientCnxns")),
-    ...(silent.length > 0 ? [NEEDS_CONS] : []),
+    ...checkConnectionLimit(clients.named, readInteger(getConfiguredSettings(args.target), "maxClientCnxns")),
+    ...(silent.length > 0 ? [CONS_REQUIRED_PROBLEM] : []),
   ];
 }
 
-const NEEDS_CONS: Problem = {
+const CONS_REQUIRED_PROBLEM: Problem = {
   code: "forwarding-needs-cons",
   where: "source",
   found: "a server that does not answer cons",
@@ -70,8 +70,8 @@ export function checkForwardingRoute({ forwardClientPort }: MigrationArgs, route
  */
 export function refuseChangedForwarding({ forwardClientPort }: MigrationArgs, history: History): void {
   const { pendingMove, active, finalized } = history;
-  const isThere = pendingMove?.plan.operation.to === "target" && isPastReturn(pendingMove);
-  const route = isThere ? pendingMove?.plan.route : active === "target" ? forwardRoute(history) : undefined;
+  const hasReachedTarget = pendingMove?.plan.operation.to === "target" && isPastPointOfNoReturn(pendingMove);
+  const route = hasReachedTarget ? pendingMove?.plan.route : active === "target" ? findMigrationRoute(history) : undefined;
   if (!route || finalized || (route.forwards ?? false) === forwardClientPort) return;
   throw new Refusal([
     {
@@ -86,26 +86,26 @@ export function refuseChangedForwarding({ forwardClientPort }: MigrationArgs, hi
 
 /** Whether the old hosts should forward now. */
 export function isForwarding(history: History): boolean {
-  return history.isSettledOn("target") && !history.finalized && forwardRoute(history)?.forwards === true;
+  return history.isSettledOn("target") && !history.finalized && findMigrationRoute(history)?.forwards === true;
 }
 
 /** Returns undefined unless the old hosts are forwarding. */
-export async function forwardedClients({
+export async function listForwardedClients({
   runtime,
   history,
-}: Context): Promise<ForwardedClient[] | undefined> {
+}: MigrationContext): Promise<ForwardedClient[] | undefined> {
   if (!isForwarding(history)) return undefined;
-  return observeForwarded({ from: runtime.ensemble("source"), to: runtime.ensemble("target") });
+  return observeForwardedClients({ from: runtime.ensemble("source"), to: runtime.ensemble("target") });
 }
 
 /** Refuses to finalize while clients use the old addresses, because finalizing removes the forwarding. */
-export function checkNobodyForwarded(clients: readonly ForwardedClient[]): Problem[] {
+export function checkNoForwardedClients(clients: readonly ForwardedClient[]): Problem[] {
   return clients
     .filter(({ isCurrent }) => isCurrent)
     .map((client) => ({
       code: "old-addresses-in-use",
       where: "finalized",
-      found: formatForwarded(client),
+      found: formatForwardedClient(client),
       expected: "no client of the old addresses for a minute, before the forwarding is removed",
       fix: "Give it the new addresses, and restart it. npx pulumi-zookeeper status lists who is left.",
     }));

@@ -2,10 +2,10 @@
  * Finds the journals of all migrations on a host. If Pulumi's state was lost or the list of hosts has changed, these
  * journals are the only record of where the data is.
  */
-import { gather, ifReachable } from "../../engine/errors";
-import { runsOf } from "../../engine/journal";
+import { gatherOrRefuse, ifReachable } from "../../engine/errors";
+import { reconstructRuns } from "../../engine/journal";
 import { defineScript } from "../../host/script";
-import { STATE_FOLDER } from "../../journal/folder";
+import { STATE_DIRECTORY } from "../../journal/folder";
 import { parseJournals } from "../../journal/remote-journal";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { readHistory, type History } from "../state/history";
@@ -31,15 +31,15 @@ export interface FoundMigration {
 }
 
 /** Hosts that do not answer are left out, since a rollback must work without them. */
-export async function migrationsOn(
+export async function findMigrationsOnHosts(
   runtime: RuntimeContext,
   names: readonly string[],
 ): Promise<FoundMigration[]> {
-  const parts = (await gather(names.map((name) => journalsOn(runtime, name)))).flat();
+  const parts = (await gatherOrRefuse(names.map((name) => readHostJournals(runtime, name)))).flat();
   return [...new Set(parts.map(({ folder }) => folder))].map((folder) => {
     const copies = parts.filter((part) => part.folder === folder);
     const history = readHistory(
-      runsOf(
+      reconstructRuns(
         parseJournals(
           copies.map(({ text }) => text),
           folder,
@@ -50,9 +50,9 @@ export async function migrationsOn(
   });
 }
 
-async function journalsOn(runtime: RuntimeContext, name: string) {
+async function readHostJournals(runtime: RuntimeContext, name: string) {
   const journals = await ifReachable(
-    runtime.host(name).query(readJournalsScript, { stateDir: STATE_FOLDER }),
+    runtime.host(name).query(readJournalsScript, { stateDir: STATE_DIRECTORY }),
   );
   return (journals ?? []).map((journal) => ({ name, ...journal }));
 }

@@ -6,18 +6,18 @@ import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { type Server, formatServers } from "../../zookeeper/server/ensemble";
-import { epochOf } from "../../zookeeper/protocol/files/zxid-order";
-import { followOrigin } from "../../zookeeper/steps/cutover/follow-step";
+import { getEpoch } from "../../zookeeper/protocol/files/zxid-order";
+import { replicate } from "../../zookeeper/steps/cutover/follow-step";
 import { hasBackup } from "../../zookeeper/server/data/backup";
-import type { Since } from "../../zookeeper/server/data/changes-after";
-import { earlierMove } from "../state/earlier-move";
+import type { WriteBaseline } from "../../zookeeper/server/data/changes-after";
+import { readEarlierMove } from "../state/earlier-move";
 import { stage } from "../../zookeeper/steps/seed/stage";
 import { tail } from "../../zookeeper/steps/tail/tail";
-import type { Context } from "../state/context";
+import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
 import {
   collectWrites,
-  formatChanges,
+  formatWriteList,
   readReplicaWrites,
   readServerWrites,
   type Writes,
@@ -28,22 +28,22 @@ import { ABSENT } from "../../engine/fact";
  * Returns the side's last transaction that was copied to the other side, or undefined if no move has copied the whole
  * ensemble.
  */
-export function lastCopied(history: History, side: ActiveSide): Since | undefined {
-  const move = history.lastMoveTo(side === "source" ? "target" : "source");
-  const zxid = tail.resultIn(move)?.lastZxid;
+export function findLastCopiedZxid(history: History, side: ActiveSide): WriteBaseline | undefined {
+  const move = history.findLastMoveTo(side === "source" ? "target" : "source");
+  const zxid = tail.findResult(move)?.lastZxid;
   if (!move || zxid === undefined) return undefined;
   // The operator has accepted losing the rest of that epoch, which may be on unreadable disks.
-  const isRestLost = side === "target" && earlierMove(move)?.acceptDataLoss === true;
-  return { zxid: isRestLost ? String(((epochOf(BigInt(zxid)) + 1n) << 32n) - 1n) : zxid };
+  const isRestLost = side === "target" && readEarlierMove(move)?.acceptDataLoss === true;
+  return { zxid: isRestLost ? String(((getEpoch(BigInt(zxid)) + 1n) << 32n) - 1n) : zxid };
 }
 
 /** Reads what clients have written on the inactive side since it was abandoned, whether or not its servers run. */
-export async function writesSinceLeft({ runtime, history }: Context, side: ActiveSide): Promise<Writes> {
-  const observers = side === "source" ? earlierMove(history.lastMoveTo("target"))?.observers : [];
+export async function readWritesSinceAbandoned({ runtime, history }: MigrationContext, side: ActiveSide): Promise<Writes> {
+  const observers = side === "source" ? readEarlierMove(history.findLastMoveTo("target"))?.observers : [];
   const ensemble = runtime.ensemble(side).with({ observers });
   const { dataDir, dataLogDir } = ensemble;
   const unfinished = history.pendingMove ?? history.standby;
-  const own = lastCopied(history, side);
+  const own = findLastCopiedZxid(history, side);
   return collectWrites(ensemble, async (server) => {
     if (unfinished && (await hasBackup(server.host, { dataDir, dataLogDir, run: unfinished.id }))) {
       // The data directory holds our copy. The server's own files were checked before they were backed up.
@@ -56,20 +56,20 @@ export async function writesSinceLeft({ runtime, history }: Context, side: Activ
 
 /** Reports no writes from the cutover on, or for a snapshot move, because the move's undo checks those cases. */
 async function readWritesInCopy(server: Server, { plan, found: results }: Run): Promise<Writes> {
-  const isFollowing = followOrigin.isIn(plan) && !tail.resultIn({ results });
-  return isFollowing ? readReplicaWrites(server, stage.resultIn({ results })?.lastZxid) : ABSENT;
+  const isReplicating = replicate.isIn(plan) && !tail.findResult({ results });
+  return isReplicating ? readReplicaWrites(server, stage.findResult({ results })?.lastZxid) : ABSENT;
 }
 
 /** Refuses a move that would replace client writes on the given side. */
-export async function checkReplaced(context: Context, side: ActiveSide): Promise<Problem[]> {
+export async function checkOverwrittenWrites(context: MigrationContext, side: ActiveSide): Promise<Problem[]> {
   if (context.args.acceptDataLoss) return [];
-  const writes = await writesSinceLeft(context, side);
+  const writes = await readWritesSinceAbandoned(context, side);
   if (writes.state === "absent") return [];
   return [
     {
       code: "writes-would-be-replaced",
       where: formatServers(context.runtime.ensemble(side)),
-      found: formatWrites(writes, side),
+      found: formatStrayWrites(writes, side),
       expected: `a ${side} as it was left: the move replaces its data`,
       fix:
         `${writes.state === "known" ? "Copy what is needed of it to the other ensemble" : "Bring its hosts back if they are down"}. ` +
@@ -79,8 +79,8 @@ export async function checkReplaced(context: Context, side: ActiveSide): Promise
 }
 
 /** @param writes must be in the state `known` or `unknown` */
-export function formatWrites(writes: Writes, side: ActiveSide): string {
+export function formatStrayWrites(writes: Writes, side: ActiveSide): string {
   return writes.state === "known"
-    ? `${formatChanges(writes.value)} in the ${side}'s logs since the fence: clients have written there`
+    ? `${formatWriteList(writes.value)} in the ${side}'s logs since the fence: clients have written there`
     : `too few readable logs to tell whether clients have written on the ${side} since the fence`;
 }

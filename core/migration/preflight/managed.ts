@@ -3,7 +3,7 @@
  * addresses back into a consumer's file, and try to start the old servers.
  */
 import { ifReachable } from "../../engine/errors";
-import { attempt, ifKnown, known } from "../../engine/fact";
+import { tryObserve, getKnownValue, knownFact } from "../../engine/fact";
 import { defineScript, type ScriptOutput } from "../../host/script";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ForwardFacts } from "./facts";
@@ -11,10 +11,10 @@ import type { ForwardFacts } from "./facts";
 export const findManagementSignsScript = defineScript<{ path: string }>(
   __dirname,
   "scripts/find-management-signs.sh",
-).returning(signsIn);
+).returning(parseManagementSigns);
 
 /** @param stopsSource whether the move stops the old servers */
-export async function warnOfManaged(
+export async function warnOfConfigManagement(
   runtime: RuntimeContext,
   { ensemble, consumers }: Pick<ForwardFacts, "ensemble" | "consumers">,
   stopsSource: boolean,
@@ -22,38 +22,38 @@ export async function warnOfManaged(
   const edited = consumers.flatMap(({ files = [] }) => files.filter(({ content }) => content));
   const stopped = ensemble.servers.map(({ server, seen }) => ({
     host: server.name,
-    path: ifKnown(seen?.config)?.path ?? "",
+    path: getKnownValue(seen?.config)?.path ?? "",
   }));
   const [files, servers] = await Promise.all([
-    managed(runtime, edited),
-    managed(runtime, stopsSource ? stopped : []),
+    describeManagedFiles(runtime, edited),
+    describeManagedFiles(runtime, stopsSource ? stopped : []),
   ]);
   return [
     ...files.map(
       (found) =>
-        `${found}. It would undo our edit. Suspend it there before the move, and give it the new addresses before you resume it ${SEE}`,
+        `${found}. It would undo our edit. Suspend it there before the move, and give it the new addresses before you resume it ${RUNBOOK_REFERENCE}`,
     ),
     ...servers.map(
       (found) =>
-        `${found}. It would try to start the old servers again, which stay disabled. Take ZooKeeper out of it before the move ${SEE}`,
+        `${found}. It would try to start the old servers again, which stay disabled. Take ZooKeeper out of it before the move ${RUNBOOK_REFERENCE}`,
     ),
   ];
 }
 
-const SEE = "(docs/runbook.md, Configuration management)";
+const RUNBOOK_REFERENCE = "(docs/runbook.md, Configuration management)";
 
 /**
  * @returns one line for each distinct finding, such as `ck1, ck2: /etc/metrika.xml looks managed (a comment names
  *   Puppet)`
  */
-async function managed(
+async function describeManagedFiles(
   runtime: RuntimeContext,
   files: readonly { host: string; path: string }[],
 ): Promise<string[]> {
   const found = await Promise.all(
     files.map(async ({ host, path }) => {
       const asked = runtime.host(host).query(findManagementSignsScript, { path });
-      const seen = await ifReachable(attempt("its signs", asked.then(known)));
+      const seen = await ifReachable(tryObserve("its signs", asked.then(knownFact)));
       if (seen?.state !== "known")
         return { host, what: `${path || "ZooKeeper"} may be managed (we could not look)` };
       const signs = seen.value;
@@ -64,9 +64,9 @@ async function managed(
     }),
   );
   const distinct = [...new Set(found.map(({ what }) => what))].filter(Boolean);
-  const hostsWith = (what: string) =>
+  const listHostsWithFinding = (what: string) =>
     found.flatMap((finding) => (finding.what === what ? [finding.host] : []));
-  return distinct.map((what) => `${hostsWith(what).join(", ")}: ${what}`);
+  return distinct.map((what) => `${listHostsWithFinding(what).join(", ")}: ${what}`);
 }
 
 /** Patterns that identify each tool in file headers, processes and cron jobs. */
@@ -84,11 +84,11 @@ const HEADER =
   /managed|generated|maintained|controlled|do not (edit|modify|change)|will be (lost|overwritten|reverted)/i;
 
 /** Returns only fixed descriptions, never the matched text, because a file or a command line may contain secrets. */
-function signsIn(output: ScriptOutput): string[] {
-  const toolsIn = (lines: readonly string[]) =>
+function parseManagementSigns(output: ScriptOutput): string[] {
+  const findTools = (lines: readonly string[]) =>
     Object.keys(TOOLS).filter((tool) => lines.some((line) => TOOLS[tool]?.test(line)));
   const comments = output.all("comment").filter((line) => HEADER.test(line));
-  const named = toolsIn(comments);
+  const named = findTools(comments);
   const isMarked = comments.some((line) =>
     /do not|will be|(managed|generated) (by|with|via)|auto.?generated/i.test(line),
   );
@@ -98,6 +98,6 @@ function signsIn(output: ScriptOutput): string[] {
       : isMarked
         ? ["a comment says so"]
         : []),
-    ...toolsIn(output.all("agent")).map((tool) => `${tool} runs on the host`),
+    ...findTools(output.all("agent")).map((tool) => `${tool} runs on the host`),
   ];
 }

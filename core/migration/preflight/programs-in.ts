@@ -5,22 +5,22 @@
 import { parse, type ParseEntry } from "shell-quote";
 
 /** Words of one simple command: a program and its arguments. */
-export type Words = readonly [program: string, ...args: string[]];
+export type CommandWords = readonly [program: string, ...args: string[]];
 
 /**
  * After these operators, the next command also runs. After any other (`||`, `(`, `<<`), the next command may not run,
  * or the preceding text may not be a command.
  */
-const GOES_ON = [";", "&", "&&", "|"];
+const SEQUENCE_OPERATORS = [";", "&", "&&", "|"];
 const REDIRECTS = [">", ">>", "<", ">&", "&>", "&>>"];
 /** A placeholder for a variable's value, which only the shell knows. */
 const UNKNOWN = "\0";
 
-export function programsIn(text: string): Words[] {
+export function parseShellCommands(text: string): CommandWords[] {
   const commands: string[][] = [];
   let words: string[] = [];
   let redirects = false;
-  for (const token of tokensOf(text)) {
+  for (const token of tokenize(text)) {
     if (typeof token === "string" || "pattern" in token) {
       if (!redirects) words.push(typeof token === "string" ? token : UNKNOWN);
       redirects = false;
@@ -28,17 +28,17 @@ export function programsIn(text: string): Words[] {
     else if (REDIRECTS.includes(token.op)) {
       redirects = true;
       if (/^\d$/.test(words.at(-1) ?? "")) words.pop();
-    } else if (GOES_ON.includes(token.op)) {
+    } else if (SEQUENCE_OPERATORS.includes(token.op)) {
       commands.push(words);
       words = [];
-    } else return readable(commands);
+    } else return takeKnownCommands(commands);
   }
-  const all = readable([...commands, words]);
+  const all = takeKnownCommands([...commands, words]);
   // The parser treats a newline as a space, so the end of the first command's arguments is unknown.
   return text.trim().includes("\n") ? all.slice(0, 1).map(([program]) => [program]) : all;
 }
 
-function tokensOf(text: string): ParseEntry[] {
+function tokenize(text: string): ParseEntry[] {
   try {
     return parse<string>(text, () => UNKNOWN);
   } catch {
@@ -50,8 +50,8 @@ function tokensOf(text: string): ParseEntry[] {
  * Returns the commands up to the first whose program is unknown, because that command may change what later commands
  * resolve to.
  */
-function readable(commands: readonly string[][]): Words[] {
-  const found: Words[] = [];
+function takeKnownCommands(commands: readonly string[][]): CommandWords[] {
+  const found: CommandWords[] = [];
   for (const words of commands) {
     const start = words.findIndex((word) => !/^\w+=/.test(word));
     const [program, ...args] = words.slice(Math.max(start, 0));
@@ -63,6 +63,6 @@ function readable(commands: readonly string[][]): Words[] {
 }
 
 /** Whether no argument contains a variable or a command substitution. */
-export function areKnown(args: readonly string[]): boolean {
+export function areLiteralArgs(args: readonly string[]): boolean {
   return args.every((arg) => !/[\0`]/.test(arg));
 }

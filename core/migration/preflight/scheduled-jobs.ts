@@ -3,10 +3,10 @@
  * still has to read, the files that keep a stopped server disabled, and the data that an undo would restart it on.
  */
 import { ifReachable } from "../../engine/errors";
-import { attempt, ifKnown, known } from "../../engine/fact";
+import { tryObserve, getKnownValue, knownFact } from "../../engine/fact";
 import { defineScript } from "../../host/script";
 import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
-import { versionDir } from "../../zookeeper/server/data/data-directory";
+import { getVersionDir } from "../../zookeeper/server/data/data-directory";
 
 /** A line of a crontab, unit, script or tmpfiles.d file, and the file that schedules it. */
 interface JobLine {
@@ -33,19 +33,19 @@ export async function warnOfScheduledJobs({ servers }: Ensemble): Promise<string
 }
 
 async function describeJobs(server: Server): Promise<string | undefined> {
-  const jobs = ifKnown(await ifReachable(attempt("its scheduled jobs", findJobs(server).then(known))));
+  const jobs = getKnownValue(await ifReachable(tryObserve("its scheduled jobs", findJobs(server).then(knownFact))));
   if (!jobs) return "could not check whether a scheduled job touches the data directory";
   if (jobs.length === 0) return undefined;
   return `scheduled jobs touch the data directory (${jobs.join(", ")}). Suspend those that delete files until the migration is finalized`;
 }
 
 /** The crontabs, timers and tmpfiles.d files that mention the server's directories, directly or in a script that they run. */
-async function findJobs({ host, folders }: Server): Promise<string[]> {
+async function findJobs({ host, directories: folders }: Server): Promise<string[]> {
   const { realPaths, commands, tmpfilesRules } = await host.query(listScheduledJobsScript, {
     dataDir: folders.data,
     dataLogDir: folders.log,
   });
-  const versionDirs = [folders.data, folders.log, ...realPaths].map(versionDir);
+  const versionDirs = [folders.data, folders.log, ...realPaths].map(getVersionDir);
   const select = (lines: readonly JobLine[], touches: (line: string, dataPath: string) => boolean) =>
     lines.flatMap(({ file, line }) => (versionDirs.some((dataPath) => touches(line, dataPath)) ? file : []));
   return [

@@ -5,7 +5,7 @@
  * election (`FastLeaderElection`), and the other members would drop every later write to match it.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
-import { tryPort } from "../../zookeeper/protocol/try-port";
+import { probePort } from "../../zookeeper/protocol/try-port";
 import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
 import { start } from "../../zookeeper/steps/service/start";
 import type { History } from "../state/history";
@@ -17,7 +17,7 @@ import type { History } from "../state/history";
  * @param reachable the names of the servers that the move can stop and refill
  */
 export async function checkStrayServers(
-  { runs, lastMoveTo, active }: History,
+  { runs, findLastMoveTo: lastMoveTo, active }: History,
   ensemble: Ensemble,
   reachable: readonly string[],
 ): Promise<Problem[]> {
@@ -32,18 +32,18 @@ export async function checkStrayServers(
     ({ name }) => leftRunning.includes(name) && !reachable.includes(name),
   );
   const areUp = await Promise.all(suspects.map((server) => mayAnswerPeers(server, peers)));
-  return suspects.filter((_, index) => areUp[index]).map(({ name }) => strayServer(name));
+  return suspects.filter((_, index) => areUp[index]).map(({ name }) => strayServerProblem(name));
 }
 
 /** A refusal counts as an answer: our own firewall rule refuses the client port of a replicating server. */
 async function mayAnswerPeers({ address, endpoint }: Server, peers: readonly Server[]): Promise<boolean> {
   const attempts = await Promise.all(
-    peers.map(({ host }) => tryPort({ host, port: endpoint.port, address })),
+    peers.map(({ host }) => probePort({ host, port: endpoint.port, address })),
   );
   return attempts.some(({ kind }) => kind !== "unanswered" && kind !== "failed");
 }
 
-const strayServer = defineProblem("stray-server-may-lead", (where: string) => ({
+const strayServerProblem = defineProblem("stray-server-may-lead", (where: string) => ({
   where,
   found:
     "a host that is up but unreachable over SSH, where an earlier attempt has started ZooKeeper on a copy that is now outdated",

@@ -3,38 +3,38 @@
  * former, because the source has all of that data. A rehearsal may have used a different source, and therefore a
  * different journal.
  */
-import { namesOf } from "../../arguments/hosts";
+import { listHostNames } from "../../arguments/hosts";
 import { ifReachable, type Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
-import { movesAll } from "../../engine/route";
-import { stepsOf } from "../../engine/step";
-import { folderOf } from "../../journal/folder";
-import { namesIn } from "../../zookeeper/server/ensemble";
-import { zxidOf } from "../../zookeeper/protocol/files/file-name";
+import { movesWholeEnsemble } from "../../engine/route";
+import { listSteps } from "../../engine/step";
+import { getMigrationDirectory } from "../../journal/folder";
+import { listServerNames } from "../../zookeeper/server/ensemble";
+import { parseFileZxid } from "../../zookeeper/protocol/files/file-name";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
-import { joined } from "../../zookeeper/steps/service/joined";
+import { awaitQuorum } from "../../zookeeper/steps/service/joined";
 import { start } from "../../zookeeper/steps/service/start";
 import { checkNoClients, checkNoZnodes, type CopiedTree } from "./check-unused";
 import { distribute } from "../../zookeeper/steps/seed/distribute";
 import { copyBulk } from "../../zookeeper/steps/tree/copy-bulk";
 import { retireData, type StoppedTarget } from "../../zookeeper/steps/tree/start-target";
 import { verifyCopy } from "../../zookeeper/steps/tree/verify-copy";
-import type { Context } from "../state/context";
+import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
-import { sortClients } from "./clients";
-import { migrationsOn } from "./found-migrations";
-import { checkReplaced } from "./left-behind";
+import { classifyClients } from "./clients";
+import { findMigrationsOnHosts } from "./found-migrations";
+import { checkOverwrittenWrites } from "./left-behind";
 
 /** Returns the problems that forbid replacing all the target's data. */
-export async function checkTargetReplaceable(context: Context, facts: EnsembleFacts): Promise<Problem[]> {
+export async function checkTargetReplaceable(context: MigrationContext, facts: EnsembleFacts): Promise<Problem[]> {
   const target = context.runtime.ensemble("target");
   const [histories, { named, foreign }] = await Promise.all([
     findHistories(context),
-    sortClients(context, target, facts),
+    classifyClients(context, target, facts),
   ]);
   const history = context.history.pendingMove ? context.history : findCopyOwner(histories, facts);
   return history
-    ? [...checkNoClients(foreign), ...(await checkReplaced({ ...context, history }, "target"))]
+    ? [...checkNoClients(foreign), ...(await checkOverwrittenWrites({ ...context, history }, "target"))]
     : [...checkNoClients(named), ...(await checkNoZnodes(target, facts, histories.flatMap(listCopiedTrees)))];
 }
 
@@ -48,26 +48,26 @@ export async function findStoppedTarget({
   runtime,
   args,
   history,
-}: Context): Promise<StoppedTarget | undefined> {
+}: MigrationContext): Promise<StoppedTarget | undefined> {
   const target = runtime.ensemble("target");
   const states = await Promise.all(target.servers.map((server) => ifReachable(server.isDisabled())));
-  const disabled = namesIn(target).filter((_, index) => states[index]);
+  const disabled = listServerNames(target).filter((_, index) => states[index]);
   // A server that missed the rollback is not disabled, but its data is just as outdated.
-  if (target.servers.length - disabled.length < target.quorum) return { outdated: namesIn(target) };
+  if (target.servers.length - disabled.length < target.quorum) return { outdated: listServerNames(target) };
   // Undoing a whole-ensemble move leaves the servers stopped, with their original files.
   const lastRoute = history.runs.findLast(isMoveToTarget)?.plan.route;
   const isStopped =
-    disabled.length > 0 || args.target.startsWithData || (lastRoute !== undefined && movesAll(lastRoute));
+    disabled.length > 0 || args.target.startsWithData || (lastRoute !== undefined && movesWholeEnsemble(lastRoute));
   return isStopped ? { outdated: disabled } : undefined;
 }
 
 /** This migration, and the others that had these hosts as their target and are back on their source. */
-async function findHistories({ runtime, args, history }: Context): Promise<History[]> {
+async function findHistories({ runtime, args, history }: MigrationContext): Promise<History[]> {
   const { hosts } = args.target;
   const joinsTarget = (run: Run) =>
-    isMoveToTarget(run) && stepsOf(run.plan).some(({ kind, host }) => kind === joined.kind && host in hosts);
-  const others = (await migrationsOn(runtime, namesOf(hosts)))
-    .filter(({ folder }) => folder !== folderOf(runtime.migration))
+    isMoveToTarget(run) && listSteps(run.plan).some(({ kind, host }) => kind === awaitQuorum.kind && host in hosts);
+  const others = (await findMigrationsOnHosts(runtime, listHostNames(hosts)))
+    .filter(({ folder }) => folder !== getMigrationDirectory(runtime.migration))
     .map((migration) => migration.history)
     .filter((other) => other.isSettledOn("source") && other.runs.some(joinsTarget));
   return [history, ...others];
@@ -86,10 +86,10 @@ function findCopyOwner(histories: readonly History[], { servers }: EnsembleFacts
         .map((run) => ({ history, run })),
     )
     .sort((a, b) => b.run.begun.localeCompare(a.run.begun));
-  const copied = distribute.resultIn(latest?.run)?.zxid;
+  const copied = distribute.findResult(latest?.run)?.zxid;
   if (copied === undefined) return undefined;
   const snapshots = servers.flatMap(({ seen }) => seen?.snapshots ?? []);
-  return snapshots.some(({ name }) => zxidOf(name) >= BigInt(copied)) ? latest?.history : undefined;
+  return snapshots.some(({ name }) => parseFileZxid(name) >= BigInt(copied)) ? latest?.history : undefined;
 }
 
 function hasFilledTarget(run: Run): boolean {

@@ -21,39 +21,39 @@ const awaitBarrierScript = defineScript<{ directory: string; index: number; coun
 
 /** @throws Refusal with the problems of all hosts. Unreachable hosts are reported by other checks. */
 export async function tryHosts(runtime: Pick<RuntimeContext, "host" | "hostNames">): Promise<void> {
-  const found = await Promise.all(runtime.hostNames.map((name) => problemFor(runtime.host(name))));
+  const found = await Promise.all(runtime.hostNames.map((name) => tryHost(runtime.host(name))));
   if (found.flat().length > 0) throw new Refusal(found.flat());
 }
 
-async function problemFor(host: Host): Promise<readonly Problem[]> {
+async function tryHost(host: Host): Promise<readonly Problem[]> {
   try {
     const { isRoot, user, folder } = await host.exec(beginTrialScript, {});
     if (!folder.startsWith("/"))
       throw new CommandFailed(host.name, "mktemp", { code: 0, output: "no temporary folder" });
-    const problems = await useFiles(host, folder);
-    return isRoot ? problems : [notRoot(host.name, user)];
+    const problems = await tryFileOperations(host, folder);
+    return isRoot ? problems : [notRootProblem(host.name, user)];
   } catch (error) {
     if (error instanceof HostUnreachable) return [];
     if (error instanceof Refusal) return error.problems;
-    if (error instanceof CommandFailed) return [toolFailed(error)];
+    if (error instanceof CommandFailed) return [toolFailedProblem(error)];
     throw error;
   }
 }
 
 /** Exercises the same scripts that move data and edit files, under a host lock as in a real run. */
-async function useFiles(host: Host, folder: string): Promise<Problem[]> {
+async function tryFileOperations(host: Host, folder: string): Promise<Problem[]> {
   try {
-    const mine = host.inTurn({ file: `${folder}/turn`, owner: "preflight" });
-    await mine.writeFile(`${folder}/file`, `tried${"\0".repeat(100)}`);
-    const stream = await mine.readStream(`${folder}/file`, { start: 1, withoutPadding: true });
+    const lockedHost = host.withHostLock({ file: `${folder}/turn`, owner: "preflight" });
+    await lockedHost.writeFile(`${folder}/file`, `tried${"\0".repeat(100)}`);
+    const stream = await lockedHost.readStream(`${folder}/file`, { start: 1, withoutPadding: true });
     for await (const _ of stream);
     await host.query(checkToolsScript, {});
     const met = await Promise.all(
-      Array.from({ length: CHANNELS }, (_, index) =>
-        host.query(awaitBarrierScript, { directory: folder, index, count: CHANNELS }),
+      Array.from({ length: REQUIRED_SSH_CHANNELS }, (_, index) =>
+        host.query(awaitBarrierScript, { directory: folder, index, count: REQUIRED_SSH_CHANNELS }),
       ),
     );
-    return met.every(Boolean) ? [] : [fewChannels(host.name)];
+    return met.every(Boolean) ? [] : [tooFewChannelsProblem(host.name)];
   } finally {
     await host.run(["rm", "-rf", "--", folder]);
   }
@@ -63,27 +63,27 @@ async function useFiles(host: Host, folder: string): Promise<Problem[]> {
  * A move needs channels for the lock, the journal, the log reader, a shell, one file read and one file write. Further
  * commands queue (`ssh/link.ts`).
  */
-const CHANNELS = 6;
+const REQUIRED_SSH_CHANNELS = 6;
 
-const fewChannels = defineProblem("ssh-sessions-too-few", (where: string) => ({
+const tooFewChannelsProblem = defineProblem("ssh-sessions-too-few", (where: string) => ({
   where,
-  found: `an SSH server that does not run ${CHANNELS} programs on one connection at the same time`,
-  expected: `at least ${CHANNELS}: a move would wait for itself`,
+  found: `an SSH server that does not run ${REQUIRED_SSH_CHANNELS} programs on one connection at the same time`,
+  expected: `at least ${REQUIRED_SSH_CHANNELS}: a move would wait for itself`,
   fix: "Set MaxSessions 10 in its sshd_config, which is the default.",
 }));
 
-const notRoot = defineProblem("login-not-root", (where: string, user: string) => ({
+const notRootProblem = defineProblem("login-not-root", (where: string, user: string) => ({
   where,
   found: `a login as ${user}, who is not root`,
   expected: "root, or a user with sudo",
   fix: `Set hosts.${where}.sudo: true, or connection.user: root.`,
 }));
 
-const toolFailed = defineProblem("host-tools-broken", ({ host, exitCode: code, output }: CommandFailed) => {
-  const said = output.trim().split("\n").at(-1);
+const toolFailedProblem = defineProblem("host-tools-broken", ({ host, exitCode: code, output }: CommandFailed) => {
+  const lastLine = output.trim().split("\n").at(-1);
   return {
     where: host,
-    found: `that its tools fail: ${said || `exit code ${code}`}`,
+    found: `that its tools fail: ${lastLine || `exit code ${code}`}`,
     expected: "GNU coreutils 8.20 or newer, diffutils, findutils, procps and util-linux",
     fix: "Install or update them.",
   };

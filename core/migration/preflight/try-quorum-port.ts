@@ -4,9 +4,9 @@
  */
 import { HostUnreachable, Refusal, type Problem } from "../../engine/errors";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
-import { membersIn } from "../../zookeeper/config/members";
-import { entriesOf, type EnsembleFacts } from "../../zookeeper/observation/observe";
-import { quorumAddressOf } from "../../zookeeper/relay/served-tree";
+import { parseMembers } from "../../zookeeper/config/members";
+import { getConfigEntries, type EnsembleFacts } from "../../zookeeper/observation/observe";
+import { findQuorumAddress } from "../../zookeeper/relay/served-tree";
 
 /** Sends nothing but a login. The leader logs the connection as a follower that has disconnected. */
 export async function tryQuorumPort(
@@ -14,9 +14,9 @@ export async function tryQuorumPort(
   { servers, leader }: EnsembleFacts,
 ): Promise<Problem[]> {
   const facts = servers.find(({ server }) => server.name === leader?.name);
-  const hasLine = membersIn(entriesOf(facts?.seen)).some(({ id }) => id === facts?.seen?.myid);
+  const hasLine = parseMembers(getConfigEntries(facts?.seen)).some(({ id }) => id === facts?.seen?.myid);
   // Other checks report an ensemble without a leader, and a leader without its own `server.N` line.
-  const quorum = facts && hasLine && quorumAddressOf(facts, facts.seen?.myid);
+  const quorum = facts && hasLine && findQuorumAddress(facts, facts.seen?.myid);
   if (!leader || !quorum) return [];
   try {
     (await ensemble.server(leader.name).joinQuorum(quorum)).destroy();

@@ -2,24 +2,24 @@
  * Writes the plan of a migration as a page: the installation, the move, and what each consumer does after it, with
  * every diff. Changes no host.
  */
-import { diffsOf } from "../../consumers/config-files";
+import { diffConfigFiles } from "../../consumers/config-files";
 import type { ConsumerMove, ConsumerState } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
 import type { Progress } from "../../engine/progress";
-import { rowsOfPlan } from "../../engine/plan-text";
+import { toPlanRows } from "../../engine/plan-text";
 import type { Plan } from "../../engine/step";
-import { conceal } from "../../report/conceal";
+import { concealSecrets } from "../../report/conceal";
 import type { Diff, Row } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
-import { planPage } from "../../report/page/plan-page";
-import { afterMove, describeConsumer, moveOf, offlineConsumers } from "../state/consumers";
-import { repointStages } from "../plan/consumer-stages";
+import { renderPlanPage } from "../../report/page/plan-page";
+import { predictStateAfterMove, describeConsumer, buildConsumerMove, listOfflineConsumers } from "../state/consumers";
+import { planRepointStages } from "../plan/consumer-stages";
 import type { MigrationArgs } from "../state/args";
-import { migrationId } from "../state/args";
-import type { Brief, Review } from "./review";
-import { acceptedBy, factsOf, onCallOf, rollbackOf } from "./report-facts";
+import { getMigrationId } from "../state/args";
+import type { ReviewBrief, Review } from "./review";
+import { listAcceptedRisks, formatMigrationFacts, formatOnCallRows, describeRollback } from "./report-facts";
 import { writePage } from "./report-files";
-import { pauseIn, summaryOf, warningsOf, type EnsembleReview } from "./summary";
+import { findPauseSteps, buildSummary, collectEnsembleWarnings, type EnsembleReview } from "./summary";
 import type { Route } from "../../engine/route";
 import { collectMigrationSecrets } from "../session/secrets";
 
@@ -31,7 +31,7 @@ export interface PlanToShow {
   /** The installation's review. Present only for a move to the target. */
   readonly install?: EnsembleReview;
   readonly review?: Review;
-  readonly brief?: Brief;
+  readonly brief?: ReviewBrief;
   readonly problems?: readonly Problem[];
   readonly consumers: readonly ConsumerState[];
   /** The checks before the pause that the preview has not run. */
@@ -46,18 +46,18 @@ export interface ShownPlan {
 
 export async function writePlanPage(shown: PlanToShow, progress: Progress): Promise<ShownPlan> {
   const { args } = shown;
-  const review = conceal(reviewOf(shown), collectMigrationSecrets(args));
+  const review = concealSecrets(buildPlanReview(shown), collectMigrationSecrets(args));
   const { summary } = review;
   try {
-    const page = { html: planPage(review), data: review };
-    return { summary, page: await writePage(args, `plan-${migrationId(args)}`, page) };
+    const page = { html: renderPlanPage(review), data: review };
+    return { summary, page: await writePage(args, `plan-${getMigrationId(args)}`, page) };
   } catch (error) {
-    progress.say(`the plan could not be written as a page: ${(error as Error).message}`);
+    progress.log(`the plan could not be written as a page: ${(error as Error).message}`);
     return { summary };
   }
 }
 
-function reviewOf({
+function buildPlanReview({
   install,
   args,
   route,
@@ -68,43 +68,43 @@ function reviewOf({
   consumers,
   leftToUp,
 }: PlanToShow): PlanReview {
-  const moves = consumers.map((state) => moveOf(args, state, route));
+  const moves = consumers.map((state) => buildConsumerMove(args, state, route));
   const chapters = [
     { title: "Install the new ensemble", stages: install?.plan?.stages ?? [] },
     { title: "Move the data", stages: plan?.stages ?? [] },
     ...consumers.map((state) => ({
       title: `Repoint ${state.consumer.name}`,
-      stages: plan ? repointStages(args, state, route) : [],
+      stages: plan ? planRepointStages(args, state, route) : [],
     })),
   ]
     .filter(({ stages }) => stages.length > 0)
-    .map(({ title, stages }) => ({ title, rows: rowsOfPlan({ stages }) }));
+    .map(({ title, stages }) => ({ title, rows: toPlanRows({ stages }) }));
   return {
-    migration: migrationId(args),
+    migration: getMigrationId(args),
     title: plan?.title ?? `move to the ${args.active}`,
-    summary: plan ? summaryOf({ args, route, plan, review, brief, consumers, leftToUp }, chapters) : [],
-    facts: [...factsOf(args, route), ...foundIn(review), ...moves.flatMap(foundAt)],
+    summary: plan ? buildSummary({ args, route, plan, review, brief, consumers, leftToUp }, chapters) : [],
+    facts: [...formatMigrationFacts(args, route), ...formatReviewDetails(review), ...moves.flatMap(formatConsumerFindings)],
     refused: [...(problems ?? []), ...(install?.problems ?? [])],
-    accepted: acceptedBy(args, route),
+    accepted: listAcceptedRisks(args, route),
     chapters,
-    pause: pauseIn(chapters),
-    warnings: install ? warningsOf(args.target) : [],
+    pause: findPauseSteps(chapters),
+    warnings: install ? collectEnsembleWarnings(args.target) : [],
     diffs: [
-      ...moves.flatMap(({ files, to }) => diffsIn(diffsOf(files, to))),
-      ...diffsIn(install?.diffs ?? {}),
+      ...moves.flatMap(({ files, to }) => toDiffList(diffConfigFiles(files, to))),
+      ...toDiffList(install?.diffs ?? {}),
     ],
-    ...rollbackOf(
+    ...describeRollback(
       args,
       { ...args, forward: route },
-      consumers.length > 0 ? consumers.map(afterMove) : offlineConsumers(args),
+      consumers.length > 0 ? consumers.map(predictStateAfterMove) : listOfflineConsumers(args),
     ),
-    onCall: onCallOf(args),
+    onCall: formatOnCallRows(args),
     written: new Date().toISOString(),
   };
 }
 
 /** Returns the details that appear on the page but not in the terminal summary. */
-function foundIn(review: Review | undefined): Row[] {
+function formatReviewDetails(review: Review | undefined): Row[] {
   if (!review) return [];
   const facts: Row[] = [
     ["data", review.data],
@@ -115,11 +115,11 @@ function foundIn(review: Review | undefined): Row[] {
   return facts.filter(([, value]) => value !== "");
 }
 
-function foundAt(move: ConsumerMove): Row[] {
+function formatConsumerFindings(move: ConsumerMove): Row[] {
   const { found } = describeConsumer(move);
   return found.length > 0 ? [[`${move.consumer.name}, as found`, found.join("\n")]] : [];
 }
 
-function diffsIn(diffs: Readonly<Record<string, readonly string[]>>): Diff[] {
+function toDiffList(diffs: Readonly<Record<string, readonly string[]>>): Diff[] {
   return Object.entries(diffs).map(([where, lines]) => ({ where, lines }));
 }

@@ -5,38 +5,38 @@
 import { appendFileSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Caller } from "../session/progress";
-import { PHASES, timeOfDay } from "../session/progress";
-import { reportsFolder } from "./report-files";
+import { PHASE_DESCRIPTIONS, formatTimeOfDay } from "../session/progress";
+import { resolveReportsDirectory } from "./report-files";
 
 /**
  * Wraps a caller so that its progress is also appended to the log file.
  * @param reports the `reports` argument of the migration
  */
-export function logged(caller: Caller, reports: string): Caller {
-  const folder = reportsFolder(reports);
-  ifPossible(() => mkdirSync(folder, { recursive: true }));
-  const path = join(folder, "progress.log");
-  const note = (text: string) =>
-    ifPossible(() => appendFileSync(path, `${timeOfDay()}  ${text}\n`, { mode: 0o600 }));
+export function addProgressLog(caller: Caller, reports: string): Caller {
+  const directory = resolveReportsDirectory(reports);
+  ignoreWriteErrors(() => mkdirSync(directory, { recursive: true }));
+  const path = join(directory, "progress.log");
+  const appendLine = (text: string) =>
+    ignoreWriteErrors(() => appendFileSync(path, `${formatTimeOfDay()}  ${text}\n`, { mode: 0o600 }));
   return {
     ...caller,
-    say(line) {
-      note(line);
-      caller.say(line);
+    log(line) {
+      appendLine(line);
+      caller.log(line);
     },
     show(line) {
-      note(line);
-      (caller.show ?? caller.say)(line);
+      appendLine(line);
+      (caller.show ?? caller.log)(line);
     },
     begin(phase) {
-      note(PHASES[phase]);
+      appendLine(PHASE_DESCRIPTIONS[phase]);
       caller.begin?.(phase);
     },
   };
 }
 
 /** Ignores write errors, because Pulumi shows the lines too and a full disk must not abort a move. */
-function ifPossible(write: () => void): void {
+function ignoreWriteErrors(write: () => void): void {
   try {
     write();
   } catch {

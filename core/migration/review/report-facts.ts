@@ -1,21 +1,21 @@
 /** The part of reports and plan pages that depends only on the arguments of the migration. */
-import { namesOf } from "../../arguments/hosts";
+import { listHostNames } from "../../arguments/hosts";
 import type { ConsumerState } from "../../consumers/driver";
 import type { ActiveSide } from "../../engine/operation";
 import { describeSteps } from "../../engine/plan-text";
 import type { Row } from "../../report/model";
 import type { Hosts } from "../../host/contract";
-import { addressOf } from "../../zookeeper/config/args";
-import { declaredBy } from "../../consumers/drivers";
-import { clientsOf } from "../state/consumers";
+import { getHostAddress } from "../../zookeeper/config/args";
+import { getConsumerDeclaration } from "../../consumers/drivers";
+import { listClientHosts } from "../state/consumers";
 import type { EitherEnsemble, MigrationArgs } from "../state/args";
-import { gatherHosts, isManaged } from "../state/args";
+import { mergeHostMaps, isManaged } from "../state/args";
 import { planRollbackOffline } from "../plan/offline";
-import { hostMapsOf } from "../state/args";
+import { listHostMaps } from "../state/args";
 import type { Route } from "../../engine/route";
 import { formatStrategy } from "../../engine/route";
 
-export function factsOf(args: MigrationArgs, route: Route): Row[] {
+export function formatMigrationFacts(args: MigrationArgs, route: Route): Row[] {
   const { to } = route;
   const source = formatEnsemble(args.source);
   const target = formatEnsemble(args.target);
@@ -26,7 +26,7 @@ export function factsOf(args: MigrationArgs, route: Route): Row[] {
     ["old ensemble", args.fence === "stopSource" ? "stopped by the move" : "keeps serving other clients"],
     ...args.consumers.map((consumer): Row => [
       `consumer ${consumer.name}`,
-      `${consumer.kind}: ${clientsOf(consumer)
+      `${consumer.kind}: ${listClientHosts(consumer)
         .map(({ name, address }) => `${name} (${address})`)
         .join(", ")}`,
     ]),
@@ -34,9 +34,9 @@ export function factsOf(args: MigrationArgs, route: Route): Row[] {
 }
 
 /** The risks that the user has accepted in the arguments. */
-export function acceptedBy(args: MigrationArgs, route: Route): string[] {
-  const { hosts } = gatherHosts(hostMapsOf(args));
-  const careless = namesOf(hosts).filter((name) => hosts[name]?.connection.insecureIgnoreHostKey);
+export function listAcceptedRisks(args: MigrationArgs, route: Route): string[] {
+  const { hosts } = mergeHostMaps(listHostMaps(args));
+  const uncheckedHosts = listHostNames(hosts).filter((name) => hosts[name]?.connection.insecureIgnoreHostKey);
   return [
     ...(args.acceptDataLoss ? ["acceptDataLoss: a move may proceed even if it loses data"] : []),
     ...(["source", "target"] as const)
@@ -54,11 +54,11 @@ export function acceptedBy(args: MigrationArgs, route: Route): string[] {
       ? ["fence consumersOnly: the source keeps serving other clients"]
       : []),
     ...(args.cleanUpSource ? ["cleanUpSource: finalizing removes the source's data"] : []),
-    ...(careless.length > 0
-      ? [`insecureIgnoreHostKey: the host key of ${careless.join(", ")} was not checked`]
+    ...(uncheckedHosts.length > 0
+      ? [`insecureIgnoreHostKey: the host key of ${uncheckedHosts.join(", ")} was not checked`]
       : []),
     ...args.consumers.flatMap((consumer) =>
-      declaredBy(consumer).accepted.map((choice) => `${consumer.name}: ${choice}`),
+      getConsumerDeclaration(consumer).accepted.map((choice) => `${consumer.name}: ${choice}`),
     ),
   ];
 }
@@ -67,7 +67,7 @@ export function acceptedBy(args: MigrationArgs, route: Route): string[] {
  * Describes the rollback's steps, and until when a rollback is possible.
  * @param consumers their expected state when the rollback begins
  */
-export function rollbackOf(
+export function describeRollback(
   args: MigrationArgs,
   {
     active,
@@ -91,7 +91,7 @@ export function rollbackOf(
   };
 }
 
-export function onCallOf({ onCall }: MigrationArgs): Row[] {
+export function formatOnCallRows({ onCall }: MigrationArgs): Row[] {
   return onCall.map(({ name, contact }) => [name, contact ?? ""]);
 }
 
@@ -101,7 +101,7 @@ function formatEnsemble(ensemble: EitherEnsemble): string {
 }
 
 function formatHosts(hosts: Hosts, port: number): string {
-  return namesOf(hosts)
-    .map((name) => `${name} (${addressOf(hosts, name)}:${port})`)
+  return listHostNames(hosts)
+    .map((name) => `${name} (${getHostAddress(hosts, name)}:${port})`)
     .join(", ");
 }

@@ -1,7 +1,7 @@
 /** Stores reports and plan pages on the operator's machine: each as a page, and as JSON beside it. */
 import { mkdir, rename, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { localPath } from "../../host/local-path";
+import { resolveLocalPath } from "../../host/local-path";
 import type { MigrationArgs } from "../state/args";
 
 /**
@@ -14,20 +14,20 @@ export async function writePage(
   name: string,
   page: { readonly html: string; readonly data: unknown },
 ): Promise<string> {
-  const folder = reportsFolder(reports);
-  await mkdir(folder, { recursive: true });
-  const path = join(folder, `${name}.html`);
-  await replace(join(folder, `${name}.json`), `${JSON.stringify(page.data, undefined, 2)}\n`);
-  await replace(path, page.html);
+  const directory = resolveReportsDirectory(reports);
+  await mkdir(directory, { recursive: true });
+  const path = join(directory, `${name}.html`);
+  await writeAtomically(join(directory, `${name}.json`), `${JSON.stringify(page.data, undefined, 2)}\n`);
+  await writeAtomically(path, page.html);
   return path;
 }
 
 /** A relative path is resolved against the directory of the program's Pulumi.yaml. */
-export function reportsFolder(reports: string, from = process.cwd()): string {
-  return localPath(reports, from);
+export function resolveReportsDirectory(reports: string, from = process.cwd()): string {
+  return resolveLocalPath(reports, from);
 }
 
-async function replace(path: string, content: string): Promise<void> {
+async function writeAtomically(path: string, content: string): Promise<void> {
   const part = `${path}.${process.pid}.part`;
   // Plans and reports contain addresses, paths and commands, so only the user who runs Pulumi may read them.
   await writeFile(part, content, { mode: 0o600 });

@@ -9,24 +9,24 @@ import { dirname, join } from "node:path";
 import { MigrationError } from "../../engine/errors";
 import type { Progress } from "../../engine/progress";
 import type { Run } from "../../engine/journal";
-import { conceal } from "../../report/conceal";
-import { switchoversOf, moveOf } from "../../report/switchovers";
+import { concealSecrets } from "../../report/conceal";
+import { groupRunsByReport, findMoveRun } from "../../report/switchovers";
 import type { Report } from "../../report/model";
-import { reportOf } from "../../report/model";
-import { reportPage } from "../../report/page/report-page";
-import { offlineConsumers } from "../state/consumers";
-import { askedRoute, forwardRoute } from "../state/route";
+import { buildReport } from "../../report/model";
+import { renderReportPage } from "../../report/page/report-page";
+import { listOfflineConsumers } from "../state/consumers";
+import { getRequestedRoute, findMigrationRoute } from "../state/route";
 import type { MigrationArgs } from "../state/args";
-import { migrationId } from "../state/args";
+import { getMigrationId } from "../state/args";
 import { readHistory } from "../state/history";
-import { readMigration, withMigrationRuntime } from "../session/open";
-import { acceptedBy, factsOf, onCallOf, rollbackOf } from "./report-facts";
+import { readMigrationHistory, withMigrationRuntime } from "../session/open";
+import { listAcceptedRisks, formatMigrationFacts, formatOnCallRows, describeRollback } from "./report-facts";
 import { writePage } from "./report-files";
-import { outcomeFacts } from "./summary";
+import { formatOutcomeRows } from "./summary";
 import { formatFacts } from "../../report/plan-text";
 import { collectMigrationSecrets } from "../session/secrets";
 
-export interface Reporting {
+export interface ReportOptions {
   readonly args: MigrationArgs;
   readonly progress: Progress;
   /** Whether the operation is `pulumi destroy`. @default false */
@@ -38,8 +38,8 @@ export interface Reporting {
  * @param waits whether a consumer is still paused after `act`, in which case the report is postponed unless `act`
  *   failed
  */
-export async function reported<T>(
-  reporting: Reporting,
+export async function withReport<T>(
+  reporting: ReportOptions,
   act: () => Promise<T>,
   waits: (value: T) => boolean = () => false,
 ): Promise<{ readonly value: T; readonly report?: string }> {
@@ -48,32 +48,32 @@ export async function reported<T>(
   try {
     value = await act();
   } catch (error) {
-    if (error instanceof MigrationError) await fileReport(reporting, { error: error.message, since: began });
+    if (error instanceof MigrationError) await writeReport(reporting, { error: error.message, since: began });
     throw error;
   }
-  return { value, report: waits(value) ? undefined : await fileReport(reporting) };
+  return { value, report: waits(value) ? undefined : await writeReport(reporting) };
 }
 
 /** @returns the path of the page; undefined when nothing was done, or the page could not be written */
-async function fileReport(
-  { args, progress, destroys }: Reporting,
+async function writeReport(
+  { args, progress, destroys }: ReportOptions,
   failure?: { readonly error: string; readonly since: string },
 ): Promise<string | undefined> {
   try {
-    const { runs } = await withMigrationRuntime(args, (runtime) => readMigration(runtime, args));
+    const { runs } = await withMigrationRuntime(args, (runtime) => readMigrationHistory(runtime, args));
     const last = runs[runs.length - 1];
     // The operation was refused before it did anything, so there is nothing to report.
-    if (!last || (failure && lastEntry(last) < failure.since)) return undefined;
+    if (!last || (failure && getLastEntryTime(last) < failure.since)) return undefined;
     const report = makeReport(args, runs, failure?.error);
-    const switchover = latestSwitchover(runs);
-    const name = `${stampOf(report)}-${nameOf(switchover[0])}`;
-    const page = await writePage(args, name, { html: reportPage(report), data: report });
-    progress.say(
-      formatFacts(failure ? [["Report", page]] : outcomeFacts(args, switchover, { report, page, destroys })),
+    const moveRuns = findLatestMoveRuns(runs);
+    const name = `${formatTimestamp(report)}-${getOperationLabel(moveRuns[0])}`;
+    const page = await writePage(args, name, { html: renderReportPage(report), data: report });
+    progress.log(
+      formatFacts(failure ? [["Report", page]] : formatOutcomeRows(args, moveRuns, { report, page, destroys })),
     );
     return page;
   } catch (error) {
-    progress.say(
+    progress.log(
       `the report could not be written: ${error instanceof Error ? error.message : String(error)}`,
     );
     return undefined;
@@ -82,28 +82,28 @@ async function fileReport(
 
 /** Builds the report about the latest move and its repointings. */
 function makeReport(args: MigrationArgs, runs: readonly Run[], error: string | undefined): Report {
-  const switchover = latestSwitchover(runs);
+  const moveRuns = findLatestMoveRuns(runs);
   const history = readHistory(runs);
-  const forward = forwardRoute(history);
-  const route = moveOf(switchover).plan.route ?? forward ?? askedRoute(args, "target");
-  const report = reportOf(switchover, runs.slice(0, runs.length - switchover.length), {
-    migration: migrationId(args),
-    facts: [...factsOf(args, route), ["versions", formatVersions()]],
-    accepted: acceptedBy(args, route),
-    onCall: onCallOf(args),
+  const forward = findMigrationRoute(history);
+  const route = findMoveRun(moveRuns).plan.route ?? forward ?? getRequestedRoute(args, "target");
+  const report = buildReport(moveRuns, runs.slice(0, runs.length - moveRuns.length), {
+    migration: getMigrationId(args),
+    facts: [...formatMigrationFacts(args, route), ["versions", formatVersions()]],
+    accepted: listAcceptedRisks(args, route),
+    onCall: formatOnCallRows(args),
     error,
-    ...rollbackOf(args, { ...history, forward }, offlineConsumers(args, history)),
+    ...describeRollback(args, { ...history, forward }, listOfflineConsumers(args, history)),
     written: new Date().toISOString(),
   });
-  return conceal(report, collectMigrationSecrets(args));
+  return concealSecrets(report, collectMigrationSecrets(args));
 }
 
-function latestSwitchover(runs: readonly Run[]): Run[] {
-  return switchoversOf(runs).at(-1) ?? [];
+function findLatestMoveRuns(runs: readonly Run[]): Run[] {
+  return groupRunsByReport(runs).at(-1) ?? [];
 }
 
 /** Returns the operation's part of the report's file name: `forward`, `back`, `repoint` or `finalize`. */
-function nameOf(run: Run | undefined): string {
+function getOperationLabel(run: Run | undefined): string {
   const operation = run?.plan.operation;
   if (operation?.kind === "move") return operation.to === "target" ? "forward" : "back";
   return operation?.kind ?? "report";
@@ -113,22 +113,22 @@ function nameOf(run: Run | undefined): string {
  * Formats the first run's start time as `20261128T011022Z`, so that a later report about the same move replaces the
  * earlier report.
  */
-function stampOf({ runs, written }: Report): string {
+function formatTimestamp({ runs, written }: Report): string {
   return (runs[0]?.begun ?? written).replace(/[-:]|\.\d+/g, "");
 }
 
-function lastEntry({ entries, begun }: Run): string {
+function getLastEntryTime({ entries, begun }: Run): string {
   return entries[entries.length - 1]?.at ?? begun;
 }
 
 function formatVersions(): string {
-  return `pulumi-zookeeper ${ownVersion()}, Node.js ${process.versions.node}`;
+  return `pulumi-zookeeper ${readPackageVersion()}, Node.js ${process.versions.node}`;
 }
 
 /** Searches upwards for this package's package.json, whose relative location differs after compiling. */
-function ownVersion(folder = __dirname): string {
+function readPackageVersion(directory = __dirname): string {
   try {
-    const { name, version } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8")) as {
+    const { name, version } = JSON.parse(readFileSync(join(directory, "package.json"), "utf8")) as {
       name: string;
       version: string;
     };
@@ -136,5 +136,5 @@ function ownVersion(folder = __dirname): string {
   } catch {
     // Not in this directory, so try the parent.
   }
-  return folder === dirname(folder) ? "of unknown version" : ownVersion(dirname(folder));
+  return directory === dirname(directory) ? "of unknown version" : readPackageVersion(dirname(directory));
 }

@@ -4,21 +4,21 @@
  * The review must stay identical unless something important changes, because the reviewed plan is compared with the
  * plan that `up` runs (see `bounds.ts`). It therefore omits zxids, sessions and times.
  */
-import { checksumsOf } from "../../consumers/config-files";
+import { computeFileChecksums } from "../../consumers/config-files";
 import { describeSteps } from "../../engine/plan-text";
 import type { Plan } from "../../engine/step";
 import { countByClient } from "../../zookeeper/observation/clients";
 import { countZnodes } from "../../zookeeper/observation/observe";
-import { warnOfManaged } from "../preflight/managed";
-import { describeConsumer, moveOf } from "../state/consumers";
-import type { Context } from "../state/context";
+import { warnOfConfigManagement } from "../preflight/managed";
+import { describeConsumer, buildConsumerMove } from "../state/consumers";
+import type { MigrationContext } from "../state/context";
 import { isManaged, type MigrationArgs } from "../state/args";
-import type { Chosen } from "../state/route";
+import type { RouteChoice } from "../state/route";
 import { STRATEGIES } from "../plan/strategies";
 import type { ForwardFacts } from "../preflight/facts";
 import type { DataReview } from "../plan/strategy";
 import type { Route } from "../../engine/route";
-import { movesAll } from "../../engine/route";
+import { movesWholeEnsemble } from "../../engine/route";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { warnOfScheduledJobs } from "../preflight/scheduled-jobs";
 
@@ -40,7 +40,7 @@ export interface Review extends Omit<DataReview, "pauseParts" | "preparation"> {
 }
 
 /** Short forms of the review's texts, for the terminal summary. */
-export interface Brief {
+export interface ReviewBrief {
   readonly pause: string;
   readonly preparation?: string;
   /** Hosts of consumers that are connected. */
@@ -51,10 +51,10 @@ export interface Brief {
 
 /** @throws Refusal if the target could not load the data */
 export async function reviewForward(
-  context: Pick<Context, "runtime" | "args"> & Chosen,
+  context: Pick<MigrationContext, "runtime" | "args"> & RouteChoice,
   facts: ForwardFacts,
   plan: Plan,
-): Promise<{ readonly review: Review; readonly brief: Brief }> {
+): Promise<{ readonly review: Review; readonly brief: ReviewBrief }> {
   const { args, route, instead } = context;
   const {
     pause,
@@ -64,11 +64,11 @@ export async function reviewForward(
     ...data
   } = await STRATEGIES[route.strategy].review(context, facts, route);
   const { source, target, ensemble, consumers, settings } = facts;
-  const goesOn = movesAll(route) ? "" : "; source keeps serving";
+  const sourceNote = movesWholeEnsemble(route) ? "" : "; source keeps serving";
   const review = {
     moves:
       `${ensemble.version ?? "?"} ${formatWithLeader(source, ensemble.leader?.name)} → ` +
-      `${args.target.version} ${formatWithLeader(target)}${goesOn}`,
+      `${args.target.version} ${formatWithLeader(target)}${sourceNote}`,
     from: source.connectString,
     to: target.connectString,
     ...data,
@@ -85,12 +85,12 @@ export async function reviewForward(
         ? [`unrecognised settings that are not inherited: ${settings.unknown.join(", ")}`]
         : []),
       ...facts.ports.untried,
-      ...(source.servers.length === 1 && target.servers.length > 1 ? [NEEDS_TARGET] : []),
+      ...(source.servers.length === 1 && target.servers.length > 1 ? [SINGLE_HOST_WARNING] : []),
       ...warnOfSharedSource(args, route),
-      ...(await warnOfManaged(context.runtime, facts, !route.fromKeepsServing)),
-      ...(movesAll(route) ? await warnOfScheduledJobs(source) : []),
+      ...(await warnOfConfigManagement(context.runtime, facts, !route.fromKeepsServing)),
+      ...(movesWholeEnsemble(route) ? await warnOfScheduledJobs(source) : []),
     ],
-    files: checksumsOf(consumers.flatMap(({ files = [] }) => files)),
+    files: computeFileChecksums(consumers.flatMap(({ files = [] }) => files)),
     steps: describeSteps(plan),
   };
   const { consumerHosts } = facts.clients;
@@ -101,7 +101,7 @@ export async function reviewForward(
 }
 
 /** See `journal/quorum.ts`. */
-const NEEDS_TARGET =
+const SINGLE_HOST_WARNING =
   "a rollback needs hosts of the target too: the single old host is no majority for the journal";
 
 /**
@@ -109,7 +109,7 @@ const NEEDS_TARGET =
  * clients.
  */
 function warnOfSharedSource(args: MigrationArgs, route: Route): string[] {
-  if (!movesAll(route) || !route.fromKeepsServing) return [];
+  if (!movesWholeEnsemble(route) || !route.fromKeepsServing) return [];
   const rollBack =
     "onFailure: rollBack stops the source to copy the data back. It does not while other clients are connected or have " +
     "written there: the consumers then stay fenced";
@@ -124,12 +124,12 @@ function warnOfSharedSource(args: MigrationArgs, route: Route): string[] {
 function formatDiscovered({ source: args }: MigrationArgs, source: Ensemble): string[] {
   return (isManaged(args) ? [] : (args.discovered ?? [])).map((key) => {
     if (key !== "start" && key !== "stop") return `${key} ${source[key]}`;
-    return `${key} ${[...new Set(source.servers.map(({ name }) => source.commandsOn(name)[key]))].join(" or ")}`;
+    return `${key} ${[...new Set(source.servers.map(({ name }) => source.getCommands(name)[key]))].join(" or ")}`;
   });
 }
 
 /** Summarises the facts that a migration was planned from, for its report. */
-export function foundOf(args: MigrationArgs, facts: ForwardFacts, route: Route): Record<string, string> {
+export function summarizeFacts(args: MigrationArgs, facts: ForwardFacts, route: Route): Record<string, string> {
   const { ensemble } = facts;
   const clients = formatClients(facts, args, route);
   return {
@@ -138,7 +138,7 @@ export function foundOf(args: MigrationArgs, facts: ForwardFacts, route: Route):
     clients: clients.length > 0 ? clients.join("\n") : "none connected",
     ...Object.fromEntries(
       facts.consumers.flatMap((state) => {
-        const { found } = describeConsumer(moveOf(args, state, route));
+        const { found } = describeConsumer(buildConsumerMove(args, state, route));
         return found.length > 0 ? [[state.consumer.name, found.join("\n")]] : [];
       }),
     ),

@@ -7,31 +7,31 @@
  * steps that would run, so a finished run can still be read after an argument has changed.
  */
 import type { Problem } from "../../engine/errors";
-import { defineProblem, formatSome, MigrationError, Refusal } from "../../engine/errors";
-import { stepsAhead } from "../../engine/execute";
-import type { Begin, Entry, Run } from "../../engine/journal";
-import { formatRun, withSteps } from "../../engine/journal";
+import { defineProblem, formatTruncatedList, MigrationError, Refusal } from "../../engine/errors";
+import { listResumableSteps } from "../../engine/execute";
+import type { BeginEntry, Entry, Run } from "../../engine/journal";
+import { formatRun, mapRunSteps } from "../../engine/journal";
 import type { Operation } from "../../engine/operation";
 import type { JsonObject, Step } from "../../engine/step";
-import { stepsOf } from "../../engine/step";
-import type { Describe, StoredStep } from "../../engine/stored-plan";
-import { printable } from "../../engine/stored-plan";
-import { folderOf } from "../../journal/folder";
+import { listSteps } from "../../engine/step";
+import type { StepDescriber, StoredStep } from "../../engine/stored-plan";
+import { replaceControlCharacters } from "../../engine/stored-plan";
+import { getMigrationDirectory } from "../../journal/folder";
 import type { DefinedHandler } from "../../zookeeper/steps/definition/define-step";
 import type { MigrationArgs } from "../state/args";
-import { argumentsOf, hostMapsOf, migrationId } from "../state/args";
-import { handlers, isAllowed } from "./handlers";
-import { placesOf } from "../plan/choices";
+import { toStepArguments, listHostMaps, getMigrationId } from "../state/args";
+import { handlers, isStepKindAllowed } from "./handlers";
+import { collectPlaces } from "../plan/choices";
 
 /**
  * Returns a function that derives a stored step's descriptions from the arguments, or undefined if the step does not
  * match them.
  */
-export function describeWith(args: MigrationArgs): Describe {
-  const known = argumentsOf(args);
+export function createStepDescriber(args: MigrationArgs): StepDescriber {
+  const known = toStepArguments(args);
   return (step, operation) => {
     try {
-      return handlerOf(step, operation)?.describe(step, known);
+      return findHandler(step, operation)?.describe(step, known);
     } catch (error) {
       if (error instanceof MigrationError) return undefined;
       throw error;
@@ -41,7 +41,7 @@ export function describeWith(args: MigrationArgs): Describe {
 
 /** @throws Refusal if a remaining step does not match the arguments */
 export function checkResume(run: Run, args: MigrationArgs): void {
-  check(run, args, stepsAhead(run));
+  requireStepsMatch(run, args, listResumableSteps(run));
 }
 
 /**
@@ -49,17 +49,17 @@ export function checkResume(run: Run, args: MigrationArgs): void {
  * @throws Refusal if any other step to be undone does not match the arguments
  */
 export function checkUndo(run: Run, args: MigrationArgs): { run: Run; skipped: readonly Step[] } {
-  const declared = new Set(["ops", ...hostMapsOf(args).flatMap((hosts) => Object.keys(hosts))]);
-  const describe = describeWith(args);
+  const declared = new Set(["ops", ...listHostMaps(args).flatMap((hosts) => Object.keys(hosts))]);
+  const describe = createStepDescriber(args);
   const undone = run.begunSteps.filter(({ undo }) => undo !== undefined);
   const skipped = undone.filter((step) => !declared.has(step.host) && !describe(step, run.plan.operation));
-  check(
+  requireStepsMatch(
     run,
     args,
     undone.filter((step) => !skipped.includes(step)),
   );
   return {
-    run: withSteps(run, (step) => (skipped.includes(step) ? { ...step, undo: undefined } : step)),
+    run: mapRunSteps(run, (step) => (skipped.includes(step) ? { ...step, undo: undefined } : step)),
     skipped,
   };
 }
@@ -68,73 +68,73 @@ export function checkUndo(run: Run, args: MigrationArgs): { run: Run; skipped: r
  * Whether this release could have written the journal entry with these arguments.
  * @param begins the `begin` entries of the same run
  */
-export function isTrusted(entry: Entry, begins: readonly Begin[], args: MigrationArgs): boolean {
+export function isTrustedEntry(entry: Entry, begins: readonly BeginEntry[], args: MigrationArgs): boolean {
   if (entry.event === "done")
-    return begins.some(({ plan }) => fitsResult(plan, [entry.step, entry.result ?? {}]));
+    return begins.some(({ plan }) => isValidResult(plan, [entry.step, entry.result ?? {}]));
   if (entry.event !== "begin") return true;
   const { plan } = entry;
-  const describe = describeWith(args);
-  return stepsOf(plan).every((step) => describe(step, plan.operation));
+  const describe = createStepDescriber(args);
+  return listSteps(plan).every((step) => describe(step, plan.operation));
 }
 
-function check(run: Run, args: MigrationArgs, steps: readonly Step[]): void {
+function requireStepsMatch(run: Run, args: MigrationArgs, steps: readonly Step[]): void {
   if (steps.length === 0) return;
-  const describe = describeWith(args);
-  const unfit = [
+  const describe = createStepDescriber(args);
+  const mismatches = [
     ...steps
       .filter((step) => !describe(step, run.plan.operation))
       .map(({ kind, host, params }) => `a step ${kind} on ${host} with ${JSON.stringify(params)}`),
     ...[...run.found]
-      .filter((done) => !fitsResult(run.plan, done))
+      .filter((done) => !isValidResult(run.plan, done))
       .map(([id, result]) => `the result ${JSON.stringify(result)} of ${JSON.stringify(id)}`),
   ];
-  const problems = unfit.length > 0 ? [unfitRun(run, args, unfit)] : checkPlaces(run, args);
+  const problems = mismatches.length > 0 ? [untrustedJournalProblem(run, args, mismatches)] : checkPlaces(run, args);
   if (problems.length > 0) throw new Refusal(problems);
 }
 
-function fitsResult(plan: Begin["plan"], [id, result]: readonly [string, JsonObject]): boolean {
-  const step = stepsOf(plan).find((candidate) => candidate.id === id);
-  return step !== undefined && handlerOf(step, plan.operation)?.isResult(result) === true;
+function isValidResult(plan: BeginEntry["plan"], [id, result]: readonly [string, JsonObject]): boolean {
+  const step = listSteps(plan).find((candidate) => candidate.id === id);
+  return step !== undefined && findHandler(step, plan.operation)?.isResult(result) === true;
 }
 
-function handlerOf({ kind }: StoredStep, operation: Operation): DefinedHandler | undefined {
-  return isAllowed(operation, kind) ? handlers[kind] : undefined;
+function findHandler({ kind }: StoredStep, operation: Operation): DefinedHandler | undefined {
+  return isStepKindAllowed(operation, kind) ? handlers[kind] : undefined;
 }
 
 function checkPlaces(run: Run, args: MigrationArgs): Problem[] {
-  const now = placesOf(args, run.plan.operation);
+  const now = collectPlaces(args, run.plan.operation);
   return Object.entries(run.plan.places ?? {}).flatMap(([where, then]) => {
     const found = Object.hasOwn(now, where) ? now[where] : undefined;
-    return found === undefined || found === then ? [] : [movedPlace(run, where, { found, then })];
+    return found === undefined || found === then ? [] : [placeChangedProblem(run, where, { found, then })];
   });
 }
 
-const NOT_YOURS =
+const FORGERY_ADVICE =
   "somebody with root on a ZooKeeper host has written them. Compare the journal on all hosts, and remove the forged lines (SECURITY.md).";
 
-const movedPlace = defineProblem(
+const placeChangedProblem = defineProblem(
   "run-place-changed",
   (run: Run, where: string, { found, then }: { readonly found: string; readonly then: string }) => ({
     where,
     found,
-    expected: `${printable(then)}, as in the ${formatRun(run)}`,
+    expected: `${replaceControlCharacters(then)}, as in the ${formatRun(run)}`,
     fix:
       "None of it was run. Set it back and run pulumi up; change it again once this run is finished or undone. " +
-      `If these never were your values, do not set them: ${NOT_YOURS}`,
+      `If these never were your values, do not set them: ${FORGERY_ADVICE}`,
   }),
 );
 
-const SHOWN = 5;
+const MAX_LISTED_MISMATCHES = 5;
 
-const unfitRun = defineProblem(
+const untrustedJournalProblem = defineProblem(
   "journal-not-trusted",
-  (run: Run, args: MigrationArgs, unfit: readonly string[]) => ({
-    where: `${folderOf(migrationId(args))}/journal.jsonl`,
-    found: `${printable(formatSome(unfit, SHOWN))}, in the run ${run.id} (${formatRun(run)})`,
+  (run: Run, args: MigrationArgs, mismatches: readonly string[]) => ({
+    where: `${getMigrationDirectory(getMigrationId(args))}/journal.jsonl`,
+    found: `${replaceControlCharacters(formatTruncatedList(mismatches, MAX_LISTED_MISMATCHES))}, in the run ${run.id} (${formatRun(run)})`,
     expected:
       "only steps of this operation, which name hosts, consumers and commands of the current arguments",
     fix:
       "None of it was run. If you have removed them from your arguments, put them back and run pulumi up; remove them again " +
-      `once this run is finished or undone. If they never were yours, do not add them: ${NOT_YOURS}`,
+      `once this run is finished or undone. If they never were yours, do not add them: ${FORGERY_ADVICE}`,
   }),
 );

@@ -17,6 +17,6 @@ export function crashPoint(): void {
   if (passed === crashAt) kill(pid, signal);
 }
 
-export function crashPointsPassed(): number {
+export function countCrashPointsPassed(): number {
   return passed;
 }

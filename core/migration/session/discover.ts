@@ -6,28 +6,28 @@
  * before the move are used instead (`journal/discovered.ts`).
  */
 import { z } from "zod";
-import { namesOf } from "../../arguments/hosts";
-import { gather, ifLoggedIn, MigrationError, Refusal } from "../../engine/errors";
-import { runsOf } from "../../engine/journal";
+import { listHostNames } from "../../arguments/hosts";
+import { gatherOrRefuse, ifLoggedIn, MigrationError, Refusal } from "../../engine/errors";
+import { reconstructRuns } from "../../engine/journal";
 import { readDiscovered, removeDiscovered, writeDiscovered } from "../../journal/discovered";
 import type { Connections, Host, Hosts } from "../../host/contract";
 import { defineScript } from "../../host/script";
-import { homeOf, type EnsembleArgs, type WrittenEnsemble } from "../../zookeeper/config/args";
-import type { FoundEnsemble } from "../../zookeeper/discovery/complete";
+import { getReleaseDirectory, type EnsembleArgs, type WrittenEnsemble } from "../../zookeeper/config/args";
+import type { DiscoveredEnsemble } from "../../zookeeper/discovery/complete";
 import {
   completeEnsemble,
-  foundEnsembleSchema,
-  foundExistingSchema,
+  discoveredEnsembleSchema,
+  discoveredExistingSchema,
 } from "../../zookeeper/discovery/complete";
 import { UNIT_PATH } from "../../zookeeper/config/config-files";
-import { discoverExisting, lookedAt } from "../../zookeeper/observation/discover";
+import { discoverExisting, buildReadOnlyEnsemble } from "../../zookeeper/observation/discover";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { observeSettings } from "../../zookeeper/observation/observe-settings";
-import { inheritedOf } from "../../zookeeper/config/settings";
+import { selectInheritedSettings } from "../../zookeeper/config/settings";
 import type { EitherEnsemble, MigrationArgs, WrittenMigration } from "../state/args";
-import { completeMigration, ensembleId, isManaged, migrationId } from "../state/args";
+import { completeMigration, getEnsembleId, isManaged, getMigrationId } from "../state/args";
 import { readHistory } from "../state/history";
-import { readEntries } from "./open";
+import { readMigrationEntries } from "./open";
 import { withQuickDial, withRuntime } from "./runtime";
 import { tryHosts } from "../preflight/try-hosts";
 
@@ -41,32 +41,32 @@ export const inspectInstallationScript = defineScript<{ home: string; unitPath: 
 }));
 
 const foundSchema = z.object({
-  source: foundExistingSchema.extend(foundEnsembleSchema.shape),
-  target: foundEnsembleSchema,
+  source: discoveredExistingSchema.extend(discoveredEnsembleSchema.shape),
+  target: discoveredEnsembleSchema,
 });
 
 /**
  * Caches the values saved on the hosts, by migration id, so that repointing does not read them again during the write
  * pause.
  */
-const kept = new Map<string, z.output<typeof foundSchema>>();
+const discoveryCache = new Map<string, z.output<typeof foundSchema>>();
 
 /** @throws Refusal for each argument that was neither set nor discovered */
 export async function discoverMigration(written: WrittenMigration): Promise<MigrationArgs> {
   const { source, target } = written;
-  const migration = migrationId(written);
+  const migration = getMigrationId(written);
   const found =
-    kept.get(migration) ??
+    discoveryCache.get(migration) ??
     (await withRuntime({ migration, hosts: [source.hosts, target.hosts] }, async (runtime) => {
-      const [old, fresh] = [hostsOf(runtime, source), hostsOf(runtime, target)];
+      const [old, fresh] = [getEnsembleHosts(runtime, source), getEnsembleHosts(runtime, target)];
       const earlier = await readDiscovered([old, fresh], migration, foundSchema);
       if (earlier && !(await isBackOnSource(written))) {
-        kept.set(migration, earlier);
+        discoveryCache.set(migration, earlier);
         return earlier;
       }
       const [ofSource, ofTarget] = await Promise.all([
-        isManaged(source) ? findEnsemble(runtime, source) : discoverExisting(old, source, earlier?.source),
-        findEnsemble(runtime, target),
+        isManaged(source) ? inspectEnsemble(runtime, source) : discoverExisting(old, source, earlier?.source),
+        inspectEnsemble(runtime, target),
       ]);
       return { source: ofSource, target: ofTarget };
     }));
@@ -76,7 +76,7 @@ export async function discoverMigration(written: WrittenMigration): Promise<Migr
     // A host that cannot be inspected explains the failure better than a missing argument does.
     if (error instanceof Refusal)
       await withRuntime({ migration, hosts: [source.hosts] }, async (runtime) => {
-        await gather(hostsOf(runtime, source).map((host) => host.run(["true"])));
+        await gatherOrRefuse(getEnsembleHosts(runtime, source).map((host) => host.run(["true"])));
         await tryHosts(runtime);
       });
     throw error;
@@ -86,13 +86,13 @@ export async function discoverMigration(written: WrittenMigration): Promise<Migr
 /** Returns whether the journal shows the source as active, with nothing left to finish. False if it cannot be read. */
 async function isBackOnSource(written: WrittenMigration): Promise<boolean> {
   const options = {
-    migration: migrationId(written),
+    migration: getMigrationId(written),
     hosts: [written.source.hosts, written.target.hosts].map(withQuickDial),
   };
   try {
-    const entries = await withRuntime(options, (runtime) => readEntries(runtime, written));
-    const history = readHistory(runsOf(entries));
-    return history.isSettledOn("source") && history.unreleased.length === 0;
+    const entries = await withRuntime(options, (runtime) => readMigrationEntries(runtime, written));
+    const history = readHistory(reconstructRuns(entries));
+    return history.isSettledOn("source") && history.unreleasedConsumers.length === 0;
   } catch (error) {
     // The operation reads the journal again, and reports the error.
     if (error instanceof MigrationError) return false;
@@ -102,79 +102,79 @@ async function isBackOnSource(written: WrittenMigration): Promise<boolean> {
 
 /** Makes the next {@link discoverMigration} of this process consult the hosts, after a move may have been undone. */
 export function dropCachedDiscovery(migration: string): void {
-  kept.delete(migration);
+  discoveryCache.delete(migration);
 }
 
 /**
  * Saves the discovered values on the hosts. Called before a migration, once the preflight checks have validated the
  * values.
  */
-export async function keepMigration(runtime: Connections, { source, target }: MigrationArgs): Promise<void> {
+export async function saveMigrationDiscovery(runtime: Connections, { source, target }: MigrationArgs): Promise<void> {
   const found = foundSchema.parse({ source, target });
-  await writeDiscovered(hostsOf(runtime, source, target), runtime.migration, found);
-  kept.set(runtime.migration, found);
+  await writeDiscovered(getEnsembleHosts(runtime, source, target), runtime.migration, found);
+  discoveryCache.set(runtime.migration, found);
 }
 
 /**
  * Deletes the saved values after `pulumi destroy`, so that the next migration between these hosts discovers its own.
  */
-export async function forgetMigration(
+export async function deleteMigrationDiscovery(
   runtime: Connections,
   { source, target }: MigrationArgs,
 ): Promise<void> {
-  kept.delete(runtime.migration);
-  await removeDiscovered(hostsOf(runtime, source, target), runtime.migration);
+  discoveryCache.delete(runtime.migration);
+  await removeDiscovered(getEnsembleHosts(runtime, source, target), runtime.migration);
 }
 
 export async function discoverEnsemble(written: WrittenEnsemble): Promise<EnsembleArgs> {
-  const options = { migration: ensembleId(written), hosts: [written.hosts] };
-  return completeEnsemble(written, await withRuntime(options, (runtime) => findEnsemble(runtime, written)));
+  const options = { migration: getEnsembleId(written), hosts: [written.hosts] };
+  return completeEnsemble(written, await withRuntime(options, (runtime) => inspectEnsemble(runtime, written)));
 }
 
 /** Saves the discovered values on the ensemble's hosts. Called before anything is installed. */
-export function keepEnsemble(runtime: Connections, args: EnsembleArgs): Promise<void> {
-  return writeDiscovered(hostsOf(runtime, args), ensembleId(args), foundEnsembleSchema.parse(args));
+export function saveEnsembleDiscovery(runtime: Connections, args: EnsembleArgs): Promise<void> {
+  return writeDiscovered(getEnsembleHosts(runtime, args), getEnsembleId(args), discoveredEnsembleSchema.parse(args));
 }
 
-export function forgetEnsemble(
+export function deleteEnsembleDiscovery(
   runtime: Connections,
   args: EnsembleArgs,
   names: readonly string[],
 ): Promise<void> {
   return removeDiscovered(
     names.map((name) => runtime.host(name)),
-    ensembleId(args),
+    getEnsembleId(args),
   );
 }
 
 /** An ensemble that is already installed keeps its service and inherits nothing, even if its `discovered.json` is lost. */
-async function findEnsemble(runtime: Connections, written: WrittenEnsemble): Promise<FoundEnsemble> {
-  const hosts = hostsOf(runtime, written);
-  const earlier = await readDiscovered([hosts], ensembleId(written), foundEnsembleSchema);
+async function inspectEnsemble(runtime: Connections, written: WrittenEnsemble): Promise<DiscoveredEnsemble> {
+  const hosts = getEnsembleHosts(runtime, written);
+  const earlier = await readDiscovered([hosts], getEnsembleId(written), discoveredEnsembleSchema);
   if (earlier) return earlier;
-  const params = { home: homeOf(written), unitPath: UNIT_PATH };
+  const params = { home: getReleaseDirectory(written), unitPath: UNIT_PATH };
   const answers = await Promise.all(
     hosts.map((host) => ifLoggedIn(host.query(inspectInstallationScript, params))),
   );
   if (answers.some((answer) => answer?.isConfigured))
     return { service: answers.some((answer) => answer?.hasUnit) ? "systemd" : "zkServer" };
   const service = answers.some((answer) => answer?.runsSystemd === false) ? "zkServer" : "systemd";
-  return { service, inherited: written.inheritFrom ? await findInherited(written.inheritFrom) : {} };
+  return { service, inherited: written.inheritFrom ? await findInheritedSettings(written.inheritFrom) : {} };
 }
 
 /**
  * Nothing is inherited from stopped servers. The migration later compares both ensembles and refuses missing settings.
  */
-function findInherited(from: { hosts: Hosts; clientPort?: number }): Promise<Record<string, string>> {
+function findInheritedSettings(from: { hosts: Hosts; clientPort?: number }): Promise<Record<string, string>> {
   return withRuntime({ migration: "", hosts: [from.hosts] }, async (runtime) => {
-    const hosts = hostsOf(runtime, from);
+    const hosts = getEnsembleHosts(runtime, from);
     const found = await discoverExisting(hosts, from);
     if (found.dataDir === undefined) return {};
-    const ensemble = lookedAt(from, found).on(runtime);
-    return inheritedOf(await observeSettings(ensemble, await observeEnsemble(ensemble))).inherited;
+    const ensemble = buildReadOnlyEnsemble(from, found).withHosts(runtime);
+    return selectInheritedSettings(await observeSettings(ensemble, await observeEnsemble(ensemble))).inherited;
   });
 }
 
-function hostsOf(runtime: Connections, ...ensembles: readonly Pick<EitherEnsemble, "hosts">[]): Host[] {
-  return [...new Set(ensembles.flatMap(({ hosts }) => namesOf(hosts)))].map((name) => runtime.host(name));
+function getEnsembleHosts(runtime: Connections, ...ensembles: readonly Pick<EitherEnsemble, "hosts">[]): Host[] {
+  return [...new Set(ensembles.flatMap(({ hosts }) => listHostNames(hosts)))].map((name) => runtime.host(name));
 }

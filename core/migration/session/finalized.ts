@@ -3,17 +3,17 @@
  * files on the target's hosts record the finalization, even if Pulumi's state is lost.
  */
 import { z } from "zod";
-import { namesOf } from "../../arguments/hosts";
-import { defineProblem, gather, ifReachable, Refusal, type Problem } from "../../engine/errors";
-import { FINALIZED_MARK } from "../../journal/folder";
+import { listHostNames } from "../../arguments/hosts";
+import { defineProblem, gatherOrRefuse, ifReachable, Refusal, type Problem } from "../../engine/errors";
+import { FINALIZED_MARKER_FILE } from "../../journal/folder";
 import type { Host } from "../../host/contract";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { MigrationArgs, WrittenMigration } from "../state/args";
-import { hasSource, migrationId } from "../state/args";
+import { hasSource, getMigrationId } from "../state/args";
 import { DEFAULT_CLIENT_PORT } from "../../zookeeper/config/args";
 import { writeFinalizedMark } from "../../zookeeper/steps/finalize/mark-finalized";
 import { discoverEnsemble } from "./discover";
-import { migrationsOn } from "../preflight/found-migrations";
+import { findMigrationsOnHosts } from "../preflight/found-migrations";
 import { withRuntime } from "./runtime";
 
 /**
@@ -24,21 +24,21 @@ import { withRuntime } from "./runtime";
  */
 export async function findFinalizedId(written: WrittenMigration): Promise<string | undefined> {
   const marks = await withTargetRuntime(written, (_, hosts) =>
-    gather(hosts.map((host) => ifReachable(readMark(host)))),
+    gatherOrRefuse(hosts.map((host) => ifReachable(readFinalizedMark(host)))),
   );
   const ids = marks.flatMap((mark) => mark?.id ?? []);
-  if (hasSource(written)) return ids.find((id) => id === migrationId(written));
+  if (hasSource(written)) return ids.find((id) => id === getMigrationId(written));
   if (ids.length > 0) return ids[0];
-  const unreachable = namesOf(written.target.hosts).filter((_, index) => !marks[index]);
-  throw new Refusal([sourceStillNeeded(unreachable)]);
+  const unreachable = listHostNames(written.target.hosts).filter((_, index) => !marks[index]);
+  throw new Refusal([sourceStillNeededProblem(unreachable)]);
 }
 
 /** Marks the hosts that an interrupted run has missed, or that were rebuilt since. Unreachable hosts are left as they are. */
-export async function restoreMarks(written: WrittenMigration, id: string): Promise<void> {
+export async function restoreFinalizedMarks(written: WrittenMigration, id: string): Promise<void> {
   const restore = async (host: Host) => {
-    if ((await readMark(host)).id === undefined) await writeFinalizedMark(host, id);
+    if ((await readFinalizedMark(host)).id === undefined) await writeFinalizedMark(host, id);
   };
-  await withTargetRuntime(written, (_, hosts) => gather(hosts.map((host) => ifReachable(restore(host)))));
+  await withTargetRuntime(written, (_, hosts) => gatherOrRefuse(hosts.map((host) => ifReachable(restore(host)))));
 }
 
 /** Completes the arguments of a finalized migration. Its source has no hosts, so nothing can dial them. */
@@ -48,14 +48,14 @@ export async function discoverFinalized(written: WrittenMigration): Promise<Migr
     discoverEnsemble({ ...written.target, inheritFrom: undefined }),
   ]);
   const source = { hosts: {}, clientPort: DEFAULT_CLIENT_PORT, dataDir: "/" };
-  return { ...written, source, target, id: id ?? migrationId(written) };
+  return { ...written, source, target, id: id ?? getMigrationId(written) };
 }
 
 /** Refuses a consumer that is added after finalizing, since repointing it would need the old ensemble. */
 export async function checkWasRepointed(written: WrittenMigration, consumer: string): Promise<Problem[]> {
-  const migrations = await withTargetRuntime(written, (runtime) => migrationsOn(runtime, runtime.hostNames));
-  const wasRepointed = migrations.some(({ history }) => history.workedOf(consumer).on === "target");
-  return wasRepointed ? [] : [consumerNotRepointed(consumer)];
+  const migrations = await withTargetRuntime(written, (runtime) => findMigrationsOnHosts(runtime, runtime.hostNames));
+  const wasRepointed = migrations.some(({ history }) => history.getPlacement(consumer).on === "target");
+  return wasRepointed ? [] : [consumerNotRepointedProblem(consumer)];
 }
 
 function withTargetRuntime<T>(
@@ -65,7 +65,7 @@ function withTargetRuntime<T>(
   return withRuntime({ migration: "", hosts: [target.hosts] }, (runtime) =>
     act(
       runtime,
-      namesOf(target.hosts).map((name) => runtime.host(name)),
+      listHostNames(target.hosts).map((name) => runtime.host(name)),
     ),
   );
 }
@@ -73,8 +73,8 @@ function withTargetRuntime<T>(
 /** The id becomes part of a path, and the file is not trusted. */
 const markSchema = z.object({ migration: z.string().regex(/^migration-[0-9a-f]{12}$/) });
 
-async function readMark(host: Host): Promise<{ readonly id?: string }> {
-  const text = String((await host.readFile(FINALIZED_MARK)) ?? "");
+async function readFinalizedMark(host: Host): Promise<{ readonly id?: string }> {
+  const text = String((await host.readFile(FINALIZED_MARKER_FILE)) ?? "");
   try {
     return { id: markSchema.safeParse(JSON.parse(text)).data?.migration };
   } catch {
@@ -82,14 +82,14 @@ async function readMark(host: Host): Promise<{ readonly id?: string }> {
   }
 }
 
-const sourceStillNeeded = defineProblem("source-still-needed", (unreachable: readonly string[]) => ({
+const sourceStillNeededProblem = defineProblem("source-still-needed", (unreachable: readonly string[]) => ({
   where: "source",
   found: `nothing, and no host of the target that shows a finalized migration${unreachable.length > 0 ? ` (${unreachable.join(", ")} cannot be reached)` : ""}`,
   expected: "the old ensemble, until pulumi up has finalized the migration",
   fix: "Put source back and run pulumi up. It can be removed afterwards.",
 }));
 
-const consumerNotRepointed = defineProblem("consumer-after-finalize", (consumer: string) => ({
+const consumerNotRepointedProblem = defineProblem("consumer-after-finalize", (consumer: string) => ({
   where: `consumers.${consumer}`,
   found: "a consumer that no journal on the target's reachable hosts shows as repointed, and finalized: true",
   expected: "only consumers that were repointed before the migration was finalized",

@@ -3,7 +3,7 @@ import type { MigrationArgs } from "../state/args";
 import { hasSameChoices } from "../plan/choices";
 import type { Goal } from "../state/next";
 
-export function goalOf(args: MigrationArgs): Goal {
+export function toGoal(args: MigrationArgs): Goal {
   return {
     active: args.active,
     finalized: args.finalized,

@@ -1,26 +1,26 @@
 /** Classifies the migrations found on the hosts (`preflight/found-migrations.ts`) as finished or conflicting. */
 import { defineProblem, Refusal } from "../../engine/errors";
-import { stepsOf } from "../../engine/step";
-import { folderOf } from "../../journal/folder";
+import { listSteps } from "../../engine/step";
+import { getMigrationDirectory } from "../../journal/folder";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { start } from "../../zookeeper/steps/service/start";
 import { stop } from "../../zookeeper/steps/service/stop";
 import type { MigrationArgs } from "../state/args";
 import type { History } from "../state/history";
-import { isUndoneButForFolders } from "../state/history";
-import { migrationsOn, type FoundMigration } from "../preflight/found-migrations";
-import { journalHostsOf } from "./open";
+import { isUndoneExceptOnDestination } from "../state/history";
+import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
+import { listJournalHosts } from "./open";
 
 /** Whether the migration is finalized, or its data is back on the source. */
-export function isOver({ history }: FoundMigration): boolean {
+export function isMigrationOver({ history }: FoundMigration): boolean {
   return history.finalized || history.isSettledOn("source");
 }
 
 /** Whether an unfinished move or standby has stopped servers of the ensemble. */
-export function isMoving(ensemble: EnsembleArgs, { history }: FoundMigration): boolean {
+export function isStoppedByMove(ensemble: EnsembleArgs, { history }: FoundMigration): boolean {
   const unfinished = history.pendingMove ?? history.standby;
-  if (!unfinished || isUndoneButForFolders(unfinished)) return false;
+  if (!unfinished || isUndoneExceptOnDestination(unfinished)) return false;
   return unfinished.begunSteps.some(({ kind, host }) => kind === stop.kind && host in ensemble.hosts);
 }
 
@@ -28,12 +28,12 @@ export function isMoving(ensemble: EnsembleArgs, { history }: FoundMigration): b
  * Lists the consumers that may still use the ensemble after a rollback. If the ensemble were started before they are
  * repointed, they would write data that the source never receives.
  */
-export function namedStill(ensemble: EnsembleArgs, { history }: FoundMigration): readonly string[] {
-  const back = history.lastMoveTo("source");
+export function listRemainingConsumers(ensemble: EnsembleArgs, { history }: FoundMigration): readonly string[] {
+  const back = history.findLastMoveTo("source");
   // Only a snapshot rollback starts the source and leaves the target stopped. With the other strategies, both keep
   // running.
-  const started = back ? stepsOf(back.plan).filter(({ kind }) => kind === start.kind) : [];
-  return started.length > 0 && !started.some(({ host }) => host in ensemble.hosts) ? history.unreleased : [];
+  const started = back ? listSteps(back.plan).filter(({ kind }) => kind === start.kind) : [];
+  return started.length > 0 && !started.some(({ host }) => host in ensemble.hosts) ? history.unreleasedConsumers : [];
 }
 
 /**
@@ -42,23 +42,23 @@ export function namedStill(ensemble: EnsembleArgs, { history }: FoundMigration):
  * nothing to do when asked to roll back.
  * @throws Refusal if the target belongs to another unfinished migration
  */
-export async function refuseAnother(
+export async function refuseConflictingMigration(
   runtime: RuntimeContext,
   args: MigrationArgs,
   history: History,
 ): Promise<void> {
   // This migration has moved data itself, so nothing may block its rollback.
   if (!history.isSettledOn("source")) return;
-  const others = (await migrationsOn(runtime, journalHostsOf(args))).filter(
+  const others = (await findMigrationsOnHosts(runtime, listJournalHosts(args))).filter(
     (migration) =>
-      migration.folder !== folderOf(runtime.migration) &&
+      migration.folder !== getMigrationDirectory(runtime.migration) &&
       migration.hosts.some((name) => name in args.target.hosts) &&
-      !isOver(migration),
+      !isMigrationOver(migration),
   );
-  if (others.length > 0) throw new Refusal(others.map(checkAnother));
+  if (others.length > 0) throw new Refusal(others.map(anotherMigrationProblem));
 }
 
-const checkAnother = defineProblem(
+const anotherMigrationProblem = defineProblem(
   "another-migration",
   ({ folder, hosts, history: { pendingMove, runs } }: FoundMigration) => {
     const move = runs.findLast(({ plan, outcome }) => plan.operation.kind === "move" && outcome !== "undone");

@@ -6,16 +6,16 @@
  * owner changes nothing on the hosts.
  */
 import type { Entry } from "../../engine/journal";
-import { ownerOf } from "../../engine/journal";
+import { findOwningResource } from "../../engine/journal";
 import type { Caller } from "./progress";
 
 /** Returns the owner's URN, unless the caller is the owner. A journal without an owner belongs to the caller. */
-export function otherOwner(
+export function findOtherOwner(
   entries: readonly Entry[],
   what: string,
   { urns = [] }: Caller,
 ): string | undefined {
-  const owner = ownerOf(entries, what);
+  const owner = findOwningResource(entries, what);
   if (owner === undefined || urns.length === 0) return undefined;
   return urns.some((urn) => owner.includes(urn)) ? undefined : owner[0];
 }

@@ -32,7 +32,7 @@ export interface CheckOptions {
 }
 
 /** Changes nothing on the hosts. Once a run has paused writes, no check is run, so that resuming it is not delayed. */
-export async function previewChecks(
+export async function runPreviewChecks(
   runtime: RuntimeContext,
   plan: Pick<Plan, "stages">,
   { earlier, isInstallPending = async () => false }: CheckOptions = {},
@@ -109,22 +109,22 @@ async function runCheck(runtime: RuntimeContext, step: Step, stage: Stage): Prom
     result(stepId) {
       throw new Error(`"${step.id}" needs the result of "${stepId}", so a preview cannot run it`);
     },
-    say: () => undefined,
+    log: () => undefined,
   };
   try {
     if ((await handler.observe(context)).done) return [];
     await handler.apply(context);
     const { done, found } = await handler.observe({ ...context, applied: true });
-    return done ? [] : [checkFailed(step, found)];
+    return done ? [] : [checkFailedProblem(step, found)];
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
     // `up` decides whether the stage reaches its quorum without that host.
     if (error instanceof HostUnreachable && stage.quorum) return [];
-    return error.problems.length > 0 ? error.problems : [checkFailed(step, error.message)];
+    return error.problems.length > 0 ? error.problems : [checkFailedProblem(step, error.message)];
   }
 }
 
-const checkFailed = defineProblem("check-step-failed", ({ host, description }: Step, reason: string) => ({
+const checkFailedProblem = defineProblem("check-step-failed", ({ host, description }: Step, reason: string) => ({
   where: host,
   found: `that the step "${description}" fails: ${reason}`,
   expected: "it to pass, because pulumi up would stop there",

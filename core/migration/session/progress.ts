@@ -9,31 +9,31 @@ export interface Caller extends Progress, LockOptions {
   readonly urns?: readonly string[];
 }
 
-export interface Line {
+export interface ProgressLine {
   readonly text: string;
   readonly urn?: string;
   /** Whether the line is transient: replaced by the next line, and omitted from the final output. */
   readonly passing?: boolean;
 }
 
-let sink = ({ text }: Line): void => void process.stderr.write(`${text}\n`);
+let sink = ({ text }: ProgressLine): void => void process.stderr.write(`${text}\n`);
 
 /** Called by the provider process. A run outside Pulumi (a test, the bench) prints to stderr. */
-export function setProgressSink(next: (line: Line) => void): void {
+export function setProgressSink(next: (line: ProgressLine) => void): void {
   sink = next;
 }
 
-export function callerOf(urn: string | undefined, earlier?: string): Caller {
+export function createCaller(urn: string | undefined, earlier?: string): Caller {
   const urns = [urn, earlier].filter((candidate) => candidate !== undefined);
   return {
     urns: [...new Set(urns)],
-    say: (text) => sink({ text, urn }),
+    log: (text) => sink({ text, urn }),
     show: (text) => sink({ text, urn, passing: true }),
-    begin: (phase) => sink({ text: `${timeOfDay()}  ${PHASES[phase]}`, urn }),
+    begin: (phase) => sink({ text: `${formatTimeOfDay()}  ${PHASE_DESCRIPTIONS[phase]}`, urn }),
   };
 }
 
-export const PHASES: Readonly<Record<Phase, string>> = {
+export const PHASE_DESCRIPTIONS: Readonly<Record<Phase, string>> = {
   install: "install the servers",
   prepare: "prepare (writes continue)",
   compact: "compact the data into one snapshot (writes continue)",
@@ -48,6 +48,6 @@ export const PHASES: Readonly<Record<Phase, string>> = {
 };
 
 /** Formats as `01:10:22`, in the operator's time zone. */
-export function timeOfDay(at = new Date()): string {
-  return at.toTimeString().slice(0, 8);
+export function formatTimeOfDay(date = new Date()): string {
+  return date.toTimeString().slice(0, 8);
 }

@@ -1,19 +1,19 @@
 /** Opens the hosts for an operation, and always closes them afterwards. */
 import { hostname, userInfo } from "node:os";
-import { CommandFailed, gather, Refusal, UnknownHost } from "../../engine/errors";
+import { CommandFailed, gatherOrRefuse, Refusal, UnknownHost } from "../../engine/errors";
 import type { Progress } from "../../engine/progress";
-import { TURN_FILE } from "../../journal/folder";
+import { HOST_LOCK_FILE } from "../../journal/folder";
 import { collectSecrets } from "../../report/conceal";
 import type { Host, Hosts, RunResult, UserCommand } from "../../host/contract";
 import { runLocally } from "../../host/local";
 import { openHost } from "../../host/ssh";
 import type { Arguments, RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { argumentsOn, NO_ARGUMENTS } from "../../zookeeper/steps/definition/arguments";
-import { gatherHosts } from "../state/args";
+import { bindArgumentsToHosts, NO_ARGUMENTS } from "../../zookeeper/steps/definition/arguments";
+import { mergeHostMaps } from "../state/args";
 import { concealError } from "./concealed";
 import { hostsSchema } from "../../arguments/hosts";
 
-export { closeSpares } from "../../host/ssh/spare";
+export { closeConnectionPool } from "../../host/ssh/spare";
 
 export interface RuntimeOptions {
   /** The id of the migration or ensemble, which also names its directory on every host. */
@@ -31,14 +31,14 @@ export async function withRuntime<T>(
   options: RuntimeOptions,
   act: (runtime: RuntimeContext) => Promise<T>,
 ): Promise<T> {
-  const { hosts, problems } = gatherHosts(options.hosts);
+  const { hosts, problems } = mergeHostMaps(options.hosts);
   if (problems.length > 0) throw new Refusal(problems);
-  const opened = await gather(Object.entries(hosts).map(([name, host]) => openHost(name, host)));
+  const opened = await gatherOrRefuse(Object.entries(hosts).map(([name, host]) => openHost(name, host)));
   const byName = new Map(opened.map((host) => [host.name, host]));
 
   const ending = new AbortController();
   const runtime: RuntimeContext = {
-    ...argumentsOn(options.args ?? NO_ARGUMENTS, () => runtime),
+    ...bindArgumentsToHosts(options.args ?? NO_ARGUMENTS, () => runtime),
     migration: options.migration,
     ending: ending.signal,
     hostNames: [...byName.keys()],
@@ -52,10 +52,10 @@ export async function withRuntime<T>(
   };
   // After a failure, connections are closed, so that commands which are still running do not disturb the next
   // operation.
-  let leaves = false;
+  let keepsConnections = false;
   try {
     const result = await act(runtime);
-    leaves = true;
+    keepsConnections = true;
     return result;
   } catch (error) {
     concealError(
@@ -65,7 +65,7 @@ export async function withRuntime<T>(
     throw error;
   } finally {
     ending.abort();
-    await Promise.allSettled([...byName.values()].map((host) => host.close({ keepInPool: leaves })));
+    await Promise.allSettled([...byName.values()].map((host) => host.close({ keepInPool: keepsConnections })));
   }
 }
 
@@ -87,35 +87,35 @@ export function withQuickDial(hosts: Hosts): Hosts {
 /**
  * Returns a runtime whose commands run under the session's host lock, so that a superseded run cannot change a host.
  */
-export function inTurn(runtime: RuntimeContext, owner: string, progress: Progress): RuntimeContext {
+export function bindToHostLock(runtime: RuntimeContext, owner: string, progress: Progress): RuntimeContext {
   const hosts = new Map<string, Host>();
-  const mine: RuntimeContext = {
+  const bound: RuntimeContext = {
     ...runtime,
-    ...argumentsOn(runtime, () => mine),
+    ...bindArgumentsToHosts(runtime, () => bound),
     host(name) {
-      const turn = { file: TURN_FILE, owner, say: (line: string) => progress.say(line) };
-      const host = hosts.get(name) ?? runtime.host(name).inTurn(turn);
+      const turn = { file: HOST_LOCK_FILE, owner, log: (line: string) => progress.log(line) };
+      const host = hosts.get(name) ?? runtime.host(name).withHostLock(turn);
       hosts.set(name, host);
       return host;
     },
-    command: (command) => runCommand(mine, command),
+    command: (command) => runCommand(bound, command),
   };
-  return mine;
+  return bound;
 }
 
 /** Identifies this process in the lock and in the journal. */
-export function ownerName(): string {
+export function formatProcessIdentity(): string {
   return `${userInfo().username}@${hostname()}, pid ${process.pid}, since ${new Date().toISOString()}`;
 }
 
 async function runCommand(runtime: Pick<RuntimeContext, "host">, command: UserCommand): Promise<RunResult> {
   const { run, on, timeoutSeconds = 60 } = command;
-  if (on === undefined) return judge("ops", command, await runLocally(run, timeoutSeconds));
-  const there = await runtime.host(on).userCommand(run, { timeoutMs: timeoutSeconds * 1000, accept: "any" });
-  return judge(on, command, there);
+  if (on === undefined) return requireCommandSuccess("ops", command, await runLocally(run, timeoutSeconds));
+  const result = await runtime.host(on).userCommand(run, { timeoutMs: timeoutSeconds * 1000, accept: "any" });
+  return requireCommandSuccess(on, command, result);
 }
 
-function judge(place: string, command: UserCommand, result: RunResult): RunResult {
+function requireCommandSuccess(place: string, command: UserCommand, result: RunResult): RunResult {
   const { code, stdout, stderr } = result;
   if (code !== 0) throw new CommandFailed(place, command.run, { code, output: [stdout, stderr] });
   if (command.expect !== undefined && !new RegExp(command.expect).test(stdout)) {

@@ -1,14 +1,14 @@
 /** Collects the texts that must not appear in journals, progress, errors and reports. The schemas decide what is secret. */
 import { isUtf8 } from "node:buffer";
-import { namesOf } from "../../arguments/hosts";
+import { listHostNames } from "../../arguments/hosts";
 import { Refusal } from "../../engine/errors";
 import { collectSecrets, listPrintedForms } from "../../report/conceal";
 import { ensembleSchema, type WrittenEnsemble } from "../../zookeeper/config/args";
-import { filesOn, type GivenFile } from "../../zookeeper/config/security-files";
-import { commonSchema, digestsOf, isManaged, type MigrationArgs } from "../state/args";
+import { listFilesForHost, type SecurityFile } from "../../zookeeper/config/security-files";
+import { commonSchema, formatDigestLogins, isManaged, type MigrationArgs } from "../state/args";
 
 export function collectMigrationSecrets(args: MigrationArgs): string[] {
-  const digestPasswords = (digestsOf(args)?.split("\n") ?? []).map((digest) => digest.replace(/^[^:]*:/, ""));
+  const digestPasswords = (formatDigestLogins(args)?.split("\n") ?? []).map((digest) => digest.replace(/^[^:]*:/, ""));
   return [
     ...collectSecrets(commonSchema, args),
     ...digestPasswords.flatMap(listPrintedForms),
@@ -26,7 +26,7 @@ const JAAS_PASSWORD = /\b(?:password|user_[^\s=]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|
 
 /** A command on a host prints one of `files` as it is stored there, whether it was given as text, Base64 or a path. */
 function collectFileSecrets({ files, hosts }: WrittenEnsemble): string[] {
-  const texts = new Set(namesOf(hosts).flatMap((host) => filesOn(files, host).flatMap(readText)));
+  const texts = new Set(listHostNames(hosts).flatMap((host) => listFilesForHost(files, host).flatMap(readText)));
   return [...texts].flatMap((text) => {
     const passwords = [...text.matchAll(JAAS_PASSWORD)].map(([, quoted, bare]) => quoted ?? bare ?? "");
     return [text, ...passwords].flatMap(listPrintedForms);
@@ -34,7 +34,7 @@ function collectFileSecrets({ files, hosts }: WrittenEnsemble): string[] {
 }
 
 /** Returns nothing for a binary file, or for a local file that is gone: a rollback must work without it. */
-function readText(file: GivenFile): string[] {
+function readText(file: SecurityFile): string[] {
   try {
     const content = file.read();
     return isUtf8(content) ? [content.toString("utf8")] : [];

@@ -10,26 +10,26 @@ import type { Execution } from "../../engine/execution";
 import type { Progress } from "../../engine/progress";
 import { execute } from "../../engine/execute";
 import { undoRun } from "../../engine/undo";
-import { inOrder } from "../../engine/in-order";
+import { createSerialQueue } from "../../engine/in-order";
 import type { Entry, JournalStore, Run } from "../../engine/journal";
-import { Journal, ownedBy, ownerOf, runsOf, formatRun } from "../../engine/journal";
-import { fingerprint } from "../../engine/plan-text";
+import { Journal, createOwnershipEntry, findOwningResource, reconstructRuns, formatRun } from "../../engine/journal";
+import { computeFingerprint } from "../../engine/plan-text";
 import type { Plan, Step } from "../../engine/step";
-import type { Describe } from "../../engine/stored-plan";
-import { toStored } from "../../engine/stored-plan";
+import type { StepDescriber } from "../../engine/stored-plan";
+import { toStoredPlan } from "../../engine/stored-plan";
 import type { IsTrusted } from "../../journal/copied";
 import { TRUSTS_NO_PLAN } from "../../journal/copied";
 import type { Lock } from "../../journal/lock";
 import { lockHosts } from "../../journal/lock";
-import { readOnce } from "../../journal/read-once";
+import { cacheJournal } from "../../journal/read-once";
 import { RemoteJournal } from "../../journal/remote-journal";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { concealedJournal, concealedProgress } from "./concealed";
+import { concealJournal, concealProgress } from "./concealed";
 import { crashPoint } from "./crash-point";
-import { handlersFor } from "./handlers";
-import { otherOwner } from "./owner";
+import { getOperationHandlers } from "./handlers";
+import { findOtherOwner } from "./owner";
 import type { Caller } from "./progress";
-import { inTurn, ownerName } from "./runtime";
+import { bindToHostLock, formatProcessIdentity } from "./runtime";
 
 export interface Session {
   /** The hosts, for the commands of this session. */
@@ -38,12 +38,12 @@ export interface Session {
   /** Reads all runs from the journal, oldest first. */
   runs(): Promise<Run[]>;
   /** Executes a new plan, optionally only up to a given phase. */
-  run(plan: Plan, part?: Part): Promise<Run>;
+  run(plan: Plan, part?: RunLimit): Promise<Run>;
   /**
    * Resumes an interrupted run.
    * @throws Refusal if the run does not match the arguments
    */
-  resume(run: Run, part?: Part): Promise<Run>;
+  resume(run: Run, part?: RunLimit): Promise<Run>;
   /**
    * Undoes a run, finished or not.
    * @throws Refusal if the run does not match the arguments
@@ -52,12 +52,12 @@ export interface Session {
   /** Makes the calling resource the owner, see owner.ts. */
   own(what: string): Promise<void>;
   /** Returns the owner's URN, unless the calling resource is the owner. */
-  otherOwner(what: string): Promise<string | undefined>;
+  findOtherOwner(what: string): Promise<string | undefined>;
   /** Aborted when the lock is lost and another run may have begun. The session can then make no more changes. */
   readonly lost: AbortSignal;
 }
 
-export type Part = Pick<Execution<RuntimeContext>, "before">;
+export type RunLimit = Pick<Execution<RuntimeContext>, "before">;
 
 export interface SessionOptions {
   /** The opened hosts. The operation must use {@link Session.runtime} instead. */
@@ -70,7 +70,7 @@ export interface SessionOptions {
   /** Secrets to mask in the journal and the progress output. @default none */
   readonly concealed?: readonly string[];
   /** @default no run of another session is resumed or undone */
-  readonly trust?: Trust;
+  readonly trust?: RunValidator;
   /** See {@link Execution.acceptDataLoss}. */
   readonly acceptDataLoss?: boolean;
   /** Wraps the journal store to observe reads and writes. @default not wrapped */
@@ -78,16 +78,16 @@ export interface SessionOptions {
 }
 
 /** Validates runs that were read from the hosts. See `session/check-run.ts`. */
-export interface Trust {
-  readonly describe?: Describe;
+export interface RunValidator {
+  readonly describe?: StepDescriber;
   readonly isTrusted: IsTrusted;
   checkResume(run: Run): void;
   checkUndo(run: Run): { readonly run: Run; readonly skipped: readonly Step[] };
 }
 
-const NO_TRUST: Trust = { isTrusted: TRUSTS_NO_PLAN, checkResume: never, checkUndo: never };
+const REJECTING_VALIDATOR: RunValidator = { isTrusted: TRUSTS_NO_PLAN, checkResume: rejectUnvalidatedRun, checkUndo: rejectUnvalidatedRun };
 
-function never({ id }: Run): never {
+function rejectUnvalidatedRun({ id }: Run): never {
   throw new Error(`run ${id} is from the journal, and this session has no arguments to check it with`);
 }
 
@@ -96,17 +96,17 @@ export async function withSession<T>(
   act: (session: Session) => Promise<T>,
 ): Promise<T> {
   const { opened, journalHosts, sourceHosts, acceptDataLoss, concealed = [] } = options;
-  const caller = concealedProgress(options.caller, concealed);
-  const { trust = NO_TRUST, watch = (journal: JournalStore) => journal } = options;
+  const caller = concealProgress(options.caller, concealed);
+  const { trust = REJECTING_VALIDATOR, watch = (journal: JournalStore) => journal } = options;
   const hosts = journalHosts.map((name) => opened.host(name));
-  return alone(async () => {
-    const owner = ownerName();
+  return withProcessMutex(async () => {
+    const owner = formatProcessIdentity();
     const lock = await lockHosts(hosts, owner, { yields: caller.yields, sourceHosts });
     try {
-      const runtime = inTurn(opened, owner, caller);
+      const runtime = bindToHostLock(opened, owner, caller);
       const remote = new RemoteJournal(runtime.migration, hosts, sourceHosts);
       // The session keeps its own entries unmasked in memory. Only the copy on the hosts is masked.
-      const store = watch(readOnce(concealedJournal(guarded(remote, lock, trust), concealed)));
+      const store = watch(cacheJournal(concealJournal(requireLockForWrites(remote, lock, trust), concealed)));
       return await act(
         openSession({ runtime, caller, store, owner, trust, acceptDataLoss, lost: lock.lost }),
       );
@@ -133,7 +133,7 @@ export async function readJournal(
  * Reading also copies missing entries to the hosts that lack them, because a killed run may have written its last entry
  * to a single host, which may be down at the next read.
  */
-function guarded(journal: RemoteJournal, lock: Lock, { isTrusted }: Trust): JournalStore {
+function requireLockForWrites(journal: RemoteJournal, lock: Lock, { isTrusted }: RunValidator): JournalStore {
   const write = async (act: () => Promise<void>) => {
     lock.lost.throwIfAborted();
     crashPoint();
@@ -143,9 +143,9 @@ function guarded(journal: RemoteJournal, lock: Lock, { isTrusted }: Trust): Jour
   return {
     append: (entries) => write(() => journal.append(entries)),
     async read() {
-      const { entries, missed } = await journal.readCounted(isTrusted);
+      const { entries, missed } = await journal.readWithMissingLines(isTrusted);
       const isLacking = [...missed.values()].some((lines) => lines.length > 0);
-      if (isLacking) await write(() => journal.spread(missed));
+      if (isLacking) await write(() => journal.writeMissingLines(missed));
       return entries;
     },
   };
@@ -164,44 +164,44 @@ function openSession({
   readonly caller: Caller;
   readonly store: JournalStore;
   readonly owner: string;
-  readonly trust: Trust;
+  readonly trust: RunValidator;
   readonly acceptDataLoss: boolean | undefined;
   readonly lost: AbortSignal;
 }): Session {
   const progress = caller;
-  const clock = () => new Date();
-  const runs = async () => runsOf(await store.read(), trust.describe);
+  const getCurrentTime = () => new Date();
+  const readRuns = async () => reconstructRuns(await store.read(), trust.describe);
   const reread = async (id: string) => {
-    const run = (await runs()).find((candidate) => candidate.id === id);
+    const run = (await readRuns()).find((candidate) => candidate.id === id);
     if (!run) throw new Error(`run ${id} vanished from the journal`);
     return run;
   };
   // Plans made by this session need no validation, so a failed move can always be undone.
   const planned = new Set<string>();
   const isOwn = ({ entries: [first] }: Run) =>
-    first?.event === "begin" && planned.has(fingerprint(first.plan));
+    first?.event === "begin" && planned.has(computeFingerprint(first.plan));
   return {
     runtime,
     progress,
-    runs,
+    runs: readRuns,
     lost,
     async run(plan, part) {
-      const run = `${clock().toISOString().replace(/[-:.]/g, "")}-${randomBytes(3).toString("hex")}`;
-      const number = (await runs()).length;
-      planned.add(fingerprint(toStored(plan)));
-      const journal = await Journal.begin(store, { run, owner, plan, number }, clock);
-      await execute({ plan, journal, handlers: handlersFor(plan.operation), runtime, progress, ...part });
+      const run = `${getCurrentTime().toISOString().replace(/[-:.]/g, "")}-${randomBytes(3).toString("hex")}`;
+      const number = (await readRuns()).length;
+      planned.add(computeFingerprint(toStoredPlan(plan)));
+      const journal = await Journal.begin(store, { run, owner, plan, number }, getCurrentTime);
+      await execute({ plan, journal, handlers: getOperationHandlers(plan.operation), runtime, progress, ...part });
       return reread(run);
     },
     async resume(run, part) {
       if (!isOwn(run)) trust.checkResume(run);
-      progress.say(`resuming: ${formatRun(run)}`);
-      const journal = Journal.resume(store, run, clock);
+      progress.log(`resuming: ${formatRun(run)}`);
+      const journal = Journal.resume(store, run, getCurrentTime);
       await execute({
         plan: run.plan,
         journal,
         earlier: run,
-        handlers: handlersFor(run.plan.operation),
+        handlers: getOperationHandlers(run.plan.operation),
         runtime,
         progress,
         acceptDataLoss,
@@ -212,13 +212,13 @@ function openSession({
     async undoRun(read) {
       const { run, skipped } = isOwn(read) ? { run: read, skipped: [] } : trust.checkUndo(read);
       for (const { host, id } of skipped)
-        progress.say(
+        progress.log(
           `${host}  ${JSON.stringify(id)} is not undone: this host was removed from the arguments`,
         );
-      const journal = Journal.resume(store, run, clock);
+      const journal = Journal.resume(store, run, getCurrentTime);
       await undoRun(run, {
         journal,
-        handlers: handlersFor(run.plan.operation),
+        handlers: getOperationHandlers(run.plan.operation),
         runtime,
         progress,
         acceptDataLoss,
@@ -227,23 +227,23 @@ function openSession({
     async own(what) {
       const entries = await store.read();
       const { urns = [] } = caller;
-      if (urns.length === 0 || isDeepStrictEqual(ownerOf(entries, what), urns)) return;
-      await store.append([ownedBy(entries, { what, by: urns, at: new Date().toISOString() })]);
+      if (urns.length === 0 || isDeepStrictEqual(findOwningResource(entries, what), urns)) return;
+      await store.append([createOwnershipEntry(entries, { what, by: urns, at: new Date().toISOString() })]);
     },
-    otherOwner: async (what) => otherOwner(await store.read(), what, caller),
+    findOtherOwner: async (what) => findOtherOwner(await store.read(), what, caller),
   };
 }
 
-const queue = inOrder();
-let underWay = 0;
+const queue = createSerialQueue();
+let pendingOperations = 0;
 
 /** Whether an operation is running or waiting. */
 export function isBusy(): boolean {
-  return underWay > 0;
+  return pendingOperations > 0;
 }
 
 /** Runs one operation at a time in this process. */
-function alone<T>(act: () => Promise<T>): Promise<T> {
-  underWay++;
-  return queue(act).finally(() => underWay--);
+function withProcessMutex<T>(act: () => Promise<T>): Promise<T> {
+  pendingOperations++;
+  return queue(act).finally(() => pendingOperations--);
 }

@@ -3,22 +3,22 @@
  * interrupted run has no time to query the hosts, so this process caches what it has read from and written to each
  * journal.
  */
-import { commandFor, otherSide } from "../../engine/advice";
+import { formatActivateCommand, getOppositeSide } from "../../engine/advice";
 import type { Entry, JournalStore } from "../../engine/journal";
-import { runsOf } from "../../engine/journal";
+import { reconstructRuns } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
 import type { History } from "../state/history";
 import { hasFenced, readHistory } from "../state/history";
 
 /** The state that the current command requests. */
-interface Asked {
+interface RequestedState {
   readonly consumers: readonly string[];
   /** The side that repeating the command would make active. An unfinished move may have a different destination. */
   readonly active: ActiveSide;
 }
 
-interface KnownJournal extends Asked {
+interface KnownJournal extends RequestedState {
   entries: readonly Entry[];
   /** The side that should accept writes, if the last verification found that it does not. */
   outage?: ActiveSide;
@@ -28,11 +28,11 @@ interface KnownJournal extends Asked {
 const journals = new Map<string, KnownJournal>();
 
 /** Wraps a journal store so that its entries are cached for {@link formatStatus}. */
-export function remembered(
+export function trackJournal(
   store: JournalStore,
-  { migration, ...asked }: Asked & { readonly migration: string },
+  { migration, ...requested }: RequestedState & { readonly migration: string },
 ): JournalStore {
-  const known: KnownJournal = { ...asked, entries: [] };
+  const known: KnownJournal = { ...requested, entries: [] };
   journals.set(migration, known);
   return {
     async read() {
@@ -57,19 +57,19 @@ export function recordOutage(migration: string, side: ActiveSide | undefined): v
  * Formats the write status of all migrations that this process has worked on, or returns undefined if there are none.
  */
 export function formatStatus(): string | undefined {
-  const standing = [...journals.values()].map(({ entries, outage, ...asked }) =>
+  const statuses = [...journals.values()].map(({ entries, outage, ...requested }) =>
     outage
       ? `WRITES ARE PAUSED: the ${outage} does not accept writes from clients.`
-      : formatWrites(readHistory(runsOf(entries)), asked),
+      : formatWriteStatus(readHistory(reconstructRuns(entries)), requested),
   );
-  const paused = standing.filter((status) => status !== WRITES_GO_ON);
-  return standing.length === 0 ? undefined : paused.join("\n") || WRITES_GO_ON;
+  const paused = statuses.filter((status) => status !== WRITES_NOT_PAUSED);
+  return statuses.length === 0 ? undefined : paused.join("\n") || WRITES_NOT_PAUSED;
 }
 
-export const WRITES_GO_ON = "Writes are not paused.";
+export const WRITES_NOT_PAUSED = "Writes are not paused.";
 
-export function formatWrites(history: History, asked: Asked): string {
-  const { consumers } = asked;
+export function formatWriteStatus(history: History, requested: RequestedState): string {
+  const { consumers } = requested;
   const { pendingMove, active } = history;
   if (pendingMove && hasFenced(pendingMove)) {
     const { operation } = pendingMove.plan;
@@ -77,20 +77,20 @@ export function formatWrites(history: History, asked: Asked): string {
     return formatPaused(
       `${who} cannot write, because the ${formatOperation(operation)} is half done`,
       operation.to,
-      asked,
+      requested,
     );
   }
   const behind = consumers.filter((name) => history.awaitsRepointing(name) && !history.isReleased(name));
-  if (behind.length === 0) return WRITES_GO_ON;
+  if (behind.length === 0) return WRITES_NOT_PAUSED;
   return formatPaused(
     `the data is on the ${active}, and ${behind.join(", ")} is not repointed to it yet`,
     active,
-    asked,
+    requested,
   );
 }
 
-function formatPaused(why: string, to: ActiveSide, { active }: Asked): string {
-  const other = otherSide(to);
-  const how = (side: ActiveSide) => (side === active ? "run the same command again." : commandFor(side));
-  return `WRITES ARE PAUSED: ${why}.\n  Continue to ${to}: ${how(to)}\n  Or return to ${other}: ${how(other)}`;
+function formatPaused(why: string, to: ActiveSide, { active }: RequestedState): string {
+  const other = getOppositeSide(to);
+  const formatCommand = (side: ActiveSide) => (side === active ? "run the same command again." : formatActivateCommand(side));
+  return `WRITES ARE PAUSED: ${why}.\n  Continue to ${to}: ${formatCommand(to)}\n  Or return to ${other}: ${formatCommand(other)}`;
 }

@@ -1,9 +1,9 @@
 /** The arguments of `ZkDataMigration` and `ConsumerRepoint`. `schema.ts` checks them against each other. */
 import { createHash } from "node:crypto";
 import { z } from "zod";
-import { formatList } from "../../arguments/describe";
+import { formatAlternatives } from "../../arguments/describe";
 import { secretText } from "../../arguments/fields";
-import { namesOf, userCommandSchema } from "../../arguments/hosts";
+import { listHostNames, userCommandSchema } from "../../arguments/hosts";
 import { isMap } from "../../arguments/place";
 import type { Problem } from "../../engine/errors";
 import { MigrationError } from "../../engine/errors";
@@ -14,12 +14,12 @@ import type {
   WrittenEnsemble,
   WrittenExisting,
 } from "../../zookeeper/config/args";
-import { connectStringOf, ensembleSchema, existingEnsembleSchema } from "../../zookeeper/config/args";
+import { formatEnsembleConnectString, ensembleSchema, existingEnsembleSchema } from "../../zookeeper/config/args";
 import type { Arguments } from "../../zookeeper/steps/definition/runtime";
-import { ensembleOf } from "../../zookeeper/server/ensemble-of";
+import { toEnsemble } from "../../zookeeper/server/ensemble-of";
 import type { Consumer } from "../../consumers/drivers";
-import { consumerSchema, declaredBy, driverOf } from "../../consumers/drivers";
-import type { FoundEnsemble, FoundExisting } from "../../zookeeper/discovery/complete";
+import { consumerSchema, getConsumerDeclaration, getConsumerDriver } from "../../consumers/drivers";
+import type { DiscoveredEnsemble, DiscoveredExisting } from "../../zookeeper/discovery/complete";
 import { completeEnsemble, completeExisting } from "../../zookeeper/discovery/complete";
 import type { ActiveSide } from "../../engine/operation";
 import type { ConsumerHost } from "../../zookeeper/observation/client-processes";
@@ -36,7 +36,7 @@ export function hasSource({ source }: { readonly source?: { readonly hosts?: obj
   return source?.hosts !== NO_SOURCE.hosts;
 }
 
-function listOf(value: unknown): unknown {
+function toConsumerList(value: unknown): unknown {
   if (!isMap(value)) return value;
   return Object.entries(value).map(([name, consumer]: [string, unknown]) =>
     isMap(consumer) ? { name, ...consumer } : consumer,
@@ -67,7 +67,7 @@ const strategySchema = z
   ])
   .default("auto")
   .describe(
-    formatList([
+    formatAlternatives([
       "auto (live where that is possible)",
       "live (everything, with a brief pause)",
       "snapshot (everything)",
@@ -81,7 +81,7 @@ const strategySchema = z
  * session if it reached an empty server.
  * @param written the unvalidated `strategy` argument
  */
-export function targetStartsWithData(written: unknown): true | undefined {
+export function mustTargetStartWithData(written: unknown): true | undefined {
   return written === "live" || undefined;
 }
 
@@ -99,7 +99,7 @@ export const commonSchema = z.strictObject({
    * A list, or a map by name. Pulumi hides only the password in a map, but hides a whole list that contains a password.
    */
   consumers: z
-    .preprocess(listOf, z.array(consumerSchema))
+    .preprocess(toConsumerList, z.array(consumerSchema))
     .default([])
     .describe("the applications that use ZooKeeper, by name"),
   fence: z
@@ -156,14 +156,14 @@ export interface MigrationArgs extends WrittenMigration {
   readonly target: EnsembleArgs;
   /** Not a user argument: the strategy that `auto` chose in the preview, which `up` must keep. */
   readonly reviewed?: string;
-  /** Not a user argument: the {@link migrationId} of a finalized migration, whose source is no longer known. */
+  /** Not a user argument: the {@link getMigrationId} of a finalized migration, whose source is no longer known. */
   readonly id?: string;
 }
 
 /** @throws Refusal for each argument that was neither set nor discovered */
 export function completeMigration(
   written: WrittenMigration,
-  found: { readonly source?: FoundExisting & FoundEnsemble; readonly target?: FoundEnsemble } = {},
+  found: { readonly source?: DiscoveredExisting & DiscoveredEnsemble; readonly target?: DiscoveredEnsemble } = {},
 ): MigrationArgs {
   const { source, target } = written;
   return {
@@ -176,7 +176,7 @@ export function completeMigration(
 }
 
 /** Returns the `user:password` of each digest login, one per line. */
-export function digestsOf({ strategy }: MigrationArgs): string | undefined {
+export function formatDigestLogins({ strategy }: MigrationArgs): string | undefined {
   return (
     (typeof strategy !== "string" && strategy.kind === "tree" && strategy.digests?.join("\n")) || undefined
   );
@@ -201,26 +201,26 @@ export function isManaged<T extends WrittenEnsemble | WrittenExisting>(
  * a stack that lost its state finds the same journal and lock. A discovered port is excluded, because the id is needed
  * to look that port up.
  */
-export function migrationId({
+export function getMigrationId({
   source,
   target,
   id,
 }: Pick<WrittenMigration | MigrationArgs, "source" | "target"> & Pick<MigrationArgs, "id">): string {
   if (id !== undefined) return id;
   const isFound = "discovered" in source && source.discovered?.includes("clientPort");
-  const both = `${connectStringOf(isFound ? { hosts: source.hosts } : source)} ${connectStringOf(target)}`;
+  const both = `${formatEnsembleConnectString(isFound ? { hosts: source.hosts } : source)} ${formatEnsembleConnectString(target)}`;
   return `migration-${createHash("sha256").update(both).digest("hex").slice(0, 12)}`;
 }
 
-export function ensembleId(args: WrittenEnsemble): string {
-  return `ensemble-${createHash("sha256").update(connectStringOf(args)).digest("hex").slice(0, 12)}`;
+export function getEnsembleId(args: WrittenEnsemble): string {
+  return `ensemble-${createHash("sha256").update(formatEnsembleConnectString(args)).digest("hex").slice(0, 12)}`;
 }
 
 /** Converts the migration's arguments to the lookup interface that steps use. */
-export function argumentsOf(args: MigrationArgs): Arguments {
-  const of = (side: ActiveSide) =>
-    ensembleOf(side, args[side]).with({ mayForward: args.forwardClientPort || undefined });
-  const ensembles = { source: of("source"), target: of("target") };
+export function toStepArguments(args: MigrationArgs): Arguments {
+  const buildEnsemble = (side: ActiveSide) =>
+    toEnsemble(side, args[side]).with({ mayForward: args.forwardClientPort || undefined });
+  const ensembles = { source: buildEnsemble("source"), target: buildEnsemble("target") };
   return {
     ensemble: (side) => ensembles[side],
     installed: () => args.target,
@@ -247,8 +247,8 @@ export function argumentsOf(args: MigrationArgs): Arguments {
 
 export function listConsumerHosts({ consumers }: Pick<MigrationArgs, "consumers">): ConsumerHost[] {
   return consumers.flatMap((consumer) => {
-    const driver = driverOf(consumer);
-    return namesOf(declaredBy(consumer).hosts).map((host) => ({
+    const driver = getConsumerDriver(consumer);
+    return listHostNames(getConsumerDeclaration(consumer).hosts).map((host) => ({
       consumer: consumer.name,
       host,
       keepsSession: driver.keepsSession?.(consumer) ?? false,
@@ -258,13 +258,13 @@ export function listConsumerHosts({ consumers }: Pick<MigrationArgs, "consumers"
 }
 
 /** The hosts of both sides and of every consumer. */
-export function hostMapsOf(args: MigrationArgs): Hosts[] {
-  const ofConsumers = args.consumers.map((consumer) => declaredBy(consumer).hosts);
+export function listHostMaps(args: MigrationArgs): Hosts[] {
+  const ofConsumers = args.consumers.map((consumer) => getConsumerDeclaration(consumer).hosts);
   return [args.source.hosts, args.target.hosts, ...ofConsumers];
 }
 
 /** Merges the host maps by name, and reports a problem if two different hosts share a name. */
-export function gatherHosts(maps: readonly Hosts[]): { hosts: Hosts; problems: Problem[] } {
+export function mergeHostMaps(maps: readonly Hosts[]): { hosts: Hosts; problems: Problem[] } {
   const hosts: Record<string, Hosts[string]> = {};
   const problems: Problem[] = [];
   for (const [name, host] of maps.flatMap((map) => Object.entries(map))) {

@@ -3,13 +3,13 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { History } from "./history";
 import type { MigrationArgs } from "./args";
 
-export interface Context {
+export interface MigrationContext {
   readonly runtime: RuntimeContext;
   readonly args: MigrationArgs;
   readonly history: History;
 }
 
 /** Returns the names of the consumers that have not been repointed since the last move, in either direction. */
-export function stillFenced({ args, history }: Pick<Context, "args" | "history">): ReadonlySet<string> {
+export function findFencedConsumers({ args, history }: Pick<MigrationContext, "args" | "history">): ReadonlySet<string> {
   return new Set(args.consumers.map(({ name }) => name).filter(history.awaitsRepointing));
 }

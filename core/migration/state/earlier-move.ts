@@ -17,11 +17,11 @@ export interface EarlierMove {
 }
 
 /** Returns undefined if the run did not copy the whole ensemble. */
-export function earlierMove(run: Pick<Run, "plan"> | undefined): EarlierMove | undefined {
+export function readEarlierMove(run: Pick<Run, "plan"> | undefined): EarlierMove | undefined {
   if (!run) return undefined;
-  const staged = stage.paramsIn(run.plan);
+  const staged = stage.findParams(run.plan);
   if (!staged) return undefined;
   const { donor, fromTraits: traits, limits } = staged;
-  const observers = backUpData.paramsIn(run.plan)?.fromObservers ?? [];
+  const observers = backUpData.findParams(run.plan)?.fromObservers ?? [];
   return { donor, traits, observers, acceptDataLoss: limits.acceptDataLoss };
 }

@@ -6,12 +6,12 @@
  */
 import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
-import { isPastReturn } from "../../engine/execute";
+import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide, Move, Repointing } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
-import type { History, RunOf } from "./history";
-import { isUndoneButForFolders, readHistory } from "./history";
+import type { History, OperationRun } from "./history";
+import { isUndoneExceptOnDestination, readHistory } from "./history";
 
 export interface Goal {
   readonly active: ActiveSide;
@@ -26,10 +26,10 @@ export interface Goal {
 
 export type Action =
   /** Resumes an unfinished move. */
-  | { readonly kind: "resume"; readonly run: RunOf<Move> }
-  | { readonly kind: "undo"; readonly run: RunOf<Move> }
+  | { readonly kind: "resume"; readonly run: OperationRun<Move> }
+  | { readonly kind: "undo"; readonly run: OperationRun<Move> }
   /** Finishes an undo on the hosts that were unreachable. No client waits for this work. */
-  | { readonly kind: "tidy"; readonly run: RunOf<Move> }
+  | { readonly kind: "tidy"; readonly run: OperationRun<Move> }
   /** {@link chooseMoveMethod} decides how, immediately before the move. */
   | { readonly kind: "move"; readonly to: ActiveSide }
   | { readonly kind: "finalize" };
@@ -38,7 +38,7 @@ export type Action =
  * Returns the actions in order, or none if the goal is reached.
  * @throws Refusal if the goal is impossible, or not possible yet
  */
-export function next(history: History, goal: Goal): readonly Action[] {
+export function decideNextActions(history: History, goal: Goal): readonly Action[] {
   const problem = checkFinalized(history, goal);
   if (problem) throw new Refusal([problem]);
   const { pendingMove, standby } = history;
@@ -46,14 +46,14 @@ export function next(history: History, goal: Goal): readonly Action[] {
   const isAwaited = goal.active === "target" && !goal.finalized;
   const unfinished = pendingMove ?? (isAwaited ? undefined : standby);
   if (unfinished) {
-    const act = settle(unfinished, goal);
-    return [act, ...next(afterwards(history, act), goal)];
+    const action = resolveUnfinishedMove(unfinished, goal);
+    return [action, ...decideNextActions(predictHistory(history, action), goal)];
   }
   if (history.active !== goal.active) return [{ kind: "move", to: goal.active }];
   return goal.finalized && !history.finalized ? [{ kind: "finalize" }] : [];
 }
 
-export type HowToMove =
+export type MoveMethod =
   /** Undoes the move that made the target active, so that the source restarts on its own files. */
   { readonly kind: "undo"; readonly run: Run } | { readonly kind: "plan" };
 
@@ -62,11 +62,11 @@ export type HowToMove =
  * the move.
  * @param isUnused queries the hosts, and is called only if the journal cannot answer the question
  */
-export async function howToMove(
-  { undoable }: History,
+export async function chooseMoveMethod(
+  { undoableMove: undoable }: History,
   to: ActiveSide,
   isUnused: () => Promise<boolean>,
-): Promise<HowToMove> {
+): Promise<MoveMethod> {
   if (to === "source" && undoable && (await isUnused())) return { kind: "undo", run: undoable };
   return { kind: "plan" };
 }
@@ -74,16 +74,16 @@ export async function howToMove(
 /** What a consumer's resource does once the data has moved. */
 export type RepointAction =
   | { readonly kind: "nothing" }
-  | { readonly kind: "resume"; readonly run: RunOf<Repointing> }
+  | { readonly kind: "resume"; readonly run: OperationRun<Repointing> }
   | { readonly kind: "repoint" };
 
 /** A consumer that was never repointed still uses the source. */
-export function nextOfConsumer(
+export function decideRepointAction(
   history: History,
   { consumer, to }: Pick<Repointing, "consumer" | "to">,
   isStillWanted: Goal["isStillWanted"],
 ): RepointAction {
-  const last = history.lastRepointing(consumer);
+  const last = history.findLastRepointing(consumer);
   const isLastTo = (last?.plan.operation.to ?? "source") === to;
   if (last && last.outcome === undefined) {
     return isLastTo && isStillWanted(last) ? { kind: "resume", run: last } : { kind: "repoint" };
@@ -92,24 +92,24 @@ export function nextOfConsumer(
 }
 
 /** Whether only background clean-up remains. */
-export function isSettled(acts: readonly Action[]): boolean {
-  return acts.every(({ kind }) => kind === "tidy");
+export function isSettled(actions: readonly Action[]): boolean {
+  return actions.every(({ kind }) => kind === "tidy");
 }
 
-type Settling = Extract<Action, { readonly run: RunOf<Move> }>;
+type UnfinishedMoveAction = Extract<Action, { readonly run: OperationRun<Move> }>;
 
 /** Decides whether to resume or undo an unfinished move. */
-function settle(run: RunOf<Move>, goal: Goal): Settling {
+function resolveUnfinishedMove(run: OperationRun<Move>, goal: Goal): UnfinishedMoveAction {
   const isWanted = run.plan.operation.to === goal.active && !run.isUndoing && goal.isStillWanted(run);
   // Past its point of no return, a move can only be finished, and the rollback is a separate move. If only client
   // writes prevent the undo, `acceptDataLoss` discards them.
-  if (isWanted || isPastReturn(goal.acceptDataLoss ? { ...run, kept: false } : run))
+  if (isWanted || isPastPointOfNoReturn(goal.acceptDataLoss ? { ...run, kept: false } : run))
     return { kind: "resume", run };
-  return { kind: isUndoneButForFolders(run) ? "tidy" : "undo", run };
+  return { kind: isUndoneExceptOnDestination(run) ? "tidy" : "undo", run };
 }
 
 /** Returns the history as it will be after the action has run. */
-function afterwards({ runs }: History, { kind, run }: Settling): History {
+function predictHistory({ runs }: History, { kind, run }: UnfinishedMoveAction): History {
   const settled: Run =
     kind === "resume"
       ? { ...run, outcome: "done" }
@@ -120,7 +120,7 @@ function afterwards({ runs }: History, { kind, run }: Settling): History {
 function checkFinalized(history: History, { active, finalized, consumers }: Goal): Problem | undefined {
   if (history.finalized) return active === "target" ? undefined : ROLLBACK_CLOSED;
   if (!finalized) return undefined;
-  const found = whyNotYet(history, active, consumers);
+  const found = findFinalizeBlocker(history, active, consumers);
   if (found === undefined) return undefined;
   return {
     code: "finalized-too-early",
@@ -131,14 +131,14 @@ function checkFinalized(history: History, { active, finalized, consumers }: Goal
   };
 }
 
-function whyNotYet(history: History, active: ActiveSide, consumers: readonly string[]): string | undefined {
+function findFinalizeBlocker(history: History, active: ActiveSide, consumers: readonly string[]): string | undefined {
   if (active === "source") return "active: source is asked for";
   if (history.pendingMove && !history.isSettledOn("target")) {
     return `a ${formatOperation(history.pendingMove.plan.operation)} is half done`;
   }
   if (history.active === "source") return "the data is still on the source";
   const behind = consumers.filter(
-    (name) => history.workedOf(name).on !== "target" || history.awaitsRepointing(name),
+    (name) => history.getPlacement(name).on !== "target" || history.awaitsRepointing(name),
   );
   return behind.length > 0 ? `${behind.join(", ")} not repointed yet` : undefined;
 }

@@ -9,25 +9,25 @@ import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import type { Route } from "../../engine/route";
-import { formatStrategy, movesAll } from "../../engine/route";
-import { printable } from "../../engine/stored-plan";
+import { formatStrategy, movesWholeEnsemble } from "../../engine/route";
+import { replaceControlCharacters } from "../../engine/stored-plan";
 import type { MigrationArgs } from "./args";
 
-type Asked = Pick<MigrationArgs, "strategy" | "fence"> &
+type RouteArgs = Pick<MigrationArgs, "strategy" | "fence"> &
   Partial<Pick<MigrationArgs, "forwardClientPort" | "consumers">>;
 
 /** The part of `History` that routes depend on. */
-interface Moves {
+interface MoveHistory {
   readonly active: ActiveSide;
-  readonly lastMoveTo: (side: ActiveSide) => Run | undefined;
+  readonly findLastMoveTo: (side: ActiveSide) => Run | undefined;
 }
 
 /**
  * Derives the route from the arguments alone. Without querying the hosts, `auto` means the best strategy that the fence
  * allows.
  */
-export function askedRoute(args: Asked, to: ActiveSide): Route {
-  const route = withoutForwarding(args, to);
+export function getRequestedRoute(args: RouteArgs, to: ActiveSide): Route {
+  const route = getBaseRoute(args, to);
   // In a rollback, only consumers know the target's addresses, so the target forwards only until they are repointed.
   const isNeeded = to === "target" || (args.consumers ?? []).length > 0;
   return args.forwardClientPort && isNeeded && route.strategy === "live"
@@ -35,7 +35,7 @@ export function askedRoute(args: Asked, to: ActiveSide): Route {
     : route;
 }
 
-function withoutForwarding({ strategy, fence }: Asked, to: ActiveSide): Route {
+function getBaseRoute({ strategy, fence }: RouteArgs, to: ActiveSide): Route {
   if (typeof strategy !== "string") {
     const roots = strategy.kind === "tree" ? { roots: strategy.roots } : {};
     return { to, strategy: strategy.kind, ...roots, fromKeepsServing: true, toServesOthers: true };
@@ -51,11 +51,11 @@ function withoutForwarding({ strategy, fence }: Asked, to: ActiveSide): Route {
 }
 
 /** Whether the strategy depends on the hosts. If so, the preview chooses, and `pulumi up` keeps that choice. */
-export function isChosen({ strategy }: Asked): boolean {
+export function isAutoStrategy({ strategy }: RouteArgs): boolean {
   return strategy === "auto";
 }
 
-export interface Chosen {
+export interface RouteChoice {
   readonly route: Route;
   /** Why live replication is impossible, if `auto` fell back to a snapshot. */
   readonly instead?: string;
@@ -66,19 +66,19 @@ export interface Chosen {
  * @param checkLive queries the hosts, and is called only if there is a choice
  */
 export async function chooseRoute(
-  args: Asked & Pick<MigrationArgs, "reviewed">,
-  checkFollowing: () => Promise<readonly Problem[]>,
-): Promise<Chosen> {
-  const route = askedRoute(args, "target");
-  if (!isChosen(args) || route.strategy !== "live" || route.forwards || args.reviewed === "live")
+  args: RouteArgs & Pick<MigrationArgs, "reviewed">,
+  checkLive: () => Promise<readonly Problem[]>,
+): Promise<RouteChoice> {
+  const route = getRequestedRoute(args, "target");
+  if (!isAutoStrategy(args) || route.strategy !== "live" || route.forwards || args.reviewed === "live")
     return { route };
-  const [reason] = await checkFollowing();
-  if (reason) return { route: bySnapshot(route), instead: `${reason.where}: ${reason.found}` };
-  return { route: args.reviewed === "snapshot" ? bySnapshot(route) : route };
+  const [reason] = await checkLive();
+  if (reason) return { route: toSnapshotRoute(route), instead: `${reason.where}: ${reason.found}` };
+  return { route: args.reviewed === "snapshot" ? toSnapshotRoute(route) : route };
 }
 
 /** Downgrades a live route to a snapshot route. */
-export function bySnapshot({ forwards: _, ...route }: Route): Route {
+export function toSnapshotRoute({ forwards: _, ...route }: Route): Route {
   return route.strategy === "live" ? { ...route, strategy: "snapshot" } : route;
 }
 
@@ -86,21 +86,21 @@ export function bySnapshot({ forwards: _, ...route }: Route): Route {
  * Whether the move falls back to a snapshot if live replication proves impossible. Only a rollback does, because it may
  * be urgent. A rollback with forwarding does not, because its consumers would need different steps.
  */
-export function mayFallBack(args: Asked, route: Route): boolean {
-  return isChosen(args) && route.to === "source" && route.strategy === "live" && !route.forwards;
+export function mayFallBack(args: RouteArgs, route: Route): boolean {
+  return isAutoStrategy(args) && route.to === "source" && route.strategy === "live" && !route.forwards;
 }
 
 /**
  * The route of a rollback. With `auto`, the rollback uses the migration's strategy. The user may also name another
  * strategy, for example `none` once the target is lost. {@link checkRollbackRoute} refuses the unsafe choices.
  */
-export function rollbackRoute(args: Asked, forward: Route | undefined): Route {
-  const asked = askedRoute(args, "source");
-  if (!forward || !movesAll(asked)) return asked;
+export function chooseRollbackRoute(args: RouteArgs, forward: Route | undefined): Route {
+  const requested = getRequestedRoute(args, "source");
+  if (!forward || !movesWholeEnsemble(requested)) return requested;
   const toServesOthers = forward.fromKeepsServing;
-  const follows = isChosen(args) ? forward.strategy === "live" : asked.strategy === "live";
-  const live: Route = { ...asked, strategy: "live", toServesOthers };
-  return follows && !toServesOthers ? live : bySnapshot(live);
+  const isLive = isAutoStrategy(args) ? forward.strategy === "live" : requested.strategy === "live";
+  const live: Route = { ...requested, strategy: "live", toServesOthers };
+  return isLive && !toServesOthers ? live : toSnapshotRoute(live);
 }
 
 /**
@@ -119,35 +119,35 @@ export function checkRollbackRoute(route: Route, forward: Route | undefined): Pr
  * - The route is live if either says so. The steps then stay as reviewed when a move falls back to a snapshot;
  *   otherwise Pulumi would reject them during the pause for differing from the saved plan.
  */
-export function routeAfterMove(args: Asked, moves: Moves, to: ActiveSide): Route {
-  const asked = to === "target" ? askedRoute(args, to) : rollbackRoute(args, forwardRoute(moves));
-  const taken = takenRoute(moves, to);
-  if (!taken) return asked;
-  const { forwards: _, ...rest } = asked;
+export function chooseRepointRoute(args: RouteArgs, moves: MoveHistory, to: ActiveSide): Route {
+  const requested = to === "target" ? getRequestedRoute(args, to) : chooseRollbackRoute(args, findMigrationRoute(moves));
+  const taken = findRecordedRoute(moves, to);
+  if (!taken) return requested;
+  const { forwards: _, ...rest } = requested;
   return {
     ...rest,
     ...(taken.forwards && { forwards: true }),
-    strategy: taken.strategy === "live" && movesAll(asked) ? "live" : asked.strategy,
-    fromKeepsServing: asked.fromKeepsServing || taken.fromKeepsServing,
+    strategy: taken.strategy === "live" && movesWholeEnsemble(requested) ? "live" : requested.strategy,
+    fromKeepsServing: requested.fromKeepsServing || taken.fromKeepsServing,
   };
 }
 
 /** A consumer must not be repointed to data that the move has not copied. */
-export function checkRouteAfterMove(route: Route, moves: Moves): Problem[] {
-  return checkCopied(route, takenRoute(moves, route.to));
+export function checkRouteAfterMove(route: Route, moves: MoveHistory): Problem[] {
+  return checkCopied(route, findRecordedRoute(moves, route.to));
 }
 
 function checkCopied(route: Route, taken: Route | undefined): Problem[] {
-  if (!taken || movesAll(taken) || route.strategy === "none") return [];
-  const rootsOf = ({ roots = [] }: Route) => [...new Set(roots)].sort().join("\n");
-  if (route.strategy === taken.strategy && rootsOf(route) === rootsOf(taken)) return [];
-  const roots = taken.roots && printable(taken.roots.join(", "));
+  if (!taken || movesWholeEnsemble(taken) || route.strategy === "none") return [];
+  const formatRoots = ({ roots = [] }: Route) => [...new Set(roots)].sort().join("\n");
+  if (route.strategy === taken.strategy && formatRoots(route) === formatRoots(taken)) return [];
+  const roots = taken.roots && replaceControlCharacters(taken.roots.join(", "));
   const written = roots === undefined ? "{ kind: none }" : `{ kind: tree, roots: [${roots}] }`;
   return [
     {
       code: "strategy-contradicts-move",
       where: "strategy",
-      found: `${movesAll(route) ? "one that moves the whole ensemble" : formatStrategy(route)}, after a move to the ${taken.to} by ${written}`,
+      found: `${movesWholeEnsemble(route) ? "one that moves the whole ensemble" : formatStrategy(route)}, after a move to the ${taken.to} by ${written}`,
       expected: "the strategy of that move",
       fix: `Set strategy: ${written} again, and run pulumi up. It can be changed once data and consumers are back on the source.`,
     },
@@ -155,16 +155,16 @@ function checkCopied(route: Route, taken: Route | undefined): Problem[] {
 }
 
 /** The route of the last finished move to the target. */
-export function forwardRoute({ lastMoveTo }: Pick<Moves, "lastMoveTo">): Route | undefined {
+export function findMigrationRoute({ findLastMoveTo: lastMoveTo }: Pick<MoveHistory, "findLastMoveTo">): Route | undefined {
   return lastMoveTo("target")?.plan.route;
 }
 
 /** Whether the last migration stopped the source, according to the journal rather than the arguments. */
-export function hasStoppedSource(moves: Pick<Moves, "lastMoveTo">): boolean {
-  return forwardRoute(moves)?.fromKeepsServing === false;
+export function hasStoppedSource(moves: Pick<MoveHistory, "findLastMoveTo">): boolean {
+  return findMigrationRoute(moves)?.fromKeepsServing === false;
 }
 
 /** Returns undefined until the move to that side has finished. */
-function takenRoute(moves: Moves, to: ActiveSide): Route | undefined {
-  return moves.active === to ? moves.lastMoveTo(to)?.plan.route : undefined;
+function findRecordedRoute(moves: MoveHistory, to: ActiveSide): Route | undefined {
+  return moves.active === to ? moves.findLastMoveTo(to)?.plan.route : undefined;
 }

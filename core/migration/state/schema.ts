@@ -1,13 +1,13 @@
 /** Reads and checks the arguments of `ZkDataMigration` and `ConsumerRepoint` against each other. */
 import { z } from "zod";
-import { problemIn } from "../../arguments/problems";
-import { formatList } from "../../arguments/describe";
+import { createCustomIssue } from "../../arguments/problems";
+import { formatAlternatives } from "../../arguments/describe";
 import { userCommandSchema } from "../../arguments/hosts";
 import { consumerSchema } from "../../consumers/drivers";
 import { isMap } from "../../arguments/place";
 import { commonSchema, hasSource } from "./args";
-import { movesAll } from "../../engine/route";
-import { askedRoute } from "./route";
+import { movesWholeEnsemble } from "../../engine/route";
+import { getRequestedRoute } from "./route";
 
 export const migrationSchema = commonSchema
   .refine((args) => args.finalized || hasSource(args), {
@@ -19,10 +19,10 @@ export const migrationSchema = commonSchema
   .superRefine(({ verify, consumers }, context) => {
     const names = consumers.map(({ name }) => name);
     for (const name of Object.keys(verify).filter((key) => !names.includes(key))) {
-      const expected = `the name of a consumer: ${formatList(names) || "there is none"}`;
+      const expected = `the name of a consumer: ${formatAlternatives(names) || "there is none"}`;
       const fix = "Correct the name.";
       context.addIssue(
-        problemIn(["verify", name], {
+        createCustomIssue(["verify", name], {
           code: "verify-names-no-consumer",
           found: "no consumer of that name",
           expected,
@@ -35,7 +35,7 @@ export const migrationSchema = commonSchema
     path: ["strategy"],
     error: "snapshot where the fence is consumersOnly: live ends with the source's last transaction",
   })
-  .refine((args) => !args.cleanUpSource || movesAll(askedRoute(args, "target")), {
+  .refine((args) => !args.cleanUpSource || movesWholeEnsemble(getRequestedRoute(args, "target")), {
     path: ["cleanUpSource"],
     error: "false unless the strategy is snapshot or live, since others still use the source",
   })

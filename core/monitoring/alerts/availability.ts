@@ -3,14 +3,14 @@
  *
  * Each alert waits longer than a typical write pause. Alerts that a longer pause would trigger are marked `announced`.
  */
-import { RUNNING, type Alert } from "../alert";
+import { RUNNING_SELECTOR, type Alert } from "../alert";
 
-export function availabilityAlerts(): Alert[] {
+export function buildAvailabilityAlerts(): Alert[] {
   return [
     {
       name: "ZooKeeperServerDown",
       severity: "critical",
-      expr: `up{job="zookeeper",${RUNNING}} == 0`,
+      expr: `up{job="zookeeper",${RUNNING_SELECTOR}} == 0`,
       for: "1m",
       summary: "{{ $labels.host }} ({{ $labels.ensemble }}): the ZooKeeper process does not answer",
       announced: true,
@@ -19,7 +19,7 @@ export function availabilityAlerts(): Alert[] {
       // The process answers, but lacks the gauges that only a serving server has.
       name: "ZooKeeperServerNotServing",
       severity: "critical",
-      expr: `(up{job="zookeeper",${RUNNING}} == 1) unless on (instance) quorum_size`,
+      expr: `(up{job="zookeeper",${RUNNING_SELECTOR}} == 1) unless on (instance) quorum_size`,
       for: "1m",
       summary: "{{ $labels.host }} ({{ $labels.ensemble }}): runs, but has no quorum to serve with",
       announced: true,
@@ -27,7 +27,7 @@ export function availabilityAlerts(): Alert[] {
     {
       name: "ZooKeeperQuorumLost",
       severity: "critical",
-      expr: `zookeeper:serving:count{${RUNNING}} <= zookeeper:servers:count / 2`,
+      expr: `zookeeper:serving:count{${RUNNING_SELECTOR}} <= zookeeper:servers:count / 2`,
       for: "1m",
       summary:
         "{{ $labels.ensemble }}: {{ $value }} servers serve, which is no majority; nothing can be written",
@@ -36,7 +36,7 @@ export function availabilityAlerts(): Alert[] {
     {
       name: "ZooKeeperNoLeader",
       severity: "critical",
-      expr: `zookeeper:leaders:count{${RUNNING}} == 0`,
+      expr: `zookeeper:leaders:count{${RUNNING_SELECTOR}} == 0`,
       for: "1m",
       summary: "{{ $labels.ensemble }}: no server leads",
       announced: true,

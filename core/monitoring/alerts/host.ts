@@ -6,9 +6,9 @@ import type { Alert } from "../alert";
 import type { Monitoring } from "../args";
 
 /** Only real file systems: the data is never on a tmpfs or a mounted image. */
-const DISKS = 'fstype!~"tmpfs|devtmpfs|squashfs|iso9660|ramfs|fuse.*"';
+const REAL_DISKS_SELECTOR = 'fstype!~"tmpfs|devtmpfs|squashfs|iso9660|ramfs|fuse.*"';
 
-export function hostAlerts({ thresholds }: Monitoring): Alert[] {
+export function buildHostAlerts({ thresholds }: Monitoring): Alert[] {
   return [
     {
       name: "HostNotAnswering",
@@ -34,7 +34,7 @@ export function hostAlerts({ thresholds }: Monitoring): Alert[] {
     {
       name: "HostDiskAlmostFull",
       severity: "critical",
-      expr: `node_filesystem_avail_bytes{${DISKS}} / node_filesystem_size_bytes{${DISKS}} < ${thresholds.diskAvailable}`,
+      expr: `node_filesystem_avail_bytes{${REAL_DISKS_SELECTOR}} / node_filesystem_size_bytes{${REAL_DISKS_SELECTOR}} < ${thresholds.diskAvailable}`,
       for: "2m",
       summary: "{{ $labels.host }}: {{ $value | humanizePercentage }} left on {{ $labels.mountpoint }}",
     },
@@ -45,9 +45,9 @@ export function hostAlerts({ thresholds }: Monitoring): Alert[] {
       name: "HostDiskFullWithinADay",
       severity: "warning",
       expr:
-        `predict_linear(node_filesystem_avail_bytes{${DISKS}}[6h], 86400) < 0 ` +
-        `and node_filesystem_avail_bytes{${DISKS}} / node_filesystem_size_bytes{${DISKS}} < 0.5 ` +
-        `and node_filesystem_avail_bytes{${DISKS}} offset 3h`,
+        `predict_linear(node_filesystem_avail_bytes{${REAL_DISKS_SELECTOR}}[6h], 86400) < 0 ` +
+        `and node_filesystem_avail_bytes{${REAL_DISKS_SELECTOR}} / node_filesystem_size_bytes{${REAL_DISKS_SELECTOR}} < 0.5 ` +
+        `and node_filesystem_avail_bytes{${REAL_DISKS_SELECTOR}} offset 3h`,
       for: "30m",
       summary: "{{ $labels.host }}: {{ $labels.mountpoint }} will be full within a day",
     },

@@ -7,7 +7,7 @@
 import type { Alert } from "../alert";
 import type { Monitoring } from "../args";
 
-export function loadAlerts(monitoring: Monitoring): Alert[] {
+export function buildLoadAlerts(monitoring: Monitoring): Alert[] {
   const { thresholds } = monitoring;
   return [
     {
@@ -33,12 +33,12 @@ export function loadAlerts(monitoring: Monitoring): Alert[] {
       for: "5m",
       summary: "{{ $labels.host }}: the log's fsync takes {{ $value | humanize }} ms on average",
     },
-    growth("ZooKeeperZnodesGrow", thresholds, {
+    buildGrowthAlert("ZooKeeperZnodesGrow", thresholds, {
       series: "zookeeper:znodes:max",
       what: "znodes",
       atLeast: 10_000,
     }),
-    growth("ZooKeeperDataGrows", thresholds, {
+    buildGrowthAlert("ZooKeeperDataGrows", thresholds, {
       series: "zookeeper:data_bytes:max",
       what: "data",
       atLeast: 100_000_000,
@@ -57,7 +57,7 @@ export function loadAlerts(monitoring: Monitoring): Alert[] {
       for: "10m",
       summary: "{{ $labels.ensemble }}: {{ $value }} ephemeral znodes",
     },
-    ...connectionAlerts(monitoring),
+    ...buildConnectionAlerts(monitoring),
     {
       name: "ZooKeeperOpenFilesNearLimit",
       severity: "warning",
@@ -83,7 +83,7 @@ export function loadAlerts(monitoring: Monitoring): Alert[] {
 }
 
 /** These alerts require `metricsProvider.exportJvmInfo`. */
-export function jvmAlerts({ thresholds }: Monitoring): Alert[] {
+export function buildJvmAlerts({ thresholds }: Monitoring): Alert[] {
   return [
     {
       name: "ZooKeeperGcPauses",
@@ -110,7 +110,7 @@ export function jvmAlerts({ thresholds }: Monitoring): Alert[] {
  * Alerts on growth of the serving side only, since the migration itself fills the other side.
  * @param options.atLeast the minimum size, because a small tree can grow by a large percentage harmlessly
  */
-function growth(
+function buildGrowthAlert(
   name: string,
   { growthPerHour }: Monitoring["thresholds"],
   { series, what, atLeast }: { readonly series: string; readonly what: string; readonly atLeast: number },
@@ -126,7 +126,7 @@ function growth(
 }
 
 /** maxClientCnxns limits the connections of one client address to one server. The metrics do not name the addresses. */
-function connectionAlerts({ maxClientCnxns, clientHosts, thresholds }: Monitoring): Alert[] {
+function buildConnectionAlerts({ maxClientCnxns, clientHosts, thresholds }: Monitoring): Alert[] {
   const rejected: Alert = {
     name: "ZooKeeperConnectionsRejected",
     severity: "critical",

@@ -5,20 +5,20 @@
  * rules apply to the old side after the cutover, and to the new side before it and after a rollback.
  */
 import type { Alert } from "../alert";
-import { sidesOf, type Monitoring } from "../args";
+import { listMonitoredSides, type Monitoring } from "../args";
 
-export function migrationAlerts(monitoring: Monitoring): Alert[] {
-  const kinds = new Set(sidesOf(monitoring).map((side) => side.metrics.kind));
+export function buildMigrationAlerts(monitoring: Monitoring): Alert[] {
+  const kinds = new Set(listMonitoredSides(monitoring).map((side) => side.metrics.kind));
   const byPort = kinds.has("prometheus");
   const byText = kinds.has("textfile");
-  const either = (port: string, text: string) =>
+  const joinExpressions = (port: string, text: string) =>
     [...(byPort ? [port] : []), ...(byText ? [text] : [])].join(" or ");
   if (!byPort && !byText) return [];
   return [
     {
       name: "ZooKeeperClientOnUnusedEnsemble",
       severity: "critical",
-      expr: either(
+      expr: joinExpressions(
         'num_alive_connections{role!="serving"} > 0',
         'zookeeper_srvr_clients{role!="serving"} > 0',
       ),
@@ -39,17 +39,17 @@ export function migrationAlerts(monitoring: Monitoring): Alert[] {
     {
       name: "ZooKeeperStoppedServerRuns",
       severity: "warning",
-      expr: either('up{job="zookeeper",role="stopped"} == 1', 'zookeeper_srvr_up{role="stopped"} == 1'),
+      expr: joinExpressions('up{job="zookeeper",role="stopped"} == 1', 'zookeeper_srvr_up{role="stopped"} == 1'),
       for: "2m",
       summary:
         "{{ $labels.host }}: a server of {{ $labels.ensemble }} is running, although it was stopped for the cutover",
     },
-    ...(byText ? textfileAlerts() : []),
+    ...(byText ? buildTextfileAlerts() : []),
   ];
 }
 
 /** Watches the textfile itself, because a stale file would keep the other migration alerts from firing. */
-function textfileAlerts(): Alert[] {
+function buildTextfileAlerts(): Alert[] {
   return [
     {
       name: "ZooKeeperTextfileStale",

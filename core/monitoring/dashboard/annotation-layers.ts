@@ -3,16 +3,16 @@ import type { Builder } from "@grafana/grafana-foundation-sdk/cog";
 import { type AnnotationQuery, AnnotationQueryBuilder } from "@grafana/grafana-foundation-sdk/dashboard";
 
 /** True for two minutes after the targets of an ensemble have got the role `serving`. */
-const COMES_INTO_SERVICE =
+const STARTED_SERVING_QUERY =
   'count by (ensemble) (up{role="serving"}) unless count by (ensemble) (up{role="serving"} offset 2m)';
 
-export function serviceLayer(prometheus: { type: string; uid: string }): Builder<AnnotationQuery> {
+export function buildServiceAnnotation(prometheus: { type: string; uid: string }): Builder<AnnotationQuery> {
   return new AnnotationQueryBuilder()
     .name("comes into service")
     .datasource(prometheus)
     .enable(true)
     .iconColor("blue")
-    .expr(COMES_INTO_SERVICE)
+    .expr(STARTED_SERVING_QUERY)
     .step("30s")
     .titleFormat("{{ensemble}} comes into service");
 }

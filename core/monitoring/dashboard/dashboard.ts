@@ -19,15 +19,15 @@ import {
 import { DataqueryBuilder } from "@grafana/grafana-foundation-sdk/prometheus";
 import { PanelBuilder as Stat } from "@grafana/grafana-foundation-sdk/stat";
 import { PanelBuilder as Line } from "@grafana/grafana-foundation-sdk/timeseries";
-import { serviceLayer } from "./annotation-layers";
-import { type Chart, ROWS } from "./panels";
+import { buildServiceAnnotation } from "./annotation-layers";
+import { type Chart, DASHBOARD_ROWS } from "./panels";
 
 export const DASHBOARD_UID = "pulumi-zookeeper";
 
 /** The Prometheus that the reader has chosen at the top of the page. */
 const PROMETHEUS = { type: "prometheus", uid: "${datasource}" };
 
-export function dashboard(): Dashboard {
+export function buildDashboard(): Dashboard {
   const builder = new DashboardBuilder("ZooKeeper and its migration")
     .uid(DASHBOARD_UID)
     .description(
@@ -49,28 +49,28 @@ export function dashboard(): Dashboard {
         .includeAll(true)
         .current({ selected: true, text: "All", value: "$__all" }),
     )
-    .annotations([serviceLayer(PROMETHEUS)]);
-  for (const row of ROWS) {
+    .annotations([buildServiceAnnotation(PROMETHEUS)]);
+  for (const row of DASHBOARD_ROWS) {
     builder.withRow(new RowBuilder(row.title));
-    for (const chart of row.charts) builder.withPanel(panel(chart));
+    for (const chart of row.charts) builder.withPanel(buildPanel(chart));
   }
   return builder.build();
 }
 
 /** JSON for import by hand and for provisioning. */
-export function dashboardJson(): string {
-  return `${JSON.stringify(dashboard(), undefined, 2)}\n`;
+export function renderDashboardJson(): string {
+  return `${JSON.stringify(buildDashboard(), undefined, 2)}\n`;
 }
 
-/** Grafana's provisioning file that points at the directory of {@link dashboardJson}. */
-export function dashboardProvider(folder: string): unknown {
+/** Grafana's provisioning file that points at the directory of {@link renderDashboardJson}. */
+export function buildDashboardProvider(directory: string): unknown {
   return {
     apiVersion: 1,
-    providers: [{ name: "pulumi-zookeeper", type: "file", allowUiUpdates: false, options: { path: folder } }],
+    providers: [{ name: "pulumi-zookeeper", type: "file", allowUiUpdates: false, options: { path: directory } }],
   };
 }
 
-function panel(chart: Chart): Builder<Panel> {
+function buildPanel(chart: Chart): Builder<Panel> {
   const common = chart.kind === "stat" ? new Stat().colorMode(BigValueColorMode.None) : new Line();
   common
     .title(chart.title)

@@ -23,14 +23,14 @@ export interface DashboardRow {
   readonly charts: readonly Chart[];
 }
 
-const S = 'ensemble=~"$ensemble"';
+const ENSEMBLE_SELECTOR = 'ensemble=~"$ensemble"';
 
-export const ROWS: readonly DashboardRow[] = [
+export const DASHBOARD_ROWS: readonly DashboardRow[] = [
   {
     title: "Migration: old and new side by side",
     charts: [
-      ...onBothSides((side) =>
-        line({
+      ...buildChartPair((side) =>
+        buildLineChart({
           title: `Clients, ${side} side`,
           unit: "short",
           expr: `zookeeper:clients:sum{side="${side}"}`,
@@ -38,8 +38,8 @@ export const ROWS: readonly DashboardRow[] = [
           description: "None on the side that is out of use.",
         }),
       ),
-      ...onBothSides((side) =>
-        line({
+      ...buildChartPair((side) =>
+        buildLineChart({
           title: `Writes, ${side} side`,
           unit: "wps",
           expr: `zookeeper:writes:rate2m{side="${side}"}`,
@@ -47,8 +47,8 @@ export const ROWS: readonly DashboardRow[] = [
           description: "Zero on the side that is out of use, and on both sides during the pause.",
         }),
       ),
-      ...onBothSides((side) =>
-        line({
+      ...buildChartPair((side) =>
+        buildLineChart({
           title: `Znodes, ${side} side`,
           unit: "short",
           expr: `zookeeper:znodes:max{side="${side}"}`,
@@ -61,41 +61,41 @@ export const ROWS: readonly DashboardRow[] = [
   {
     title: "Ensemble health",
     charts: [
-      stat({
+      buildStatChart({
         title: "Servers that serve",
-        expr: `zookeeper:serving:count{${S}}`,
+        expr: `zookeeper:serving:count{${ENSEMBLE_SELECTOR}}`,
         legend: "{{ensemble}}",
         description: "All of them.",
       }),
-      stat({
+      buildStatChart({
         title: "Leaders",
-        expr: `zookeeper:leaders:count{${S}}`,
+        expr: `zookeeper:leaders:count{${ENSEMBLE_SELECTOR}}`,
         legend: "{{ensemble}}",
         description: "Exactly one.",
       }),
-      stat({
+      buildStatChart({
         title: "Followers in sync",
-        expr: `synced_followers{${S}}`,
+        expr: `synced_followers{${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "One less than the ensemble has voters.",
       }),
-      stat({
+      buildStatChart({
         title: "Digest mismatches",
-        expr: `max by (ensemble) (digest_mismatches_count{${S}})`,
+        expr: `max by (ensemble) (digest_mismatches_count{${ENSEMBLE_SELECTOR}})`,
         legend: "{{ensemble}}",
         description: "Zero, always.",
       }),
-      line({
+      buildLineChart({
         title: "Elections since start",
         unit: "short",
-        expr: `election_time_count{${S}}`,
+        expr: `election_time_count{${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "Flat. Each step is an election and a pause for every writer.",
       }),
-      line({
+      buildLineChart({
         title: "Processes that answer",
         unit: "short",
-        expr: `up{job="zookeeper",${S}}`,
+        expr: `up{job="zookeeper",${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "One for each server.",
       }),
@@ -104,31 +104,31 @@ export const ROWS: readonly DashboardRow[] = [
   {
     title: "Latency",
     charts: [
-      line({
+      buildLineChart({
         title: "Reads, 99th percentile",
         unit: "ms",
-        expr: `readlatency{quantile="0.99",${S}}`,
+        expr: `readlatency{quantile="0.99",${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "A few milliseconds.",
       }),
-      line({
+      buildLineChart({
         title: "Writes, 99th percentile",
         unit: "ms",
-        expr: `updatelatency{quantile="0.99",${S}}`,
+        expr: `updatelatency{quantile="0.99",${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "Tens of milliseconds. Each write waits for an fsync on a majority.",
       }),
-      line({
+      buildLineChart({
         title: "Fsync of the log, mean",
         unit: "ms",
-        expr: `zookeeper:fsync_ms:mean5m{${S}}`,
+        expr: `zookeeper:fsync_ms:mean5m{${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "A few milliseconds, if the log has its own disk.",
       }),
-      line({
+      buildLineChart({
         title: "Leader's wait for a majority, 99th percentile",
         unit: "ms",
-        expr: `quorum_ack_latency{quantile="0.99",${S}}`,
+        expr: `quorum_ack_latency{quantile="0.99",${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "Close to the network's round trip and one fsync.",
       }),
@@ -137,31 +137,31 @@ export const ROWS: readonly DashboardRow[] = [
   {
     title: "Throughput",
     charts: [
-      line({
+      buildLineChart({
         title: "Writes of the ensemble",
         unit: "wps",
-        expr: `zookeeper:writes:rate2m{${S}}`,
+        expr: `zookeeper:writes:rate2m{${ENSEMBLE_SELECTOR}}`,
         legend: "{{ensemble}}",
         description: "As on the same weekday before the cutover.",
       }),
-      line({
+      buildLineChart({
         title: "Packets received",
         unit: "pps",
-        expr: `rate(packets_received{${S}}[2m])`,
+        expr: `rate(packets_received{${ENSEMBLE_SELECTOR}}[2m])`,
         legend: "{{host}}",
         description: "Spread evenly over the servers.",
       }),
-      line({
+      buildLineChart({
         title: "Bytes received",
         unit: "Bps",
-        expr: `rate(bytes_received_count{${S}}[2m])`,
+        expr: `rate(bytes_received_count{${ENSEMBLE_SELECTOR}}[2m])`,
         legend: "{{host}}",
         description: "Spread evenly over the servers.",
       }),
-      line({
+      buildLineChart({
         title: "Requests waiting",
         unit: "short",
-        expr: `outstanding_requests{${S}}`,
+        expr: `outstanding_requests{${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "Near zero.",
       }),
@@ -170,59 +170,59 @@ export const ROWS: readonly DashboardRow[] = [
   {
     title: "Sessions and data",
     charts: [
-      line({
+      buildLineChart({
         title: "Connections",
         unit: "short",
-        expr: `num_alive_connections{${S}}`,
+        expr: `num_alive_connections{${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "Spread evenly over the servers.",
       }),
-      line({
+      buildLineChart({
         title: "Sessions",
         unit: "short",
-        expr: `global_sessions{${S}}`,
+        expr: `global_sessions{${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "The same number on every server.",
       }),
-      line({
+      buildLineChart({
         title: "Sessions expired within 5 minutes",
         unit: "short",
-        expr: `increase(stale_sessions_expired{${S}}[5m])`,
+        expr: `increase(stale_sessions_expired{${ENSEMBLE_SELECTOR}}[5m])`,
         legend: "{{host}}",
         description: "Near zero; a burst follows a network fault or a long pause.",
       }),
-      line({
+      buildLineChart({
         title: "Connections refused within 5 minutes",
         unit: "short",
-        expr: `increase(connection_rejected{${S}}[5m])`,
+        expr: `increase(connection_rejected{${ENSEMBLE_SELECTOR}}[5m])`,
         legend: "{{host}}",
         description: "Zero.",
       }),
-      line({
+      buildLineChart({
         title: "Ephemeral znodes",
         unit: "short",
-        expr: `ephemerals_count{${S}}`,
+        expr: `ephemerals_count{${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "The same number on every server.",
       }),
-      line({
+      buildLineChart({
         title: "Watches",
         unit: "short",
-        expr: `watch_count{${S}}`,
+        expr: `watch_count{${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "Flat.",
       }),
-      line({
+      buildLineChart({
         title: "Znodes",
         unit: "short",
-        expr: `znode_count{${S}}`,
+        expr: `znode_count{${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "The same number on every server.",
       }),
-      line({
+      buildLineChart({
         title: "Data",
         unit: "bytes",
-        expr: `approximate_data_size{${S}}`,
+        expr: `approximate_data_size{${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "The same size on every server.",
       }),
@@ -231,31 +231,31 @@ export const ROWS: readonly DashboardRow[] = [
   {
     title: "JVM",
     charts: [
-      line({
+      buildLineChart({
         title: "Heap in use",
         unit: "bytes",
-        expr: `jvm_memory_bytes_used{area="heap",${S}}`,
+        expr: `jvm_memory_bytes_used{area="heap",${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "A saw-tooth whose lower edge stays level.",
       }),
-      line({
+      buildLineChart({
         title: "Time in garbage collection",
         unit: "percentunit",
-        expr: `sum by (host) (rate(jvm_gc_collection_seconds_sum{${S}}[5m]))`,
+        expr: `sum by (host) (rate(jvm_gc_collection_seconds_sum{${ENSEMBLE_SELECTOR}}[5m]))`,
         legend: "{{host}}",
         description: "Below one per cent.",
       }),
-      line({
+      buildLineChart({
         title: "Threads",
         unit: "short",
-        expr: `jvm_threads_current{${S}}`,
+        expr: `jvm_threads_current{${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "Flat.",
       }),
-      line({
+      buildLineChart({
         title: "Open files",
         unit: "short",
-        expr: `open_file_descriptor_count{${S}}`,
+        expr: `open_file_descriptor_count{${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "Follows the connections.",
       }),
@@ -264,31 +264,31 @@ export const ROWS: readonly DashboardRow[] = [
   {
     title: "Hosts and disks",
     charts: [
-      line({
+      buildLineChart({
         title: "Disk space left",
         unit: "percentunit",
-        expr: `node_filesystem_avail_bytes{fstype!~"tmpfs|devtmpfs|squashfs|iso9660|ramfs|fuse.*",${S}} / node_filesystem_size_bytes{${S}}`,
+        expr: `node_filesystem_avail_bytes{fstype!~"tmpfs|devtmpfs|squashfs|iso9660|ramfs|fuse.*",${ENSEMBLE_SELECTOR}} / node_filesystem_size_bytes{${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}} {{mountpoint}}",
         description: "Above ten per cent, and not falling for hours.",
       }),
-      line({
+      buildLineChart({
         title: "Time the disk is busy",
         unit: "percentunit",
-        expr: `rate(node_disk_io_time_seconds_total{${S}}[2m])`,
+        expr: `rate(node_disk_io_time_seconds_total{${ENSEMBLE_SELECTOR}}[2m])`,
         legend: "{{host}} {{device}}",
         description: "Far below 100 %. The log's fsync waits for everything else on the disk.",
       }),
-      line({
+      buildLineChart({
         title: "CPU busy",
         unit: "percentunit",
-        expr: `1 - avg by (host) (rate(node_cpu_seconds_total{mode="idle",${S}}[2m]))`,
+        expr: `1 - avg by (host) (rate(node_cpu_seconds_total{mode="idle",${ENSEMBLE_SELECTOR}}[2m]))`,
         legend: "{{host}}",
         description: "Low. ZooKeeper is limited by the disk.",
       }),
-      line({
+      buildLineChart({
         title: "Memory available",
         unit: "percentunit",
-        expr: `node_memory_MemAvailable_bytes{${S}} / node_memory_MemTotal_bytes{${S}}`,
+        expr: `node_memory_MemAvailable_bytes{${ENSEMBLE_SELECTOR}} / node_memory_MemTotal_bytes{${ENSEMBLE_SELECTOR}}`,
         legend: "{{host}}",
         description: "Above ten per cent. The host must never swap.",
       }),
@@ -296,16 +296,16 @@ export const ROWS: readonly DashboardRow[] = [
   },
 ];
 
-function onBothSides(chartOf: (side: "old" | "new") => Chart): Chart[] {
-  return [chartOf("old"), chartOf("new")];
+function buildChartPair(buildChart: (side: "old" | "new") => Chart): Chart[] {
+  return [buildChart("old"), buildChart("new")];
 }
 
-type Shown = Pick<Chart, "title" | "description"> & Chart["queries"][number];
+type ChartOptions = Pick<Chart, "title" | "description"> & Chart["queries"][number];
 
-function line({ expr, legend, ...shown }: Shown & Pick<Chart, "unit">): Chart {
-  return { ...shown, kind: "line", queries: [{ expr, legend }], width: 12 };
+function buildLineChart({ expr, legend, ...options }: ChartOptions & Pick<Chart, "unit">): Chart {
+  return { ...options, kind: "line", queries: [{ expr, legend }], width: 12 };
 }
 
-function stat({ expr, legend, ...shown }: Shown): Chart {
-  return { ...shown, unit: "short", kind: "stat", queries: [{ expr, legend }], width: 6 };
+function buildStatChart({ expr, legend, ...options }: ChartOptions): Chart {
+  return { ...options, unit: "short", kind: "stat", queries: [{ expr, legend }], width: 6 };
 }

@@ -4,7 +4,7 @@ import { renderToString } from "preact-render-to-string";
 import { STYLE } from "./style";
 
 /** @returns the whole HTML document */
-export function documentOf(title: string, body: ComponentChildren): string {
+export function renderDocument(title: string, body: ComponentChildren): string {
   const page = (
     <html lang="en">
       <head>

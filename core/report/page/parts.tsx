@@ -79,7 +79,7 @@ export function Diffs({ diffs }: { diffs: readonly Diff[] }) {
             {lines
               .filter((line) => !line.startsWith("--- ") && !line.startsWith("+++ "))
               .map((line) => (
-                <span class={classOf(line)}>{line === "" ? " " : line}</span>
+                <span class={getDiffLineClass(line)}>{line === "" ? " " : line}</span>
               ))}
           </pre>
         </div>
@@ -88,7 +88,7 @@ export function Diffs({ diffs }: { diffs: readonly Diff[] }) {
   );
 }
 
-function classOf(line: string): string {
+function getDiffLineClass(line: string): string {
   if (line.startsWith("+")) return "add";
   if (line.startsWith("-")) return "del";
   return line.startsWith("@@") ? "at" : "";

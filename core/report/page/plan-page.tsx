@@ -1,8 +1,8 @@
 /** Renders a plan as an HTML page for reviewers: first any problems that block it, then its steps. */
 import type { Problem } from "../../engine/errors";
 import type { PlanRow } from "../../engine/plan-text";
-import { WRITES_PAUSE, type Diff, type Row } from "../model";
-import { documentOf } from "./document";
+import { WRITE_PAUSE_LABEL, type Diff, type Row } from "../model";
+import { renderDocument } from "./document";
 import { Diffs, Facts, Lines, OnCall, formatTime, Section, Rollback } from "./parts";
 
 /** The content of the plan page, which is also written as JSON next to the page. */
@@ -30,8 +30,8 @@ export interface PlanReview {
   readonly written: string;
 }
 
-export function planPage(review: PlanReview): string {
-  return documentOf(
+export function renderPlanPage(review: PlanReview): string {
+  return renderDocument(
     `Plan: ${review.title}`,
     <>
       <p class="kicker">
@@ -64,7 +64,7 @@ export function planPage(review: PlanReview): string {
       ))}
       {review.summary.length > 0 && (
         <Section title="In short">
-          <Facts facts={pauseFirst(review.summary)} />
+          <Facts facts={moveWritePauseFirst(review.summary)} />
         </Section>
       )}
       {review.warnings.length > 0 && (
@@ -81,7 +81,7 @@ export function planPage(review: PlanReview): string {
         <Section title={title}>
           <Steps
             rows={rows}
-            before={sum(review.chapters.slice(0, index).map((one) => one.rows.length))}
+            before={sum(review.chapters.slice(0, index).map((chapter) => chapter.rows.length))}
             pause={review.pause}
           />
         </Section>
@@ -107,8 +107,8 @@ export function planPage(review: PlanReview): string {
   );
 }
 
-function pauseFirst(summary: readonly Row[]): Row[] {
-  const isPause = ([name]: Row) => name === WRITES_PAUSE;
+function moveWritePauseFirst(summary: readonly Row[]): Row[] {
+  const isPause = ([name]: Row) => name === WRITE_PAUSE_LABEL;
   return [...summary.filter(isPause), ...summary.filter((fact) => !isPause(fact))];
 }
 
@@ -116,16 +116,16 @@ function sum(counts: readonly number[]): number {
   return counts.reduce((a, b) => a + b, 0);
 }
 
-interface StepsToShow extends Pick<PlanReview, "pause"> {
+interface StepsProps extends Pick<PlanReview, "pause"> {
   readonly rows: readonly PlanRow[];
   /** Number of steps in earlier chapters. The numbering continues after them. */
   readonly before: number;
 }
 
-function Steps({ rows, before, pause }: StepsToShow) {
+function Steps({ rows, before, pause }: StepsProps) {
   const noReturn = rows.findIndex((row) => row.pointOfNoReturn);
   const isPaused = (number: number) => pause !== undefined && pause.from <= number && number <= pause.to;
-  const classOf = (index: number) =>
+  const getRowClass = (index: number) =>
     [isPaused(before + index + 1) ? "paused" : "", index === noReturn ? "noreturn" : ""].join(" ").trim();
   return (
     <div class="card">
@@ -141,10 +141,10 @@ function Steps({ rows, before, pause }: StepsToShow) {
         </thead>
         <tbody>
           {rows.map((row, index) => (
-            <tr class={classOf(index)}>
+            <tr class={getRowClass(index)}>
               <td class="soft step">{before + index + 1}</td>
               <td class="phase">{row.phase}</td>
-              <td class="hosts">{hostsOf(row)}</td>
+              <td class="hosts">{renderHostNames(row)}</td>
               <td>{row.description}</td>
               <td class="soft undo">{row.undo ?? ""}</td>
             </tr>
@@ -156,7 +156,7 @@ function Steps({ rows, before, pause }: StepsToShow) {
 }
 
 /** A line may break between two hosts, but not inside a name. */
-function hostsOf({ hosts }: PlanRow) {
+function renderHostNames({ hosts }: PlanRow) {
   return hosts.split(", ").map((host, index) => (
     <>
       {index > 0 && ", "}

@@ -1,11 +1,11 @@
 /** The report as an HTML page: first the outcome, then what was verified, then every step. */
 import type { Report, ReportedRun, StepState } from "../model";
-import { documentOf } from "./document";
+import { renderDocument } from "./document";
 import { Diffs, Facts, Figures, Lines, OnCall, formatDuration, formatTime, Section, Rollback } from "./parts";
 import { Timeline } from "./timeline";
 
-export function reportPage(report: Report): string {
-  return documentOf(
+export function renderReportPage(report: Report): string {
+  return renderDocument(
     `${report.title} — ${report.outcome}`,
     <>
       <p class="kicker">
@@ -21,7 +21,7 @@ export function reportPage(report: Report): string {
             ? [["writes paused", formatDuration(report.writePause.seconds)] as const]
             : []),
           ["from the first step to the last", formatDuration(report.whole.seconds)],
-          ["steps done", `${count(report, "done")}`],
+          ["steps done", `${countSteps(report, "done")}`],
           ["verified", `${report.verifications.length}`],
         ]}
       />
@@ -31,7 +31,7 @@ export function reportPage(report: Report): string {
         </div>
       )}
       <Section title="What was moved">
-        <Facts facts={[...report.facts, ["by", owners(report)], ["ended", formatTime(report.whole.to)]]} />
+        <Facts facts={[...report.facts, ["by", formatOperators(report)], ["ended", formatTime(report.whole.to)]]} />
       </Section>
       <Section title="Timeline">
         <Timeline report={report} />
@@ -90,19 +90,19 @@ function Verifications({ report }: { report: Report }) {
   if (report.verifications.length === 0) return <p class="soft">None yet.</p>;
   return (
     <>
-      {report.verifications.map((one) => (
+      {report.verifications.map((verification) => (
         <div class="card">
           <p>
-            <b class="good">✓ {one.shows}</b>{" "}
+            <b class="good">✓ {verification.shows}</b>{" "}
             <span class="soft">
-              · {one.host} · {formatTime(one.at)}
+              · {verification.host} · {formatTime(verification.at)}
             </span>
           </p>
-          <p class="soft">{one.description}</p>
+          <p class="soft">{verification.description}</p>
           <dl>
             <dt>found</dt>
-            <dd>{one.found}</dd>
-            {Object.entries(one.compared)
+            <dd>{verification.found}</dd>
+            {Object.entries(verification.compared)
               .map(formatCompared)
               .map(([name, value]) => (
                 <>
@@ -149,7 +149,7 @@ function Run({ run }: { run: ReportedRun }) {
                 <td class="phase">{step.phase}</td>
                 <td class="host">{step.host}</td>
                 <td>{step.description}</td>
-                <td class={TONES[step.state]}>
+                <td class={STATE_CSS_CLASSES[step.state]}>
                   {[...(step.state === "done" ? [] : [step.state]), ...(step.found ? [step.found] : [])].join(
                     ": ",
                   )}
@@ -164,7 +164,7 @@ function Run({ run }: { run: ReportedRun }) {
   );
 }
 
-const TONES: Readonly<Record<StepState, string>> = {
+const STATE_CSS_CLASSES: Readonly<Record<StepState, string>> = {
   done: "soft",
   failed: "bad",
   deferred: "warn",
@@ -173,10 +173,10 @@ const TONES: Readonly<Record<StepState, string>> = {
   "not begun": "soft",
 };
 
-function count(report: Report, state: StepState): number {
+function countSteps(report: Report, state: StepState): number {
   return report.runs.flatMap(({ steps }) => steps).filter((step) => step.state === state).length;
 }
 
-function owners(report: Report): string {
+function formatOperators(report: Report): string {
   return [...new Set(report.runs.map(({ owner }) => owner))].join("\n");
 }

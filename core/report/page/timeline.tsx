@@ -7,23 +7,23 @@ import type { Interval } from "../../engine/interval";
 import type { NamedInterval, Report } from "../model";
 import { formatDuration } from "./parts";
 
-const TOP = 26;
-const ROW = 38;
-const AXIS = 26;
+const TOP_MARGIN_PX = 26;
+const ROW_HEIGHT_PX = 38;
+const AXIS_HEIGHT_PX = 26;
 
 export function Timeline({ report }: { report: Report }) {
   const rows = report.runs.flatMap((run) => run.phases);
-  const scale = scaleOf(report.whole);
-  const height = TOP + rows.length * ROW + AXIS;
+  const scale = createTimeScale(report.whole);
+  const height = TOP_MARGIN_PX + rows.length * ROW_HEIGHT_PX + AXIS_HEIGHT_PX;
   return (
     <div class="card">
-      <svg height={height} role="img" aria-label={sayAloud(report, rows)}>
-        {ticksOf(report.whole.seconds).map((tick) => (
+      <svg height={height} role="img" aria-label={formatAriaLabel(report, rows)}>
+        {chooseTicks(report.whole.seconds).map((tick) => (
           <Tick seconds={tick} whole={report.whole.seconds} height={height} />
         ))}
         {report.writePause && <Pause pause={report.writePause} scale={scale} height={height} />}
         {rows.map((row, index) => (
-          <Bar row={row} scale={scale} top={TOP + index * ROW} />
+          <Bar row={row} scale={scale} top={TOP_MARGIN_PX + index * ROW_HEIGHT_PX} />
         ))}
       </svg>
     </div>
@@ -33,7 +33,7 @@ export function Timeline({ report }: { report: Report }) {
 type Scale = (at: string) => number;
 
 /** Returns a function that maps a timestamp to a percentage of the chart's width. */
-function scaleOf({ from, seconds }: Interval): Scale {
+function createTimeScale({ from, seconds }: Interval): Scale {
   const length = Math.max(seconds, 0.001) * 1000;
   return (at) => ((Date.parse(at) - Date.parse(from)) / length) * 100;
 }
@@ -44,7 +44,7 @@ function Bar({ row, scale, top }: { row: NamedInterval; scale: Scale; top: numbe
   return (
     <>
       <Label at={left} y={top + 12} text={`${row.name}  ${formatDuration(row.seconds)}`} />
-      <rect class="bar" x={percent(left)} y={top + 17} width={percent(width)} height={14} rx={3} />
+      <rect class="bar" x={formatPercent(left)} y={top + 17} width={formatPercent(width)} height={14} rx={3} />
     </>
   );
 }
@@ -52,12 +52,12 @@ function Bar({ row, scale, top }: { row: NamedInterval; scale: Scale; top: numbe
 function Pause({ pause, scale, height }: { pause: Interval; scale: Scale; height: number }) {
   const left = scale(pause.from);
   const right = scale(pause.to);
-  const bottom = height - AXIS + 4;
+  const bottom = height - AXIS_HEIGHT_PX + 4;
   return (
     <>
-      <rect class="pause" x={percent(left)} y={0} width={percent(right - left)} height={bottom} />
-      <line class="edge" x1={percent(left)} x2={percent(left)} y1={0} y2={bottom} />
-      <line class="edge" x1={percent(right)} x2={percent(right)} y1={0} y2={bottom} />
+      <rect class="pause" x={formatPercent(left)} y={0} width={formatPercent(right - left)} height={bottom} />
+      <line class="edge" x1={formatPercent(left)} x2={formatPercent(left)} y1={0} y2={bottom} />
+      <line class="edge" x1={formatPercent(right)} x2={formatPercent(right)} y1={0} y2={bottom} />
       <Label
         at={(left + right) / 2}
         y={15}
@@ -75,7 +75,7 @@ function Label(props: { at: number; y: number; text: string; className?: string;
   const anchor = at > 70 ? "end" : middle && at > 30 ? "middle" : "start";
   const place = middle && anchor !== "middle" ? (anchor === "end" ? 100 : 0) : at;
   return (
-    <text class={className} x={percent(place)} y={y} text-anchor={anchor}>
+    <text class={className} x={formatPercent(place)} y={y} text-anchor={anchor}>
       {text}
     </text>
   );
@@ -85,10 +85,10 @@ function Tick({ seconds, whole, height }: { seconds: number; whole: number; heig
   const at = (seconds / Math.max(whole, 0.001)) * 100;
   return (
     <>
-      <line class="tick" x1={percent(at)} x2={percent(at)} y1={TOP - 4} y2={height - AXIS + 4} />
+      <line class="tick" x1={formatPercent(at)} x2={formatPercent(at)} y1={TOP_MARGIN_PX - 4} y2={height - AXIS_HEIGHT_PX + 4} />
       <text
         class="soft"
-        x={percent(at)}
+        x={formatPercent(at)}
         y={height - 6}
         text-anchor={at === 0 ? "start" : at > 95 ? "end" : "middle"}
       >
@@ -99,9 +99,9 @@ function Tick({ seconds, whole, height }: { seconds: number; whole: number; heig
 }
 
 /** At most six round numbers, from 0. */
-function ticksOf(whole: number): number[] {
+function chooseTicks(whole: number): number[] {
   const steps = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1800, 3600, 7200, 14_400, 28_800, 86_400];
-  const step = steps.find((one) => whole / one <= 5) ?? Math.ceil(whole / 5 / 86_400) * 86_400;
+  const step = steps.find((candidate) => whole / candidate <= 5) ?? Math.ceil(whole / 5 / 86_400) * 86_400;
   return Array.from({ length: Math.floor(whole / step) + 1 }, (_, index) => index * step);
 }
 
@@ -110,11 +110,11 @@ function formatTick(seconds: number): string {
   return seconds % 3600 === 0 ? `${seconds / 3600} h` : `${seconds / 60} min`;
 }
 
-function percent(value: number): string {
+function formatPercent(value: number): string {
   return `${Math.round(value * 100) / 100}%`;
 }
 
-function sayAloud({ writePause }: Report, rows: readonly NamedInterval[]): string {
+function formatAriaLabel({ writePause }: Report, rows: readonly NamedInterval[]): string {
   const phases = rows.map(({ name, seconds }) => `${name} ${formatDuration(seconds)}`).join(", ");
   return writePause ? `${phases}; writes paused ${formatDuration(writePause.seconds)}` : phases;
 }

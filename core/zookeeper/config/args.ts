@@ -6,17 +6,17 @@
  */
 import { isIP } from "node:net";
 import { z } from "zod";
-import type { OwnWords } from "../../arguments/problems";
-import { problemIn } from "../../arguments/problems";
+import type { CustomProblem } from "../../arguments/problems";
+import { createCustomIssue } from "../../arguments/problems";
 import { absolutePath, command, port, secretText, shortName } from "../../arguments/fields";
-import { formatList } from "../../arguments/describe";
-import { hostsSchema, namesOf } from "../../arguments/hosts";
+import { formatAlternatives } from "../../arguments/describe";
+import { hostsSchema, listHostNames } from "../../arguments/hosts";
 import type { Hosts } from "../../host/contract";
-import type { FolderArgument } from "./own-folders";
-import { FOLDER_ARGUMENTS, isIn, isSystemFolder } from "./own-folders";
-import { argumentOf } from "./zoo-cfg-keys";
+import type { DirectoryArgument } from "./own-folders";
+import { DIRECTORY_ARGUMENTS, containsPath, isSystemDirectory } from "./own-folders";
+import { findArgumentForKey } from "./zoo-cfg-keys";
 import { NO_PORT, type ClientPorts } from "./client-ports";
-import { fileSchema, filesOn } from "./security-files";
+import { fileSchema, listFilesForHost } from "./security-files";
 import type { Supervisor } from "./supervisor-schema";
 
 /**
@@ -41,7 +41,7 @@ const zooCfgValue = z
 
 export const DEFAULT_CLIENT_PORT = 2181;
 
-const foundPort = port
+const discoverablePort = port
   .optional()
   .describe("the client port (discovered from the running servers by default)");
 
@@ -81,7 +81,7 @@ export const ensembleSchema = z
         if ((url === undefined) !== (path === undefined)) return;
         const found = url === undefined ? "neither url nor path" : "both url and path";
         context.addIssue(
-          problemIn([], {
+          createCustomIssue([], {
             code: "distribution-source-unclear",
             found,
             expected: "one of them",
@@ -105,7 +105,7 @@ export const ensembleSchema = z
       .default("/alidata1/log/zookeeper")
       .describe("the directory for the servers' own logs"),
     inheritFrom: z
-      .union([z.literal(false), z.strictObject({ hosts: hostsSchema, clientPort: foundPort })])
+      .union([z.literal(false), z.strictObject({ hosts: hostsSchema, clientPort: discoverablePort })])
       .optional()
       .describe(
         "the running ensemble whose settings for clients are carried over when this one is installed, or false for none " +
@@ -209,9 +209,9 @@ export const ensembleSchema = z
     acceptEmptyMajority,
   })
   .superRefine((args, context) => {
-    const unsafe = [...secretsIn(args), ...systemFoldersIn(args)];
-    for (const { path, ...words } of [...problemsOf(args), ...unsafe])
-      context.addIssue(problemIn(path, words));
+    const unsafe = [...findSecrets(args), ...findSystemDirectories(args)];
+    for (const { path, ...details } of [...findInconsistencies(args), ...unsafe])
+      context.addIssue(createCustomIssue(path, details));
   })
   .describe("the ensemble to install");
 
@@ -232,7 +232,7 @@ export interface EnsembleArgs
 export const existingEnsembleSchema = z
   .strictObject({
     hosts: hostsSchema,
-    clientPort: foundPort,
+    clientPort: discoverablePort,
     dataDir: absolutePath
       .optional()
       .describe(
@@ -277,13 +277,13 @@ export interface ExistingArgs extends WrittenExisting, Pick<ClientPorts, "tls"> 
 }
 
 /** The id of every server: as given, or 1, 2, 3 … in the natural order of the host names. */
-export function serverIds(args: Pick<WrittenEnsemble, "hosts" | "myIds">): Map<string, number> {
-  const names = namesOf(args.hosts);
+export function assignServerIds(args: Pick<WrittenEnsemble, "hosts" | "myIds">): Map<string, number> {
+  const names = listHostNames(args.hosts);
   return new Map(names.map((name, index) => [name, args.myIds?.[name] ?? index + 1]));
 }
 
 /** Returns the address at which peers and clients reach a host: its `address`, or else its SSH host. */
-export function addressOf(hosts: Hosts, name: string): string {
+export function getHostAddress(hosts: Hosts, name: string): string {
   const host = hosts[name];
   return host?.address ?? host?.connection.host ?? name;
 }
@@ -291,21 +291,21 @@ export function addressOf(hosts: Hosts, name: string): string {
 type WrittenPorts = Pick<WrittenExisting, "hosts" | "clientPort">;
 
 /** Formats the ensemble's addresses, such as `192.0.2.21:2181,192.0.2.22:2181,192.0.2.23:2181`. */
-export function connectStringOf({ hosts, clientPort = DEFAULT_CLIENT_PORT }: WrittenPorts): string {
-  return namesOf(hosts)
-    .map((name) => `${addressOf(hosts, name)}:${clientPort}`)
+export function formatEnsembleConnectString({ hosts, clientPort = DEFAULT_CLIENT_PORT }: WrittenPorts): string {
+  return listHostNames(hosts)
+    .map((name) => `${getHostAddress(hosts, name)}:${clientPort}`)
     .join(",");
 }
 
 /** Returns the directory of the unpacked release inside `installDir`, as the published procedure lays it out. */
-export function homeOf(args: Pick<WrittenEnsemble, "installDir" | "version">): string {
+export function getReleaseDirectory(args: Pick<WrittenEnsemble, "installDir" | "version">): string {
   return `${args.installDir}/apache-zookeeper-${args.version}-bin`;
 }
 
 /** Previews print the configuration files and journals keep them, so they must not contain secrets. */
-function secretsIn(args: Pick<WrittenEnsemble, "zooCfg" | "jvm">): Mistake[] {
+function findSecrets(args: Pick<WrittenEnsemble, "zooCfg" | "jvm">): ArgumentProblem[] {
   const isSecret = (key: string) => /passw|secret|passphrase|superDigest/i.test(key);
-  const words: Omit<OwnWords, "found"> = {
+  const details: Omit<CustomProblem, "found"> = {
     code: "secret-in-configuration",
     expected: "no secret, since this is printed in previews",
     fix: "Move it to secretSettings, by its key in zoo.cfg.",
@@ -313,19 +313,19 @@ function secretsIn(args: Pick<WrittenEnsemble, "zooCfg" | "jvm">): Mistake[] {
   return [
     ...Object.keys(args.zooCfg)
       .filter((key) => isSecret(key) && !/(path|file|location)$/i.test(key))
-      .map((key) => ({ path: ["zooCfg", key], found: "a secret in zoo.cfg", ...words })),
+      .map((key) => ({ path: ["zooCfg", key], found: "a secret in zoo.cfg", ...details })),
     ...args.jvm.flags.flatMap((flag, index) =>
-      flag.split(/\s+/).some((one) => isSecret(one.split("=")[0] ?? ""))
-        ? [{ path: ["jvm", "flags", String(index)], found: "a secret among the JVM's flags", ...words }]
+      flag.split(/\s+/).some((token) => isSecret(token.split("=")[0] ?? ""))
+        ? [{ path: ["jvm", "flags", String(index)], found: "a secret among the JVM's flags", ...details }]
         : [],
     ),
   ];
 }
 
-function systemFoldersIn(args: Pick<WrittenEnsemble, FolderArgument>): Mistake[] {
+function findSystemDirectories(args: Pick<WrittenEnsemble, DirectoryArgument>): ArgumentProblem[] {
   // A malformed path is already reported by the schema.
-  const isRefused = (path: string) => installedPath.safeParse(path).success && isSystemFolder(path);
-  return FOLDER_ARGUMENTS.filter((argument) => isRefused(args[argument])).map((argument) => ({
+  const isRefused = (path: string) => installedPath.safeParse(path).success && isSystemDirectory(path);
+  return DIRECTORY_ARGUMENTS.filter((argument) => isRefused(args[argument])).map((argument) => ({
     code: "system-folder",
     path: [argument],
     found: `the system's folder ${args[argument]}`,
@@ -339,21 +339,21 @@ function systemFoldersIn(args: Pick<WrittenEnsemble, FolderArgument>): Mistake[]
  * Returns the arguments whose directory is inside the release directory. The preflight refuses these rather than the
  * schema, because an existing Pulumi state may contain such directories and must stay readable to be destroyed.
  */
-export function foldersInHome(args: EnsembleArgs): FolderArgument[] {
-  return FOLDER_ARGUMENTS.filter((key) => isIn(homeOf(args), args[key]));
+export function findDirectoriesInRelease(args: EnsembleArgs): DirectoryArgument[] {
+  return DIRECTORY_ARGUMENTS.filter((key) => containsPath(getReleaseDirectory(args), args[key]));
 }
 
-interface Mistake extends OwnWords {
+interface ArgumentProblem extends CustomProblem {
   readonly path: string[];
 }
 
-function problemsOf(args: ComparedArgs): Mistake[] {
-  const problems: Mistake[] = [];
-  const names = namesOf(args.hosts);
-  const ids = serverIds(args);
+function findInconsistencies(args: ComparedArgs): ArgumentProblem[] {
+  const problems: ArgumentProblem[] = [];
+  const names = listHostNames(args.hosts);
+  const ids = assignServerIds(args);
   for (const name of Object.keys(args.myIds ?? {})) {
     if (names.includes(name)) continue;
-    const expected = `the short name of a host: ${formatList(names)}`;
+    const expected = `the short name of a host: ${formatAlternatives(names)}`;
     problems.push({
       code: "myid-of-unknown-host",
       path: ["myIds", name],
@@ -363,22 +363,22 @@ function problemsOf(args: ComparedArgs): Mistake[] {
     });
   }
   for (const name of names) {
-    const twin = names.find((other) => other !== name && ids.get(other) === ids.get(name));
-    if (twin !== undefined && twin > name) {
+    const sameIdHost = names.find((other) => other !== name && ids.get(other) === ids.get(name));
+    if (sameIdHost !== undefined && sameIdHost > name) {
       problems.push({
         code: "myid-used-twice",
         path: ["myIds"],
-        found: `the id ${ids.get(name)} for both ${name} and ${twin}`,
+        found: `the id ${ids.get(name)} for both ${name} and ${sameIdHost}`,
         expected: "a different id for every server",
         fix: "Change one of them.",
       });
     }
-    const address = addressOf(args.hosts, name);
-    const double = names.find((other) => other !== name && addressOf(args.hosts, other) === address);
-    if (double !== undefined && double > name) {
+    const address = getHostAddress(args.hosts, name);
+    const sameAddressHost = names.find((other) => other !== name && getHostAddress(args.hosts, other) === address);
+    if (sameAddressHost !== undefined && sameAddressHost > name) {
       problems.push({
         code: "address-used-twice",
-        path: ["hosts", double],
+        path: ["hosts", sameAddressHost],
         found: `${address}, which is the address of ${name} too`,
         expected: "a different address for every server",
         fix: "Correct one of them.",
@@ -398,7 +398,7 @@ function problemsOf(args: ComparedArgs): Mistake[] {
   const ports = [args.clientPort, args.peerPort, args.electionPort];
   if (args.metrics !== false) ports.push(args.metrics.port);
   for (const key of Object.keys(args.zooCfg)) {
-    const argument = argumentOf(key);
+    const argument = findArgumentForKey(key);
     if (argument === undefined || (key === "clientPort" && args.zooCfg[key] === NO_PORT)) continue;
     problems.push({
       code: "zoo-cfg-key-reserved",
@@ -420,9 +420,9 @@ function problemsOf(args: ComparedArgs): Mistake[] {
   return problems;
 }
 
-function checkFiles({ hosts, files }: ComparedArgs): Mistake[] {
-  const names = namesOf(hosts);
-  const words = {
+function checkFiles({ hosts, files }: ComparedArgs): ArgumentProblem[] {
+  const names = listHostNames(hosts);
+  const details = {
     code: "file-place-unclear",
     expected: "each path once on each host of the ensemble",
     fix: "Correct its hosts or its path.",
@@ -431,10 +431,10 @@ function checkFiles({ hosts, files }: ComparedArgs): Mistake[] {
     const unknown = file.hosts?.find((name) => !names.includes(name));
     const isOther = ({ name, path }: { name: string; path: string }) =>
       path === file.path && name < `files.${key}`;
-    const twice = (file.hosts ?? names).find((name) => filesOn(files, name).some(isOther));
+    const twice = (file.hosts ?? names).find((name) => listFilesForHost(files, name).some(isOther));
     const found =
       unknown === undefined ? twice && `a second ${file.path} for ${twice}` : `the unknown host ${unknown}`;
-    return found ? [{ path: ["files", key], found, ...words }] : [];
+    return found ? [{ path: ["files", key], found, ...details }] : [];
   });
 }
 

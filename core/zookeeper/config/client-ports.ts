@@ -1,7 +1,7 @@
 /** The ports on which a server accepts clients: `clientPort`, `secureClientPort`, or both. */
 import { z } from "zod";
 import { port } from "../../arguments/fields";
-import { membersIn, normalId } from "./members";
+import { parseMembers, normalizeServerId } from "./members";
 import { isLoopback } from "../../host/addresses";
 
 /** The `clientPort` value for a server that has only a TLS port. In zoo.cfg, the line is then omitted. */
@@ -27,30 +27,30 @@ export interface ClientPorts {
  * line: `server.1=a:1:2;2181`.
  * @returns undefined if no client port is configured
  */
-export function clientPortsIn(entries: ReadonlyMap<string, string>, myid?: string): ClientPorts | undefined {
-  const own = membersIn(entries).find(({ id }) => myid !== undefined && id === normalId(myid));
-  const [, ownAddress, ownPort] = /;\s*(?:\[?(.*?)\]?:)?(\d+)\s*$/.exec(own?.line ?? "") ?? [];
+export function parseClientPorts(entries: ReadonlyMap<string, string>, myid?: string): ClientPorts | undefined {
+  const ownMember = parseMembers(entries).find(({ id }) => myid !== undefined && id === normalizeServerId(myid));
+  const [, ownAddress, ownPort] = /;\s*(?:\[?(.*?)\]?:)?(\d+)\s*$/.exec(ownMember?.line ?? "") ?? [];
   const plainPort = Number(entries.get("clientPort") ?? ownPort) || undefined;
   const securePort = Number(entries.get("secureClientPort"));
   if (!securePort) return plainPort ? { clientPort: plainPort } : undefined;
   if (!plainPort) return { clientPort: securePort, tls: { securePort } };
-  return isLocal(entries.get("clientPortAddress") ?? ownAddress)
+  return isLoopbackBinding(entries.get("clientPortAddress") ?? ownAddress)
     ? { clientPort: securePort, tls: { securePort, plainPort, isPlainLocal: true } }
     : { clientPort: plainPort, tls: { securePort, plainPort } };
 }
 
 /** Whether a port bound to `address` is unreachable from other hosts. */
-export function isLocal(address: string | undefined): boolean {
+export function isLoopbackBinding(address: string | undefined): boolean {
   return address !== undefined && isLoopback(address) && /[1a-z]/.test(address);
 }
 
 /** Lists the server's distinct client ports, starting with the port that we connect to. */
-export function allPortsOf({ clientPort, tls }: ClientPorts): number[] {
+export function listClientPorts({ clientPort, tls }: ClientPorts): number[] {
   return [...new Set([clientPort, tls?.securePort ?? [], tls?.plainPort ?? []].flat())];
 }
 
 /** Returns the client ports that other hosts can reach. */
-export function openPortsOf({ clientPort, tls }: ClientPorts): Partial<Record<"plain" | "secure", number>> {
+export function getExternalClientPorts({ clientPort, tls }: ClientPorts): Partial<Record<"plain" | "secure", number>> {
   return tls
     ? { plain: tls.isPlainLocal ? undefined : tls.plainPort, secure: tls.securePort }
     : { plain: clientPort };
@@ -61,8 +61,8 @@ export function usesTls({ clientPort, tls }: ClientPorts): boolean {
 }
 
 /** Formats the ports for a message, such as `2181 and 2281 (TLS)`. */
-export function formatPorts(ports: ClientPorts): string {
-  return allPortsOf(ports)
-    .map((one) => (one === ports.tls?.securePort ? `${one} (TLS)` : String(one)))
+export function formatClientPorts(ports: ClientPorts): string {
+  return listClientPorts(ports)
+    .map((portNumber) => (portNumber === ports.tls?.securePort ? `${portNumber} (TLS)` : String(portNumber)))
     .join(" and ");
 }

@@ -9,11 +9,11 @@
 import { gte } from "semver";
 import { quote } from "../../host/quote";
 import type { EnsembleArgs } from "./args";
-import { homeOf, serverIds } from "./args";
-import { serverEntries } from "./membership";
-import { type Settings, propertiesIn, settingsIn } from "./settings";
+import { getReleaseDirectory, assignServerIds } from "./args";
+import { buildServerEntries } from "./membership";
+import { type Settings, parseJvmProperties, mergeSettings } from "./settings";
 import { NO_PORT } from "./client-ports";
-import { filesOn } from "./security-files";
+import { listFilesForHost } from "./security-files";
 
 export interface ConfigFile {
   readonly path: string;
@@ -26,7 +26,7 @@ export interface ConfigFile {
   readonly secret?: string;
 }
 
-export function encodingOf({ secret }: ConfigFile): BufferEncoding {
+export function getFileEncoding({ secret }: ConfigFile): BufferEncoding {
   return secret === undefined ? "utf8" : "base64";
 }
 
@@ -37,8 +37,8 @@ export const SECRET_MODE = "0400";
  * @param name short name of the server
  * @param javaMajor major version of the Java on the host: 8, 11, 17 …; the flags for GC logs changed in 9
  */
-export function configFiles(args: EnsembleArgs, name: string, javaMajor: number): ConfigFile[] {
-  const conf = `${homeOf(args)}/conf`;
+export function renderConfigFiles(args: EnsembleArgs, name: string, javaMajor: number): ConfigFile[] {
+  const conf = `${getReleaseDirectory(args)}/conf`;
   const owner = `${args.runAs}:`;
   const readable = { mode: "0644", owner };
   const hasSecrets = Object.keys(args.secretSettings).length > 0;
@@ -49,10 +49,10 @@ export function configFiles(args: EnsembleArgs, name: string, javaMajor: number)
       ...readable,
       ...(hasSecrets && { mode: SECRET_MODE }),
     },
-    { path: `${conf}/java.env`, content: javaEnv(args, javaMajor), ...readable },
-    logging(args, conf, readable),
-    { path: `${args.dataDir}/myid`, content: `${serverIds(args).get(name)}\n`, mode: "0640", owner },
-    ...filesOn(args.files, name).map((file) => ({
+    { path: `${conf}/java.env`, content: renderJavaEnv(args, javaMajor), ...readable },
+    renderLoggingConfig(args, conf, readable),
+    { path: `${args.dataDir}/myid`, content: `${assignServerIds(args).get(name)}\n`, mode: "0640", owner },
+    ...listFilesForHost(args.files, name).map((file) => ({
       path: file.path,
       content: file.read().toString("base64"),
       mode: SECRET_MODE,
@@ -61,7 +61,7 @@ export function configFiles(args: EnsembleArgs, name: string, javaMajor: number)
     })),
   ];
   if (args.service === "systemd") {
-    files.push({ path: UNIT_PATH, content: systemdUnit(args), mode: "0644", owner: "root:root" });
+    files.push({ path: UNIT_PATH, content: renderSystemdUnit(args), mode: "0644", owner: "root:root" });
   }
   return files;
 }
@@ -69,12 +69,12 @@ export function configFiles(args: EnsembleArgs, name: string, javaMajor: number)
 export const UNIT_PATH = "/etc/systemd/system/zookeeper.service";
 
 /** The four-letter words that this provider sends. All are read-only. */
-export const OUR_WORDS = ["srvr", "mntr", "ruok", "isro", "conf", "hash", "cons"];
+export const REQUIRED_FOUR_LETTER_WORDS = ["srvr", "mntr", "ruok", "isro", "conf", "hash", "cons"];
 
 /** The user may override these through `zooCfg`. The rest of zoo.cfg follows from the other arguments. */
 const HARDENING: Readonly<Record<string, string>> = {
   "admin.enableServer": "false",
-  "4lw.commands.whitelist": OUR_WORDS.join(","),
+  "4lw.commands.whitelist": REQUIRED_FOUR_LETTER_WORDS.join(","),
   maxClientCnxns: "300",
   "autopurge.snapRetainCount": "5",
   "autopurge.purgeInterval": "24",
@@ -83,8 +83,8 @@ const HARDENING: Readonly<Record<string, string>> = {
 /**
  * Returns the settings that every server will run with. zoo.cfg entries become JVM properties and override JVM flags.
  */
-export function settingsOf(args: EnsembleArgs): Settings {
-  return new Map([...settingsIn(propertiesIn(args.jvm.flags)), ...Object.entries(entriesOf(args))]);
+export function getConfiguredSettings(args: EnsembleArgs): Settings {
+  return new Map([...mergeSettings(parseJvmProperties(args.jvm.flags)), ...Object.entries(buildZooCfgEntries(args))]);
 }
 
 /**
@@ -92,21 +92,21 @@ export function settingsOf(args: EnsembleArgs): Settings {
  * argument.
  */
 export function getCustomSettings({ zooCfg, jvm }: Pick<EnsembleArgs, "zooCfg" | "jvm">): Settings {
-  return new Map([...settingsIn(propertiesIn(jvm.flags)), ...Object.entries(zooCfg)]);
+  return new Map([...mergeSettings(parseJvmProperties(jvm.flags)), ...Object.entries(zooCfg)]);
 }
 
 function renderZooCfg(args: EnsembleArgs): string {
-  const entries = entriesOf(args);
+  const entries = buildZooCfgEntries(args);
   if (entries["clientPort"] === NO_PORT) delete entries["clientPort"];
   return formatEntries(entries);
 }
 
 /** Formats entries as a Java properties file. */
 export function formatEntries(entries: Readonly<Record<string, string>>): string {
-  return lines(Object.entries(entries).map(([key, value]) => `${key}=${value.replaceAll("\\", "\\\\")}`));
+  return joinLines(Object.entries(entries).map(([key, value]) => `${key}=${value.replaceAll("\\", "\\\\")}`));
 }
 
-function entriesOf(args: EnsembleArgs): Record<string, string> {
+function buildZooCfgEntries(args: EnsembleArgs): Record<string, string> {
   return {
     tickTime: String(args.tickTime),
     initLimit: String(args.initLimit),
@@ -115,14 +115,14 @@ function entriesOf(args: EnsembleArgs): Record<string, string> {
     dataDir: args.dataDir,
     dataLogDir: args.dataLogDir,
     ...HARDENING,
-    ...metricsEntries(args),
+    ...buildMetricsEntries(args),
     ...args.zooCfg,
     ...args.secretSettings,
-    ...serverEntries(args),
+    ...buildServerEntries(args),
   };
 }
 
-function metricsEntries(args: EnsembleArgs): Record<string, string> {
+function buildMetricsEntries(args: EnsembleArgs): Record<string, string> {
   if (args.metrics === false) return {};
   return {
     "metricsProvider.className": "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider",
@@ -132,23 +132,23 @@ function metricsEntries(args: EnsembleArgs): Record<string, string> {
 }
 
 /** zkEnv.sh sources this file. The variables are exported so that zkServer.sh passes them on to the JVM. */
-function javaEnv(args: EnsembleArgs, javaMajor: number): string {
+function renderJavaEnv(args: EnsembleArgs, javaMajor: number): string {
   const flags = [
     `-Xms${args.jvm.initialHeap}`,
     `-Xmx${args.jvm.maxHeap}`,
-    ...gcLogFlags(`${args.logDir}/gc.log`, javaMajor),
+    ...buildGcLogFlags(`${args.logDir}/gc.log`, javaMajor),
     // By default, heap dumps go to the server's working directory, which its user may be unable to write to.
     `-XX:HeapDumpPath=${args.logDir}`,
-    SHORT_WAIT_FOR_EPOCH,
+    EPOCH_TIMEOUT_FLAG,
     // If a flag is given twice, the JVM uses the last one.
     ...args.jvm.flags,
-    UTF_8,
+    UTF_8_FLAG,
   ];
-  return lines([
+  return joinLines([
     `export ZOO_LOG_DIR=${quote(args.logDir)}`,
     `export ZOO_LOG4J_PROP=${quote(`${args.log4j.level},ROLLINGFILE`)}`,
     "export JMXDISABLE=true",
-    ...(args.metrics !== false && gte(args.version, "3.8.0") ? [SHORT_WAIT_FOR_DNS] : []),
+    ...(args.metrics !== false && gte(args.version, "3.8.0") ? [DNS_TIMEOUT_EXPORT] : []),
     `export SERVER_JVMFLAGS=${quote(flags.join(" "))}`,
   ]);
 }
@@ -158,23 +158,23 @@ function javaEnv(args: EnsembleArgs, javaMajor: number): string {
  * candidate then waits for initLimit × tickTime (20 s by default), during which no client can write. This flag limits
  * the wait (ZOOKEEPER-3109, from 3.6 on; older servers ignore the flag).
  */
-const SHORT_WAIT_FOR_EPOCH = "-Dzookeeper.leader.maxTimeToWaitForEpoch=2000";
+const EPOCH_TIMEOUT_FLAG = "-Dzookeeper.leader.maxTimeToWaitForEpoch=2000";
 
 /**
  * The metrics provider of 3.8 and later looks up the name of 0.0.0.0 before the server starts. If DNS is configured but
  * does not answer, that adds 10 s to the write pause. With this line it adds 2 s. Options from the host's own
  * environment take precedence.
  */
-const SHORT_WAIT_FOR_DNS = 'export RES_OPTIONS="timeout:1 $RES_OPTIONS"';
+const DNS_TIMEOUT_EXPORT = 'export RES_OPTIONS="timeout:1 $RES_OPTIONS"';
 
 /**
  * ZooKeeper computes the digest of a path in the JVM's default charset. Before Java 18, that is the charset of the
  * locale, and a server that is started over SSH has no locale.
  */
-const UTF_8 = "-Dfile.encoding=UTF-8";
+const UTF_8_FLAG = "-Dfile.encoding=UTF-8";
 
 /** The procedure's flags are for Java 8. JDK 9 and later do not start with them (JEP 158, JEP 271). */
-function gcLogFlags(path: string, javaMajor: number): string[] {
+function buildGcLogFlags(path: string, javaMajor: number): string[] {
   if (javaMajor >= 9) return [`-Xlog:gc*:file=${path}:time,uptime:filecount=5,filesize=20M`];
   return [
     "-XX:+PrintGCDetails",
@@ -187,30 +187,30 @@ function gcLogFlags(path: string, javaMajor: number): string[] {
 }
 
 /** Servers from 3.8 on use logback and do not read log4j's file. */
-function logging(args: EnsembleArgs, conf: string, readable: Pick<ConfigFile, "mode" | "owner">): ConfigFile {
+function renderLoggingConfig(args: EnsembleArgs, conf: string, readable: Pick<ConfigFile, "mode" | "owner">): ConfigFile {
   return gte(args.version, "3.8.0")
-    ? { path: `${conf}/logback.xml`, content: logbackXml(args), ...readable }
-    : { path: `${conf}/log4j.properties`, content: log4jProperties(args), ...readable };
+    ? { path: `${conf}/logback.xml`, content: renderLogbackXml(args), ...readable }
+    : { path: `${conf}/log4j.properties`, content: renderLog4jProperties(args), ...readable };
 }
 
 /**
  * The logger that reports at INFO which tree a server has loaded. A move is verified by that line, so it is always on.
  */
-const SAYS_WHAT_IT_LOADED = "org.apache.zookeeper.server.ZKDatabase";
+const SNAPSHOT_LOAD_LOGGER = "org.apache.zookeeper.server.ZKDatabase";
 
-const isSilent = ({ log4j }: EnsembleArgs) => log4j.level === "WARN" || log4j.level === "ERROR";
+const isInfoLevelDisabled = ({ log4j }: EnsembleArgs) => log4j.level === "WARN" || log4j.level === "ERROR";
 
 /**
  * Renders log4j.properties. Neither this file nor logback.xml uses ${zookeeper.log.file}, because zkServer.sh builds
  * that name from the user and the host.
  */
-function log4jProperties(args: EnsembleArgs): string {
+function renderLog4jProperties(args: EnsembleArgs): string {
   const { level, maxFileSize, maxBackupIndex } = args.log4j;
-  return lines([
+  return joinLines([
     `zookeeper.root.logger=${level}, ROLLINGFILE`,
     `zookeeper.log.dir=${args.logDir}`,
     "log4j.rootLogger=${zookeeper.root.logger}",
-    ...(isSilent(args) ? [`log4j.logger.${SAYS_WHAT_IT_LOADED}=INFO`] : []),
+    ...(isInfoLevelDisabled(args) ? [`log4j.logger.${SNAPSHOT_LOAD_LOGGER}=INFO`] : []),
     "log4j.appender.ROLLINGFILE=org.apache.log4j.RollingFileAppender",
     "log4j.appender.ROLLINGFILE.File=${zookeeper.log.dir}/zookeeper.log",
     `log4j.appender.ROLLINGFILE.MaxFileSize=${maxFileSize}`,
@@ -222,10 +222,10 @@ function log4jProperties(args: EnsembleArgs): string {
 
 const LOG_PATTERN = "%d{ISO8601} [myid:%X{myid}] - %-5p [%t:%C{1}@%L] - %m%n";
 
-function logbackXml(args: EnsembleArgs): string {
+function renderLogbackXml(args: EnsembleArgs): string {
   const { level, maxFileSize, maxBackupIndex } = args.log4j;
   const file = `${args.logDir}/zookeeper.log`;
-  return lines([
+  return joinLines([
     "<configuration>",
     '  <appender name="ROLLINGFILE" class="ch.qos.logback.core.rolling.RollingFileAppender">',
     `    <file>${file}</file>`,
@@ -238,15 +238,15 @@ function logbackXml(args: EnsembleArgs): string {
     `      <maxFileSize>${maxFileSize}</maxFileSize>`,
     "    </triggeringPolicy>",
     "  </appender>",
-    ...(isSilent(args) ? [`  <logger name="${SAYS_WHAT_IT_LOADED}" level="INFO" />`] : []),
+    ...(isInfoLevelDisabled(args) ? [`  <logger name="${SNAPSHOT_LOAD_LOGGER}" level="INFO" />`] : []),
     `  <root level="${level}"><appender-ref ref="ROLLINGFILE" /></root>`,
     "</configuration>",
   ]);
 }
 
-function systemdUnit(args: EnsembleArgs): string {
-  const home = homeOf(args);
-  return lines([
+function renderSystemdUnit(args: EnsembleArgs): string {
+  const home = getReleaseDirectory(args);
+  return joinLines([
     "[Unit]",
     "Description=Apache ZooKeeper",
     "After=network-online.target",
@@ -264,6 +264,6 @@ function systemdUnit(args: EnsembleArgs): string {
   ]);
 }
 
-function lines(all: readonly string[]): string {
+function joinLines(all: readonly string[]): string {
   return all.map((line) => `${line}\n`).join("");
 }

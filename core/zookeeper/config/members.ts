@@ -11,23 +11,23 @@ export interface Member {
   readonly isObserver: boolean;
 }
 
-export function membersIn(config: ReadonlyMap<string, string>): Member[] {
+export function parseMembers(config: ReadonlyMap<string, string>): Member[] {
   return [...config].flatMap(([key, value]) => {
     const id = /^server\.(\d+)$/.exec(key)?.[1];
     if (id === undefined) return [];
     const [peer = ""] = value.split(";");
-    const places = peer.split("|").map((one) => /^(?:\[(.*)\]|([^:]*)):?(\d*)/.exec(one.trim()) ?? []);
+    const addresses = peer.split("|").map((address) => /^(?:\[(.*)\]|([^:]*)):?(\d*)/.exec(address.trim()) ?? []);
     return {
-      id: normalId(id),
+      id: normalizeServerId(id),
       line: `${key}=${value}`,
-      hosts: places.map(([, bracketed, plain]) => bracketed ?? plain ?? ""),
-      quorumPort: Number(places[0]?.[3]),
+      hosts: addresses.map(([, bracketed, plain]) => bracketed ?? plain ?? ""),
+      quorumPort: Number(addresses[0]?.[3]),
       isObserver: /:observer\s*(\||$)/i.test(peer),
     };
   });
 }
 
 /** ZooKeeper reads ids as numbers, so `01` is `1`. */
-export function normalId(id: string): string {
+export function normalizeServerId(id: string): string {
   return id.replace(/^0+(?=\d)/, "");
 }

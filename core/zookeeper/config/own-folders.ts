@@ -4,16 +4,16 @@
  * must not hold other programs' files.
  */
 import { posix } from "node:path";
-import { STATE_FOLDER } from "../../journal/folder";
+import { STATE_DIRECTORY } from "../../journal/folder";
 import { BACKUP_NAME_REGEX, VERSION_DIR } from "../protocol/files/file-name";
 
-export const FOLDER_ARGUMENTS = ["dataDir", "dataLogDir", "logDir"] as const;
-export type FolderArgument = (typeof FOLDER_ARGUMENTS)[number];
+export const DIRECTORY_ARGUMENTS = ["dataDir", "dataLogDir", "logDir"] as const;
+export type DirectoryArgument = (typeof DIRECTORY_ARGUMENTS)[number];
 
 /**
  * ZooKeeper's data files, plus the files that we create: backups, staged data, a renamed `myid`, and partial writes.
  */
-const DATA = [
+const DATA_NAME_PATTERNS = [
   `${VERSION_DIR}*`,
   "myid*",
   "zookeeper_server.pid",
@@ -25,13 +25,13 @@ const DATA = [
  * Shell patterns for the files that a directory may hold when the ensemble takes it over. They also match an operator's
  * copies.
  */
-export const OWN_NAMES: Readonly<Record<FolderArgument, readonly string[]>> = {
-  dataDir: DATA,
-  dataLogDir: DATA,
+export const OWN_NAME_PATTERNS: Readonly<Record<DirectoryArgument, readonly string[]>> = {
+  dataDir: DATA_NAME_PATTERNS,
+  dataLogDir: DATA_NAME_PATTERNS,
   logDir: ["zookeeper*.log*", "zookeeper*.out", "gc.log*", "java_pid*.hprof"],
 };
 
-const REMOVED_DATA = [
+const REMOVABLE_DATA_REGEXES = [
   VERSION_DIR,
   BACKUP_NAME_REGEX,
   "myid([.]stopped(-by-pulumi-zookeeper[.][a-z-]+)?)?",
@@ -43,9 +43,9 @@ const REMOVED_DATA = [
  * Extended regular expressions for exactly what ZooKeeper, its JVM and we create in each directory. `removeData`
  * deletes only these, so `version-2.bak` and `zookeeper.log.tar.gz` stay. See `config-files.ts` for the logs.
  */
-export const REMOVED_NAMES: Readonly<Record<FolderArgument, readonly string[]>> = {
-  dataDir: REMOVED_DATA,
-  dataLogDir: REMOVED_DATA,
+export const REMOVABLE_NAME_REGEXES: Readonly<Record<DirectoryArgument, readonly string[]>> = {
+  dataDir: REMOVABLE_DATA_REGEXES,
+  dataLogDir: REMOVABLE_DATA_REGEXES,
   logDir: [
     "zookeeper(_audit)?[.]log([.][0-9]+)?",
     "zookeeper(-[^/]*-server-[^/]+)?[.]out",
@@ -58,7 +58,7 @@ export const REMOVED_NAMES: Readonly<Record<FolderArgument, readonly string[]>> 
  * Directories that many programs share, according to the Filesystem Hierarchy Standard. Their subdirectories are
  * allowed.
  */
-const SHARED = [
+const SHARED_DIRECTORIES = [
   ...[
     "/",
     "/home",
@@ -86,13 +86,13 @@ const SHARED = [
   ...["/dev", "/etc", "/lib", "/lib64", "/usr/lib", "/usr/lib64"],
 ];
 /** Directories that an ensemble must not use, including all their subdirectories. */
-const RESERVED = ["/bin", "/boot", "/proc", "/sbin", "/sys", "/usr/bin", "/usr/sbin", STATE_FOLDER];
+const RESERVED_DIRECTORIES = ["/bin", "/boot", "/proc", "/sbin", "/sys", "/usr/bin", "/usr/sbin", STATE_DIRECTORY];
 
-export function isSystemFolder(path: string): boolean {
-  return SHARED.some((one) => isIn(one, path) && isIn(path, one)) || RESERVED.some((one) => isIn(one, path));
+export function isSystemDirectory(path: string): boolean {
+  return SHARED_DIRECTORIES.some((directory) => containsPath(directory, path) && containsPath(path, directory)) || RESERVED_DIRECTORIES.some((directory) => containsPath(directory, path));
 }
 
 /** Whether `path` is `directory` or lies inside it. */
-export function isIn(folder: string, path: string): boolean {
-  return posix.join(path, "/").startsWith(posix.join(folder, "/"));
+export function containsPath(directory: string, path: string): boolean {
+  return posix.join(path, "/").startsWith(posix.join(directory, "/"));
 }

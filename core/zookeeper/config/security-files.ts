@@ -2,9 +2,9 @@
 import { readFileSync } from "node:fs";
 import { z } from "zod";
 import { secretText, shortName } from "../../arguments/fields";
-import { problemIn } from "../../arguments/problems";
-import { Refusal, textOf } from "../../engine/errors";
-import { localPath } from "../../host/local-path";
+import { createCustomIssue } from "../../arguments/problems";
+import { Refusal, getErrorText } from "../../engine/errors";
+import { resolveLocalPath } from "../../host/local-path";
 
 export const fileSchema = z
   .strictObject({
@@ -30,10 +30,10 @@ export const fileSchema = z
       .describe("the short names of the hosts that get it (all by default)"),
   })
   .superRefine(({ localPath: local, text, base64 }, context) => {
-    const count = [local, text, base64].filter((one) => one !== undefined).length;
+    const count = [local, text, base64].filter((content) => content !== undefined).length;
     if (count === 1) return;
     context.addIssue(
-      problemIn([], {
+      createCustomIssue([], {
         code: "file-content-unclear",
         found: `${count} of localPath, text and base64`,
         expected: "one of them",
@@ -45,7 +45,7 @@ export const fileSchema = z
 
 type Files = Readonly<Record<string, z.output<typeof fileSchema>>>;
 
-export interface GivenFile {
+export interface SecurityFile {
   /** The name of the argument, such as `files.keytab`. */
   readonly name: string;
   readonly path: string;
@@ -57,28 +57,28 @@ export interface GivenFile {
 }
 
 /** Lists the entries of `files` that are installed on the named host. */
-export function filesOn(files: Files, host: string): GivenFile[] {
+export function listFilesForHost(files: Files, host: string): SecurityFile[] {
   return Object.entries(files)
     .filter(([, { hosts }]) => hosts?.includes(host) ?? true)
     .map(([key, { path, localPath: local, text, base64 = "" }]) => ({
       name: `files.${key}`,
       path,
       read() {
-        if (local !== undefined) return readLocal(`files.${key}.localPath`, local.replaceAll("{host}", host));
+        if (local !== undefined) return readLocalFile(`files.${key}.localPath`, local.replaceAll("{host}", host));
         return text === undefined ? Buffer.from(base64, "base64") : Buffer.from(text);
       },
     }));
 }
 
-function readLocal(where: string, path: string): Buffer {
+function readLocalFile(where: string, path: string): Buffer {
   try {
-    return readFileSync(localPath(path));
+    return readFileSync(resolveLocalPath(path));
   } catch (error) {
     throw new Refusal([
       {
         code: "local-file-unreadable",
         where,
-        found: textOf(error),
+        found: getErrorText(error),
         expected: "a file on the machine that runs Pulumi",
         fix: "Correct the path. A relative path starts in the directory of the Pulumi program.",
       },

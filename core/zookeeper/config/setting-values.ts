@@ -39,39 +39,39 @@ function isKeyOf<Table extends object>(table: Table, key: string): key is keyof 
 }
 
 /** `Boolean.parseBoolean` and `QuorumPeerConfig.parseBoolean`: only `true`, in any case, turns the switch on. */
-const offByDefault = (text: string | undefined) => text?.toLowerCase() === "true";
-const onByDefault = (text: string | undefined) => offByDefault(text ?? "true");
-const onlyIfExactly = (word: string) => (text: string | undefined) => text === word;
+const parseOffByDefault = (text: string | undefined) => text?.toLowerCase() === "true";
+const parseOnByDefault = (text: string | undefined) => parseOffByDefault(text ?? "true");
+const requireExactWord = (word: string) => (text: string | undefined) => text === word;
 
 const SWITCHES = {
   // QuorumPeerConfig
-  sslQuorum: offByDefault,
-  portUnification: offByDefault,
-  "quorum.auth.enableSasl": offByDefault,
-  "quorum.auth.serverRequireSasl": offByDefault,
-  "quorum.auth.learnerRequireSasl": offByDefault,
+  sslQuorum: parseOffByDefault,
+  portUnification: parseOffByDefault,
+  "quorum.auth.enableSasl": parseOffByDefault,
+  "quorum.auth.serverRequireSasl": parseOffByDefault,
+  "quorum.auth.learnerRequireSasl": parseOffByDefault,
   // NettyServerCnxnFactory, EphemeralType, QuorumPeer
-  "client.portUnification": offByDefault,
-  extendedTypesEnabled: offByDefault,
-  emulate353TTLNodes: offByDefault,
-  "-Dreadonlymode.enabled": offByDefault,
+  "client.portUnification": parseOffByDefault,
+  extendedTypesEnabled: parseOffByDefault,
+  emulate353TTLNodes: parseOffByDefault,
+  "-Dreadonlymode.enabled": parseOffByDefault,
   // ZooKeeperServer
-  enforceQuota: offByDefault,
-  allowSaslFailedClients: offByDefault,
-  "digest.enabled": onByDefault,
-  skipACL: onlyIfExactly("yes"),
+  enforceQuota: parseOffByDefault,
+  allowSaslFailedClients: parseOffByDefault,
+  "digest.enabled": parseOnByDefault,
+  skipACL: requireExactWord("yes"),
   // Leader
   leaderServes: (text: string | undefined) => text !== "no",
   // AuthenticationHelper, DigestAuthenticationProvider, SaslServerCallbackHandler
-  sessionRequireClientSASLAuth: offByDefault,
-  "enforce.auth.enabled": offByDefault,
-  "DigestAuthenticationProvider.enabled": onByDefault,
-  "kerberos.removeHostFromPrincipal": onlyIfExactly("true"),
-  "kerberos.removeRealmFromPrincipal": onlyIfExactly("true"),
+  sessionRequireClientSASLAuth: parseOffByDefault,
+  "enforce.auth.enabled": parseOffByDefault,
+  "DigestAuthenticationProvider.enabled": parseOnByDefault,
+  "kerberos.removeHostFromPrincipal": requireExactWord("true"),
+  "kerberos.removeRealmFromPrincipal": requireExactWord("true"),
   // X509Util. FIPS mode is on by default from 3.9, which callers that know the version must apply.
-  "ssl.hostnameVerification": onByDefault,
-  "ssl.quorum.hostnameVerification": onByDefault,
-  "fips-mode": offByDefault,
+  "ssl.hostnameVerification": parseOnByDefault,
+  "ssl.quorum.hostnameVerification": parseOnByDefault,
+  "fips-mode": parseOffByDefault,
 };
 
 const INTEGERS = {

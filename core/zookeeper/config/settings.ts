@@ -4,7 +4,7 @@
  * written as its flag, such as `-Djute.maxbuffer`.
  */
 import { lt } from "semver";
-import { isLocal, NO_PORT } from "./client-ports";
+import { isLoopbackBinding, NO_PORT } from "./client-ports";
 import { isSameValue, readInteger } from "./setting-values";
 
 /** The settings of one server. Values may be secrets, so print only the values of inherited keys. */
@@ -17,14 +17,14 @@ export type Settings = ReadonlyMap<string, string>;
  * - `own`: belongs to the old hosts and their installation.
  * - `unknown`: not inherited, and listed in the preview.
  */
-export type Kind = "behaviour" | "access" | "site" | "own" | "unknown";
+export type SettingKind = "behaviour" | "access" | "site" | "own" | "unknown";
 
-export const WORDS = "4lw.commands.whitelist";
+export const WHITELIST_KEY = "4lw.commands.whitelist";
 export const JAAS = "-Djava.security.auth.login.config";
 export const KRB5_CONF = "-Djava.security.krb5.conf";
 
 /** The first matching rule applies. Servers older than `since` ignore the setting. */
-const KINDS: readonly { readonly kind: Kind; readonly keys: RegExp; readonly since?: string }[] = [
+const KINDS: readonly { readonly kind: SettingKind; readonly keys: RegExp; readonly since?: string }[] = [
   { kind: "behaviour", keys: /^(tickTime|(init|sync)Limit|m(in|ax)SessionTimeout|maxClientCnxns)$/ },
   { kind: "behaviour", keys: /^(globalOutstandingLimit|4lw\.commands\.whitelist)$/ },
   { kind: "behaviour", keys: /^-D(jute\.maxbuffer|readonlymode\.enabled)$/ },
@@ -71,45 +71,45 @@ const KINDS: readonly { readonly kind: Kind; readonly keys: RegExp; readonly sin
 ];
 
 /** Values that can be written to zoo.cfg, or as a JVM flag, without escaping. */
-const PLAIN = { entry: /^[\x20-\x5b\x5d-\x7e]{1,2000}$/, flag: /^[\w./:-]{1,200}$/ };
+const SAFE_VALUE_PATTERNS = { entry: /^[\x20-\x5b\x5d-\x7e]{1,2000}$/, flag: /^[\w./:-]{1,200}$/ };
 
 /** @param version the version of the server that has the setting, if known */
-export function kindOf(key: string, value: string, version?: string): Kind {
-  if (key === "clientPort" ? value === NO_PORT : /lientPortAddress$/.test(key) && isLocal(value))
+export function classifySetting(key: string, value: string, version?: string): SettingKind {
+  if (key === "clientPort" ? value === NO_PORT : /lientPortAddress$/.test(key) && isLoopbackBinding(value))
     return "access";
   if (SWITCHES.test(key) && isSameValue(key, value, "false")) return "own";
   const { kind, since } = KINDS.find(({ keys }) => keys.test(key)) ?? { kind: "unknown" };
   if (since !== undefined && version !== undefined && lt(version, `${since}-0`)) return "unknown";
   if (!isInherited(kind)) return kind;
-  if (namesPlace(key) && !/^(\/|\d+$)/.test(value)) return "site";
+  if (isPathOrPortSetting(key) && !/^(\/|\d+$)/.test(value)) return "site";
   const isForeignClass =
-    (isProvider(key) || key === "serverCnxnFactory") && !value.startsWith("org.apache.zookeeper.");
-  const isPlain = /^[\w.-]+$/.test(key) && (isFlag(key) ? PLAIN.flag : PLAIN.entry).test(value);
-  return isPlain && !isForeignClass && (!TICKS.includes(key) || /^[1-9]\d{0,8}$/.test(value)) ? kind : "site";
+    (isAuthProviderKey(key) || key === "serverCnxnFactory") && !value.startsWith("org.apache.zookeeper.");
+  const isPlain = /^[\w.-]+$/.test(key) && (isJvmFlag(key) ? SAFE_VALUE_PATTERNS.flag : SAFE_VALUE_PATTERNS.entry).test(value);
+  return isPlain && !isForeignClass && (!TICK_SETTINGS.includes(key) || /^[1-9]\d{0,8}$/.test(value)) ? kind : "site";
 }
 
 /** Boolean settings that are off by default. */
 const SWITCHES = /^(quorum\.auth\.\w+Sasl|sslQuorum|(client\.)?portUnification)$/;
 
 /** Whether the setting names a file or a port, whose value may differ on the new servers. */
-export function namesPlace(key: string): boolean {
+export function isPathOrPortSetting(key: string): boolean {
   return (
     key === JAAS || key === KRB5_CONF || /^(secureClientPort|ssl\..*\.(location|passwordPath))$/.test(key)
   );
 }
 
 /** The zoo.cfg keys that have their own argument. */
-export const TICKS: readonly string[] = ["tickTime", "initLimit", "syncLimit"];
+export const TICK_SETTINGS: readonly string[] = ["tickTime", "initLimit", "syncLimit"];
 
-export function isInherited(kind: Kind): boolean {
+export function isInherited(kind: SettingKind): boolean {
   return kind === "behaviour" || kind === "access";
 }
 
-export function isFlag(key: string): boolean {
+export function isJvmFlag(key: string): boolean {
   return key.startsWith("-D");
 }
 
-export function isProvider(key: string): boolean {
+export function isAuthProviderKey(key: string): boolean {
   return key.startsWith("authProvider.");
 }
 
@@ -121,20 +121,20 @@ export interface EnsembleSettings {
 }
 
 /** @returns the inheritable settings on which all servers agree, and the keys on which the servers differ */
-export function inheritedOf({ version, servers }: EnsembleSettings) {
+export function selectInheritedSettings({ version, servers }: EnsembleSettings) {
   const all = [...servers.values()];
-  const candidates = new Map(all.flatMap((one) => [...one]).sort(([a], [b]) => a.localeCompare(b, "en")));
-  const wanted = [...candidates].filter(([key, value]) => isInherited(kindOf(key, value, version)));
+  const candidates = new Map(all.flatMap((item) => [...item]).sort(([a], [b]) => a.localeCompare(b, "en")));
+  const wanted = [...candidates].filter(([key, value]) => isInherited(classifySetting(key, value, version)));
   const isAgreed = ([key, value]: [string, string]) =>
     all.every((settings) => isSameValue(key, settings.get(key), value));
   return {
     inherited: Object.fromEntries(wanted.filter(isAgreed)),
-    differing: wanted.filter((one) => !isAgreed(one)).map(([key]) => key),
+    differing: wanted.filter((item) => !isAgreed(item)).map(([key]) => key),
   };
 }
 
 /** Splits a whitelist into its four-letter words. `*` stands for all words. */
-export function wordsIn(list: string | undefined): string[] {
+export function parseWhitelist(list: string | undefined): string[] {
   return (list ?? "").split(/[\s,]+/).filter(Boolean);
 }
 
@@ -142,11 +142,11 @@ export function wordsIn(list: string | undefined): string[] {
  * For each limit, returns the effective value, with ZooKeeper's defaults. A greater number is always better for
  * clients.
  */
-export const LIMITS: Readonly<Record<string, (settings: Settings) => number>> = {
+export const CLIENT_LIMITS: Readonly<Record<string, (settings: Settings) => number>> = {
   maxClientCnxns: (settings) => toConnectionLimit(readInteger(settings, "maxClientCnxns")),
   maxCnxns: (settings) => toConnectionLimit(readInteger(settings, "maxCnxns")),
-  maxSessionTimeout: (settings) => timeoutIn(settings, "maxSessionTimeout", 20),
-  minSessionTimeout: (settings) => -timeoutIn(settings, "minSessionTimeout", 2),
+  maxSessionTimeout: (settings) => readSessionTimeout(settings, "maxSessionTimeout", 20),
+  minSessionTimeout: (settings) => -readSessionTimeout(settings, "minSessionTimeout", 2),
   "-Djute.maxbuffer": (settings) => readInteger(settings, "-Djute.maxbuffer"),
 };
 
@@ -155,7 +155,7 @@ function toConnectionLimit(value: number): number {
   return value > 0 ? value : Infinity;
 }
 
-function timeoutIn(
+function readSessionTimeout(
   settings: Settings,
   key: "minSessionTimeout" | "maxSessionTimeout",
   ticks: number,
@@ -179,7 +179,7 @@ interface Properties {
 }
 
 /** Parses the `-D` flags of a JVM. One item may hold several flags. If a flag is repeated, the last value applies. */
-export function propertiesIn(flags: readonly string[]): Properties {
+export function parseJvmProperties(flags: readonly string[]): Properties {
   const all = flags
     .flatMap((flag) => flag.split(/\s+(?=-)/))
     .flatMap((flag) => {
@@ -197,6 +197,6 @@ export function propertiesIn(flags: readonly string[]): Properties {
 }
 
 /** Merges zoo.cfg entries and JVM properties into one map, in which a property is keyed by its `-D` flag. */
-export function settingsIn({ entries, properties }: Properties): Map<string, string> {
+export function mergeSettings({ entries, properties }: Properties): Map<string, string> {
   return new Map([...entries, ...[...properties].map(([key, value]) => [`-D${key}`, value] as const)]);
 }

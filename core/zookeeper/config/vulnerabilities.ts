@@ -20,7 +20,7 @@ const END_OF_LIFE = "<3.8.0";
 const FIXED_IN = "3.8.6 and 3.9.5";
 
 /** @returns undefined if the release has no known vulnerability */
-export function warnOfVersion(version: string): string | undefined {
+export function formatVulnerabilityWarning(version: string): string | undefined {
   const ids = VULNERABILITIES.filter(({ affects }) => satisfies(version, affects)).map(({ id }) => id);
   if (ids.length === 0) return undefined;
   const age = satisfies(version, END_OF_LIFE) ? "is past its end of life, and " : "";

@@ -4,11 +4,11 @@
  */
 
 /** The argument that sets the entry, or undefined for an entry that the user may set in `zooCfg`. */
-export function argumentOf(key: string): string | undefined {
-  return /^server\.\d+$/.test(key) ? "hosts" : SET_BY.get(key);
+export function findArgumentForKey(key: string): string | undefined {
+  return /^server\.\d+$/.test(key) ? "hosts" : ARGUMENT_BY_KEY.get(key);
 }
 
-const SET_BY: ReadonlyMap<string, string> = new Map(
+const ARGUMENT_BY_KEY: ReadonlyMap<string, string> = new Map(
   Object.entries({
     tickTime: "tickTime",
     initLimit: "initLimit",

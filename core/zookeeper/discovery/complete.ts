@@ -1,20 +1,20 @@
 /** Completes the user's arguments with values discovered on the hosts. The user's values always take precedence. */
 import { z } from "zod";
 import { absolutePath, port } from "../../arguments/fields";
-import { namesOf } from "../../arguments/hosts";
+import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, Refusal } from "../../engine/errors";
 import type { EnsembleArgs, ExistingArgs, WrittenEnsemble, WrittenExisting } from "../config/args";
 import { DEFAULT_CLIENT_PORT } from "../config/args";
-import { OUR_WORDS } from "../config/config-files";
+import { REQUIRED_FOUR_LETTER_WORDS } from "../config/config-files";
 import {
-  isFlag,
+  isJvmFlag,
   isInherited,
-  kindOf,
-  TICKS,
-  WORDS,
-  wordsIn,
-  propertiesIn,
-  settingsIn,
+  classifySetting,
+  TICK_SETTINGS,
+  WHITELIST_KEY,
+  parseWhitelist,
+  parseJvmProperties,
+  mergeSettings,
 } from "../config/settings";
 import { tlsPortsSchema } from "../config/client-ports";
 import { supervisorSchema } from "../config/supervisor-schema";
@@ -22,7 +22,7 @@ import { supervisorSchema } from "../config/supervisor-schema";
 /**
  * The values discovered for an existing ensemble. They are stored on the hosts, so they are validated when read back.
  */
-export const foundExistingSchema = z.object({
+export const discoveredExistingSchema = z.object({
   clientPort: port.optional(),
   tls: tlsPortsSchema.optional(),
   dataDir: absolutePath.optional(),
@@ -33,27 +33,27 @@ export const foundExistingSchema = z.object({
 });
 
 /** The values discovered for an ensemble that we install. */
-export const foundEnsembleSchema = z.object({
+export const discoveredEnsembleSchema = z.object({
   service: z.enum(["zkServer", "systemd"]).optional(),
   /** The settings of the ensemble that is being replaced. */
   inherited: z
     .record(z.string(), z.string())
-    .refine((all) => Object.entries(all).every(([key, value]) => isInherited(kindOf(key, value))))
+    .refine((all) => Object.entries(all).every(([key, value]) => isInherited(classifySetting(key, value))))
     .optional(),
 });
 
-export type FoundExisting = z.output<typeof foundExistingSchema>;
-export type FoundEnsemble = z.output<typeof foundEnsembleSchema>;
+export type DiscoveredExisting = z.output<typeof discoveredExistingSchema>;
+export type DiscoveredEnsemble = z.output<typeof discoveredEnsembleSchema>;
 
 /** @throws Refusal if a required argument was neither given nor discovered */
-export function completeExisting(written: WrittenExisting, found: FoundExisting = {}): ExistingArgs {
+export function completeExisting(written: WrittenExisting, found: DiscoveredExisting = {}): ExistingArgs {
   const { inContainers, tls, supervisors = {} } = found;
   const isLocal = tls?.isPlainLocal && written.clientPort === tls.plainPort;
   const dataDir = written.dataDir ?? found.dataDir;
-  const alone = namesOf(written.hosts).filter((name) => !Object.hasOwn(supervisors, name));
-  const commands = (["start", "stop"] as const).filter((verb) => alone.length > 0 && !written[verb]);
-  if (dataDir === undefined) throw new Refusal([folderUnknown(namesOf(written.hosts))]);
-  if (commands.length > 0) throw new Refusal([commandsUnknown(commands, alone)]);
+  const unsupervisedHosts = listHostNames(written.hosts).filter((name) => !Object.hasOwn(supervisors, name));
+  const commands = (["start", "stop"] as const).filter((verb) => unsupervisedHosts.length > 0 && !written[verb]);
+  if (dataDir === undefined) throw new Refusal([dataDirUnknownProblem(listHostNames(written.hosts))]);
+  if (commands.length > 0) throw new Refusal([commandsUnknownProblem(commands, unsupervisedHosts)]);
   return {
     ...written,
     clientPort: (isLocal ? undefined : written.clientPort) ?? found.clientPort ?? DEFAULT_CLIENT_PORT,
@@ -68,14 +68,14 @@ export function completeExisting(written: WrittenExisting, found: FoundExisting 
   };
 }
 
-const folderUnknown = defineProblem("source-folder-unknown", (hosts: readonly string[]) => ({
+const dataDirUnknownProblem = defineProblem("source-folder-unknown", (hosts: readonly string[]) => ({
   where: "source.dataDir",
   found: `nothing, and no running server on ${hosts.join(", ")} that shows it`,
   expected: "the folder that holds version-2 with the snapshots",
   fix: "Start the old servers, and set source.clientPort if a host has several. Or set source.dataDir and source.dataLogDir.",
 }));
 
-const commandsUnknown = defineProblem(
+const commandsUnknownProblem = defineProblem(
   "source-commands-unknown",
   (commands: readonly string[], hosts: readonly string[]) => ({
     where: commands.map((verb) => `source.${verb}`).join(", "),
@@ -86,19 +86,19 @@ const commandsUnknown = defineProblem(
 );
 
 /** Tick settings that are neither given nor inherited default to the values of the published procedure. */
-export function completeEnsemble(written: WrittenEnsemble, found: FoundEnsemble = {}): EnsembleArgs {
+export function completeEnsemble(written: WrittenEnsemble, found: DiscoveredEnsemble = {}): EnsembleArgs {
   const { inheritFrom, ...own } = written;
   const inherited = (inheritFrom !== false && found.inherited) || {};
-  const taken = new Map(Object.entries(inherited).filter(([key]) => !isOwn(written, key)));
-  if (taken.has(WORDS)) taken.set(WORDS, withOurWords(taken.get(WORDS)));
-  const ticks = (key: string, usual: number) => Number(taken.get(key) ?? usual);
-  const entries = [...taken].filter(([key]) => !isFlag(key) && !TICKS.includes(key));
-  const flags = [...taken].filter(([key]) => isFlag(key)).map(([key, value]) => `${key}=${value}`);
+  const applied = new Map(Object.entries(inherited).filter(([key]) => !isSetByUser(written, key)));
+  if (applied.has(WHITELIST_KEY)) applied.set(WHITELIST_KEY, addRequiredWords(applied.get(WHITELIST_KEY)));
+  const getTickSetting = (key: string, fallback: number) => Number(applied.get(key) ?? fallback);
+  const entries = [...applied].filter(([key]) => !isJvmFlag(key) && !TICK_SETTINGS.includes(key));
+  const flags = [...applied].filter(([key]) => isJvmFlag(key)).map(([key, value]) => `${key}=${value}`);
   return {
     ...own,
-    tickTime: written.tickTime ?? ticks("tickTime", 2000),
-    initLimit: written.initLimit ?? ticks("initLimit", 10),
-    syncLimit: written.syncLimit ?? ticks("syncLimit", 5),
+    tickTime: written.tickTime ?? getTickSetting("tickTime", 2000),
+    initLimit: written.initLimit ?? getTickSetting("initLimit", 10),
+    syncLimit: written.syncLimit ?? getTickSetting("syncLimit", 5),
     zooCfg: { ...Object.fromEntries(entries), ...written.zooCfg },
     jvm: { ...written.jvm, flags: [...flags, ...written.jvm.flags] },
     service: written.service ?? found.service ?? "zkServer",
@@ -107,7 +107,7 @@ export function completeEnsemble(written: WrittenEnsemble, found: FoundEnsemble 
 }
 
 /** Whether the user has set this setting, or has excluded it from inheritance. */
-export function isOwn(written: WrittenEnsemble, key: string): boolean {
+export function isSetByUser(written: WrittenEnsemble, key: string): boolean {
   const { tickTime, initLimit, syncLimit, zooCfg, jvm, notInherited } = written;
   const set = Object.entries({ tickTime, initLimit, syncLimit, ...zooCfg }).filter(
     ([, value]) => value !== undefined,
@@ -115,11 +115,11 @@ export function isOwn(written: WrittenEnsemble, key: string): boolean {
   return (
     notInherited.includes(key) ||
     set.some(([setKey]) => setKey === key) ||
-    settingsIn(propertiesIn(jvm.flags)).has(key)
+    mergeSettings(parseJvmProperties(jvm.flags)).has(key)
   );
 }
 
-function withOurWords(list: string | undefined): string {
-  const words = wordsIn(list);
-  return words.includes("*") ? "*" : [...new Set([...OUR_WORDS, ...words])].join(",");
+function addRequiredWords(list: string | undefined): string {
+  const words = parseWhitelist(list);
+  return words.includes("*") ? "*" : [...new Set([...REQUIRED_FOUR_LETTER_WORDS, ...words])].join(",");
 }

@@ -1,7 +1,7 @@
 /** Finds a server's process on its host, including in a container with its own network namespace. */
 import type { Endpoint, Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
-import { listenersOn, parseListeners, type Listener } from "../../host/sockets";
+import { findListeners, parseListeners, type Listener } from "../../host/sockets";
 import { isLoopback, readOwnAddresses } from "../../host/addresses";
 
 /** A server's client port on its host. */
@@ -25,31 +25,31 @@ export const findAllServersScript = defineScript(__dirname, "scripts/find-all-se
 export const MAIN_CLASS = /(^|\.)(QuorumPeerMain|ZooKeeperServerMain)$/;
 
 /** Whether the process can be a ZooKeeper server, as opposed to a proxy that holds the server's port. */
-export function mayBeZooKeeper({ args }: Listener): boolean {
+export function canBeZooKeeper({ args }: Listener): boolean {
   return args.some((arg) => MAIN_CLASS.test(arg)) || /(^|\/)java$/.test(args[0] ?? "");
 }
 
 /** Finds the processes that listen on the server's port, on the host and in the server's container. */
-export function processesOf({ host, port, containedWith }: ServerPort): Promise<Listener[]> {
-  if (containedWith === undefined) return listenersOn({ host, port });
+export function findServerProcesses({ host, port, containedWith }: ServerPort): Promise<Listener[]> {
+  if (containedWith === undefined) return findListeners({ host, port });
   return host.query(findServerProcessesScript, { port, dataDir: containedWith });
 }
 
 /** Finds every ZooKeeper server on the host, regardless of its ports. */
-export function allServersOn(host: Host): Promise<Listener[]> {
+export function findAllServerProcesses(host: Host): Promise<Listener[]> {
   return host.query(findAllServersScript, {});
 }
 
 /**
  * Finds the address at which the host reaches the server's container. Undefined if the server is not in a container.
  */
-export async function containerAddressOf(server: ServerPort): Promise<string | undefined> {
+export async function findContainerAddress(server: ServerPort): Promise<string | undefined> {
   if (server.containedWith === undefined) return undefined;
-  const process = (await processesOf(server)).find(mayBeZooKeeper);
+  const process = (await findServerProcesses(server)).find(canBeZooKeeper);
   if (!process) return undefined;
-  const [own, ofHost] = await Promise.all([
+  const [containerAddresses, hostAddresses] = await Promise.all([
     readOwnAddresses(server.host, process.pid),
     readOwnAddresses(server.host),
   ]);
-  return [...own].find((address) => !ofHost.has(address) && !isLoopback(address));
+  return [...containerAddresses].find((address) => !hostAddresses.has(address) && !isLoopback(address));
 }

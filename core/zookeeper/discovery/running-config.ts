@@ -6,12 +6,12 @@ import { posix } from "node:path";
 import { EditError } from "../../editors/errors";
 import { readProperties } from "../../editors/properties/parse-properties";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
-import { ABSENT, attempt, known, unknown, type Fact } from "../../engine/fact";
+import { ABSENT, tryObserve, knownFact, unknownFact, type Fact } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import type { Listener } from "../../host/sockets";
 import { MAIN_CLASS } from "./process";
-import { propertiesIn } from "../config/settings";
+import { parseJvmProperties } from "../config/settings";
 
 export interface RunningConfig {
   /** The path of zoo.cfg as given on the command line. Absent if the server was started without a file. */
@@ -21,12 +21,12 @@ export interface RunningConfig {
   /** The JVM's other properties, such as `jute.maxbuffer`. */
   readonly properties: ReadonlyMap<string, string>;
   /** The data directories, as paths on the host. */
-  readonly folders: { readonly dataDir: string; readonly dataLogDir: string };
+  readonly directories: { readonly dataDir: string; readonly dataLogDir: string };
   /**
    * The directories that exist only in the process's mount namespace. For these, `directories` holds the process's
    * paths.
    */
-  readonly hiddenFolders?: readonly ("dataDir" | "dataLogDir")[];
+  readonly hiddenDirectories?: readonly ("dataDir" | "dataLogDir")[];
   /** Set if the process has its own network namespace. */
   readonly container?: Container;
 }
@@ -40,7 +40,7 @@ export interface Container {
   readonly sharesRun: boolean;
 }
 
-export interface ProcessView extends Pick<RunningConfig, "hiddenFolders" | "container"> {
+export interface ProcessView extends Pick<RunningConfig, "hiddenDirectories" | "container"> {
   /** The path on the host. Absent if the directory is neither a host directory nor a volume. */
   readonly dataDir?: string;
   readonly dataLogDir?: string;
@@ -57,12 +57,12 @@ export const inspectProcessScript = defineScript<{ pid: number; dataDir: string;
 ).returning((output): ProcessView => ({
   dataDir: output.first("data"),
   dataLogDir: output.first("logs"),
-  hiddenFolders: (["dataDir", "dataLogDir"] as const).filter((key) => output.all("hidden").includes(key)),
+  hiddenDirectories: (["dataDir", "dataLogDir"] as const).filter((key) => output.all("hidden").includes(key)),
   strayLog: output.first("stray"),
   optionsBefore: output.all("before"),
   optionsAfter: output.all("after"),
   container: output.has("network")
-    ? { subnets: output.all("subnet").map(readSubnet), sharesRun: output.has("run") }
+    ? { subnets: output.all("subnet").map(parseSubnet), sharesRun: output.has("run") }
     : undefined,
 }));
 
@@ -76,7 +76,7 @@ export async function readRunningConfig(
   host: Host,
   server: Listener | undefined,
 ): Promise<Fact<RunningConfig>> {
-  return server ? attempt(`the configuration of pid ${server.pid}`, readConfig(host, server)) : ABSENT;
+  return server ? tryObserve(`the configuration of pid ${server.pid}`, readConfig(host, server)) : ABSENT;
 }
 
 async function readConfig(host: Host, server: Listener): Promise<Fact<RunningConfig>> {
@@ -86,22 +86,22 @@ async function readConfig(host: Host, server: Listener): Promise<Fact<RunningCon
   const dataDir = entries.get("dataDir") ?? "";
   const dataLogDir = entries.get("dataLogDir") ?? dataDir;
   const view = await host.query(inspectProcessScript, { pid: server.pid, dataDir, dataLogDir });
-  const { hiddenFolders = [], strayLog, optionsBefore = [], optionsAfter = [], container } = view;
-  const onHost = hiddenFolders.includes("dataDir") ? dataDir : view.dataDir;
-  const logsOnHost = hiddenFolders.includes("dataLogDir") ? dataLogDir : view.dataLogDir;
+  const { hiddenDirectories = [], strayLog, optionsBefore = [], optionsAfter = [], container } = view;
+  const onHost = hiddenDirectories.includes("dataDir") ? dataDir : view.dataDir;
+  const logsOnHost = hiddenDirectories.includes("dataLogDir") ? dataLogDir : view.dataLogDir;
   if (onHost === undefined || logsOnHost === undefined) {
-    const folder = onHost === undefined ? dataDir : dataLogDir;
-    return unknown(`a server (pid ${server.pid}) whose ${folder} is no folder of the host, nor a volume`);
+    const directory = onHost === undefined ? dataDir : dataLogDir;
+    return unknownFact(`a server (pid ${server.pid}) whose ${directory} is no folder of the host, nor a volume`);
   }
-  if (strayLog && !hiddenFolders.includes("dataLogDir"))
-    return unknown(`a server that writes ${strayLog}, while ${path} has its logs in ${dataLogDir}`);
-  const ofJvm = propertiesIn([...optionsBefore, ...server.args, ...optionsAfter]);
-  return known({
+  if (strayLog && !hiddenDirectories.includes("dataLogDir"))
+    return unknownFact(`a server that writes ${strayLog}, while ${path} has its logs in ${dataLogDir}`);
+  const jvmProperties = parseJvmProperties([...optionsBefore, ...server.args, ...optionsAfter]);
+  return knownFact({
     path,
-    entries: new Map([...ofJvm.entries, ...entries]),
-    properties: ofJvm.properties,
-    folders: { dataDir: trimSlash(onHost), dataLogDir: trimSlash(logsOnHost) },
-    ...(hiddenFolders.length > 0 && { hiddenFolders }),
+    entries: new Map([...jvmProperties.entries, ...entries]),
+    properties: jvmProperties.properties,
+    directories: { dataDir: trimSlash(onHost), dataLogDir: trimSlash(logsOnHost) },
+    ...(hiddenDirectories.length > 0 && { hiddenDirectories }),
     ...(container && { container }),
   });
 }
@@ -110,25 +110,25 @@ async function readFiles(
   host: Host,
   server: Listener,
 ): Promise<Fact<Pick<RunningConfig, "path" | "entries">>> {
-  const [path, dataDir, tickTime, maxClientCnxns] = argumentsOf(server);
-  if (path === undefined) return unknown(`no configuration file in the arguments of pid ${server.pid}`);
+  const [path, dataDir, tickTime, maxClientCnxns] = getMainClassArguments(server);
+  if (path === undefined) return unknownFact(`no configuration file in the arguments of pid ${server.pid}`);
   // `port dataDir [tickTime [maxClientCnxns]]` starts a standalone server without a file.
   if (dataDir !== undefined && /^\d+$/.test(path)) {
     const given = Object.entries({ clientPort: path, dataDir, tickTime, maxClientCnxns });
-    return known({ entries: new Map(given.flatMap(([key, value]) => (value ? [[key, value]] : []))) });
+    return knownFact({ entries: new Map(given.flatMap(([key, value]) => (value ? [[key, value]] : []))) });
   }
   const entries = await readEntries(host, server, path);
-  if (!entries) return unknown(`a configuration file that cannot be read, ${path}`);
-  if (!entries.has("dataDir")) return unknown(`no dataDir in ${path}, although no server starts without one`);
+  if (!entries) return unknownFact(`a configuration file that cannot be read, ${path}`);
+  if (!entries.has("dataDir")) return unknownFact(`no dataDir in ${path}, although no server starts without one`);
   const dynamicPath = entries.get("dynamicConfigFile");
   const dynamic = dynamicPath ? await readEntries(host, server, dynamicPath) : new Map<string, string>();
   if (!dynamic || (dynamicPath && dynamic.size === 0))
-    return unknown(`a dynamicConfigFile that cannot be read, ${dynamicPath}`);
-  return known({ path, entries: new Map([...entries, ...dynamic]) });
+    return unknownFact(`a dynamicConfigFile that cannot be read, ${dynamicPath}`);
+  return knownFact({ path, entries: new Map([...entries, ...dynamic]) });
 }
 
 /** Returns the arguments of the main class. For a program with its own wrapper class, the file is the last argument. */
-function argumentsOf({ args }: Listener): readonly string[] {
+function getMainClassArguments({ args }: Listener): readonly string[] {
   const given = args.slice(1).filter(Boolean);
   const main = given.findLastIndex((arg) => MAIN_CLASS.test(arg));
   return main === -1 ? given.slice(-1) : given.slice(main + 1);
@@ -138,7 +138,7 @@ function argumentsOf({ args }: Listener): readonly string[] {
  * Returns the host path for a path as the process sees it. Not normalized: only the kernel can resolve `..` after a
  * symlink.
  */
-export function pathSeenBy(pid: number, path: string): string {
+export function resolveProcessPath(pid: number, path: string): string {
   return path.startsWith("/") ? `/proc/${pid}/root${path}` : `/proc/${pid}/cwd/${path}`;
 }
 
@@ -152,7 +152,7 @@ async function readEntries(
   path: string,
 ): Promise<Map<string, string> | undefined> {
   try {
-    const text = await host.readFile(pathSeenBy(pid, path));
+    const text = await host.readFile(resolveProcessPath(pid, path));
     if (text === undefined) return undefined;
     const entries = [...readProperties(text.toString("utf8"))];
     return new Map(entries.map(([key, value]) => [key.trim(), value.trim()]));
@@ -168,7 +168,7 @@ export function trimSlash(path: string): string {
 }
 
 /** Converts a destination and mask from /proc/net/route, such as `000011AC 0000FFFF`, to `172.17.0.0/16`. */
-function readSubnet(line: string): string {
+function parseSubnet(line: string): string {
   const [address = "", mask = ""] = line.split(" ");
   const bits = parseInt(mask, 16).toString(2).replaceAll("0", "").length;
   return `${[...Buffer.from(address, "hex")].reverse().join(".")}/${bits}`;

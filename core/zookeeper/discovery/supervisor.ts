@@ -2,7 +2,7 @@
  * Finds the supervisor of a process: its parent, if that is systemd, runit or supervisord, or its container engine. A
  * command that bypasses the supervisor, such as `zkServer.sh stop`, may not stop a server permanently.
  */
-import { ABSENT, attempt, known, unknown, type Fact } from "../../engine/fact";
+import { ABSENT, tryObserve, knownFact, unknownFact, type Fact } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import { findProcessOwner, quoteCommandAs } from "./process-owner";
@@ -37,13 +37,13 @@ const PROGRAMS = {
 } as const;
 
 /** Builds the supervisor's commands that start, stop and restart the process. */
-export function commandsOf({
+export function buildSupervisorCommands({
   kind,
   unit,
   user = "root",
 }: Supervisor): Commands & { readonly restart: string } {
-  const command = (verb: string) => quoteCommandAs(user, [PROGRAMS[kind], verb, unit]);
-  return { start: command("start"), stop: command("stop"), restart: command("restart") };
+  const buildCommand = (verb: string) => quoteCommandAs(user, [PROGRAMS[kind], verb, unit]);
+  return { start: buildCommand("start"), stop: buildCommand("stop"), restart: buildCommand("restart") };
 }
 
 /** Formats a supervisor for a message, such as `systemd (zookeeper.service)`. */
@@ -52,7 +52,7 @@ export function formatSupervisor({ kind, unit }: Supervisor): string {
 }
 
 /** @returns absent if no known supervisor runs the process, as after `zkServer.sh start` */
-export function supervisorOf(host: Host, pid: number): Promise<Fact<Supervisor>> {
+export function findSupervisor(host: Host, pid: number): Promise<Fact<Supervisor>> {
   const observe = async () => {
     const { kind, unit, restarts, parent } = await host.query(findSupervisorScript, { pid });
     if (kind === undefined) return ABSENT;
@@ -64,7 +64,7 @@ export function supervisorOf(host: Host, pid: number): Promise<Fact<Supervisor>>
       restarts,
       ...(user !== "root" && { user }),
     });
-    return data ? known(data) : unknown(`that ${kind} runs pid ${pid} under a name that we cannot use`);
+    return data ? knownFact(data) : unknownFact(`that ${kind} runs pid ${pid} under a name that we cannot use`);
   };
-  return attempt(`the supervisor of pid ${pid}`, observe());
+  return tryObserve(`the supervisor of pid ${pid}`, observe());
 }

@@ -12,7 +12,7 @@ import { DialFailed, type Host } from "../../host/contract";
 import { findReachable } from "../../host/reachable";
 import type { Server, ServerStatus } from "../server/ensemble";
 import { isPortClosed } from "../server/port-rule";
-import { isLed, type SrvrAnswer } from "../protocol/srvr";
+import { hasLeader, type SrvrAnswer } from "../protocol/srvr";
 
 export interface ClientAccess extends ServerStatus {
   /** Whether the server belongs to a quorum and answers at its client address. */
@@ -43,10 +43,10 @@ export async function observeClientAccess(
 ): Promise<ClientAccess> {
   const [own, first] = await Promise.all([
     observeServer(server),
-    otherHosts[0] && askAsClient(server, otherHosts[0], { quick: true }),
+    otherHosts[0] && queryAsClient(server, otherHosts[0], { quick: true }),
   ]);
-  if (isLed({ answer: first })) return { ...own, answer: first, isOpen: true, blockedFrom: [] };
-  if (own.answer && !isLed(own)) return { ...own, isOpen: false, blockedFrom: [] };
+  if (hasLeader({ answer: first })) return { ...own, answer: first, isOpen: true, blockedFrom: [] };
+  if (own.answer && !hasLeader(own)) return { ...own, isOpen: false, blockedFrom: [] };
 
   const reachable = await findReachable(otherHosts);
   const attempts = await Promise.all(
@@ -54,10 +54,10 @@ export async function observeClientAccess(
       .filter(({ name }) => reachable.has(name))
       .map(async (host) => ({
         name: host.name,
-        answer: await askAsClient(server, host, { quick: !own.answer }),
+        answer: await queryAsClient(server, host, { quick: !own.answer }),
       })),
   );
-  const answer = attempts.find(isLed)?.answer;
+  const answer = attempts.find(hasLeader)?.answer;
   if (answer) return { ...own, answer, isOpen: true, blockedFrom: [] };
   if (!own.answer) return { ...own, isOpen: false, blockedFrom: [] };
 
@@ -69,7 +69,7 @@ export async function observeClientAccess(
 }
 
 /** @returns undefined if the sshd of `from` forbids the connection, which says nothing about the server */
-async function askAsClient(
+async function queryAsClient(
   server: Server,
   from: Host,
   options: { quick: boolean },

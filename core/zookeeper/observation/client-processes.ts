@@ -6,10 +6,10 @@
  * is matched by its source port first, and then by the addresses that NAT has left unchanged.
  */
 import { ifReachable } from "../../engine/errors";
-import { attempt, ifKnown, known, type Fact } from "../../engine/fact";
+import { tryObserve, getKnownValue, knownFact, type Fact } from "../../engine/fact";
 import type { Host, HostsByName } from "../../host/contract";
-import { programsConnectedTo, type Program } from "../../host/programs";
-import type { End } from "../../host/sockets";
+import { findConnectedPrograms, type Program } from "../../host/programs";
+import type { SocketAddress } from "../../host/sockets";
 import { isLoopback, readOwnAddresses } from "../../host/addresses";
 
 /** A client's connection as its server sees it. */
@@ -18,13 +18,13 @@ export interface ServerConnection {
   readonly server: string;
   /** The server's end. `cons` does not report its port. */
   readonly own: { readonly address: string; readonly port?: number };
-  readonly peer: End;
+  readonly peer: SocketAddress;
 }
 
 type ClientProcess = Program & { readonly host: string };
 
 /** What the scan of the clients' hosts has found out about a connection. */
-export interface Identity {
+export interface ClientIdentity {
   /** The client's process, if it was found on a scanned host. */
   readonly program?: ClientProcess;
   /** The address that the process dialled. It differs from the server's if the connection is forwarded. */
@@ -46,10 +46,10 @@ export function scanHosts(hosts: readonly Host[], ports: readonly number[]): Pro
   return Promise.all(
     [...distinct.values()].map(async (host) => {
       const [programs, addresses] = await Promise.all([
-        ifReachable(attempt("its processes", programsConnectedTo(host, ports).then(known))),
-        ifReachable(attempt("its addresses", readOwnAddresses(host).then(known))),
+        ifReachable(tryObserve("its processes", findConnectedPrograms(host, ports).then(knownFact))),
+        ifReachable(tryObserve("its addresses", readOwnAddresses(host).then(knownFact))),
       ]);
-      return { host: host.name, addresses: new Set([host.address, ...(ifKnown(addresses) ?? [])]), programs };
+      return { host: host.name, addresses: new Set([host.address, ...(getKnownValue(addresses) ?? [])]), programs };
     }),
   );
 }
@@ -61,7 +61,7 @@ export function scanHosts(hosts: readonly Host[], ports: readonly number[]): Pro
 export function identifyConnections<Connection extends ServerConnection>(
   connections: readonly Connection[],
   scans: readonly HostScan[],
-): (Connection & Identity)[] {
+): (Connection & ClientIdentity)[] {
   const byPort = new Map<number, Connection[]>();
   for (const connection of connections)
     byPort.set(connection.peer.port, [...(byPort.get(connection.peer.port) ?? []), connection]);
@@ -82,12 +82,12 @@ export function identifyConnections<Connection extends ServerConnection>(
     ...connection,
     program: matched.get(connection)?.program,
     dialled: matched.get(connection)?.peer.address,
-    origin: scans.find((scan) => comesFrom(connection, scan))?.host,
+    origin: scans.find((scan) => isFromHost(connection, scan))?.host,
   }));
 }
 
 /** The connections of one consumer on one of its hosts. A connection whose process is unknown is never a consumer's. */
-export function selectConsumerClients<Client extends Identity>(
+export function selectConsumerClients<Client extends ClientIdentity>(
   hosts: HostsByName,
   { host, selectOwn }: ConsumerHost,
   clients: readonly Client[],
@@ -105,20 +105,20 @@ export function selectConsumerClients<Client extends Identity>(
 }
 
 interface ClientSocket {
-  readonly own: End;
-  readonly peer: End;
+  readonly own: SocketAddress;
+  readonly peer: SocketAddress;
   readonly program: ClientProcess;
   readonly scan: HostScan;
 }
 
 function listSockets(scan: HostScan): ClientSocket[] {
-  return (ifKnown(scan.programs) ?? []).flatMap((found) => {
+  return (getKnownValue(scan.programs) ?? []).flatMap((found) => {
     const program = { ...found, host: scan.host };
     return found.connections.map((ends) => ({ ...ends, program, scan }));
   });
 }
 
-function comesFrom({ peer, server }: ServerConnection, { host, addresses }: HostScan): boolean {
+function isFromHost({ peer, server }: ServerConnection, { host, addresses }: HostScan): boolean {
   return isLoopback(peer.address) ? server === host : addresses.has(peer.address);
 }
 
@@ -136,7 +136,7 @@ function isBehindNat(connection: ServerConnection, socket: ClientSocket): boolea
   const { own, peer } = connection;
   if (own.port !== undefined && own.port !== socket.peer.port) return false;
   return (
-    comesFrom(connection, socket.scan) || (!isLoopback(peer.address) && socket.own.address === peer.address)
+    isFromHost(connection, socket.scan) || (!isLoopback(peer.address) && socket.own.address === peer.address)
   );
 }
 

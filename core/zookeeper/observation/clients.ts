@@ -5,18 +5,18 @@
  * only one port. The server's own connection count then shows whether the list is complete.
  */
 import { ifReachable } from "../../engine/errors";
-import { ABSENT, attempt, ifKnown, known, unknown, type Fact } from "../../engine/fact";
+import { ABSENT, tryObserve, getKnownValue, knownFact, unknownFact, type Fact } from "../../engine/fact";
 import type { Host } from "../../host/contract";
-import { connectionsOf, type TcpConnection } from "../../host/sockets";
-import { identifyConnections, scanHosts, type HostScan, type Identity } from "./client-processes";
+import { listTcpConnections, type TcpConnection } from "../../host/sockets";
+import { identifyConnections, scanHosts, type HostScan, type ClientIdentity } from "./client-processes";
 import type { Ensemble, Server } from "../server/ensemble";
 import { isLoopback } from "../../host/addresses";
-import type { EnsembleFacts, SeenServer } from "./observe";
+import type { EnsembleFacts, ObservedServer } from "./observe";
 import { formatAnswer, RESERVED_ADDRESS } from "../protocol/srvr";
-import { allPortsOf, clientPortsIn } from "../config/client-ports";
+import { listClientPorts, parseClientPorts } from "../config/client-ports";
 
 /** A client's connection. `own` is the server's end. */
-export interface Client extends Pick<TcpConnection, "own" | "peer">, Identity {
+export interface Client extends Pick<TcpConnection, "own" | "peer">, ClientIdentity {
   /** Short name of the server. */
   readonly server: string;
 }
@@ -44,20 +44,20 @@ export async function observeClients(
   const running = facts.servers.flatMap(({ server, seen }) =>
     seen?.process.state === "known" ? [{ server: ensemble.server(server.name), seen }] : [],
   );
-  const each = await Promise.all(
+  const countsByServer = await Promise.all(
     running.map(async ({ server, seen }) => {
-      const counted = await ifReachable(attempt("its clients", countClients(server, seen)));
-      return { name: server.name, counted: counted ?? unknown("that its host no longer answers") };
+      const counted = await ifReachable(tryObserve("its clients", countClients(server, seen)));
+      return { name: server.name, counted: counted ?? unknownFact("that its host no longer answers") };
     }),
   );
-  const connected = each.flatMap(({ counted }) => ifKnown(counted)?.named ?? []);
+  const connected = countsByServer.flatMap(({ counted }) => getKnownValue(counted)?.named ?? []);
   const scanned = connected.length > 0 ? [...running.map(({ server }) => server.host), ...hosts] : [];
   const scans = await scanHosts(scanned, [...new Set(connected.map(({ own }) => own.port))]);
   const identified = identifyConnections(connected, scans);
-  const closed = await Promise.all(running.map(({ server, seen }) => findClosed(server, seen, identified)));
+  const closed = await Promise.all(running.map(({ server, seen }) => findClosedConnections(server, seen, identified)));
   const isClosed = new Set(closed.flat());
   const named = identified.filter((client) => !isClosed.has(client));
-  const unnamed = each.map(({ name, counted }): [string, Fact<number>] => [
+  const unnamed = countsByServer.map(({ name, counted }): [string, Fact<number>] => [
     name,
     counted.state === "known" ? counted.value.unnamed : counted,
   ]);
@@ -72,7 +72,7 @@ export async function observeClients(
  * Finds the connections that closed before their client's host was scanned, by listing the server's sockets again.
  * These connections have no process, but must not be reported as unidentified clients.
  */
-async function findClosed(server: Server, seen: SeenServer, clients: readonly Client[]): Promise<Client[]> {
+async function findClosedConnections(server: Server, seen: ObservedServer, clients: readonly Client[]): Promise<Client[]> {
   const unidentified = clients.filter(
     (client) => client.server === server.name && client.origin !== undefined && !client.program,
   );
@@ -86,16 +86,16 @@ function describeFailedScan(
 ): [string, Fact<never>][] {
   if (programs) return programs.state === "unknown" ? [[host, programs]] : [];
   const isConnected = clients.some(({ origin, program }) => origin === host && !program);
-  return isConnected ? [[host, unknown("connections from this host, which does not answer over SSH")]] : [];
+  return isConnected ? [[host, unknownFact("connections from this host, which does not answer over SSH")]] : [];
 }
 
-function clientPortsOf({ endpoint }: Server, { config, myid }: SeenServer): number[] {
-  const entries = ifKnown(config)?.entries ?? new Map<string, string>();
-  return allPortsOf({ ...clientPortsIn(entries, myid), clientPort: endpoint.port });
+function listConfiguredPorts({ endpoint }: Server, { config, myid }: ObservedServer): number[] {
+  const entries = getKnownValue(config)?.entries ?? new Map<string, string>();
+  return listClientPorts({ ...parseClientPorts(entries, myid), clientPort: endpoint.port });
 }
 
 /** Connections open and close between two queries, so a count that disagrees is retried. */
-const TRIES = 4;
+const MAX_COUNT_ATTEMPTS = 4;
 
 /**
  * Counts only the connections that stay open while the server answers `srvr`, which excludes other tools' four-letter
@@ -103,7 +103,7 @@ const TRIES = 4;
  */
 async function countClients(
   server: Server,
-  seen: SeenServer,
+  seen: ObservedServer,
 ): Promise<Fact<{ readonly named: Client[]; readonly unnamed: Fact<number> }>> {
   let before = await listConnections(server, seen);
   for (let tries = 1; ; tries++) {
@@ -114,21 +114,21 @@ async function countClients(
       before.has(key) && own.address !== RESERVED_ADDRESS ? [{ server: server.name, own, peer }] : [],
     );
     // Without a quorum, a server closes every connection.
-    if (answer.kind === "notServing") return known({ named, unnamed: ABSENT });
+    if (answer.kind === "notServing") return knownFact({ named, unnamed: ABSENT });
     if (answer.kind !== "serving" || answer.connections === undefined) {
-      const why = answer.kind === "serving" ? "does not count its connections" : formatAnswer(answer);
-      return known({ named, unnamed: unknown(`a server that ${why}`) });
+      const reason = answer.kind === "serving" ? "does not count its connections" : formatAnswer(answer);
+      return knownFact({ named, unnamed: unknownFact(`a server that ${reason}`) });
     }
     // The server's count includes the connection of our own `srvr`.
-    const more = answer.connections - 1 - new Set([...before.keys(), ...after.keys()]).size;
-    if (more <= 0 || tries === TRIES) return known({ named, unnamed: more <= 0 ? ABSENT : known(more) });
+    const surplus = answer.connections - 1 - new Set([...before.keys(), ...after.keys()]).size;
+    if (surplus <= 0 || tries === MAX_COUNT_ATTEMPTS) return knownFact({ named, unnamed: surplus <= 0 ? ABSENT : knownFact(surplus) });
     before = after;
   }
 }
 
-async function listConnections(server: Server, seen: SeenServer): Promise<Map<string, TcpConnection>> {
-  const pid = ifKnown(seen.process)?.pid;
-  const connections = await connectionsOf(server.host, { own: clientPortsOf(server, seen) }, pid);
+async function listConnections(server: Server, seen: ObservedServer): Promise<Map<string, TcpConnection>> {
+  const pid = getKnownValue(seen.process)?.pid;
+  const connections = await listTcpConnections(server.host, { own: listConfiguredPorts(server, seen) }, pid);
   return new Map(connections.map((connection) => [toConnectionKey(connection), connection]));
 }
 

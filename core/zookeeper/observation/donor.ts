@@ -6,14 +6,14 @@
  * server has all of them if the disks of a quorum can be read.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
-import { ifKnown } from "../../engine/fact";
-import { type Ensemble, type Member, quorumOf } from "../server/ensemble";
-import { beginsHistory } from "../protocol/files/choose-set";
-import { parseFileName, showZxid } from "../protocol/files/file-name";
-import { entriesOf, type EnsembleFacts, type ServerFacts } from "./observe";
+import { getKnownValue } from "../../engine/fact";
+import { type Ensemble, type Member, getQuorumSize } from "../server/ensemble";
+import { isStartOfHistory } from "../protocol/files/choose-set";
+import { parseFileName, formatZxid } from "../protocol/files/file-name";
+import { getConfigEntries, type EnsembleFacts, type ServerFacts } from "./observe";
 import { trimSlash } from "../discovery/running-config";
-import { type Folders } from "../server/data/data-directory";
-import { judgeFiles } from "../server/data/judge-files";
+import { type DataDirectories } from "../server/data/data-directory";
+import { checkFilesUsable } from "../server/data/judge-files";
 import { isEnabled } from "../config/setting-values";
 import { isEmptyTree } from "../server/unwritten";
 
@@ -29,11 +29,11 @@ export interface DonorChoice {
  * The reported mode alone is not enough: a leader that has just lost its followers still answers as leader for up to
  * syncLimit ticks (ZooKeeper's `Leader.lead`), but can no longer acknowledge writes.
  */
-export function chooseServing(facts: EnsembleFacts): DonorChoice {
+export function chooseMigrationDonor(facts: EnsembleFacts): DonorChoice {
   const problems = [...checkUnreachable(facts), ...checkLeaderServes(facts)];
   if (problems.length > 0) return { problems };
-  const leader = leaderWithQuorum(facts);
-  if (leader) return { chosen: leading(leader), problems: [] };
+  const leader = findLeaderWithQuorum(facts);
+  if (leader) return { chosen: toLeaderDonor(leader), problems: [] };
   return { problems: checkQuorumServes(facts) };
 }
 
@@ -42,7 +42,7 @@ export function chooseServing(facts: EnsembleFacts): DonorChoice {
  * enough.
  */
 export function checkQuorumServes(facts: EnsembleFacts): Problem[] {
-  if (leaderWithQuorum(facts)) return [];
+  if (findLeaderWithQuorum(facts)) return [];
   const hiddenLeader = checkLeaderServes(facts);
   if (hiddenLeader.length > 0) return [...checkUnreachable(facts), ...hiddenLeader];
   return [
@@ -64,7 +64,7 @@ export function checkQuorumServes(facts: EnsembleFacts): Problem[] {
  */
 function checkLeaderServes({ servers }: EnsembleFacts): Problem[] {
   const names = servers
-    .filter(({ server, seen }) => !server.observer && !isEnabled(entriesOf(seen), "leaderServes"))
+    .filter(({ server, seen }) => !server.observer && !isEnabled(getConfigEntries(seen), "leaderServes"))
     .map(({ server }) => server.name);
   // A standalone server ignores the setting.
   if (names.length === 0 || servers.length === 1) return [];
@@ -85,50 +85,50 @@ function checkLeaderServes({ servers }: EnsembleFacts): Problem[] {
  * Returns the leader if a quorum is serving. That leader has every acknowledged write, unless a quorum has meanwhile
  * elected another.
  */
-function leaderWithQuorum(facts: EnsembleFacts): ServerFacts | undefined {
+function findLeaderWithQuorum(facts: EnsembleFacts): ServerFacts | undefined {
   const serving = facts.servers.filter(
     ({ server, seen }) => !server.observer && seen?.answer.kind === "serving",
   );
-  if (serving.length < quorumOf(facts.servers.map(({ server }) => server))) return undefined;
+  if (serving.length < getQuorumSize(facts.servers.map(({ server }) => server))) return undefined;
   return facts.servers.find(({ server }) => server.name === facts.leader?.name);
 }
 
-function leading({ server }: ServerFacts): Donor {
-  return { donor: server.name, donorIs: "leader", donorLeads: true };
+function toLeaderDonor({ server }: ServerFacts): Donor {
+  return { donor: server.name, donorDescription: "leader", donorLeads: true };
 }
 
 /**
  * Chooses the donor of a rollback, even without a quorum. If too few disks can be read, the problems state which writes
  * could be lost.
  */
-export async function chooseAnyhow(
+export async function chooseRollbackDonor(
   ensemble: Ensemble,
   { acceptDataLoss, ...facts }: EnsembleFacts & { readonly acceptDataLoss: boolean },
 ): Promise<DonorChoice> {
-  const judge = async ({ server, seen }: ServerFacts) => ({
+  const inspect = async ({ server, seen }: ServerFacts) => ({
     server,
-    files: await judgeFiles(ensemble.server(server.name).host, ensemble, seen),
+    files: await checkFilesUsable(ensemble.server(server.name).host, ensemble, seen),
   });
-  const leader = leaderWithQuorum(facts);
+  const leader = findLeaderWithQuorum(facts);
   // A leader serves from its memory, so the files on its disk may still be missing or broken.
-  if (leader && (await judge(leader)).files.kind === "usable") {
-    return { chosen: leading(leader), problems: [] };
+  if (leader && (await inspect(leader)).files.kind === "usable") {
+    return { chosen: toLeaderDonor(leader), problems: [] };
   }
-  const judged = await Promise.all(facts.servers.filter((candidate) => candidate.seen).map(judge));
-  const usable = judged.flatMap(({ server, files }) =>
+  const inspected = await Promise.all(facts.servers.filter((candidate) => candidate.seen).map(inspect));
+  const usable = inspected.flatMap(({ server, files }) =>
     files.kind === "usable" ? [{ server, lastZxid: files.lastZxid }] : [],
   );
   const best = usable.reduce<(typeof usable)[number] | undefined>(
     (a, b) => (a === undefined || b.lastZxid > a.lastZxid ? b : a),
     undefined,
   );
-  const unusable = judged.flatMap(({ server, files }) =>
-    files.kind === "usable" ? [] : [checkUnusable(server, files.why, leader?.server)],
+  const unusable = inspected.flatMap(({ server, files }) =>
+    files.kind === "usable" ? [] : [unusableFilesProblem(server, files.why, leader?.server)],
   );
   if (!best) return { problems: [...unusable, ...checkUnreachable(facts)] };
   const chosen = {
     donor: best.server.name,
-    donorIs: `last zxid ${showZxid(best.lastZxid)}`,
+    donorDescription: `last zxid ${formatZxid(best.lastZxid)}`,
     donorLeads: false,
   };
   const needed = ensemble.servers.length - ensemble.quorum + 1;
@@ -143,11 +143,11 @@ export async function chooseAnyhow(
       {
         code: "too-few-usable-disks",
         where: missing.map((server) => server.name).join(", "),
-        found: `${usable.length} usable disk${usable.length === 1 ? "" : "s"} of ${ensemble.servers.length} (${best.server.name}, ${chosen.donorIs})`,
+        found: `${usable.length} usable disk${usable.length === 1 ? "" : "s"} of ${ensemble.servers.length} (${best.server.name}, ${chosen.donorDescription})`,
         expected: `at least ${needed}: acknowledged writes may exist only on the other disks`,
         fix:
           `Bring one of them back. Or set acceptDataLoss: true to roll back with ${best.server.name}: ` +
-          `every write acknowledged after zxid ${showZxid(best.lastZxid)} would be lost, and none up to it.`,
+          `every write acknowledged after zxid ${formatZxid(best.lastZxid)} would be lost, and none up to it.`,
       },
     ],
   };
@@ -158,11 +158,11 @@ export async function chooseAnyhow(
  * longer matters once a snapshot covers it.
  * @param leader undefined if the ensemble does not serve
  */
-const checkUnusable = defineProblem(
+const unusableFilesProblem = defineProblem(
   "data-files-unusable",
-  (server: Member, why: string, leader: Member | undefined) => ({
+  (server: Member, reason: string, leader: Member | undefined) => ({
     where: server.name,
-    found: why,
+    found: reason,
     expected: "a snapshot and logs that can be read",
     fix: leader
       ? `The ensemble serves, so nothing has to be lost. Restart ZooKeeper on ${leader.name}: the next leader writes a new snapshot. Then run the same command again.`
@@ -172,22 +172,22 @@ const checkUnusable = defineProblem(
 
 /** Predicts from the names of the leader's files that staging would find logs, but no snapshot to replay them on. */
 export function checkLeaderHasSnapshot(facts: EnsembleFacts): Problem[] {
-  const leader = leaderWithQuorum(facts);
+  const leader = findLeaderWithQuorum(facts);
   if (leader?.seen?.answer.kind !== "serving") return [];
   const { snapshots, logs, answer } = leader.seen;
   if (snapshots.some(({ name }) => parseFileName(name))) return [];
   const [first] = logs
     .flatMap(({ name }) => parseFileName(name)?.zxid ?? [])
     .sort((a, b) => (a < b ? -1 : 1));
-  if (first === undefined || beginsHistory(first, { isEmptyTree: isEmptyTree(answer) })) return [];
-  return [leaderWithoutSnapshot(leader.server.name, first)];
+  if (first === undefined || isStartOfHistory(first, { isEmptyTree: isEmptyTree(answer) })) return [];
+  return [leaderWithoutSnapshotProblem(leader.server.name, first)];
 }
 
-const leaderWithoutSnapshot = defineProblem(
+const leaderWithoutSnapshotProblem = defineProblem(
   "leader-without-snapshot",
   (leader: string, firstZxid: bigint) => ({
     where: leader,
-    found: `no snapshot, and transaction logs that begin at ${showZxid(firstZxid)}`,
+    found: `no snapshot, and transaction logs that begin at ${formatZxid(firstZxid)}`,
     expected:
       "a snapshot, or logs from 0x1 or 0x100000001 on, which prove that no earlier transaction is missing",
     fix: `Restart ZooKeeper on ${leader}, so that it writes a snapshot or another server leads, and run the same command again.`,
@@ -195,16 +195,16 @@ const leaderWithoutSnapshot = defineProblem(
 );
 
 /** Reports each `dataDir` or `dataLogDir` argument that differs from the directory that the running server uses. */
-export function checkFolders(facts: EnsembleFacts, side: Folders): Problem[] {
+export function checkDataDirArguments(facts: EnsembleFacts, side: DataDirectories): Problem[] {
   return facts.servers.flatMap(({ server, seen }) => {
-    const config = ifKnown(seen?.config);
+    const config = getKnownValue(seen?.config);
     if (!config) return [];
     return (["dataDir", "dataLogDir"] as const)
-      .filter((key) => config.folders[key] !== trimSlash(side[key]))
+      .filter((key) => config.directories[key] !== trimSlash(side[key]))
       .map((key) => ({
         code: "data-folder-differs",
         where: `${server.name}:${config.path ?? "zoo.cfg"}`,
-        found: `${key}=${config.folders[key]}`,
+        found: `${key}=${config.directories[key]}`,
         expected: `${key}=${side[key]}, as the arguments say`,
         fix: `Correct the argument source.${key}: the data would be taken from the wrong directory. All servers must use the same path.`,
       }));
@@ -232,7 +232,7 @@ export interface Donor {
   /** The server whose files are copied: the leader, or the most advanced server if there is no leader. */
   readonly donor: string;
   /** Why the donor was chosen, as shown in the plan: `leader` or `last zxid 0x200000007`. */
-  readonly donorIs: string;
+  readonly donorDescription: string;
   /** Whether the donor was chosen because it is the leader. */
   readonly donorLeads: boolean;
 }

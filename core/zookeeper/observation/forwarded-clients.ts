@@ -3,14 +3,14 @@
  * and the new servers know their sessions.
  */
 import { ifReachable } from "../../engine/errors";
-import { connectionsOf } from "../../host/sockets";
+import { listTcpConnections } from "../../host/sockets";
 import { parseCons } from "../protocol/four-letter-words";
-import type { Server, FromTo } from "../server/ensemble";
-import { showZxid } from "../protocol/files/file-name";
+import type { Server, EnsemblePair } from "../server/ensemble";
+import { formatZxid } from "../protocol/files/file-name";
 import { isLoopback, readOwnAddresses, resolveNames } from "../../host/addresses";
-import { partnerOf } from "../server/forwarding-pairs";
-import { readSeen } from "../server/forwarding-rules";
-import { allPortsOf } from "../config/client-ports";
+import { getForwardingPartner } from "../server/forwarding-pairs";
+import { readForwardedClients } from "../server/forwarding-rules";
+import { listClientPorts } from "../config/client-ports";
 
 export interface ForwardedClient {
   /** Name of the old host that forwards the client. */
@@ -29,17 +29,17 @@ export interface ForwardedClient {
 }
 
 /** A client still counts as current for this long after its last request, because it may be reconnecting. */
-const CURRENT_SECONDS = 60;
+const RECENT_REQUEST_SECONDS = 60;
 
 /** Lists every open forwarded connection, and every other client address that was seen in the last week. */
-export async function observeForwarded(move: FromTo): Promise<ForwardedClient[]> {
+export async function observeForwardedClients(move: EnsemblePair): Promise<ForwardedClient[]> {
   return (
-    await Promise.all(move.from.servers.map((server) => observeThrough(server, partnerOf(move, server.name))))
+    await Promise.all(move.from.servers.map((server) => observeClientsOfHost(server, getForwardingPartner(move, server.name))))
   ).flat();
 }
 
 /** Lists every address under which a server's host may appear to `seenFrom`. */
-export async function addressesOf({ host, address }: Server, seenFrom: Server): Promise<string[]> {
+export async function listHostAddresses({ host, address }: Server, seenFrom: Server): Promise<string[]> {
   const [own, named] = await Promise.all([
     ifReachable(readOwnAddresses(host)),
     ifReachable(resolveNames(seenFrom.host, [address])),
@@ -53,11 +53,11 @@ export async function addressesOf({ host, address }: Server, seenFrom: Server): 
  * Connections are matched by source port, which masquerading keeps unless the port is taken. In that case the client is
  * listed without a session.
  */
-async function observeThrough(old: Server, partner: Server): Promise<ForwardedClient[]> {
+async function observeClientsOfHost(old: Server, partner: Server): Promise<ForwardedClient[]> {
   const [seen, addresses, connections, cons] = await Promise.all([
-    ifReachable(readSeen(old.endpoint)),
-    addressesOf(old, partner),
-    ifReachable(connectionsOf(partner.host, { own: allPortsOf(partner.ensemble) })),
+    ifReachable(readForwardedClients(old.endpoint)),
+    listHostAddresses(old, partner),
+    ifReachable(listTcpConnections(partner.host, { own: listClientPorts(partner.ensemble) })),
     ifReachable(partner.ask("cons")),
   ]);
   const through = old.name;
@@ -67,11 +67,11 @@ async function observeThrough(old: Server, partner: Server): Promise<ForwardedCl
   const sessions = (cons?.kind === "answered" ? parseCons(cons.text) : []).filter((connection) =>
     addresses.includes(connection.address),
   );
-  const sessionAt = (port?: number) => {
+  const findSession = (port?: number) => {
     const id = sessions.find((connection) => connection.port === port)?.sessionId;
-    return id ? showZxid(BigInt.asUintN(64, id)) : undefined;
+    return id ? formatZxid(BigInt.asUintN(64, id)) : undefined;
   };
-  if (!seen) return ports.map((port) => ({ through, session: sessionAt(port), isCurrent: true }));
+  if (!seen) return ports.map((port) => ({ through, session: findSession(port), isCurrent: true }));
   const open = seen.filter(({ port }) => port !== undefined && ports.includes(port));
   const others = seen.filter(
     ({ address, port }) => port === undefined && !open.some((client) => client.address === address),
@@ -80,14 +80,14 @@ async function observeThrough(old: Server, partner: Server): Promise<ForwardedCl
   return [...open, ...others].map(({ address, port, secondsAgo }) => ({
     through,
     address,
-    session: sessionAt(port),
+    session: findSession(port),
     lastSeen: new Date(now - 1000 * secondsAgo).toISOString().replace(/\.\d+/, ""),
-    isCurrent: port !== undefined || secondsAgo < CURRENT_SECONDS,
+    isCurrent: port !== undefined || secondsAgo < RECENT_REQUEST_SECONDS,
   }));
 }
 
 /** `192.0.2.7 through zk-old1, session 0x1000a3f20000001, last seen 2026-01-31T01:10:22Z` */
-export function formatForwarded({
+export function formatForwardedClient({
   through,
   address = "somebody",
   session,

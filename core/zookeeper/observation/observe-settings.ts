@@ -1,52 +1,52 @@
 /** Reads the effective settings of an ensemble's running servers. */
 import { lt } from "semver";
-import { ifKnown } from "../../engine/fact";
+import { getKnownValue } from "../../engine/fact";
 import type { Ensemble, Server } from "../server/ensemble";
-import type { EnsembleFacts, SeenServer } from "./observe";
-import { JAAS, LIMITS, WORDS, type EnsembleSettings, type Settings, settingsIn } from "../config/settings";
+import type { EnsembleFacts, ObservedServer } from "./observe";
+import { JAAS, CLIENT_LIMITS, WHITELIST_KEY, type EnsembleSettings, type Settings, mergeSettings } from "../config/settings";
 import { Refusal } from "../../engine/errors";
-import { clientPortsIn, NO_PORT } from "../config/client-ports";
-import { configuredBy, readJaas, sectionOf, withTlsProtocol } from "../security/credentials";
+import { parseClientPorts, NO_PORT } from "../config/client-ports";
+import { toRunningServerConfig, readJaas, getJaasSectionName, withTlsProtocol } from "../security/credentials";
 
 /** Omits servers whose configuration is unknown. `check-visible.ts` refuses such a server if it is running. */
 export async function observeSettings(ensemble: Ensemble, facts: EnsembleFacts): Promise<EnsembleSettings> {
-  const each = await Promise.all(
+  const entries = await Promise.all(
     facts.servers.map(async ({ server: { name }, seen }) => {
       const settings = seen && (await readSettings(ensemble.server(name), seen));
       return settings ? [[name, withTlsProtocol(settings, facts.version)] as const] : [];
     }),
   );
-  return { version: facts.version, servers: new Map(each.flat()) };
+  return { version: facts.version, servers: new Map(entries.flat()) };
 }
 
 /**
  * Before 3.5.3, a server without a whitelist also answers these read-only four-letter words, which monitoring tools and
  * HBase use.
  */
-const WORDS_OF_OLD = "stat,wchs,dump,envi";
+const LEGACY_DEFAULT_WORDS = "stat,wchs,dump,envi";
 
-async function readSettings(server: Server, seen: SeenServer): Promise<Settings | undefined> {
-  const config = ifKnown(seen.config);
+async function readSettings(server: Server, seen: ObservedServer): Promise<Settings | undefined> {
+  const config = getKnownValue(seen.config);
   if (!config || seen.process.state !== "known") return undefined;
-  const settings = settingsIn(config);
+  const settings = mergeSettings(config);
   const [conf, jaas] = await Promise.all([
     seen.answer.kind === "serving" ? server.ask("conf") : undefined,
-    readJaas(configuredBy(server.host, seen.process.value.pid, config)).catch(unlessRefused),
+    readJaas(toRunningServerConfig(server.host, seen.process.value.pid, config)).catch(ignoreRefusal),
   ]);
   // The JAAS setting is dropped only if the file has no server section. A missing file may have had one.
-  if (jaas && !(["server", "quorumServer"] as const).some((use) => jaas.has(sectionOf(settings, use))))
+  if (jaas && !(["server", "quorumServer"] as const).some((use) => jaas.has(getJaasSectionName(settings, use))))
     settings.delete(JAAS);
-  const { tls } = clientPortsIn(config.entries, seen.myid) ?? {};
+  const { tls } = parseClientPorts(config.entries, seen.myid) ?? {};
   settings.delete("clientPortAddress");
   if (tls?.isPlainLocal) settings.set("clientPortAddress", "127.0.0.1");
   if (tls && !tls.plainPort) settings.set("clientPort", NO_PORT);
-  if (seen.answer.kind === "serving" && lt(seen.answer.version, "3.5.3-0") && !settings.has(WORDS))
-    settings.set(WORDS, WORDS_OF_OLD);
-  if (conf?.kind === "answered") correct(settings, conf.text);
+  if (seen.answer.kind === "serving" && lt(seen.answer.version, "3.5.3-0") && !settings.has(WHITELIST_KEY))
+    settings.set(WHITELIST_KEY, LEGACY_DEFAULT_WORDS);
+  if (conf?.kind === "answered") applyConfOverrides(settings, conf.text);
   return settings;
 }
 
-function unlessRefused(error: unknown): undefined {
+function ignoreRefusal(error: unknown): undefined {
   if (!(error instanceof Refusal)) throw error;
 }
 
@@ -54,11 +54,11 @@ function unlessRefused(error: unknown): undefined {
  * Overrides settings with the in-memory values from `conf`, because zoo.cfg may have been edited since the server
  * started.
  */
-function correct(settings: Map<string, string>, conf: string): void {
+function applyConfOverrides(settings: Map<string, string>, conf: string): void {
   for (const key of ["tickTime", "minSessionTimeout", "maxSessionTimeout", "maxClientCnxns"]) {
     const value = new RegExp(`^${key}=(\\d+)$`, "m").exec(conf)?.[1];
     if (value === undefined) continue;
-    const limit = LIMITS[key] ?? ((some: Settings) => some.get(key));
+    const limit = CLIENT_LIMITS[key] ?? ((values: Settings) => values.get(key));
     if (limit(settings) !== limit(new Map([...settings, [key, value]]))) settings.set(key, value);
   }
 }

@@ -4,18 +4,18 @@
  * connected clients.
  */
 import { CommandFailed, HostUnreachable, Refusal } from "../../engine/errors";
-import { ABSENT, ifKnown, known, unknown, type Fact } from "../../engine/fact";
+import { ABSENT, getKnownValue, knownFact, unknownFact, type Fact } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
-import { connectionsOf, type Listener } from "../../host/sockets";
+import { listTcpConnections, type Listener } from "../../host/sockets";
 import type { SrvrAnswer } from "../protocol/srvr";
-import { isLead } from "../protocol/srvr";
+import { isLeaderMode } from "../protocol/srvr";
 import { readMyid } from "../server/disable";
-import { membersIn, normalId } from "../config/members";
-import { mayBeZooKeeper, processesOf } from "../discovery/process";
+import { parseMembers, normalizeServerId } from "../config/members";
+import { canBeZooKeeper, findServerProcesses } from "../discovery/process";
 import { readRunningConfig, type RunningConfig } from "../discovery/running-config";
 import type { Server, Ensemble, Member } from "../server/ensemble";
-import { supervisorOf } from "../discovery/supervisor";
+import { findSupervisor } from "../discovery/supervisor";
 import type { Supervisor } from "../config/supervisor-schema";
 
 /** A file in a `version-2` directory. */
@@ -28,7 +28,7 @@ export interface StoredFile {
 export interface ServerFacts {
   readonly server: Member;
   /** Absent when the host cannot be reached, or cannot list its processes and files. */
-  readonly seen?: SeenServer;
+  readonly seen?: ObservedServer;
   /** The reason why `seen` is absent. */
   readonly unreachable?: string;
 }
@@ -37,7 +37,7 @@ export interface ServerFacts {
  * The facts about a server on a reachable host. `check-visible.ts` refuses a server if a fact is unknown, or if the
  * server answers although it has no process.
  */
-export interface SeenServer {
+export interface ObservedServer {
   /**
    * The process that listens on the client port; unknown if that is a proxy. Absent while the server is stopped, as are
    * `config` and `supervisor`.
@@ -65,7 +65,7 @@ export async function observeEnsemble(ensemble: Ensemble): Promise<EnsembleFacts
   const servers = found.map((facts) =>
     isObserver(facts, found) ? { ...facts, server: { ...facts.server, observer: true as const } } : facts,
   );
-  const leaders = servers.filter(({ seen }) => seen?.answer.kind === "serving" && isLead(seen.answer.mode));
+  const leaders = servers.filter(({ seen }) => seen?.answer.kind === "serving" && isLeaderMode(seen.answer.mode));
   const leader = leaders.length === 1 ? leaders[0] : undefined;
   const answer = leader?.seen?.answer;
   return {
@@ -78,14 +78,14 @@ export async function observeEnsemble(ensemble: Ensemble): Promise<EnsembleFacts
 /** A server that is not serving counts as an observer if every configuration that lists it marks it as an observer. */
 function isObserver({ seen }: ServerFacts, all: readonly ServerFacts[]): boolean {
   if (seen?.answer.kind === "serving") return seen.answer.mode === "observer";
-  const members = all.flatMap((facts) => membersIn(entriesOf(facts.seen)));
+  const members = all.flatMap((facts) => parseMembers(getConfigEntries(facts.seen)));
   const lines = members.filter(({ id }) => id === seen?.myid);
   return lines.length > 0 && lines.every((line) => line.isObserver);
 }
 
 /** Returns the entries of a server's zoo.cfg, or an empty map if its configuration is unknown. */
-export function entriesOf(seen: SeenServer | undefined): ReadonlyMap<string, string> {
-  return ifKnown(seen?.config)?.entries ?? new Map();
+export function getConfigEntries(seen: ObservedServer | undefined): ReadonlyMap<string, string> {
+  return getKnownValue(seen?.config)?.entries ?? new Map();
 }
 
 /** Whether a process holds the server's port. */
@@ -103,7 +103,7 @@ async function observeServer(server: Server): Promise<ServerFacts> {
   const { name, address, observer } = server;
   const member = { name, address, ...(observer && { observer }) };
   try {
-    return { server: member, seen: await inspect(server) };
+    return { server: member, seen: await inspectServer(server) };
   } catch (error) {
     if (error instanceof HostUnreachable || error instanceof Refusal || error instanceof CommandFailed) {
       return { server: member, unreachable: error.message };
@@ -128,42 +128,42 @@ function parseStoredFiles(lines: readonly string[], prefix: string): StoredFile[
   });
 }
 
-async function inspect(server: Server): Promise<SeenServer> {
-  const { host, endpoint, folders } = server;
-  const process = processIn(await processesOf(endpoint), endpoint.port);
-  const running = ifKnown(process);
+async function inspectServer(server: Server): Promise<ObservedServer> {
+  const { host, endpoint, directories: folders } = server;
+  const process = selectServerProcess(await findServerProcesses(endpoint), endpoint.port);
+  const running = getKnownValue(process);
   const [files, config, supervisor] = await Promise.all([
     host.query(listStoredFilesScript, { dataDir: folders.data, dataLogDir: folders.log }),
     process.state === "unknown" ? process : readRunningConfig(host, running),
-    running ? supervisorOf(host, running.pid) : ABSENT,
+    running ? findSupervisor(host, running.pid) : ABSENT,
   ]);
   const [myid, answer] = await Promise.all([
-    readMyid(host, ifKnown(config)?.folders.dataDir ?? folders.data),
+    readMyid(host, getKnownValue(config)?.directories.dataDir ?? folders.data),
     server.status(),
   ]);
-  return { process, config, supervisor, myid: myid && normalId(myid), answer, ...files };
+  return { process, config, supervisor, myid: myid && normalizeServerId(myid), answer, ...files };
 }
 
 /**
  * Picks the server's process among the listeners on its port. A proxy that listens next to it belongs to the container
  * engine.
  */
-function processIn(listeners: readonly Listener[], port: number): Fact<Listener> {
+function selectServerProcess(listeners: readonly Listener[], port: number): Fact<Listener> {
   // A process that has exited since it was listed has no arguments.
   const [first, ...others] = listeners.filter(({ args }) => args.length > 0);
   if (!first) return ABSENT;
-  const [server, second] = [first, ...others].filter(mayBeZooKeeper);
+  const [server, second] = [first, ...others].filter(canBeZooKeeper);
   if (!server)
-    return unknown(`port ${port} held by pid ${first.pid} (${first.args[0]}), which is not ZooKeeper`);
+    return unknownFact(`port ${port} held by pid ${first.pid} (${first.args[0]}), which is not ZooKeeper`);
   // A child that the JVM has just forked shares the JVM's arguments and sockets, and is not a second server.
   const isAnother = second !== undefined && second.args.join() !== server.args.join();
   return isAnother
-    ? unknown(`two servers on port ${port}, pid ${server.pid} and ${second.pid}`)
-    : known(server);
+    ? unknownFact(`two servers on port ${port}, pid ${server.pid} and ${second.pid}`)
+    : knownFact(server);
 }
 
 /** Lists the local addresses from which a host connects to `peerPort` on other hosts. */
-export async function connectsFrom(host: Host, peerPort: number): Promise<string[]> {
-  const connections = await connectionsOf(host, { peer: peerPort });
+export async function listOutgoingAddresses(host: Host, peerPort: number): Promise<string[]> {
+  const connections = await listTcpConnections(host, { peer: peerPort });
   return connections.map(({ own }) => own.address);
 }

@@ -3,9 +3,9 @@ import { formatProblem, type Problem } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
 import type { Host } from "../../host/contract";
 import { observeClientAccess, type ClientAccess } from "./client-access";
-import { formatServers, quorumOf, type Ensemble, type ServerStatus } from "../server/ensemble";
-import { showZxid } from "../protocol/files/file-name";
-import { formatAnswer, highestZxid, isLead, isLed, runs } from "../protocol/srvr";
+import { formatServers, getQuorumSize, type Ensemble, type ServerStatus } from "../server/ensemble";
+import { formatZxid } from "../protocol/files/file-name";
+import { formatAnswer, findHighestZxid, isLeaderMode, hasLeader, isProcessUp } from "../protocol/srvr";
 
 /** The levels of monitoring plugins, from best to worst. */
 export const LEVELS = ["ok", "unknown", "warning", "critical"] as const;
@@ -45,7 +45,7 @@ export async function verifyServing(
   options: ServingOptions = {},
 ): Promise<ServingVerification> {
   const observe = async () => {
-    const servers = await observeAll(ensemble, options.clientHosts ?? []);
+    const servers = await observeAllServers(ensemble, options.clientHosts ?? []);
     return { servers, done: !isElecting(servers), found: "" };
   };
   const timeoutMs = options.awaitsElection ? ELECTION_TIMEOUT_MS : 0;
@@ -82,7 +82,7 @@ export function describeUnexpectedMode(status: ServerStatus, expectation: string
   };
 }
 
-function observeAll({ servers }: Ensemble, clientHosts: readonly Host[]): Promise<ClientAccess[]> {
+function observeAllServers({ servers }: Ensemble, clientHosts: readonly Host[]): Promise<ClientAccess[]> {
   return Promise.all(
     servers.map((server, index) => {
       const peers = [...servers.slice(index + 1), ...servers.slice(0, index)].map(({ host }) => host);
@@ -94,8 +94,8 @@ function observeAll({ servers }: Ensemble, clientHosts: readonly Host[]): Promis
 
 function isElecting(servers: readonly ClientAccess[]): boolean {
   const { voters, quorum } = findVoters(servers);
-  const hasQuorum = voters.filter(isLed).length >= quorum && countLeaders(servers) === 1;
-  return !hasQuorum && voters.filter(runs).length >= quorum;
+  const hasQuorum = voters.filter(hasLeader).length >= quorum && countLeaders(servers) === 1;
+  return !hasQuorum && voters.filter(isProcessUp).length >= quorum;
 }
 
 function checkAcceptsWrites(ensemble: Ensemble, servers: readonly ClientAccess[]): Problem | undefined {
@@ -117,13 +117,13 @@ function checkZxid(
   servers: readonly ClientAccess[],
   acknowledged: bigint | undefined,
 ): Problem | undefined {
-  const zxid = highestZxid(servers);
+  const zxid = findHighestZxid(servers);
   if (zxid === undefined || acknowledged === undefined || zxid >= acknowledged) return undefined;
   return {
     code: "acknowledged-writes-missing",
     where: formatServers(ensemble),
-    found: `the ${ensemble.side} serving at zxid ${showZxid(zxid)}`,
-    expected: `at least ${showZxid(acknowledged)}, which it had acknowledged`,
+    found: `the ${ensemble.side} serving at zxid ${formatZxid(zxid)}`,
+    expected: `at least ${formatZxid(acknowledged)}, which it had acknowledged`,
     fix: "Its servers have lost data. Stop them and restore their files, or set acceptDataLoss: true to go on without it.",
   };
 }
@@ -143,9 +143,9 @@ function findVoters(servers: readonly ClientAccess[]) {
   const voters = servers.filter(
     ({ server, answer }) => !server.observer && !(answer?.kind === "serving" && answer.mode === "observer"),
   );
-  return { voters, quorum: quorumOf(voters.map(({ server }) => server)) };
+  return { voters, quorum: getQuorumSize(voters.map(({ server }) => server)) };
 }
 
 function countLeaders(servers: readonly ServerStatus[]): number {
-  return servers.filter(({ answer }) => answer?.kind === "serving" && isLead(answer.mode)).length;
+  return servers.filter(({ answer }) => answer?.kind === "serving" && isLeaderMode(answer.mode)).length;
 }

@@ -8,31 +8,31 @@
  */
 import { randomInt } from "node:crypto";
 import { OpCode } from "./files/txn-types";
-import { counterOf, epochOf } from "./files/zxid-order";
+import { getZxidCounter, getEpoch } from "./files/zxid-order";
 
 const COUNTER_BITS = 24n;
-const COUNTER = (1n << COUNTER_BITS) - 1n;
-const EPOCH = 0x7fn;
+const COUNTER_MASK = (1n << COUNTER_BITS) - 1n;
+const EPOCH_MASK = 0x7fn;
 
 /**
  * Encodes a zxid as the cxid of a relayed transaction. The result is negative, because clients count up from 1 and a
  * leader's own transactions have cxid 0.
  */
-export function markOf(zxid: bigint): number {
-  return Number(((epochOf(zxid) & EPOCH) << COUNTER_BITS) | (counterOf(zxid) & COUNTER)) - 2 ** 31;
+export function encodeMark(zxid: bigint): number {
+  return Number(((getEpoch(zxid) & EPOCH_MASK) << COUNTER_BITS) | (getZxidCounter(zxid) & COUNTER_MASK)) - 2 ** 31;
 }
 
 /** Returns the first zxid at or after `after` that has this mark. */
-export function zxidOf(mark: number, after: bigint): bigint {
+export function decodeMark(mark: number, after: bigint): bigint {
   const bits = BigInt(mark + 2 ** 31);
-  const epochs = ((bits >> COUNTER_BITS) - epochOf(after)) & EPOCH;
-  const counter = bits & COUNTER;
-  if (epochs > 0n) return ((epochOf(after) + epochs) << 32n) | counter;
-  return after + ((counter - counterOf(after)) & COUNTER);
+  const epochs = ((bits >> COUNTER_BITS) - getEpoch(after)) & EPOCH_MASK;
+  const counter = bits & COUNTER_MASK;
+  if (epochs > 0n) return ((getEpoch(after) + epochs) << 32n) | counter;
+  return after + ((counter - getZxidCounter(after)) & COUNTER_MASK);
 }
 
 /** Whether the relay sent this transaction, which its negative cxid shows. */
-export function isRelayed({ cxid }: Header): boolean {
+export function isRelayed({ cxid }: TxnHeader): boolean {
   return cxid < 0;
 }
 
@@ -40,54 +40,54 @@ export function isRelayed({ cxid }: Header): boolean {
  * The relay's own session. It stands in for session 0, in which a leader deletes containers and which accepts no
  * requests. No server assigns this id, and it cannot be mistaken for a milestone's zxid.
  */
-export const OWN_SESSION = 0x7fff_ffff_0000_0000n;
+export const RELAY_SESSION_ID = 0x7fff_ffff_0000_0000n;
 
 /**
  * Whether a writer other than the relay changed the tree or ended a session. A new session owns nothing yet and is
  * ignored.
  */
-export function isForeign(header: Header): boolean {
-  if (header.clientId === OWN_SESSION) return false;
+export function isForeignWrite(header: TxnHeader): boolean {
+  if (header.clientId === RELAY_SESSION_ID) return false;
   return !isRelayed(header) && header.type !== OpCode.error && header.type !== OpCode.createSession;
 }
 
 /** A cxid that no real session reaches. */
-const MILESTONE = 2 ** 31 - 1;
+const MILESTONE_CXID = 2 ** 31 - 1;
 
 /** The cxid with which the cutover restores a session's timeout. From then on, that session may expire. */
-export const RESTORED_AT_CUTOVER = MILESTONE - 2;
+export const RESTORED_AT_CUTOVER_CXID = MILESTONE_CXID - 2;
 
 /** A request that must fail, because its session does not exist. */
-export interface Failing {
+export interface FailingRequest {
   readonly session: bigint;
   readonly cxid: number;
 }
 
 /** Creates the request which records that everything up to `zxid` has been relayed. */
-export function milestoneAt(zxid: bigint): Failing {
-  return { session: zxid, cxid: MILESTONE };
+export function createMilestone(zxid: bigint): FailingRequest {
+  return { session: zxid, cxid: MILESTONE_CXID };
 }
 
 /**
  * Creates a request whose result is committed after every request sent before it. Its random session id makes each
  * barrier unique, even across senders.
  */
-export function barrier(): Failing {
-  return { session: BigInt(randomInt(2 ** 47)), cxid: MILESTONE - 1 };
+export function createBarrier(): FailingRequest {
+  return { session: BigInt(randomInt(2 ** 47)), cxid: MILESTONE_CXID - 1 };
 }
 
-export function isSame(header: Header, { session, cxid }: Failing): boolean {
+export function isResultOfRequest(header: TxnHeader, { session, cxid }: FailingRequest): boolean {
   return header.clientId === session && header.cxid === cxid;
 }
 
 /** The header of a transaction in the destination's log. */
-export interface Header {
+export interface TxnHeader {
   readonly clientId: bigint;
   readonly cxid: number;
   readonly type: number;
 }
 
-export function headerOf(payload: Buffer): Header {
+export function parseTxnHeader(payload: Buffer): TxnHeader {
   return {
     clientId: payload.readBigInt64BE(0),
     cxid: payload.readInt32BE(8),
@@ -95,12 +95,12 @@ export function headerOf(payload: Buffer): Header {
   };
 }
 
-function isMilestone({ cxid, type }: Header): boolean {
-  return cxid === MILESTONE && type === OpCode.error;
+function isMilestone({ cxid, type }: TxnHeader): boolean {
+  return cxid === MILESTONE_CXID && type === OpCode.error;
 }
 
 /** Derives the relay's position from the destination's log. Add transactions in order, starting anywhere in the log. */
-export class Trail {
+export class CheckpointReader {
   /** The last transaction of `from` that the destination holds. Undefined until a milestone has been read. */
   position: bigint | undefined;
   /** Transactions that did not come from the relay. */
@@ -109,16 +109,16 @@ export class Trail {
   private readonly mayExpire = new Set<bigint>();
 
   add(payload: Buffer): void {
-    const header = headerOf(payload);
+    const header = parseTxnHeader(payload);
     if (isMilestone(header)) {
       if (this.position === undefined || header.clientId > this.position) this.position = header.clientId;
-    } else if (header.type === OpCode.createSession && header.cxid === RESTORED_AT_CUTOVER) {
+    } else if (header.type === OpCode.createSession && header.cxid === RESTORED_AT_CUTOVER_CXID) {
       this.mayExpire.add(header.clientId);
-    } else if (isForeign(header)) {
+    } else if (isForeignWrite(header)) {
       if (header.type !== OpCode.closeSession || !this.mayExpire.has(header.clientId))
         this.foreign.push(payload);
     } else if (this.position !== undefined && isRelayed(header) && header.type !== OpCode.error) {
-      this.position = zxidOf(header.cxid, this.position);
+      this.position = decodeMark(header.cxid, this.position);
     }
   }
 }

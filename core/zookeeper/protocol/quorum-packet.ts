@@ -47,28 +47,28 @@ export function encodePacket({ type, zxid, data = EMPTY, as }: PacketToSend): Bu
 }
 
 /** Returns the writer's bytes without the length prefix, which only the client protocol has. */
-export function unframed(writer: JuteWriter): Buffer {
+export function toUnframedBytes(writer: JuteWriter): Buffer {
   return writer.frame().subarray(4);
 }
 
 const EMPTY = Buffer.alloc(0);
-const WHAT = "a packet of the quorum port";
+const PACKET_DESCRIPTION = "a packet of the quorum port";
 
 /**
  * Reads the next packet, whose data stays valid after later reads.
  * @throws BrokenFileError `truncated` if the connection ends in the middle of the packet
  */
 export async function readPacket(reader: JuteStream): Promise<QuorumPacket> {
-  await need(reader, 16);
+  await waitForBytes(reader, 16);
   const data = Math.max(0, reader.length(12, "a packet's data"));
   let size = 16 + data + 4;
-  await need(reader, size);
+  await waitForBytes(reader, size);
   // Skip the sender's identities (authinfo). Leaders send either none, or identities that are irrelevant here.
   for (let left = 2 * Math.max(0, reader.length(16 + data, "a list of names")); left > 0; left--) {
-    await need(reader, size + 4);
+    await waitForBytes(reader, size + 4);
     size += 4 + Math.max(0, reader.length(size, "a name"));
   }
-  await need(reader, size);
+  await waitForBytes(reader, size);
   const { at, buffer } = reader;
   const packet = { type: reader.int(), zxid: reader.long(4), data: buffer.subarray(at + 16, at + 16 + data) };
   reader.skip(size);
@@ -76,6 +76,6 @@ export async function readPacket(reader: JuteStream): Promise<QuorumPacket> {
 }
 
 /** Waits only if the bytes are not buffered yet. Most packets have already arrived. */
-async function need(reader: JuteStream, bytes: number): Promise<void> {
-  if (!reader.have(bytes)) await reader.need(bytes, WHAT);
+async function waitForBytes(reader: JuteStream, bytes: number): Promise<void> {
+  if (!reader.hasBytes(bytes)) await reader.requireBytes(bytes, PACKET_DESCRIPTION);
 }

@@ -21,36 +21,36 @@ export type SrvrAnswer =
     }
   | { readonly kind: Exclude<Answer["kind"], "answered"> | "unreadable" | "late" };
 
-export type Late = { readonly kind: "late" };
+export type LateAnswer = { readonly kind: "late" };
 
 /** The answer of one of several servers. `answer` is missing if the host cannot be reached. */
-export interface Answered {
+export interface NamedSrvrAnswer {
   readonly name: string;
   readonly answer?: SrvrAnswer;
 }
 
 /** The highest last zxid that any of the servers reports. Undefined if none is serving. */
-export function highestZxid(answers: readonly Answered[]): bigint | undefined {
+export function findHighestZxid(answers: readonly NamedSrvrAnswer[]): bigint | undefined {
   const zxids = answers.map(({ answer }) => (answer?.kind === "serving" ? answer.zxid : undefined));
   return zxids.reduce((a, b) => (a === undefined || (b !== undefined && b > a) ? b : a), undefined);
 }
 
 /** Whether the server's process is running, with or without a quorum. */
-export function runs({ answer }: Pick<Answered, "answer">): boolean {
+export function isProcessUp({ answer }: Pick<NamedSrvrAnswer, "answer">): boolean {
   return answer?.kind === "serving" || answer?.kind === "notServing";
 }
 
 /** Whether the server has a leader, or is the leader. A read-only server has lost its leader. */
-export function isLed({ answer }: Pick<Answered, "answer">): boolean {
+export function hasLeader({ answer }: Pick<NamedSrvrAnswer, "answer">): boolean {
   return answer?.kind === "serving" && answer.mode !== "read-only";
 }
 
-export function isLead(mode: Mode): boolean {
+export function isLeaderMode(mode: Mode): boolean {
   return mode === "leader" || mode === "standalone";
 }
 
 /** Formats several servers' answers as a comma-separated list, such as `zk1 leader 3.4.14, zk2 follower 3.4.14`. */
-export function formatEach(servers: readonly Answered[]): string {
+export function formatServerAnswers(servers: readonly NamedSrvrAnswer[]): string {
   return servers
     .map(({ name, answer }) => `${name} ${answer ? formatAnswer(answer) : "is out of reach"}`)
     .join(", ");

@@ -16,15 +16,15 @@
  * The extension for a relayed session. An election on the destination, a restart of the relay, or a one-minute network
  * outage would each outlast the clients' own timeouts.
  */
-export const SESSION_MS = 120_000;
+export const RELAYED_SESSION_EXTENSION_MS = 120_000;
 
 /**
  * The extension for sessions in the seed snapshot. Nothing keeps these sessions alive until the destination has elected
  * a leader and its tree has been verified, which takes minutes with millions of znodes or on a busy machine.
  */
-export const FIRST_SESSION_MS = 600_000;
+export const SEEDED_SESSION_EXTENSION_MS = 600_000;
 
-type Extension = typeof SESSION_MS | typeof FIRST_SESSION_MS;
+type Extension = typeof RELAYED_SESSION_EXTENSION_MS | typeof SEEDED_SESSION_EXTENSION_MS;
 
 const ROUNDING_MS = 10;
 const MARKER_MS = 1;
@@ -38,6 +38,6 @@ export function extendTimeout(storedMs: number, extensionMs: Extension): number 
 /** @returns the client's own timeout in milliseconds, or undefined if `storedMs` is not an extended timeout */
 export function decodeOwnTimeout(storedMs: number): number | undefined {
   if (storedMs % ROUNDING_MS !== MARKER_MS) return undefined;
-  const extensionMs = [SESSION_MS, FIRST_SESSION_MS].find((ms) => storedMs > ms && storedMs < 2 * ms);
+  const extensionMs = [RELAYED_SESSION_EXTENSION_MS, SEEDED_SESSION_EXTENSION_MS].find((ms) => storedMs > ms && storedMs < 2 * ms);
   return extensionMs && storedMs - extensionMs - MARKER_MS;
 }

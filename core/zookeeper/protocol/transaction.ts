@@ -5,15 +5,15 @@
  * parent's count of children, from which sequence numbers are made. Their zxids and times differ. So does the digest
  * that 3.6 and later append.
  */
-import { inOlderTerms } from "./files/older-txn";
-import { decodeTxn, txnOf, type Txn, type TxnPart } from "./files/txn";
+import { downgradeTxn } from "./files/older-txn";
+import { decodeTxn, parseTxn, type Txn, type TxnPart } from "./files/txn";
 import { collectTypes, OpCode, UNKNOWN_TO_34 } from "./files/txn-types";
 import { TXN_HEADER_BYTES } from "./files/log-end";
-import { OWN_SESSION } from "./mark";
-import { extendTimeout, SESSION_MS } from "./timeouts";
+import { RELAY_SESSION_ID } from "./mark";
+import { extendTimeout, RELAYED_SESSION_EXTENSION_MS } from "./timeouts";
 
 /** The location that error messages give for an unreadable transaction. */
-export const WHERE = "the leader's transactions";
+export const RELAYED_TXN_LOCATION = "the leader's transactions";
 
 /**
  * Types that the relay replaces with equivalent types. Only 3.7.2 and later accept a create2 request inside a multi,
@@ -22,31 +22,31 @@ export const WHERE = "the leader's transactions";
 const NEVER_RELAYED: ReadonlySet<number> = new Set([OpCode.create2, OpCode.deleteContainer, OpCode.reconfig]);
 
 /** @param supportsContainers whether the destination runs 3.5 or later */
-export function inTermsOf(knowsContainers: boolean, payload: Buffer): Txn {
-  const txn = txnOf(inOlderTerms(WHERE, payload, knowsContainers ? NEVER_RELAYED : UNKNOWN_TO_34));
-  const body = txn.body.subarray(0, decodeTxn(WHERE, txn).byteLength);
+export function normalizeTxn(supportsContainers: boolean, payload: Buffer): Txn {
+  const txn = parseTxn(downgradeTxn(RELAYED_TXN_LOCATION, payload, supportsContainers ? NEVER_RELAYED : UNKNOWN_TO_34));
+  const body = txn.body.subarray(0, decodeTxn(RELAYED_TXN_LOCATION, txn).byteLength);
   return {
     ...txn,
-    clientId: txn.clientId === 0n ? OWN_SESSION : txn.clientId,
-    body: txn.type === OpCode.createSession ? extendTimeoutIn(body) : body,
+    clientId: txn.clientId === 0n ? RELAY_SESSION_ID : txn.clientId,
+    body: txn.type === OpCode.createSession ? extendCreateSessionTimeout(body) : body,
   };
 }
 
 /** Whether the transaction creates a container or a TTL znode, which a leader deletes on its own timer. */
-export function createsExpiring(payload: Buffer): boolean {
+export function createsExpiringZnode(payload: Buffer): boolean {
   const types = new Set<number>();
   collectTypes(payload.readInt32BE(28), payload.subarray(TXN_HEADER_BYTES), types);
   return types.has(OpCode.createContainer) || types.has(OpCode.createTTL);
 }
 
 /** Whether the transaction records a failed request, or a multi with a failed part, and therefore changes nothing. */
-export function isFailed(txn: TxnPart): boolean {
+export function isFailedTxn(txn: TxnPart): boolean {
   if (txn.type === OpCode.error) return true;
-  return txn.type === OpCode.multi && decodeTxn(WHERE, txn).parts.some(({ type }) => type === OpCode.error);
+  return txn.type === OpCode.multi && decodeTxn(RELAYED_TXN_LOCATION, txn).parts.some(({ type }) => type === OpCode.error);
 }
 
-function extendTimeoutIn(createSession: Buffer): Buffer {
+function extendCreateSessionTimeout(createSession: Buffer): Buffer {
   const extended = Buffer.alloc(4);
-  extended.writeInt32BE(extendTimeout(createSession.readInt32BE(), SESSION_MS));
+  extended.writeInt32BE(extendTimeout(createSession.readInt32BE(), RELAYED_SESSION_EXTENSION_MS));
   return extended;
 }

@@ -8,32 +8,32 @@ import { defineScript } from "../../host/script";
  * The result of one connection attempt. The kind is `untried` if the host is unreachable or has no tool to connect
  * with.
  */
-export interface Dialled {
+export interface PortProbeResult {
   readonly kind: DialFailure | "open" | "untried";
   readonly reason: string;
 }
 
-export async function tryPort(server: Endpoint<Host>): Promise<Dialled> {
+export async function probePort(server: Endpoint<Host>): Promise<PortProbeResult> {
   const { host, port, address } = server;
   try {
     (await host.dial(port, address)).destroy();
     return { kind: "open", reason: "" };
   } catch (error) {
     if (error instanceof DialFailed) {
-      const told = { kind: error.kind, reason: error.reason.replace(/^.*?: /, "") };
-      if (told.kind === "refused" || told.kind === "unanswered") return told;
+      const tunnelResult = { kind: error.kind, reason: error.reason.replace(/^.*?: /, "") };
+      if (tunnelResult.kind === "refused" || tunnelResult.kind === "unanswered") return tunnelResult;
       // sshd either forbids forwarding or gives no reason for the failure, so connect with a program on the host
       // instead.
-      const dialled = await host.query(dialPort, { address: address ?? host.address, port });
-      return dialled.kind === "untried" && told.kind === "failed" ? told : dialled;
+      const scriptResult = await host.query(dialPortScript, { address: address ?? host.address, port });
+      return scriptResult.kind === "untried" && tunnelResult.kind === "failed" ? tunnelResult : scriptResult;
     }
     if (error instanceof HostUnreachable) return { kind: "untried", reason: error.text };
     throw error;
   }
 }
 
-const dialPort = defineScript<{ address: string; port: number }>(__dirname, "dial-port.sh").returning(
-  (output): Dialled => {
+const dialPortScript = defineScript<{ address: string; port: number }>(__dirname, "dial-port.sh").returning(
+  (output): PortProbeResult => {
     if (output.has("open")) return { kind: "open", reason: "" };
     const reason = output.first("error")?.trimEnd();
     if (reason === undefined)

@@ -4,70 +4,70 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { HostUnreachable } from "../../engine/errors";
-import { BrokenFile } from "../protocol/files/broken-file";
-import { zxidIn } from "../protocol/files/txn";
+import { BrokenFileError } from "../protocol/files/broken-file";
+import { readTxnZxid } from "../protocol/files/txn";
 import { LogReader } from "./log-reader";
-import { Ahead, Gap, Observer, type ObserverOptions } from "./observer";
-import { leaderOf, type Leader, type Peer } from "./peers";
+import { LeaderBehindError, TransactionGapError, Observer, type ObserverOptions } from "./observer";
+import { findLeaderPeer, type Leader, type Peer } from "./peers";
 
-export interface FollowOptions extends ObserverOptions {
+export interface ObserveCommitsOptions extends ObserverOptions {
   readonly signal: AbortSignal;
   readonly onLost?: () => void;
 }
 
-const LOOK_EVERY_MS = 50;
+const RECONNECT_DELAY_MS = 50;
 
 /**
  * Consume the transactions promptly, because unread transactions accumulate in the leader's memory.
  * @throws Refusal if transactions are permanently lost
  */
-export async function* follow(
+export async function* observeCommits(
   peers: readonly Peer[],
-  options: FollowOptions,
+  options: ObserveCommitsOptions,
 ): AsyncGenerator<readonly Buffer[], void, void> {
   const { signal } = options;
   let { after } = options;
   while (!signal.aborted) {
-    const leader = await leaderOf(peers);
+    const leader = await findLeaderPeer(peers);
     try {
-      for await (const transactions of leader ? readFrom(leader, { ...options, after }) : []) {
+      for await (const transactions of leader ? readLeaderCommits(leader, { ...options, after }) : []) {
         const last = transactions.at(-1);
-        if (last) after = zxidIn(last);
+        if (last) after = readTxnZxid(last);
         yield transactions;
       }
     } catch (error) {
-      if (!isLost(error)) throw error;
+      if (!isConnectionLost(error)) throw error;
     }
-    if (!signal.aborted) await pause(LOOK_EVERY_MS);
+    if (!signal.aborted) await pause(RECONNECT_DELAY_MS);
   }
 }
 
-async function* readFrom(
+async function* readLeaderCommits(
   leader: Leader,
-  options: FollowOptions,
+  options: ObserveCommitsOptions,
 ): AsyncGenerator<readonly Buffer[], void, void> {
   const { after, signal } = options;
   try {
-    yield* received(await Observer.join(leader.peer, options), options);
+    yield* receiveTransactions(await Observer.join(leader.peer, options), options);
   } catch (error) {
     // A 3.4 leader keeps only 500 transactions in memory. Nothing writes while the relay is away, so the log has the
     // rest.
-    if (error instanceof Gap) yield* new LogReader(leader.peer.server, error.after).upTo(leader.zxid, signal);
-    else if (!(error instanceof Ahead) || leader.zxid < after) throw error;
+    if (error instanceof TransactionGapError) yield* new LogReader(leader.peer.server, error.after).upTo(leader.zxid, signal);
+    else if (!(error instanceof LeaderBehindError) || leader.zxid < after) throw error;
   }
 }
 
-async function* received(
+async function* receiveTransactions(
   observer: Observer,
-  options: FollowOptions,
+  options: ObserveCommitsOptions,
 ): AsyncGenerator<readonly Buffer[], void, void> {
   const close = () => observer.close();
   options.signal.addEventListener("abort", close, { once: true });
   try {
-    if (!options.signal.aborted) yield* observer.transactions();
+    if (!options.signal.aborted) yield* observer.streamTransactions();
   } catch (error) {
     // The next connection fetches the missing transactions.
-    if (!(error instanceof Gap)) throw error;
+    if (!(error instanceof TransactionGapError)) throw error;
   } finally {
     options.signal.removeEventListener("abort", close);
     close();
@@ -76,6 +76,6 @@ async function* received(
 }
 
 /** Whether the error means a lost connection, as opposed to invalid data. */
-function isLost(error: unknown): boolean {
-  return error instanceof HostUnreachable || (error instanceof BrokenFile && error.kind === "truncated");
+function isConnectionLost(error: unknown): boolean {
+  return error instanceof HostUnreachable || (error instanceof BrokenFileError && error.kind === "truncated");
 }

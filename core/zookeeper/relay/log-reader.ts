@@ -15,22 +15,22 @@ import { setTimeout as pause } from "node:timers/promises";
 import { defineProblem, Refusal } from "../../engine/errors";
 import type { Server } from "../server/ensemble";
 import { drain } from "../protocol/files/drain";
-import { showZxid, zxidOf } from "../protocol/files/file-name";
-import { unread, walkLog } from "../protocol/files/log";
+import { formatZxid, parseFileZxid } from "../protocol/files/file-name";
+import { createEmptyVerdict, walkLog } from "../protocol/files/log";
 import { FRAME_BYTES, type LogEnd } from "../protocol/files/log-end";
-import { zxidIn } from "../protocol/files/txn";
-import { counterOf, findGap, zxidOrder } from "../protocol/files/zxid-order";
-import { dataFilePath, listFiles, logsFrom, versionDir, type DataFiles } from "../server/data/data-directory";
+import { readTxnZxid } from "../protocol/files/txn";
+import { getZxidCounter, findGap, classifyZxidOrder } from "../protocol/files/zxid-order";
+import { getDataFilePath, listServerFiles, selectLogsToReplay, getVersionDir, type DataFiles } from "../server/data/data-directory";
 import type { LogPosition } from "../server/data/walk-logs";
 import { MAX_FIELD_BYTES } from "../protocol/files/jute-stream";
 
 /** A leader may commit a transaction that its followers have synced, shortly before its own log contains it. */
-const LATE_MS = 10_000;
-const LOOK_EVERY_MS = 10;
+const LOG_WRITE_TIMEOUT_MS = 10_000;
+const POLL_INTERVAL_MS = 10;
 /**
  * The bounds of one read. A log is padded with zeros after the last record, so reads are barely larger than expected.
  */
-const WINDOW = { least: 8 * 1024, most: 1024 * 1024 };
+const READ_WINDOW_BYTES = { least: 8 * 1024, most: 1024 * 1024 };
 
 export class LogReader {
   /** The position after the last record that was read. */
@@ -74,17 +74,17 @@ export class LogReader {
         yield transactions;
         since = performance.now();
       } else if (!this.hasReached(zxid)) {
-        if (performance.now() > since + LATE_MS) throw this.late(zxid);
-        await pause(LOOK_EVERY_MS);
+        if (performance.now() > since + LOG_WRITE_TIMEOUT_MS) throw this.lateLogError(zxid);
+        await pause(POLL_INTERVAL_MS);
       }
     }
   }
 
   /** Yields the rest of a stopped server's log. @throws Refusal if a transaction is missing */
-  async *rest(): AsyncGenerator<Buffer[], void, void> {
-    this.finalFiles = this.list();
+  async *readRemaining(): AsyncGenerator<Buffer[], void, void> {
+    this.finalFiles = this.listDataFiles();
     this.finalFiles.catch(() => {});
-    for (let some = await this.read(); some.length > 0; some = await this.read()) yield some;
+    for (let batch = await this.read(); batch.length > 0; batch = await this.read()) yield batch;
   }
 
   /** @returns an empty array if the log has no new transactions yet */
@@ -93,12 +93,12 @@ export class LogReader {
     // end.
     let files: DataFiles | undefined;
     for (;;) {
-      this.position ??= this.firstIn((files ??= await this.list()));
+      this.position ??= this.findStartPosition((files ??= await this.listDataFiles()));
       const from = this.position;
-      const taken = from ? await this.take(from, upTo) : NOTHING;
+      const taken = from ? await this.readNextRecords(from, upTo) : EMPTY_READ;
       if (!taken) {
         // The log was purged. If it had been read to its end, the next log continues the sequence.
-        if (this.finalFiles) throw this.gap(`no ${from?.log} any more`);
+        if (this.finalFiles) throw this.gapError(`no ${from?.log} any more`);
         this.position = files = undefined;
         continue;
       }
@@ -106,26 +106,26 @@ export class LogReader {
       if (transactions.length > 0 || (upTo !== undefined && this.hasReached(upTo))) return transactions;
       if (end === undefined) continue;
       if (!files && !this.finalFiles) {
-        files = await this.list();
+        files = await this.listDataFiles();
         continue;
       }
-      files ??= await this.list();
-      const next = files.logs.find(({ name }) => from && zxidOf(name) > zxidOf(from.log));
+      files ??= await this.listDataFiles();
+      const next = files.logs.find(({ name }) => from && parseFileZxid(name) > parseFileZxid(from.log));
       // The record that is being written may look damaged.
       if (end.kind === "corrupt" && (next ?? upTo === undefined)) throw end.broken;
       if (next) this.position = { log: next.name, bytes: 0 };
       else if (end.kind === "corrupt") return [];
-      else return this.reachEnd(files, upTo);
+      else return this.handleEndOfLogs(files, upTo);
     }
   }
 
   /** Reads the next records of one log file. @returns undefined if the file does not exist */
-  private async take(from: LogPosition, upTo: bigint | undefined): Promise<Taken | undefined> {
-    const found = await this.recordsAt(from, this.windowFor(upTo));
+  private async readNextRecords(from: LogPosition, upTo: bigint | undefined): Promise<ReadResult | undefined> {
+    const found = await this.readRecords(from, this.estimateWindowBytes(upTo));
     if (!found?.records.length) return found && { transactions: [], end: found.end };
     const transactions: Buffer[] = [];
     for (const { payload, bytes } of found.records) {
-      const zxid = zxidIn(payload);
+      const zxid = readTxnZxid(payload);
       // A 3.7.1 follower may log transactions twice (`sequence-breaks.ts`).
       if (zxid > this.last) {
         const isNext = zxid === this.last + 1n && (upTo === undefined || zxid <= upTo);
@@ -145,21 +145,21 @@ export class LogReader {
     return { transactions };
   }
 
-  private windowFor(upTo: bigint | undefined): number {
-    if (!this.hasLast) return WINDOW.most;
-    const records = upTo === undefined ? REST_RECORDS : Number(upTo - this.last);
-    return Math.min(WINDOW.most, WINDOW.least + Math.ceil(1.5 * records * this.recordBytes));
+  private estimateWindowBytes(upTo: bigint | undefined): number {
+    if (!this.hasLast) return READ_WINDOW_BYTES.most;
+    const records = upTo === undefined ? EXPECTED_REMAINING_RECORDS : Number(upTo - this.last);
+    return Math.min(READ_WINDOW_BYTES.most, READ_WINDOW_BYTES.least + Math.ceil(1.5 * records * this.recordBytes));
   }
 
-  private async recordsAt({ log, bytes: start }: LogPosition, length: number): Promise<Records | undefined> {
-    const window = await this.server.host.readRange(dataFilePath(this.server.folders.log, log), {
+  private async readRecords({ log, bytes: start }: LogPosition, length: number): Promise<Records | undefined> {
+    const window = await this.server.host.readRange(getDataFilePath(this.server.directories.log, log), {
       start,
       length,
     });
     if (!window) return undefined;
     const records: Records["records"] = [];
     const { end, usedBytes } = await drain(
-      walkLog(unread(log, start), Readable.from([window]), (payload, offset) =>
+      walkLog(createEmptyVerdict(log, start), Readable.from([window]), (payload, offset) =>
         records.push({ payload, bytes: offset + FRAME_BYTES + payload.length + 1 }),
       ),
     );
@@ -168,15 +168,15 @@ export class LogReader {
       const at = usedBytes - start;
       const needed = at + FRAME_BYTES + window.readInt32BE(at + 8) + 1;
       if (needed > length && needed <= MAX_FIELD_BYTES)
-        return this.recordsAt({ log, bytes: start }, needed + WINDOW.least);
+        return this.readRecords({ log, bytes: start }, needed + READ_WINDOW_BYTES.least);
     }
     return { records, end };
   }
 
-  private firstIn({ logs }: DataFiles): LogPosition | undefined {
-    const [log] = logsFrom(logs, this.last);
+  private findStartPosition({ logs }: DataFiles): LogPosition | undefined {
+    const [log] = selectLogsToReplay(logs, this.last);
     if (log === undefined) return undefined;
-    this.hasLast = zxidOf(log) === this.last + 1n;
+    this.hasLast = parseFileZxid(log) === this.last + 1n;
     return log === this.known?.log ? this.known : { log, bytes: 0 };
   }
 
@@ -186,45 +186,45 @@ export class LogReader {
    */
   private async checkJump(next: bigint, upTo: bigint | undefined): Promise<void> {
     const isBeyond = upTo !== undefined && next > upTo;
-    if (zxidOrder(this.last, next) !== "new-epoch" || (isBeyond && counterOf(upTo) !== 0n))
-      throw this.gap(`${showZxid(next)} as the next transaction`);
-    this.checkNothingBefore(next, await this.list());
+    if (classifyZxidOrder(this.last, next) !== "new-epoch" || (isBeyond && getZxidCounter(upTo) !== 0n))
+      throw this.gapError(`${formatZxid(next)} as the next transaction`);
+    this.checkNoGap(next, await this.listDataFiles());
   }
 
-  private reachEnd(files: DataFiles, upTo: bigint | undefined): Buffer[] {
-    if (upTo !== undefined && counterOf(upTo) !== 0n) return [];
-    this.checkNothingBefore(upTo === undefined ? undefined : upTo + 1n, files);
+  private handleEndOfLogs(files: DataFiles, upTo: bigint | undefined): Buffer[] {
+    if (upTo !== undefined && getZxidCounter(upTo) !== 0n) return [];
+    this.checkNoGap(upTo === undefined ? undefined : upTo + 1n, files);
     this.emptyEpoch = upTo;
     return [];
   }
 
   /** Checks that {@link last} is the final transaction of its epoch, and that all epochs up to `next` are empty. */
-  private checkNothingBefore(next: bigint | undefined, { snapshots }: DataFiles): void {
-    const snapshotZxids = snapshots.map(({ name }) => zxidOf(name));
+  private checkNoGap(next: bigint | undefined, { snapshots }: DataFiles): void {
+    const snapshotZxids = snapshots.map(({ name }) => parseFileZxid(name));
     const found = findGap(this.last, next, { snapshotZxids, strict: { hasLast: this.hasLast } });
-    if (found !== undefined) throw this.gap(found);
+    if (found !== undefined) throw this.gapError(found);
   }
 
-  private list(): Promise<DataFiles> {
-    const { host, folders } = this.server;
-    return this.finalFiles ?? listFiles(host, { dataDir: folders.data, dataLogDir: folders.log });
+  private listDataFiles(): Promise<DataFiles> {
+    const { host, directories: folders } = this.server;
+    return this.finalFiles ?? listServerFiles(host, { dataDir: folders.data, dataLogDir: folders.log });
   }
 
-  private get folder(): string {
-    return versionDir(this.server.folders.log);
+  private get logDirectory(): string {
+    return getVersionDir(this.server.directories.log);
   }
 
-  private gap(found: string): Refusal {
-    return new Refusal([logGap(`${this.server.name}:${this.folder}`, this.last, found)]);
+  private gapError(found: string): Refusal {
+    return new Refusal([logGapProblem(`${this.server.name}:${this.logDirectory}`, this.last, found)]);
   }
 
-  private late(upTo: bigint): Refusal {
+  private lateLogError(upTo: bigint): Refusal {
     return new Refusal([
       {
         code: "live-log-late",
-        where: `${this.server.name}:${this.folder}`,
-        found: `a log that ends at ${showZxid(this.last)}`,
-        expected: `${showZxid(upTo)}, which the server has committed`,
+        where: `${this.server.name}:${this.logDirectory}`,
+        found: `a log that ends at ${formatZxid(this.last)}`,
+        expected: `${formatZxid(upTo)}, which the server has committed`,
         fix: "Check whether its disk is full or hangs, and whether dataLogDir is right.",
       },
     ]);
@@ -232,7 +232,7 @@ export class LogReader {
 }
 
 /** The expected number of unread transactions in the log of a server that has just been stopped. */
-const REST_RECORDS = 200;
+const EXPECTED_REMAINING_RECORDS = 200;
 
 interface Records {
   /** `bytes` is the file offset of the end of each record. */
@@ -240,17 +240,17 @@ interface Records {
   readonly end: LogEnd;
 }
 
-interface Taken {
+interface ReadResult {
   readonly transactions: Buffer[];
   /** Set if the file has no further records. */
   readonly end?: LogEnd;
 }
 
-const NOTHING: Taken = { transactions: [], end: { kind: "clean" } };
+const EMPTY_READ: ReadResult = { transactions: [], end: { kind: "clean" } };
 
-const logGap = defineProblem("live-log-gap", (where: string, last: bigint, found: string) => ({
+const logGapProblem = defineProblem("live-log-gap", (where: string, last: bigint, found: string) => ({
   where,
-  found: `after ${showZxid(last)}, ${found}`,
+  found: `after ${formatZxid(last)}, ${found}`,
   expected: "a log without a gap",
   fix: "The server has deleted older logs, or never had them. Run the same command again: it begins with a new snapshot.",
 }));

@@ -12,11 +12,11 @@
 import type { Duplex } from "node:stream";
 import { Refusal } from "../../engine/errors";
 import { JuteWriter } from "../protocol/client/jute";
-import { showZxid } from "../protocol/files/file-name";
+import { formatZxid } from "../protocol/files/file-name";
 import { JuteStream } from "../protocol/files/jute-stream";
-import { counterOf, zxidOrder } from "../protocol/files/zxid-order";
+import { getZxidCounter, classifyZxidOrder } from "../protocol/files/zxid-order";
 import type { Peer } from "./peers";
-import { encodePacket, PacketType, readPacket, unframed, type QuorumPacket } from "../protocol/quorum-packet";
+import { encodePacket, PacketType, readPacket, toUnframedBytes, type QuorumPacket } from "../protocol/quorum-packet";
 
 export interface ObserverOptions {
   /** The last zxid that the observer already has. */
@@ -35,7 +35,7 @@ export interface ObserverOptions {
 }
 
 /** The leader no longer has all the missing transactions in memory, so they must be read from its log. */
-export class Gap extends Error {
+export class TransactionGapError extends Error {
   constructor(
     leader: string,
     /** The last zxid that the observer has. */
@@ -44,7 +44,7 @@ export class Gap extends Error {
     readonly leaderAt: bigint,
   ) {
     super(
-      `${leader}: transactions after ${showZxid(after)} are no longer in its memory; it is at ${showZxid(leaderAt)}`,
+      `${leader}: transactions after ${formatZxid(after)} are no longer in its memory; it is at ${formatZxid(leaderAt)}`,
     );
   }
 }
@@ -53,14 +53,14 @@ export class Gap extends Error {
  * We have read a transaction that the leader does not have, or does not report yet. A leader reports each transaction
  * shortly after creating it.
  */
-export class Ahead extends Refusal {
+export class LeaderBehindError extends Refusal {
   constructor(leader: string, after: bigint, leaderAt: bigint) {
     super([
       {
         code: "live-leader-behind",
         where: leader,
-        found: `a leader that goes on after ${showZxid(leaderAt)}`,
-        expected: `one that has ${showZxid(after)}, as the ensemble that was followed so far`,
+        found: `a leader that goes on after ${formatZxid(leaderAt)}`,
+        expected: `one that has ${formatZxid(after)}, as the ensemble that was followed so far`,
         fix: "Its data was replaced or restored. Begin again with a new snapshot of it.",
       },
     ]);
@@ -68,10 +68,10 @@ export class Ahead extends Refusal {
 }
 
 /** A server id that no real server has. */
-const OUR_ID = -77n;
-const PROTOCOL = 0x10000;
+const OBSERVER_ID = -77n;
+const PROTOCOL_VERSION = 0x10000;
 /** A leader pings twice a tick, so silence for this long means that the leader or the connection is lost. */
-const SILENCE_MS = 20_000;
+const SILENCE_TIMEOUT_MS = 20_000;
 
 export class Observer {
   /** The last zxid that was received. */
@@ -80,7 +80,7 @@ export class Observer {
   private readonly proposed = new Map<bigint, Buffer>();
 
   private constructor(
-    private readonly entered: Entered,
+    private readonly entered: LeaderConnection,
     private readonly options: ObserverOptions,
   ) {
     this.last = options.after;
@@ -94,13 +94,13 @@ export class Observer {
    */
   static async join(leader: Peer, options: ObserverOptions): Promise<Observer> {
     const { after } = options;
-    const entered = await enter(leader, after);
+    const entered = await connectAsObserver(leader, after);
     const { socket, reader, how } = entered;
     const name = reader.file;
     try {
-      if (how.type === PacketType.snap) throw new Gap(name, after, how.zxid);
+      if (how.type === PacketType.snap) throw new TransactionGapError(name, after, how.zxid);
       // 3.4 also answers `trunc` if `after` is the start of an epoch, which is not a transaction.
-      if (how.type === PacketType.trunc && counterOf(after) !== 0n) throw new Ahead(name, after, how.zxid);
+      if (how.type === PacketType.trunc && getZxidCounter(after) !== 0n) throw new LeaderBehindError(name, after, how.zxid);
       return new Observer(entered, options);
     } catch (error) {
       socket.destroy();
@@ -115,7 +115,7 @@ export class Observer {
   /**
    * Keeps the sessions alive. A leader expects this as the answer to its ping, and accepts it at any other time too.
    */
-  touch(zxid = this.last): void {
+  touchSessions(zxid = this.last): void {
     this.send(encodePacket({ type: PacketType.ping, zxid, data: this.encodeSessions() }));
   }
 
@@ -128,15 +128,15 @@ export class Observer {
    * time as have arrived. Consume them promptly, because unread transactions accumulate in the leader's memory.
    * @throws BrokenFile `truncated` when the connection ends
    */
-  async *transactions(): AsyncGenerator<Buffer[], never, void> {
+  async *streamTransactions(): AsyncGenerator<Buffer[], never, void> {
     let batch: Buffer[] = [];
     try {
       for (;;) {
-        if (batch.length > 0 && !this.entered.reader.have(1)) {
+        if (batch.length > 0 && !this.entered.reader.hasBytes(1)) {
           yield batch;
           batch = [];
         }
-        const committed = this.take(await readPacket(this.entered.reader));
+        const committed = this.handlePacket(await readPacket(this.entered.reader));
         if (committed) batch.push(committed);
       }
     } finally {
@@ -145,7 +145,7 @@ export class Observer {
   }
 
   /** @returns the transaction that this packet commits */
-  private take(packet: QuorumPacket): Buffer | undefined {
+  private handlePacket(packet: QuorumPacket): Buffer | undefined {
     const { type, zxid, data } = packet;
     switch (type) {
       case PacketType.proposal:
@@ -168,7 +168,7 @@ export class Observer {
         this.options.onReady?.(this);
         return undefined;
       case PacketType.ping:
-        this.touch(zxid);
+        this.touchSessions(zxid);
         this.options.onPing?.();
         return undefined;
       default:
@@ -183,8 +183,8 @@ export class Observer {
       this.proposed.delete(earlier);
     }
     if (zxid <= this.last) return undefined;
-    const step = zxidOrder(this.last, zxid);
-    if (transaction === undefined || step === "gap") throw new Gap(this.entered.reader.file, this.last, zxid);
+    const step = classifyZxidOrder(this.last, zxid);
+    if (transaction === undefined || step === "gap") throw new TransactionGapError(this.entered.reader.file, this.last, zxid);
     this.last = zxid;
     return transaction;
   }
@@ -192,12 +192,12 @@ export class Observer {
   private encodeSessions(): Buffer {
     const kept = new JuteWriter();
     for (const [id, timeoutMs] of this.options.sessions?.() ?? []) kept.long(id).int(timeoutMs);
-    return unframed(kept);
+    return toUnframedBytes(kept);
   }
 }
 
 /** A connection to a leader after the observer handshake. */
-export interface Entered {
+export interface LeaderConnection {
   readonly socket: Duplex;
   readonly reader: JuteStream;
   readonly epoch: bigint;
@@ -206,16 +206,16 @@ export interface Entered {
 }
 
 /** @param after the last zxid that the observer has, or 0 to receive the whole tree */
-export async function enter({ server, quorum }: Peer, after: bigint): Promise<Entered> {
+export async function connectAsObserver({ server, quorum }: Peer, after: bigint): Promise<LeaderConnection> {
   const socket = await server.joinQuorum(quorum);
   socket.on("error", () => {});
-  const reader = new JuteStream(`${server.name}:${quorum.port}`, untilLost(socket));
+  const reader = new JuteStream(`${server.name}:${quorum.port}`, readUntilDisconnected(socket));
   try {
     // 3.5 and later read the version of our configuration after the protocol version. 3.4 ignores it.
-    const info = new JuteWriter().long(OUR_ID).int(PROTOCOL).long(0n);
-    socket.write(encodePacket({ type: PacketType.observerInfo, zxid: 0n, data: unframed(info) }));
+    const info = new JuteWriter().long(OBSERVER_ID).int(PROTOCOL_VERSION).long(0n);
+    socket.write(encodePacket({ type: PacketType.observerInfo, zxid: 0n, data: toUnframedBytes(info) }));
     const { zxid } = await expectPacket(reader, [PacketType.leaderInfo]);
-    const data = unframed(new JuteWriter().int(-1));
+    const data = toUnframedBytes(new JuteWriter().int(-1));
     socket.write(encodePacket({ type: PacketType.ackEpoch, zxid: after, data }));
     const how = await expectPacket(reader, [PacketType.diff, PacketType.trunc, PacketType.snap]);
     return { socket, reader, epoch: zxid >> 32n, how };
@@ -240,8 +240,8 @@ async function expectPacket(reader: JuteStream, types: readonly number[]): Promi
 }
 
 /** Treats a socket error as the end of the stream, so that the reader reports after how many bytes the stream ended. */
-async function* untilLost(socket: Duplex): AsyncGenerator<Buffer, void, void> {
-  const silence = setTimeout(() => socket.destroy(), SILENCE_MS);
+async function* readUntilDisconnected(socket: Duplex): AsyncGenerator<Buffer, void, void> {
+  const silence = setTimeout(() => socket.destroy(), SILENCE_TIMEOUT_MS);
   socket.once("close", () => clearTimeout(silence));
   try {
     for await (const chunk of socket) {

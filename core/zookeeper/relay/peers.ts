@@ -18,7 +18,7 @@ export interface Leader {
  * Finds the server that reports itself as leader. A candidate that is still being elected must not be joined, because
  * 3.4 would count the observer as a voting follower.
  */
-export async function leaderOf(peers: readonly Peer[]): Promise<Leader | undefined> {
+export async function findLeaderPeer(peers: readonly Peer[]): Promise<Leader | undefined> {
   const answers = await Promise.all(
     peers.map(async (peer) => ({ peer, answer: await ifReachable(peer.server.status({ quick: true })) })),
   );
@@ -32,7 +32,7 @@ export async function leaderOf(peers: readonly Peer[]): Promise<Leader | undefin
 /** Longer than an election: two servers of 3.4.14 were seen to take 42 s when the third was dead. */
 export const LEADER_SILENCE_TIMEOUT_MS = 60_000;
 
-export const leaderSilent = defineProblem("live-leader-silent", (peers: readonly Peer[]) => ({
+export const leaderSilentProblem = defineProblem("live-leader-silent", (peers: readonly Peer[]) => ({
   where: peers.map(({ server }) => server.name).join(", "),
   found: `no reachable leader that committed a transaction for ${LEADER_SILENCE_TIMEOUT_MS / 1000} s`,
   expected: "a quorum of these servers, and SSH access to the host of their leader",

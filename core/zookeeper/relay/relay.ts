@@ -7,13 +7,13 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Server } from "../server/ensemble";
-import { counterOf, epochOf } from "../protocol/files/zxid-order";
+import { getZxidCounter, getEpoch } from "../protocol/files/zxid-order";
 import type { LogPosition } from "../server/data/walk-logs";
-import { Committed, type Bookmark } from "./committed";
+import { LogTailer, type Bookmark } from "./committed";
 import type { Peer } from "./peers";
-import { statusOf } from "./status";
-import { Submission, type Ended } from "./submission";
-import { createsExpiring } from "../protocol/transaction";
+import { readReplicationStatus } from "./status";
+import { TxnApplier, type EndedSessions } from "./submission";
+import { createsExpiringZnode } from "../protocol/transaction";
 
 export interface RelayOptions {
   readonly from: readonly Server[];
@@ -21,7 +21,7 @@ export interface RelayOptions {
   /** The zxid of the old ensemble's last transaction in the seed snapshot. */
   readonly seed: bigint;
   /** Whether the new servers run 3.5 or later. */
-  readonly knowsContainers: boolean;
+  readonly supportsContainers: boolean;
   /** The position of `seed` in a log of the old ensemble. */
   readonly bookmark?: Bookmark;
   /** Stops the destination from deleting containers and TTL znodes. Called before the first such znode is relayed. */
@@ -37,7 +37,7 @@ export interface RelayProgress {
   readonly verified: number;
 }
 
-export interface Finished {
+export interface RelayResult {
   /** The old ensemble's last transaction. */
   readonly lastZxid: bigint;
   /** The end of the old leader's log. */
@@ -49,49 +49,49 @@ const RELEASE_TIMEOUT_MS = 2_000;
 export class Relay {
   private readonly end = new AbortController();
   private readonly sourceEnd = new AbortController();
-  private readonly following: Promise<void>;
-  private readonly submitting: Promise<void>;
-  private readonly committed: Committed;
+  private readonly tailing: Promise<void>;
+  private readonly applying: Promise<void>;
+  private readonly tailer: LogTailer;
   private hasExpiring = false;
   /** Whether the relay is waiting for {@link RelayOptions.suspendExpiry}. */
   isSuspending = false;
 
   private constructor(
     private readonly options: RelayOptions,
-    private readonly submission: Submission,
+    private readonly applier: TxnApplier,
   ) {
-    this.committed = new Committed(options.from, submission.position, options.bookmark);
-    this.submitting = submission.run(this.end.signal);
-    this.following = this.relay();
-    for (const running of [this.submitting, this.following]) running.catch(() => {});
+    this.tailer = new LogTailer(options.from, applier.position, options.bookmark);
+    this.applying = applier.run(this.end.signal);
+    this.tailing = this.relayTransactions();
+    for (const running of [this.applying, this.tailing]) running.catch(() => {});
   }
 
   /**
    * Resolves once the position to resume from is known. @throws Refusal if another writer has changed the destination
    */
   static async start(options: RelayOptions): Promise<Relay> {
-    const status = await statusOf(options.to, options.seed);
-    return new Relay(options, new Submission(options.to, status, options.knowsContainers));
+    const status = await readReplicationStatus(options.to, options.seed);
+    return new Relay(options, new TxnApplier(options.to, status, options.supportsContainers));
   }
 
   /** Rejects if the relay fails, and resolves after {@link stop}. */
-  async ended(): Promise<void> {
-    await Promise.all([this.following, this.submitting]);
+  async waitUntilEnded(): Promise<void> {
+    await Promise.all([this.tailing, this.applying]);
   }
 
   /** Whether a leader of the old ensemble has answered. Until then, the lag is unknown. */
   get isReady(): boolean {
-    return this.committed.newest !== undefined;
+    return this.tailer.newest !== undefined;
   }
 
   progress(): RelayProgress {
-    const { position, verified } = this.submission;
-    return { position, behind: between(position, this.committed.newest ?? position), verified };
+    const { position, verified } = this.applier;
+    return { position, behind: countTxnsBetween(position, this.tailer.newest ?? position), verified };
   }
 
   /** Call this shortly before the cutover, to keep the lag as small as possible. */
-  hurry(): void {
-    this.committed.isHurried = true;
+  speedUpPolling(): void {
+    this.tailer.isHurried = true;
   }
 
   /**
@@ -99,32 +99,32 @@ export class Relay {
    * Resolves when the new ensemble has committed every transaction.
    * @throws Refusal if the new ensemble stops committing
    */
-  async finish(leader: Server): Promise<Finished> {
-    this.submission.limitWaiting();
+  async finish(leader: Server): Promise<RelayResult> {
+    this.applier.enableStallTimeout();
     this.sourceEnd.abort();
-    await this.following;
-    for await (const transactions of this.committed.rest(leader)) await this.submission.submit(transactions);
-    await this.submission.settled();
-    this.submission.expectClients();
-    return { lastZxid: this.submission.position, end: this.committed.position };
+    await this.tailing;
+    for await (const transactions of this.tailer.readRemaining(leader)) await this.applier.submit(transactions);
+    await this.applier.waitUntilCommitted();
+    this.applier.shortenKeepAlive();
+    return { lastZxid: this.applier.position, end: this.tailer.position };
   }
 
   /** See {@link TxnApplier.restoreTimeouts}. @returns false if the timeouts were not restored within `timeoutMs` */
   restoreTimeouts(isKept: (session: bigint) => boolean, timeoutMs: number): Promise<boolean> {
-    return finishesWithin(timeoutMs, this.submission.restoreTimeouts(isKept));
+    return waitWithTimeout(timeoutMs, this.applier.restoreTimeouts(isKept));
   }
 
   /**
    * Ends the sessions that are not kept. Otherwise their clients, which open new sessions on the destination, would
    * wait for their own old ephemerals. Kept sessions stay alive until {@link releaseSessions} or {@link stop}.
    */
-  endSessions(isKept: (session: bigint) => boolean): Promise<Ended> {
-    return this.submission.endSessions(isKept);
+  endSessions(isKept: (session: bigint) => boolean): Promise<EndedSessions> {
+    return this.applier.endSessions(isKept);
   }
 
-  /** See {@link Submission.openSessions}. */
+  /** See {@link TxnApplier.openSessions}. */
   get openSessions(): bigint[] {
-    return this.submission.openSessions;
+    return this.applier.openSessions;
   }
 
   /**
@@ -132,7 +132,7 @@ export class Relay {
    * session without a client lasts two more minutes at most.
    */
   async releaseSessions(): Promise<void> {
-    await Promise.allSettled([finishesWithin(RELEASE_TIMEOUT_MS, this.submission.releaseSessions())]);
+    await Promise.allSettled([waitWithTimeout(RELEASE_TIMEOUT_MS, this.applier.releaseSessions())]);
     await this.stop();
   }
 
@@ -140,20 +140,20 @@ export class Relay {
   async stop(): Promise<void> {
     this.sourceEnd.abort();
     this.end.abort();
-    await Promise.allSettled([this.following, this.submitting]);
+    await Promise.allSettled([this.tailing, this.applying]);
   }
 
-  private async relay(): Promise<void> {
-    for await (const transactions of this.committed.transactions(this.sourceEnd.signal)) {
-      if (!this.hasExpiring && transactions.some(createsExpiring)) await this.suspendExpiry();
-      await this.submission.submit(transactions);
+  private async relayTransactions(): Promise<void> {
+    for await (const transactions of this.tailer.streamTransactions(this.sourceEnd.signal)) {
+      if (!this.hasExpiring && transactions.some(createsExpiringZnode)) await this.suspendExpiry();
+      await this.applier.submit(transactions);
     }
   }
 
   private async suspendExpiry(): Promise<void> {
     this.hasExpiring = true;
     // The cutover is too close to suspend expiry. If the new leader deletes such a znode before then, the relay fails.
-    if (this.committed.isHurried) return;
+    if (this.tailer.isHurried) return;
     this.isSuspending = true;
     await this.options.suspendExpiry?.();
     this.isSuspending = false;
@@ -161,7 +161,7 @@ export class Relay {
 }
 
 /** Returns whether `work` finished within the timeout, and rethrows its error if it fails in that time. */
-async function finishesWithin(timeoutMs: number, work: Promise<void>): Promise<boolean> {
+async function waitWithTimeout(timeoutMs: number, work: Promise<void>): Promise<boolean> {
   const finished = new AbortController();
   try {
     return await Promise.race([work.then(() => true), pause(timeoutMs, false, { signal: finished.signal })]);
@@ -174,7 +174,7 @@ async function finishesWithin(timeoutMs: number, work: Promise<void>): Promise<b
  * Counts the transactions after `position` up to `newest`. If the epochs differ, only the new epoch is counted, because
  * the length of the old epoch is unknown.
  */
-function between(position: bigint, newest: bigint): number {
+function countTxnsBetween(position: bigint, newest: bigint): number {
   if (newest <= position) return 0;
-  return Number(epochOf(newest) === epochOf(position) ? newest - position : counterOf(newest));
+  return Number(getEpoch(newest) === getEpoch(position) ? newest - position : getZxidCounter(newest));
 }

@@ -11,22 +11,22 @@
  */
 import { JuteWriter } from "../protocol/client/jute";
 import { decodeTxn, type TxnPart } from "../protocol/files/txn";
-import { OpCode, txnName } from "../protocol/files/txn-types";
-import { unframed } from "../protocol/quorum-packet";
-import { WHERE } from "../protocol/transaction";
+import { OpCode, getTxnTypeName } from "../protocol/files/txn-types";
+import { toUnframedBytes } from "../protocol/quorum-packet";
+import { RELAYED_TXN_LOCATION } from "../protocol/transaction";
 
 /** The `CreateMode` flags of a create request. */
 const Flag = { persistent: 0, ephemeral: 1, container: 4, ttl: 5 } as const;
 
 /** @param txn a successful transaction, normalized for the destination (`transaction.ts`) */
-export function requestOf(txn: TxnPart): Buffer {
+export function encodeRequestBody(txn: TxnPart): Buffer {
   const request = new JuteWriter(txn.body.length + 64);
-  write(request, txn);
-  return unframed(request);
+  writeRequest(request, txn);
+  return toUnframedBytes(request);
 }
 
-function write(request: JuteWriter, txn: TxnPart): void {
-  const { path, data, acl, ephemeral, ttlMs, version, timeoutMs, parts } = decodeTxn(WHERE, txn);
+function writeRequest(request: JuteWriter, txn: TxnPart): void {
+  const { path, data, acl, ephemeral, ttlMs, version, timeoutMs, parts } = decodeTxn(RELAYED_TXN_LOCATION, txn);
   switch (txn.type) {
     case OpCode.create:
       request.buffer(path).buffer(data).encoded(acl);
@@ -42,13 +42,13 @@ function write(request: JuteWriter, txn: TxnPart): void {
       request.buffer(path).int(ANY_VERSION);
       return;
     case OpCode.setData:
-      request.buffer(path).buffer(data).int(before(version));
+      request.buffer(path).buffer(data).int(getPreviousVersion(version));
       return;
     case OpCode.setACL:
-      request.buffer(path).encoded(acl).int(before(version));
+      request.buffer(path).encoded(acl).int(getPreviousVersion(version));
       return;
     case OpCode.check:
-      request.buffer(path).int(before(version));
+      request.buffer(path).int(getPreviousVersion(version));
       return;
     case OpCode.createSession:
       request.int(timeoutMs);
@@ -58,18 +58,18 @@ function write(request: JuteWriter, txn: TxnPart): void {
     case OpCode.multi:
       for (const part of parts) {
         request.int(part.type).boolean(false).int(-1);
-        write(request, part);
+        writeRequest(request, part);
       }
       request.int(-1).boolean(true).int(-1);
       return;
     default:
-      throw new Error(`no request leads to a transaction of ${txnName(txn.type)}`);
+      throw new Error(`no request leads to a transaction of ${getTxnTypeName(txn.type)}`);
   }
 }
 
 const ANY_VERSION = -1;
 
 /** Versions count up by one, and wrap as Java's integers do. */
-function before(version: number): number {
+function getPreviousVersion(version: number): number {
   return (version - 1) | 0;
 }

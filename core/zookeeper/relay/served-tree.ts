@@ -9,29 +9,29 @@
  * second. A client would need two requests for each znode, and the right to read it.
  */
 import { MigrationError, Refusal } from "../../engine/errors";
-import { ifKnown, whyUnknown } from "../../engine/fact";
+import { getKnownValue, getUnknownReason } from "../../engine/fact";
 import { DialFailed } from "../../host/contract";
 import { readMyid } from "../server/disable";
 import type { Ensemble, QuorumAddress, Server } from "../server/ensemble";
 import { drain } from "../protocol/files/drain";
 import { walkTree, type SnapshotVisitor } from "../protocol/files/snapshot";
-import { Summariser, type TreeSummary } from "../protocol/files/tree-summary";
-import { enter } from "./observer";
+import { TreeSummarizer, type TreeSummary } from "../protocol/files/tree-summary";
+import { connectAsObserver } from "./observer";
 import type { Peer } from "./peers";
 import { PacketType } from "../protocol/quorum-packet";
-import { membersIn, normalId } from "../config/members";
-import { entriesOf, observeEnsemble, type ServerFacts } from "../observation/observe";
+import { parseMembers, normalizeServerId } from "../config/members";
+import { getConfigEntries, observeEnsemble, type ServerFacts } from "../observation/observe";
 import { isEnabled } from "../config/setting-values";
 
 const SIGNATURE = "BenWasHere";
 
-export interface Served {
+export interface ServedTree {
   readonly leader: Server;
   /** Undefined if the leader cannot be joined as an observer. */
   readonly tree: TreeSummary | undefined;
 }
 
-export async function readLeader(ensemble: Ensemble): Promise<Served> {
+export async function readLeaderTree(ensemble: Ensemble): Promise<ServedTree> {
   const found = await observeEnsemble(ensemble);
   const facts = found.servers.find(({ server }) => server.name === found.leader?.name);
   if (!facts)
@@ -40,9 +40,9 @@ export async function readLeader(ensemble: Ensemble): Promise<Served> {
       "found no single leader, expected one to read the tree from",
     );
   const leader = ensemble.server(facts.server.name);
-  const quorum = quorumAddressOf(facts, await readMyid(leader.host, leader.folders.data));
+  const quorum = findQuorumAddress(facts, await readMyid(leader.host, leader.directories.data));
   if (!quorum) return { leader, tree: undefined };
-  const summary = new Summariser();
+  const summary = new TreeSummarizer();
   try {
     await readServedTree({ server: leader, quorum }, summary);
   } catch (error) {
@@ -58,28 +58,28 @@ export async function readLeader(ensemble: Ensemble): Promise<Served> {
  * Finds the address at which followers connect to a leader: `server.N=address:port:port`, in its own configuration.
  * @returns undefined for a standalone server, which has no such port
  */
-export function quorumAddressOf(
+export function findQuorumAddress(
   { server, seen }: ServerFacts,
   id: string | undefined,
 ): QuorumAddress | undefined {
-  const isAlone = seen?.answer.kind === "serving" && seen.answer.mode === "standalone";
-  if (isAlone) return undefined;
-  const own = membersIn(entriesOf(seen)).find((member) => id !== undefined && member.id === normalId(id));
-  if (!own?.hosts[0] || !own.quorumPort) {
-    const found = whyUnknown(seen?.config) ?? own?.line ?? `no line server.${id}`;
+  const isStandalone = seen?.answer.kind === "serving" && seen.answer.mode === "standalone";
+  if (isStandalone) return undefined;
+  const ownMember = parseMembers(getConfigEntries(seen)).find((member) => id !== undefined && member.id === normalizeServerId(id));
+  if (!ownMember?.hosts[0] || !ownMember.quorumPort) {
+    const found = getUnknownReason(seen?.config) ?? ownMember?.line ?? `no line server.${id}`;
     throw new MigrationError(
       "quorum-address-invalid",
-      `${server.name}:${ifKnown(seen?.config)?.path}: found ${found}, expected address:port:port`,
+      `${server.name}:${getKnownValue(seen?.config)?.path}: found ${found}, expected address:port:port`,
     );
   }
   const isSecured =
-    isEnabled(entriesOf(seen), "quorum.auth.serverRequireSasl") || isEnabled(entriesOf(seen), "sslQuorum");
-  return { address: own.hosts[0], port: own.quorumPort, ...(isSecured && { isSecured }) };
+    isEnabled(getConfigEntries(seen), "quorum.auth.serverRequireSasl") || isEnabled(getConfigEntries(seen), "sslQuorum");
+  return { address: ownMember.hosts[0], port: ownMember.quorumPort, ...(isSecured && { isSecured }) };
 }
 
 /** @returns the last transaction in the tree */
 export async function readServedTree(leader: Peer, visitor: SnapshotVisitor): Promise<bigint> {
-  const { socket, reader, how } = await enter(leader, 0n);
+  const { socket, reader, how } = await connectAsObserver(leader, 0n);
   try {
     if (how.type !== PacketType.snap) {
       throw new MigrationError(
@@ -88,7 +88,7 @@ export async function readServedTree(leader: Peer, visitor: SnapshotVisitor): Pr
       );
     }
     await drain(walkTree(reader, visitor));
-    await reader.need(4 + SIGNATURE.length, "the end of the tree");
+    await reader.requireBytes(4 + SIGNATURE.length, "the end of the tree");
     return how.zxid;
   } finally {
     socket.destroy();

@@ -8,44 +8,44 @@
  *
  * The relay keeps no state and may run for weeks, so it marks such a session on the destination with a special timeout.
  */
-import { changesOf, type Txn } from "../protocol/files/txn";
+import { listTxnChanges, type Txn } from "../protocol/files/txn";
 import { OpCode } from "../protocol/files/txn-types";
-import { decodeOwnTimeout, extendTimeout, SESSION_MS } from "../protocol/timeouts";
-import { WHERE } from "../protocol/transaction";
+import { decodeOwnTimeout, extendTimeout, RELAYED_SESSION_EXTENSION_MS } from "../protocol/timeouts";
+import { RELAYED_TXN_LOCATION } from "../protocol/transaction";
 
 /**
  * The timeout that marks a session to be ended at the cutover. It encodes a client timeout of 0, which no client has.
  */
-export const DOOMED_MS = extendTimeout(0, SESSION_MS);
+export const END_AT_CUTOVER_TIMEOUT_MS = extendTimeout(0, RELAYED_SESSION_EXTENSION_MS);
 
-export class Sessions {
+export class SessionTable {
   /** The open sessions, with their stored timeouts in milliseconds. */
   readonly open = new Map<bigint, number>();
-  readonly doomed = new Set<bigint>();
+  readonly endingAtCutover = new Set<bigint>();
 
   add(id: bigint, timeoutMs: number): void {
     this.open.set(id, timeoutMs);
-    if (timeoutMs === DOOMED_MS) this.doomed.add(id);
+    if (timeoutMs === END_AT_CUTOVER_TIMEOUT_MS) this.endingAtCutover.add(id);
   }
 
   /** The client's own timeout in milliseconds. Undefined unless the session is open and its stored timeout is extended. */
   findTimeoutToRestore(id: bigint): number | undefined {
     const storedMs = this.open.get(id);
-    return storedMs === undefined || this.doomed.has(id) ? undefined : decodeOwnTimeout(storedMs);
+    return storedMs === undefined || this.endingAtCutover.has(id) ? undefined : decodeOwnTimeout(storedMs);
   }
 
   /** Updates the table with a transaction that the destination has committed. */
   update({ type, clientId, body }: Txn): void {
     if (type === OpCode.createSession) this.add(clientId, body.readInt32BE());
-    if (type === OpCode.closeSession) for (const ids of [this.open, this.doomed]) ids.delete(clientId);
+    if (type === OpCode.closeSession) for (const ids of [this.open, this.endingAtCutover]) ids.delete(clientId);
   }
 }
 
 const BROKERS = Buffer.from("/brokers/ids/");
 
-export function registersBroker(txn: Txn): boolean {
+export function isBrokerRegistration(txn: Txn): boolean {
   if (!txn.body.includes(BROKERS)) return false;
-  return changesOf(WHERE, txn).some(
+  return listTxnChanges(RELAYED_TXN_LOCATION, txn).some(
     (change) =>
       change.kind === "create" &&
       change.ephemeralOwner === txn.clientId &&

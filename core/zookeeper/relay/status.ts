@@ -8,36 +8,36 @@
  */
 import { Refusal } from "../../engine/errors";
 import type { Server } from "../server/ensemble";
-import { zxidOf } from "../protocol/files/file-name";
+import { parseFileZxid } from "../protocol/files/file-name";
 import { walkTree } from "../protocol/files/snapshot";
-import { txnOf } from "../protocol/files/txn";
-import { listFiles } from "../server/data/data-directory";
-import { foreign } from "./diverged";
-import { follow } from "./follow";
+import { parseTxn } from "../protocol/files/txn";
+import { listServerFiles } from "../server/data/data-directory";
+import { foreignWriteError } from "./diverged";
+import { observeCommits } from "./follow";
 import { LogReader } from "./log-reader";
-import { Sessions } from "./sessions";
-import { barrier, headerOf, isSame, Trail } from "../protocol/mark";
-import { enter } from "./observer";
-import { LEADER_SILENCE_TIMEOUT_MS, leaderOf, leaderSilent, type Peer } from "./peers";
+import { SessionTable } from "./sessions";
+import { createBarrier, parseTxnHeader, isResultOfRequest, CheckpointReader } from "../protocol/mark";
+import { connectAsObserver } from "./observer";
+import { LEADER_SILENCE_TIMEOUT_MS, findLeaderPeer, leaderSilentProblem, type Peer } from "./peers";
 import { PacketType } from "../protocol/quorum-packet";
-import { failingPacket, type Status } from "./submission";
+import { encodeFailingPacket, type ReplicationStatus } from "./submission";
 
 /**
  * @param seed the zxid of the old ensemble's last transaction in the seed snapshot
  * @throws Refusal if a writer other than the relay has changed the destination
  */
-export async function statusOf(peers: readonly Peer[], seed: bigint): Promise<Status> {
-  const leader = await leaderOf(peers);
-  if (!leader) throw noLeader(peers);
-  const { zxid: since, sessions } = await sessionsOf(leader.peer);
-  const zxid = await settle(peers, since, sessions);
-  return { zxid, sessions, position: await positionIn(leader.peer.server, zxid, seed) };
+export async function readReplicationStatus(peers: readonly Peer[], seed: bigint): Promise<ReplicationStatus> {
+  const leader = await findLeaderPeer(peers);
+  if (!leader) throw noLeaderError(peers);
+  const { zxid: since, sessions } = await readLeaderSessions(leader.peer);
+  const zxid = await waitForBarrier(peers, since, sessions);
+  return { zxid, sessions, position: await findRelayPosition(leader.peer.server, zxid, seed) };
 }
 
 /** Reads the leader's sessions as of the returned `zxid`, or slightly later. */
-async function sessionsOf(leader: Peer): Promise<{ zxid: bigint; sessions: Sessions }> {
-  const { socket, reader, how } = await enter(leader, 0n);
-  const sessions = new Sessions();
+async function readLeaderSessions(leader: Peer): Promise<{ zxid: bigint; sessions: SessionTable }> {
+  const { socket, reader, how } = await connectAsObserver(leader, 0n);
+  const sessions = new SessionTable();
   try {
     if (how.type !== PacketType.snap) throw new Error(`${reader.file}: no tree for an observer without data`);
     await walkTree(reader, { onSession: (id, timeoutMs) => sessions.add(id, timeoutMs) }).next();
@@ -48,52 +48,52 @@ async function sessionsOf(leader: Peer): Promise<{ zxid: bigint; sessions: Sessi
 }
 
 /** Sends a barrier, and keeps `sessions` up to date until the barrier is committed. @returns the barrier's zxid */
-async function settle(peers: readonly Peer[], after: bigint, sessions: Sessions): Promise<bigint> {
-  const end = barrier();
-  const enough = new AbortController();
-  const joined = follow(peers, {
+async function waitForBarrier(peers: readonly Peer[], after: bigint, sessions: SessionTable): Promise<bigint> {
+  const end = createBarrier();
+  const controller = new AbortController();
+  const joined = observeCommits(peers, {
     after,
-    signal: enough.signal,
-    onReady: (observer) => observer.send(failingPacket(end)),
+    signal: controller.signal,
+    onReady: (observer) => observer.send(encodeFailingPacket(end)),
   });
-  const timeout = setTimeout(() => enough.abort(), LEADER_SILENCE_TIMEOUT_MS);
+  const timeout = setTimeout(() => controller.abort(), LEADER_SILENCE_TIMEOUT_MS);
   try {
     for await (const transactions of joined) {
       timeout.refresh();
       for (const payload of transactions) {
-        const txn = txnOf(payload);
+        const txn = parseTxn(payload);
         sessions.update(txn);
-        if (isSame(headerOf(payload), end)) return txn.zxid;
+        if (isResultOfRequest(parseTxnHeader(payload), end)) return txn.zxid;
       }
     }
   } finally {
     clearTimeout(timeout);
-    enough.abort();
+    controller.abort();
   }
-  throw new Refusal([leaderSilent(peers)]);
+  throw new Refusal([leaderSilentProblem(peers)]);
 }
 
 /**
  * Searches the logs, newest first, for a milestone. Without a milestone, no relay has run yet and the position is
  * `seed`.
  */
-async function positionIn(leader: Server, upTo: bigint, seed: bigint): Promise<bigint> {
-  const dataLogDir = leader.folders.log;
-  const { logs } = await listFiles(leader.host, { dataDir: dataLogDir, dataLogDir });
-  let trail = new Trail();
+async function findRelayPosition(leader: Server, upTo: bigint, seed: bigint): Promise<bigint> {
+  const dataLogDir = leader.directories.log;
+  const { logs } = await listServerFiles(leader.host, { dataDir: dataLogDir, dataLogDir });
+  let checkpoints = new CheckpointReader();
   for (const { name } of logs.toReversed()) {
-    trail = new Trail();
-    const after = zxidOf(name) - 1n;
+    checkpoints = new CheckpointReader();
+    const after = parseFileZxid(name) - 1n;
     for await (const transactions of new LogReader(leader, after).upTo(upTo))
-      transactions.forEach(trail.add, trail);
-    if (trail.position !== undefined) break;
+      transactions.forEach(checkpoints.add, checkpoints);
+    if (checkpoints.position !== undefined) break;
   }
-  const [stray] = trail.foreign;
-  if (stray) throw foreign(txnOf(stray));
-  return trail.position ?? seed;
+  const [stray] = checkpoints.foreign;
+  if (stray) throw foreignWriteError(parseTxn(stray));
+  return checkpoints.position ?? seed;
 }
 
-function noLeader(peers: readonly Peer[]): Refusal {
+function noLeaderError(peers: readonly Peer[]): Refusal {
   return new Refusal([
     {
       code: "live-without-leader",

@@ -14,42 +14,42 @@ import { Refusal } from "../../engine/errors";
 import { Deadline } from "../../host/deadline";
 import { JuteWriter } from "../protocol/client/jute";
 import type { Txn } from "../protocol/files/txn";
-import { endOfSession, txnOf, zxidIn } from "../protocol/files/txn";
+import { encodeCloseSession, parseTxn, readTxnZxid } from "../protocol/files/txn";
 import { OpCode } from "../protocol/files/txn-types";
-import { expired, failed, foreign, other } from "./diverged";
-import { follow, type FollowOptions } from "./follow";
+import { expiredSessionError, failedRequestError, foreignWriteError, mismatchError } from "./diverged";
+import { observeCommits, type ObserveCommitsOptions } from "./follow";
 import {
-  barrier,
-  headerOf,
-  isForeign,
+  createBarrier,
+  parseTxnHeader,
+  isForeignWrite,
   isRelayed,
-  isSame,
-  markOf,
-  milestoneAt,
-  OWN_SESSION,
-  RESTORED_AT_CUTOVER,
-  type Failing,
-  type Header,
+  isResultOfRequest,
+  encodeMark,
+  createMilestone,
+  RELAY_SESSION_ID,
+  RESTORED_AT_CUTOVER_CXID,
+  type FailingRequest,
+  type TxnHeader,
 } from "../protocol/mark";
 import type { Observer } from "./observer";
-import { LEADER_SILENCE_TIMEOUT_MS, leaderSilent, type Peer } from "./peers";
-import { encodePacket, PacketType, unframed, type QuorumPacket } from "../protocol/quorum-packet";
-import { requestOf } from "./request";
-import { SESSION_MS } from "../protocol/timeouts";
-import { inTermsOf, isFailed } from "../protocol/transaction";
-import { DOOMED_MS, registersBroker, type Sessions } from "./sessions";
+import { LEADER_SILENCE_TIMEOUT_MS, leaderSilentProblem, type Peer } from "./peers";
+import { encodePacket, PacketType, toUnframedBytes, type QuorumPacket } from "../protocol/quorum-packet";
+import { encodeRequestBody } from "./request";
+import { RELAYED_SESSION_EXTENSION_MS } from "../protocol/timeouts";
+import { normalizeTxn, isFailedTxn } from "../protocol/transaction";
+import { END_AT_CUTOVER_TIMEOUT_MS, isBrokerRegistration, type SessionTable } from "./sessions";
 
 /** The state of the destination when the relay starts or resumes. */
-export interface Status {
+export interface ReplicationStatus {
   /** The destination's last zxid that `sessions` and `position` reflect. */
   readonly zxid: bigint;
   /** The sessions that are open on the destination. */
-  readonly sessions: Sessions;
+  readonly sessions: SessionTable;
   /** The old ensemble's last transaction that the destination holds. */
   readonly position: bigint;
 }
 
-export interface Ended {
+export interface EndedSessions {
   /** The total number of sessions that were ended. */
   readonly sessions: number;
   /** Sessions that would have been kept, but belong to Kafka brokers that have to register again (`sessions.ts`). */
@@ -58,19 +58,19 @@ export interface Ended {
   readonly zxid: bigint;
 }
 
-interface Pending {
+interface PendingRequest {
   readonly txn: Txn;
   readonly packet: Buffer;
 }
 
 /** How long sessions survive without a relay, and therefore how long a run may be interrupted. */
-const INTERRUPTED_MS = 3_600_000;
+const MAX_INTERRUPTION_MS = 3_600_000;
 /** The limit on requests in flight. It suffices for 10 000 requests a second over a link with 100 ms of latency. */
-export const MAX_PENDING = 2_000;
+export const MAX_PENDING_REQUESTS = 2_000;
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
 const SESSION_MOVED = -118;
 /** Well below the default of 100 000 transactions per log file, so that a full log contains a milestone. */
-const MILESTONE_EVERY = 20_000;
+const REQUESTS_PER_MILESTONE = 20_000;
 /**
  * From 3.5 on, a follower that commits a createSession touches that session with the new timeout in its answer to the next
  * ping (`LearnerSessionTracker.commitSession`), or to the following ping if it lags. Our answer to a third ping comes
@@ -78,31 +78,31 @@ const MILESTONE_EVERY = 20_000;
  */
 const PINGS_TO_OUTLAST_FOLLOWERS = 3;
 
-export class Submission {
+export class TxnApplier {
   /** The requests in flight, keyed by {@link toRequestKey}, in the order in which they were sent. */
-  private readonly pending = new Map<string, Pending>();
+  private readonly pending = new Map<string, PendingRequest>();
   private pendingBytes = 0;
-  private readonly sessions: Sessions;
+  private readonly sessions: SessionTable;
   /**
    * The old ensemble's zxids of the last transaction that the destination confirmed, and of the last that was
    * submitted.
    */
   private confirmed: bigint;
-  handed: bigint;
+  lastSubmitted: bigint;
   /** Undefined while disconnected or still rejoining, when requests would be lost. */
   private connection: Observer | undefined;
   private joining:
-    { readonly observer: Observer; readonly barrier: Failing; milestone?: Failing } | undefined;
+    { readonly observer: Observer; readonly barrier: FailingRequest; milestone?: FailingRequest } | undefined;
   private sinceMilestone = 0;
   private isWaitingLimited = false;
   /** How long each touch keeps a session alive. On 3.4, a later touch cannot shorten the deadline. */
-  private keptMs: number;
+  private keepAliveMs: number;
   /**
    * `holding`: the cutover is done and clients are about to use their sessions, so the relay only keeps the sessions
    * alive and must not take them over. `released`: the relay's touches carry the clients' own timeouts.
    */
   private state: "relaying" | "holding" | "released" = "relaying";
-  /** The pings that we have answered, and the leader's answers to our revalidations of {@link OWN_SESSION}. */
+  /** The pings that we have answered, and the leader's answers to our revalidations of {@link RELAY_SESSION_ID}. */
   private readonly counts = { pings: 0, receipts: 0 };
   private readonly waiting: (() => void)[] = [];
   private failure: { readonly error: unknown } | undefined;
@@ -114,49 +114,49 @@ export class Submission {
   /** @param supportsContainers whether the destination runs 3.5 or later */
   constructor(
     private readonly peers: readonly Peer[],
-    private readonly status: Status,
-    private readonly knowsContainers: boolean,
+    private readonly status: ReplicationStatus,
+    private readonly supportsContainers: boolean,
   ) {
     this.sessions = status.sessions;
     this.zxid = status.zxid;
-    this.confirmed = this.handed = status.position;
-    this.keptMs = knowsContainers ? INTERRUPTED_MS : SESSION_MS;
+    this.confirmed = this.lastSubmitted = status.position;
+    this.keepAliveMs = supportsContainers ? MAX_INTERRUPTION_MS : RELAYED_SESSION_EXTENSION_MS;
   }
 
   /** The old ensemble's last transaction that the destination holds. */
   get position(): bigint {
-    return this.pending.size === 0 ? this.handed : this.confirmed;
+    return this.pending.size === 0 ? this.lastSubmitted : this.confirmed;
   }
 
   /** Runs until `signal` is aborted. @throws Refusal if the destination has diverged */
   async run(signal: AbortSignal): Promise<void> {
-    const options: FollowOptions = {
+    const options: ObserveCommitsOptions = {
       after: this.status.zxid,
       signal,
       sessions: () =>
         [...this.sessions.open].map(([id, storedMs]) => [
           id,
-          this.state === "released" ? storedMs : this.keptMs,
+          this.state === "released" ? storedMs : this.keepAliveMs,
         ]),
-      onPing: () => this.count("pings"),
-      onAnswer: (packet) => this.answered(packet),
-      onReady: (observer) => this.joined(observer),
+      onPing: () => this.countEvent("pings"),
+      onAnswer: (packet) => this.handleAnswer(packet),
+      onReady: (observer) => this.handleJoin(observer),
       onLost: () => (this.connection = this.joining = undefined),
     };
     try {
-      for await (const transactions of follow(this.peers, options)) {
+      for await (const transactions of observeCommits(this.peers, options)) {
         if (this.state !== "relaying") continue;
-        for (const payload of transactions) this.committed(payload);
+        for (const payload of transactions) this.handleCommit(payload);
         const last = transactions.at(-1);
-        if (last) this.zxid = zxidIn(last);
-        this.wake();
+        if (last) this.zxid = readTxnZxid(last);
+        this.wakeWaiters();
       }
     } catch (error) {
       this.failure = { error };
       throw error;
     } finally {
       this.failure ??= { error: new Error("the relay to the new ensemble has ended") };
-      this.wake();
+      this.wakeWaiters();
     }
   }
 
@@ -168,22 +168,22 @@ export class Submission {
       packets = [];
     };
     for (const payload of transactions) {
-      const txn = inTermsOf(this.knowsContainers, payload);
-      if (!isFailed(txn)) {
+      const txn = normalizeTxn(this.supportsContainers, payload);
+      if (!isFailedTxn(txn)) {
         while (!this.hasRoom()) {
           send();
-          await this.change();
+          await this.waitForEvent();
         }
-        const packet = packetFor(txn);
-        this.pending.set(toRequestKey({ clientId: txn.clientId, cxid: markOf(txn.zxid) }), { txn, packet });
+        const packet = encodeTxnPacket(txn);
+        this.pending.set(toRequestKey({ clientId: txn.clientId, cxid: encodeMark(txn.zxid) }), { txn, packet });
         this.pendingBytes += packet.length;
         packets.push(packet);
-        if (++this.sinceMilestone >= MILESTONE_EVERY) {
-          packets.push(failingPacket(milestoneAt(txn.zxid)));
+        if (++this.sinceMilestone >= REQUESTS_PER_MILESTONE) {
+          packets.push(encodeFailingPacket(createMilestone(txn.zxid)));
           this.sinceMilestone = 0;
         }
       }
-      this.handed = txn.zxid;
+      this.lastSubmitted = txn.zxid;
     }
     send();
   }
@@ -194,8 +194,8 @@ export class Submission {
    */
   async restoreTimeouts(isKept: (session: bigint) => boolean): Promise<void> {
     if ((await this.storeOwnTimeouts([...this.sessions.open.keys()].filter(isKept), 0)) === 0) return;
-    const enough = this.counts.pings + PINGS_TO_OUTLAST_FOLLOWERS;
-    while (this.counts.pings < enough) await this.change();
+    const targetPings = this.counts.pings + PINGS_TO_OUTLAST_FOLLOWERS;
+    while (this.counts.pings < targetPings) await this.waitForEvent();
   }
 
   /**
@@ -203,19 +203,19 @@ export class Submission {
    * sessions get their own timeouts back, and are kept alive until {@link releaseSessions}. Nothing can be submitted
    * afterwards.
    */
-  async endSessions(isKept: (session: bigint) => boolean): Promise<Ended> {
-    await this.settled();
+  async endSessions(isKept: (session: bigint) => boolean): Promise<EndedSessions> {
+    await this.waitUntilCommitted();
     const time = BigInt(new Date().getTime());
-    const { open, doomed } = this.sessions;
-    const over = [...open.keys()].filter((id) => !isKept(id) || doomed.has(id) || id === OWN_SESSION);
-    const sessions = over.filter((id) => id !== OWN_SESSION);
+    const { open, endingAtCutover: doomed } = this.sessions;
+    const closing = [...open.keys()].filter((id) => !isKept(id) || doomed.has(id) || id === RELAY_SESSION_ID);
+    const sessions = closing.filter((id) => id !== RELAY_SESSION_ID);
     // The old ensemble never logged these transactions, so they carry the mark of the current position. With a later
     // zxid, a resumed cutover would search the old ensemble's log for a transaction that does not exist.
-    await this.submit(over.map((clientId) => endOfSession({ clientId, zxid: this.handed, time })));
-    await this.storeOwnTimeouts([...open.keys()].filter(isKept), RESTORED_AT_CUTOVER);
-    await this.settled();
+    await this.submit(closing.map((clientId) => encodeCloseSession({ clientId, zxid: this.lastSubmitted, time })));
+    await this.storeOwnTimeouts([...open.keys()].filter(isKept), RESTORED_AT_CUTOVER_CXID);
+    await this.waitUntilCommitted();
     this.state = "holding";
-    this.connection?.touch();
+    this.connection?.touchSessions();
     return { sessions: sessions.length, brokers: sessions.filter(isKept), zxid: this.zxid };
   }
 
@@ -232,28 +232,28 @@ export class Submission {
    */
   async releaseSessions(): Promise<void> {
     this.state = "released";
-    while (!this.connection) await this.change();
+    while (!this.connection) await this.waitForEvent();
     const before = this.counts.receipts;
-    this.connection.touch();
+    this.connection.touchSessions();
     // The leader reads packets in order, so its answer confirms the touch. The session is closed, so no transaction
     // results.
-    this.connection.send(revalidation(OWN_SESSION, SESSION_MS));
-    while (this.counts.receipts === before) await this.change();
+    this.connection.send(encodeRevalidation(RELAY_SESSION_ID, RELAYED_SESSION_EXTENSION_MS));
+    while (this.counts.receipts === before) await this.waitForEvent();
   }
 
   /**
    * Resolves once the destination has committed everything that was submitted. @throws the error that ended {@link run}
    */
-  async settled(): Promise<void> {
-    while (this.pending.size > 0) await this.change();
+  async waitUntilCommitted(): Promise<void> {
+    while (this.pending.size > 0) await this.waitForEvent();
   }
 
   /**
    * Call this when the cutover has begun. If the run is interrupted from then on, sessions survive only for minutes.
    */
-  expectClients(): void {
-    this.keptMs = SESSION_MS;
-    this.connection?.touch();
+  shortenKeepAlive(): void {
+    this.keepAliveMs = RELAYED_SESSION_EXTENSION_MS;
+    this.connection?.touchSessions();
   }
 
   /**
@@ -261,25 +261,25 @@ export class Submission {
    * @returns the number of sessions that had an extended timeout
    */
   private async storeOwnTimeouts(ids: readonly bigint[], cxid: number): Promise<number> {
-    const findDue = () => {
+    const buildRestorePackets = () => {
       // Skip sessions that are about to end, because a createSession after the closeSession would revive them.
       const pending = [...this.pending.values()].map(({ txn }) => txn);
       const ending = new Set(
         pending.flatMap((txn) =>
-          txn.type === OpCode.closeSession || registersBroker(txn) ? txn.clientId : [],
+          txn.type === OpCode.closeSession || isBrokerRegistration(txn) ? txn.clientId : [],
         ),
       );
       return ids.flatMap((id) => {
         const timeoutMs = ending.has(id) ? undefined : this.sessions.findTimeoutToRestore(id);
-        return timeoutMs === undefined ? [] : sessionPacket(id, timeoutMs, cxid);
+        return timeoutMs === undefined ? [] : encodeSessionPacket(id, timeoutMs, cxid);
       });
     };
-    const { length } = findDue();
+    const { length } = buildRestorePackets();
     let sentOver: Observer | undefined;
-    for (let due = findDue(); due.length > 0; due = findDue()) {
+    for (let due = buildRestorePackets(); due.length > 0; due = buildRestorePackets()) {
       if (this.connection !== sentOver) this.connection?.send(Buffer.concat(due));
       sentOver = this.connection;
-      await this.change();
+      await this.waitForEvent();
     }
     return length;
   }
@@ -288,60 +288,60 @@ export class Submission {
    * Call this once writes are paused. Until then the relay outlasts any outage of the new ensemble. From now on, a wait
    * ends with a `Refusal` if nothing is committed for a while, so that the move can be undone.
    */
-  limitWaiting(): void {
+  enableStallTimeout(): void {
     this.isWaitingLimited = true;
-    this.wake();
+    this.wakeWaiters();
   }
 
   private hasRoom(): boolean {
     const { connection, pending, pendingBytes } = this;
-    return connection !== undefined && pending.size < MAX_PENDING && pendingBytes < MAX_PENDING_BYTES;
+    return connection !== undefined && pending.size < MAX_PENDING_REQUESTS && pendingBytes < MAX_PENDING_BYTES;
   }
 
   /** Waits for the next commit, ping, answer or failure. */
-  private async change(): Promise<void> {
+  private async waitForEvent(): Promise<void> {
     if (!this.failure) {
       const woken = new Promise<void>((resolve) => this.waiting.push(resolve));
-      const stalled = () => new Refusal([leaderSilent(this.peers)]);
-      await (this.isWaitingLimited ? new Deadline(LEADER_SILENCE_TIMEOUT_MS).race(woken, stalled) : woken);
+      const stalledError = () => new Refusal([leaderSilentProblem(this.peers)]);
+      await (this.isWaitingLimited ? new Deadline(LEADER_SILENCE_TIMEOUT_MS).race(woken, stalledError) : woken);
     }
     if (this.failure) throw this.failure.error;
   }
 
-  private wake(): void {
+  private wakeWaiters(): void {
     for (const resolve of this.waiting.splice(0)) resolve();
   }
 
-  private count(event: keyof typeof this.counts): void {
+  private countEvent(event: keyof typeof this.counts): void {
     this.counts[event]++;
-    this.wake();
+    this.wakeWaiters();
   }
 
-  private joined(observer: Observer): void {
+  private handleJoin(observer: Observer): void {
     if (this.state !== "relaying") {
       this.connection = observer;
-      return this.wake();
+      return this.wakeWaiters();
     }
-    this.joining = { observer, barrier: barrier() };
-    observer.send(failingPacket(this.joining.barrier));
+    this.joining = { observer, barrier: createBarrier() };
+    observer.send(encodeFailingPacket(this.joining.barrier));
   }
 
-  private answered({ type, data }: QuorumPacket): void {
+  private handleAnswer({ type, data }: QuorumPacket): void {
     if (type !== PacketType.revalidate || data.readUInt8(8) !== 0) return;
     const session = data.readBigInt64BE(0);
-    if (session === OWN_SESSION) this.count("receipts");
-    else if (this.sessions.open.has(session)) throw expired(session);
+    if (session === RELAY_SESSION_ID) this.countEvent("receipts");
+    else if (this.sessions.open.has(session)) throw expiredSessionError(session);
   }
 
-  private committed(payload: Buffer): void {
-    const header = headerOf(payload);
-    if (header.type === OpCode.error) return this.refused(payload, header);
+  private handleCommit(payload: Buffer): void {
+    const header = parseTxnHeader(payload);
+    if (header.type === OpCode.error) return this.handleFailedRequest(payload, header);
     const pending = isRelayed(header) ? this.pending.get(toRequestKey(header)) : undefined;
-    if (!pending) return this.unexpected(header, payload);
+    if (!pending) return this.handleUnexpectedTxn(header, payload);
     const { txn, packet } = pending;
-    const echo = inTermsOf(this.knowsContainers, payload);
-    if (echo.type !== txn.type || echo.clientId !== txn.clientId || !echo.body.equals(txn.body)) {
-      throw other(txn, echo);
+    const replayed = normalizeTxn(this.supportsContainers, payload);
+    if (replayed.type !== txn.type || replayed.clientId !== txn.clientId || !replayed.body.equals(txn.body)) {
+      throw mismatchError(txn, replayed);
     }
     this.sessions.update(txn);
     this.pending.delete(toRequestKey(header));
@@ -354,67 +354,67 @@ export class Submission {
    * Handles a failed request: a barrier, a milestone, or a relayed transaction that is either a late duplicate or a
    * divergence.
    */
-  private refused(payload: Buffer, header: Header): void {
+  private handleFailedRequest(payload: Buffer, header: TxnHeader): void {
     const { joining } = this;
-    if (joining && isSame(header, joining.barrier)) {
+    if (joining && isResultOfRequest(header, joining.barrier)) {
       const { observer } = joining;
-      this.sessions.open.delete(OWN_SESSION);
-      for (const id of this.sessions.open.keys()) observer.send(revalidation(id, this.keptMs));
-      observer.send(sessionPacket(OWN_SESSION, SESSION_MS));
-      joining.milestone = milestoneAt(this.position);
-      observer.send(failingPacket(joining.milestone));
-    } else if (joining?.milestone && isSame(header, joining.milestone)) {
+      this.sessions.open.delete(RELAY_SESSION_ID);
+      for (const id of this.sessions.open.keys()) observer.send(encodeRevalidation(id, this.keepAliveMs));
+      observer.send(encodeSessionPacket(RELAY_SESSION_ID, RELAYED_SESSION_EXTENSION_MS));
+      joining.milestone = createMilestone(this.position);
+      observer.send(encodeFailingPacket(joining.milestone));
+    } else if (joining?.milestone && isResultOfRequest(header, joining.milestone)) {
       const packets = [...this.pending.values()].map(({ packet }) => packet);
       if (packets.length > 0) joining.observer.send(Buffer.concat(packets));
       this.connection = joining.observer;
       this.joining = undefined;
     } else if (this.connection && isRelayed(header)) {
       const pending = this.pending.get(toRequestKey(header));
-      const error = txnOf(payload);
+      const error = parseTxn(payload);
       // "Session moved" means that the request arrived late from the lost connection, and has already been resent.
-      if (pending && error.body.readInt32BE() !== SESSION_MOVED) throw failed(pending.txn, error);
+      if (pending && error.body.readInt32BE() !== SESSION_MOVED) throw failedRequestError(pending.txn, error);
     }
   }
 
   /** Handles a committed transaction that matches no pending request. */
-  private unexpected(header: Header, payload: Buffer): void {
+  private handleUnexpectedTxn(header: TxnHeader, payload: Buffer): void {
     const { type, clientId } = header;
     // This is the result of a request from `encodeSessionPacket`.
-    if (type === OpCode.createSession && (clientId === OWN_SESSION || this.sessions.open.has(clientId)))
-      this.sessions.update(txnOf(payload));
-    if (!isForeign(header)) return;
-    if (this.sessions.open.has(header.clientId)) throw expired(header.clientId);
-    if (header.type !== OpCode.closeSession) throw foreign(txnOf(payload));
+    if (type === OpCode.createSession && (clientId === RELAY_SESSION_ID || this.sessions.open.has(clientId)))
+      this.sessions.update(parseTxn(payload));
+    if (!isForeignWrite(header)) return;
+    if (this.sessions.open.has(header.clientId)) throw expiredSessionError(header.clientId);
+    if (header.type !== OpCode.closeSession) throw foreignWriteError(parseTxn(payload));
   }
 }
 
-/** The cxid alone is not unique: all requests of {@link Submission.endSessions} share one. */
-function toRequestKey({ clientId, cxid }: Pick<Header, "clientId" | "cxid">): string {
+/** The cxid alone is not unique: all requests of {@link TxnApplier.endSessions} share one. */
+function toRequestKey({ clientId, cxid }: Pick<TxnHeader, "clientId" | "cxid">): string {
   return `${clientId}:${cxid}`;
 }
 
-function packetFor(txn: Txn): Buffer {
-  const packet = request({ clientId: txn.clientId, cxid: markOf(txn.zxid), type: txn.type }, requestOf(txn));
-  return registersBroker(txn) ? Buffer.concat([sessionPacket(txn.clientId, DOOMED_MS), packet]) : packet;
+function encodeTxnPacket(txn: Txn): Buffer {
+  const packet = encodeRequestPacket({ clientId: txn.clientId, cxid: encodeMark(txn.zxid), type: txn.type }, encodeRequestBody(txn));
+  return isBrokerRegistration(txn) ? Buffer.concat([encodeSessionPacket(txn.clientId, END_AT_CUTOVER_TIMEOUT_MS), packet]) : packet;
 }
 
 /** Encodes a createSession request. For an open session, the request sets the timeout and takes the session over. */
-function sessionPacket(clientId: bigint, timeoutMs: number, cxid = 0): Buffer {
-  return request({ clientId, cxid, type: OpCode.createSession }, unframed(new JuteWriter().int(timeoutMs)));
+function encodeSessionPacket(clientId: bigint, timeoutMs: number, cxid = 0): Buffer {
+  return encodeRequestPacket({ clientId, cxid, type: OpCode.createSession }, toUnframedBytes(new JuteWriter().int(timeoutMs)));
 }
 
 /** A request that always fails, because its session does not exist. */
-export function failingPacket({ session, cxid }: Failing): Buffer {
+export function encodeFailingPacket({ session, cxid }: FailingRequest): Buffer {
   const body = new JuteWriter().string("/zookeeper/there-is-none").int(-1);
-  return request({ clientId: session, cxid, type: OpCode.delete }, unframed(body));
+  return encodeRequestPacket({ clientId: session, cxid, type: OpCode.delete }, toUnframedBytes(body));
 }
 
-function request({ clientId, cxid, type }: Pick<Header, "clientId" | "cxid" | "type">, body: Buffer): Buffer {
+function encodeRequestPacket({ clientId, cxid, type }: Pick<TxnHeader, "clientId" | "cxid" | "type">, body: Buffer): Buffer {
   const data = new JuteWriter(body.length + 64).long(clientId).int(cxid).int(type).encoded(body);
-  return encodePacket({ type: PacketType.request, zxid: -1n, data: unframed(data), as: "super" });
+  return encodePacket({ type: PacketType.request, zxid: -1n, data: toUnframedBytes(data), as: "super" });
 }
 
-function revalidation(session: bigint, timeoutMs: number): Buffer {
+function encodeRevalidation(session: bigint, timeoutMs: number): Buffer {
   const data = new JuteWriter().long(session).int(timeoutMs);
-  return encodePacket({ type: PacketType.revalidate, zxid: -1n, data: unframed(data) });
+  return encodePacket({ type: PacketType.revalidate, zxid: -1n, data: toUnframedBytes(data) });
 }

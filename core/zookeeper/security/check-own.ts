@@ -2,51 +2,51 @@
 import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { gte, lt, satisfies } from "semver";
-import { namesOf } from "../../arguments/hosts";
+import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
 import type { Host, HostsByName } from "../../host/contract";
 import { defineScript } from "../../host/script";
-import { addressOf, type EnsembleArgs } from "../config/args";
-import { clientPortsIn, usesTls } from "../config/client-ports";
-import { settingsOf } from "../config/config-files";
+import { getHostAddress, type EnsembleArgs } from "../config/args";
+import { parseClientPorts, usesTls } from "../config/client-ports";
+import { getConfiguredSettings } from "../config/config-files";
 import { KRB5_CONF, type Settings } from "../config/settings";
 import {
-  configuredFor,
+  toPlannedServerConfig,
   readCredentials,
-  sectionOf,
+  getJaasSectionName,
   type Certificates,
   type Credentials,
 } from "./credentials";
-import { filesOn } from "../config/security-files";
+import { listFilesForHost } from "../config/security-files";
 import { isKerberos, type LoginModule } from "./jaas";
-import { principalsIn, splitPrincipal } from "./keytab";
+import { listKeytabPrincipals, splitPrincipal } from "./keytab";
 import type { TlsPrefix } from "./stores";
 import { isEnabled } from "../config/setting-values";
 import { resolveNames } from "../../host/addresses";
 
 export async function checkSecurity(hosts: HostsByName, args: EnsembleArgs): Promise<Problem[]> {
-  const settingProblems = checkSettings(settingsOf(args), args.version);
+  const settingProblems = checkSettings(getConfiguredSettings(args), args.version);
   if (settingProblems.length > 0) return settingProblems;
   const read: Credentials[] = [];
-  const each = namesOf(args.hosts).map((name) =>
-    problemsOf(async () => {
+  const checks = listHostNames(args.hosts).map((name) =>
+    collectRefusalProblems(async () => {
       const host = hosts.host(name);
-      for (const file of filesOn(args.files, name)) file.read();
-      const credentials = await readCredentials(configuredFor(host, args));
+      for (const file of listFilesForHost(args.files, name)) file.read();
+      const credentials = await readCredentials(toPlannedServerConfig(host, args));
       read.push(credentials);
       return [
-        ...(await checkPlaces(host, args)),
-        ...(await checkLogins(credentials, addressOf(args.hosts, name))),
+        ...(await checkFilePaths(host, args)),
+        ...(await checkLogins(credentials, getHostAddress(args.hosts, name))),
         ...checkFipsMode(credentials, args.version),
       ];
     }),
   );
-  const problems = (await Promise.all(each)).flat();
-  return [...problems, ...read.flatMap((one) => checkCertificates(one, read))];
+  const problems = (await Promise.all(checks)).flat();
+  return [...problems, ...read.flatMap((credentials) => checkCertificates(credentials, read))];
 }
 
 /** Returns the problems that `check` finds, or the problems of the Refusal that it throws. */
-export async function problemsOf(check: () => Promise<Problem[]>): Promise<Problem[]> {
+export async function collectRefusalProblems(check: () => Promise<Problem[]>): Promise<Problem[]> {
   try {
     return await check();
   } catch (error) {
@@ -56,18 +56,18 @@ export async function problemsOf(check: () => Promise<Problem[]>): Promise<Probl
 }
 
 function checkSettings(settings: Settings, version: string): Problem[] {
-  const ports = clientPortsIn(settings);
+  const ports = parseClientPorts(settings);
   const passwordPath = [...settings.keys()].find((key) => /^ssl\..*passwordPath$/.test(key));
   return [
     ...(ports
       ? []
-      : [unusable("clientPort=none without a secureClientPort", "Set zooCfg.secureClientPort.")]),
+      : [unusableSettingsProblem("clientPort=none without a secureClientPort", "Set zooCfg.secureClientPort.")]),
     ...(ports?.tls && !settings.get("serverCnxnFactory")?.includes("Netty")
-      ? [unusable("a secureClientPort without Netty", `Set zooCfg.serverCnxnFactory to ${NETTY}.`)]
+      ? [unusableSettingsProblem("a secureClientPort without Netty", `Set zooCfg.serverCnxnFactory to ${NETTY}.`)]
       : []),
     ...(passwordPath && lt(version, "3.8.0")
       ? [
-          unusable(
+          unusableSettingsProblem(
             `${passwordPath}, which ${version} ignores`,
             "Put it into notInherited, and the password into secretSettings.",
           ),
@@ -78,7 +78,7 @@ function checkSettings(settings: Settings, version: string): Problem[] {
 
 const NETTY = "org.apache.zookeeper.server.NettyServerCnxnFactory";
 
-const unusable = defineProblem("security-settings-unusable", (found: string, fix: string) => ({
+const unusableSettingsProblem = defineProblem("security-settings-unusable", (found: string, fix: string) => ({
   where: "zooCfg",
   found,
   expected: "settings with which the servers start and take clients",
@@ -91,13 +91,13 @@ export const findForeignFilesScript = defineScript<{ user: string; args: readonl
 ).returning((output) => output.all("foreign"));
 
 /** Returns the paths in `files` at which the host already has something other than a regular file of `runAs`. */
-export async function foreignAmong(host: Host, { files, runAs }: EnsembleArgs): Promise<string[]> {
-  const paths = filesOn(files, host.name).map(({ path }) => path);
+export async function findForeignFiles(host: Host, { files, runAs }: EnsembleArgs): Promise<string[]> {
+  const paths = listFilesForHost(files, host.name).map(({ path }) => path);
   return paths.length === 0 ? [] : host.query(findForeignFilesScript, { user: runAs, args: paths });
 }
 
-async function checkPlaces(host: Host, args: EnsembleArgs): Promise<Problem[]> {
-  return (await foreignAmong(host, args)).map((path) => ({
+async function checkFilePaths(host: Host, args: EnsembleArgs): Promise<Problem[]> {
+  return (await findForeignFiles(host, args)).map((path) => ({
     code: "file-belongs-to-host",
     where: `${host.name}:${path}`,
     found: `something that is no file of ${args.runAs}`,
@@ -110,25 +110,25 @@ async function checkPlaces(host: Host, args: EnsembleArgs): Promise<Problem[]> {
 async function checkLogins({ server, jaas, login }: Credentials, address: string): Promise<Problem[]> {
   const { host, settings } = server;
   const isOn = isEnabled(settings, "quorum.auth.enableSasl");
-  const ofQuorum = isOn ? [sectionOf(settings, "quorumServer"), sectionOf(settings, "learner")] : [];
-  const lacking = ofQuorum.filter((section) => !jaas.has(section));
-  if (lacking.length > 0) return [withoutSections(host.name, lacking)];
-  const peers = ofQuorum.flatMap((section) => jaas.get(section) ?? []).filter(isKerberos);
+  const quorumSections = isOn ? [getJaasSectionName(settings, "quorumServer"), getJaasSectionName(settings, "learner")] : [];
+  const lacking = quorumSections.filter((section) => !jaas.has(section));
+  if (lacking.length > 0) return [missingSectionsProblem(host.name, lacking)];
+  const peers = quorumSections.flatMap((section) => jaas.get(section) ?? []).filter(isKerberos);
   const modules = [...(login && isKerberos(login) ? [login] : []), ...peers];
   const krb5Conf = settings.get(KRB5_CONF);
   if (krb5Conf !== undefined && modules.length > 0) await server.readFile(krb5Conf, KRB5_CONF);
   for (const module of modules) {
-    const [path = "", principal] = [module.options.get("keyTab"), principalOf(module)];
-    const has = principalsIn(await server.readFile(path, "keyTab in the JAAS file"));
-    if (!has?.some((one) => one === principal || one.startsWith(`${principal}@`)))
-      return [notInKeytab(`${host.name}:${path}`, principal, has)];
+    const [path = "", principal] = [module.options.get("keyTab"), getPrincipal(module)];
+    const principals = listKeytabPrincipals(await server.readFile(path, "keyTab in the JAAS file"));
+    if (!principals?.some((name) => name === principal || name.startsWith(`${principal}@`)))
+      return [notInKeytabProblem(`${host.name}:${path}`, principal, principals)];
   }
   // `SaslQuorumServerCallbackHandler` accepts only peers whose principal contains a host name from a `server.N` line.
   const misnamed = peers
-    .map(principalOf)
-    .find((one) => splitPrincipal(one).host?.toLowerCase() !== address.toLowerCase());
+    .map(getPrincipal)
+    .find((name) => splitPrincipal(name).host?.toLowerCase() !== address.toLowerCase());
   const isByHost = settings.get("quorum.auth.kerberos.servicePrincipal")?.includes("/_HOST");
-  return misnamed !== undefined && isByHost ? [notNamedSo(host.name, address, misnamed)] : [];
+  return misnamed !== undefined && isByHost ? [addressNotInPrincipalProblem(host.name, address, misnamed)] : [];
 }
 
 /**
@@ -136,7 +136,7 @@ async function checkLogins({ server, jaas, login }: Credentials, address: string
  * so no quorum forms. That mode is the default of 3.9. The server still accepts such logins from its clients.
  */
 function checkFipsMode({ server: { host, settings }, jaas }: Credentials, version: string): Problem[] {
-  const learner = jaas.get(sectionOf(settings, "learner"));
+  const learner = jaas.get(getJaasSectionName(settings, "learner"));
   const usesDigest = isEnabled(settings, "quorum.auth.enableSasl") && learner && !isKerberos(learner);
   const isOn = settings.has("fips-mode") ? isEnabled(settings, "fips-mode") : gte(version, "3.9.0");
   if (!usesDigest || !isOn || !satisfies(version, "~3.8.5 || >=3.9.4")) return [];
@@ -151,11 +151,11 @@ function checkFipsMode({ server: { host, settings }, jaas }: Credentials, versio
   ];
 }
 
-export function principalOf({ options }: LoginModule): string {
+export function getPrincipal({ options }: LoginModule): string {
   return options.get("principal") ?? "";
 }
 
-const withoutSections = defineProblem(
+const missingSectionsProblem = defineProblem(
   "jaas-section-missing",
   (where: string, sections: readonly string[]) => ({
     where,
@@ -165,17 +165,17 @@ const withoutSections = defineProblem(
   }),
 );
 
-const notInKeytab = defineProblem(
+const notInKeytabProblem = defineProblem(
   "principal-not-in-keytab",
-  (where: string, principal: string, has: readonly string[] | undefined) => ({
+  (where: string, principal: string, principals: readonly string[] | undefined) => ({
     where,
-    found: has ? `keys of ${has.join(", ") || "nobody"}` : "a file that is no keytab",
+    found: principals ? `keys of ${principals.join(", ") || "nobody"}` : "a file that is no keytab",
     expected: `a key of ${principal || "a principal"}, which the JAAS file names`,
     fix: "Give this host its own keytab and JAAS file.",
   }),
 );
 
-const notNamedSo = defineProblem(
+const addressNotInPrincipalProblem = defineProblem(
   "address-not-in-principal",
   (name: string, address: string, principal: string) => ({
     where: `hosts.${name}.address`,
@@ -189,25 +189,25 @@ function checkCertificates({ server, tls }: Credentials, all: readonly Credentia
   const { host, settings } = server;
   return (Object.entries(tls) as [TlsPrefix, Certificates][]).flatMap(([prefix, { own, chain }]) => {
     const isQuorum = prefix === "ssl.quorum";
-    const ports = clientPortsIn(settings);
-    const isShownByUs = ports !== undefined && usesTls(ports) && needsCertificate(settings);
-    const judges = isQuorum ? all : isShownByUs ? [{ server, tls }] : [];
-    const doubter = judges.find((one) => !isTrusted(chain, one.tls[prefix]?.trusted))?.server.host.name;
-    const outdated = chain.find((one) => !isCurrent(one));
+    const ports = parseClientPorts(settings);
+    const isOurClientCertificate = ports !== undefined && usesTls(ports) && needsCertificate(settings);
+    const verifiers = isQuorum ? all : isOurClientCertificate ? [{ server, tls }] : [];
+    const distrustingHost = verifiers.find((candidate) => !isTrusted(chain, candidate.tls[prefix]?.trusted))?.server.host.name;
+    const outdated = chain.find((candidate) => !isWithinValidity(candidate));
     const isChecked = isEnabled(settings, `${prefix}.hostnameVerification`);
     const faults = [
       outdated && `that is valid only from ${outdated.validFrom} to ${outdated.validTo}`,
-      isChecked && !isFor(own, host.address) && `for ${namesIn(own).join(", ")}, and not for ${host.address}`,
-      doubter !== undefined && `that is signed by nobody in the trust store of ${doubter}`,
-      judges.length > 0 && !mayBeClient(own) && "without the extended key usage clientAuth",
+      isChecked && !isCertificateForAddress(own, host.address) && `for ${listCertificateNames(own).join(", ")}, and not for ${host.address}`,
+      distrustingHost !== undefined && `that is signed by nobody in the trust store of ${distrustingHost}`,
+      verifiers.length > 0 && !allowsClientAuth(own) && "without the extended key usage clientAuth",
     ];
     return faults.flatMap((fault) =>
-      fault ? unfit(`${host.name}:${settings.get(`${prefix}.keyStore.location`)}`, fault) : [],
+      fault ? unfitCertificateProblem(`${host.name}:${settings.get(`${prefix}.keyStore.location`)}`, fault) : [],
     );
   });
 }
 
-const unfit = defineProblem("certificate-unfit", (where: string, fault: string) => ({
+const unfitCertificateProblem = defineProblem("certificate-unfit", (where: string, fault: string) => ({
   where,
   found: `a certificate ${fault}`,
   expected: "one that clients and the other servers accept for this host",
@@ -219,17 +219,17 @@ export function needsCertificate(settings: Settings): boolean {
   return (settings.get("ssl.clientAuth") || "need").toLowerCase() === "need";
 }
 
-function isCurrent({ validFrom, validTo }: X509Certificate): boolean {
+function isWithinValidity({ validFrom, validTo }: X509Certificate): boolean {
   const now = new Date();
   return new Date(validFrom) <= now && now <= new Date(validTo);
 }
 
-export function isFor(certificate: X509Certificate, address: string): boolean {
+export function isCertificateForAddress(certificate: X509Certificate, address: string): boolean {
   return (isIP(address) ? certificate.checkIP(address) : certificate.checkHost(address)) !== undefined;
 }
 
 /** Lists the host names and addresses for which the certificate is valid. */
-export function namesIn({ subjectAltName = "", subject }: X509Certificate): string[] {
+export function listCertificateNames({ subjectAltName = "", subject }: X509Certificate): string[] {
   const names = [...subjectAltName.matchAll(/(?:DNS|IP Address):([^,]+)/g)].map(([, name = ""]) => name);
   return names.length > 0 ? names : [/^CN=(.*)/m.exec(subject)?.[1] ?? subject];
 }
@@ -239,25 +239,25 @@ export function isTrusted(
   chain: readonly X509Certificate[],
   trusted: readonly X509Certificate[] | undefined,
 ): boolean {
-  const vouches = (root: X509Certificate, one: X509Certificate) =>
-    one.fingerprint256 === root.fingerprint256 || (one.checkIssued(root) && one.verify(root.publicKey));
-  return trusted?.some((root) => chain.some((one) => vouches(root, one))) ?? true;
+  const isSignedOrSame = (root: X509Certificate, certificate: X509Certificate) =>
+    certificate.fingerprint256 === root.fingerprint256 || (certificate.checkIssued(root) && certificate.verify(root.publicKey));
+  return trusted?.some((root) => chain.some((certificate) => isSignedOrSame(root, certificate))) ?? true;
 }
 
 const CLIENT_AUTH = "1.3.6.1.5.5.7.3.2";
 
 /** Node calls the extended key usages `keyUsage`. */
-export function mayBeClient({ keyUsage }: X509Certificate): boolean {
+export function allowsClientAuth({ keyUsage }: X509Certificate): boolean {
   return (keyUsage as readonly string[] | undefined)?.includes(CLIENT_AUTH) ?? true;
 }
 
 /** Whether the host name in the login's principal resolves to an address of `host`. */
-export async function namesItsHost(
+export async function isPrincipalForHost(
   host: Credentials["server"]["host"],
   login: LoginModule,
 ): Promise<boolean> {
-  const { host: name } = splitPrincipal(principalOf(login));
+  const { host: name } = splitPrincipal(getPrincipal(login));
   if (name === undefined) return false;
   const known = await resolveNames(host, [name, host.address]);
-  return known.get(name)?.some((one) => known.get(host.address)?.includes(one)) ?? false;
+  return known.get(name)?.some((address) => known.get(host.address)?.includes(address)) ?? false;
 }

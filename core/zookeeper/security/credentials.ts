@@ -2,16 +2,16 @@
 import type { X509Certificate } from "node:crypto";
 import { lt } from "semver";
 import { defineProblem, Refusal } from "../../engine/errors";
-import { ifKnown } from "../../engine/fact";
+import { getKnownValue } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import type { EnsembleArgs } from "../config/args";
-import { settingsOf } from "../config/config-files";
-import { mayBeZooKeeper, processesOf, type ServerPort } from "../discovery/process";
-import { pathSeenBy, readRunningConfig, type RunningConfig } from "../discovery/running-config";
-import { JAAS, type Settings, settingsIn } from "../config/settings";
-import { filesOn } from "../config/security-files";
+import { getConfiguredSettings } from "../config/config-files";
+import { canBeZooKeeper, findServerProcesses, type ServerPort } from "../discovery/process";
+import { resolveProcessPath, readRunningConfig, type RunningConfig } from "../discovery/running-config";
+import { JAAS, type Settings, mergeSettings } from "../config/settings";
+import { listFilesForHost } from "../config/security-files";
 import { parseJaas, type LoginModule } from "./jaas";
-import { readChain, readTrusted, type Configured, type TlsPrefix } from "./stores";
+import { readChain, readTrusted, type ServerConfig, type TlsPrefix } from "./stores";
 import { isEnabled } from "../config/setting-values";
 
 export interface Certificates {
@@ -23,7 +23,7 @@ export interface Certificates {
 }
 
 export interface Credentials {
-  readonly server: Configured;
+  readonly server: ServerConfig;
   /** The sections of the server's JAAS file. */
   readonly jaas: ReadonlyMap<string, LoginModule>;
   /** The login module that authenticates clients. */
@@ -32,18 +32,18 @@ export interface Credentials {
 }
 
 /** Reads no files for a server without logins and TLS. @throws Refusal if a file is missing or cannot be opened */
-export async function readCredentials(server: Configured): Promise<Credentials> {
+export async function readCredentials(server: ServerConfig): Promise<Credentials> {
   const { settings } = server;
   const jaas = await readJaas(server);
   const tls: Credentials["tls"] = {};
-  for (const prefix of tlsIn(settings)) {
+  for (const prefix of listTlsPrefixes(settings)) {
     const [chain, trusted] = await Promise.all([readChain(server, prefix), readTrusted(server, prefix)]);
     tls[prefix] = { own: chain[0] as X509Certificate, chain, trusted };
   }
-  return { server, jaas, login: jaas.get(sectionOf(settings, "server")), tls };
+  return { server, jaas, login: jaas.get(getJaasSectionName(settings, "server")), tls };
 }
 
-export async function readJaas(server: Configured): Promise<Map<string, LoginModule>> {
+export async function readJaas(server: ServerConfig): Promise<Map<string, LoginModule>> {
   const path = server.settings.get(JAAS)?.replace(/^=?(file:)?/, "");
   return parseJaas(path ? String(await server.readFile(path, JAAS)) : "");
 }
@@ -55,12 +55,12 @@ const SECTIONS = {
   learner: ["quorum.auth.learner.saslLoginContext", "QuorumLearner"],
 } as const;
 
-export function sectionOf(settings: Settings, use: keyof typeof SECTIONS): string {
+export function getJaasSectionName(settings: Settings, use: keyof typeof SECTIONS): string {
   return settings.get(SECTIONS[use][0]) ?? SECTIONS[use][1];
 }
 
 /** Lists the setting prefixes of the connections that use TLS: client connections, quorum connections, or both. */
-export function tlsIn(settings: Settings): TlsPrefix[] {
+export function listTlsPrefixes(settings: Settings): TlsPrefix[] {
   return [
     ...(settings.has("secureClientPort") || isEnabled(settings, "client.portUnification")
       ? (["ssl"] as const)
@@ -78,43 +78,43 @@ export function tlsIn(settings: Settings): TlsPrefix[] {
  */
 export function withTlsProtocol(settings: Settings, version: string | undefined): Settings {
   const isDefault = !settings.has("ssl.protocol") && !settings.has("ssl.enabledProtocols");
-  return isDefault && tlsIn(settings).includes("ssl") && version !== undefined && lt(version, "3.9.2-0")
+  return isDefault && listTlsPrefixes(settings).includes("ssl") && version !== undefined && lt(version, "3.9.2-0")
     ? new Map([...settings, ["ssl.enabledProtocols", "TLSv1.2"]])
     : settings;
 }
 
 /** Returns the settings and files of a running server, as its process sees them. */
-export function configuredBy(host: Host, pid: number, config: RunningConfig): Configured {
+export function toRunningServerConfig(host: Host, pid: number, config: RunningConfig): ServerConfig {
   const readFile = async (path: string, setting: string) => {
-    const content = path === "" ? undefined : await host.readFile(pathSeenBy(pid, path));
-    if (content === undefined) throw new Refusal([goneSinceStart(host.name, path, setting)]);
+    const content = path === "" ? undefined : await host.readFile(resolveProcessPath(pid, path));
+    if (content === undefined) throw new Refusal([fileGoneProblem(host.name, path, setting)]);
     return content;
   };
-  return { host, pid, settings: settingsIn(config), readFile };
+  return { host, pid, settings: mergeSettings(config), readFile };
 }
 
 /**
  * Reads the configuration of the server on this port. Undefined if no server listens or the configuration is
  * unreadable.
  */
-export async function configuredAt(endpoint: ServerPort): Promise<Configured | undefined> {
-  const process = (await processesOf(endpoint)).find(mayBeZooKeeper);
-  const config = ifKnown(await readRunningConfig(endpoint.host, process));
-  return process && config && configuredBy(endpoint.host, process.pid, config);
+export async function readServerConfig(endpoint: ServerPort): Promise<ServerConfig | undefined> {
+  const process = (await findServerProcesses(endpoint)).find(canBeZooKeeper);
+  const config = getKnownValue(await readRunningConfig(endpoint.host, process));
+  return process && config && toRunningServerConfig(endpoint.host, process.pid, config);
 }
 
 /** Returns the settings and files of a server that we install. A file that is not in `files` must exist on the host. */
-export function configuredFor(host: Host, args: EnsembleArgs): Configured {
+export function toPlannedServerConfig(host: Host, args: EnsembleArgs): ServerConfig {
   const readFile = async (path: string, setting: string) => {
-    const given = filesOn(args.files, host.name).find((file) => file.path === path);
+    const given = listFilesForHost(args.files, host.name).find((file) => file.path === path);
     const content = given?.read() ?? (path.startsWith("/") ? await host.readFile(path) : undefined);
-    if (content === undefined) throw new Refusal([notGiven(host.name, path, setting)]);
+    if (content === undefined) throw new Refusal([fileMissingProblem(host.name, path, setting)]);
     return content;
   };
-  return { host, settings: settingsOf(args), readFile };
+  return { host, settings: getConfiguredSettings(args), readFile };
 }
 
-const goneSinceStart = defineProblem(
+const fileGoneProblem = defineProblem(
   "security-file-gone",
   (where: string, path: string, setting: string) => ({
     where,
@@ -125,7 +125,7 @@ const goneSinceStart = defineProblem(
   }),
 );
 
-const notGiven = defineProblem("security-file-missing", (where: string, path: string, setting: string) => ({
+const fileMissingProblem = defineProblem("security-file-missing", (where: string, path: string, setting: string) => ({
   where,
   found: path === "" ? `no ${setting}` : `no file ${path} (${setting})`,
   expected: "a file of the new host's own, which only your site can make",

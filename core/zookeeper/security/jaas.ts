@@ -11,15 +11,15 @@ const TOKEN = /\/\/.*|\/\*[^]*?\*\/|"((?:[^"\\\n]|\\.)*)"|[{};=]|[^\s{};="]+/g;
 /** @returns the first module of each section, keyed by section name. Text that cannot be parsed is skipped. */
 export function parseJaas(text: string): Map<string, LoginModule> {
   const tokens = [...text.matchAll(TOKEN)].filter(([whole]) => !/^\/[/*]/.test(whole));
-  const valueAt = (at: number) => tokens[at]?.[1]?.replace(/\\(.)/g, "$1") ?? tokens[at]?.[0] ?? "";
+  const getTokenValue = (index: number) => tokens[index]?.[1]?.replace(/\\(.)/g, "$1") ?? tokens[index]?.[0] ?? "";
   const sections = new Map<string, LoginModule>();
-  for (const [at, [token]] of tokens.entries()) {
-    if (token !== "{" || tokens[at + 1]?.[0] === "}") continue;
+  for (const [index, [token]] of tokens.entries()) {
+    if (token !== "{" || tokens[index + 1]?.[0] === "}") continue;
     const options = new Map<string, string>();
     // The module and its flag come first.
-    for (let key = at + 3; tokens[key + 1]?.[0] === "="; key += 3)
-      options.set(valueAt(key), valueAt(key + 2));
-    sections.set(valueAt(at - 1), { name: valueAt(at + 1), options });
+    for (let key = index + 3; tokens[key + 1]?.[0] === "="; key += 3)
+      options.set(getTokenValue(key), getTokenValue(key + 2));
+    sections.set(getTokenValue(index - 1), { name: getTokenValue(index + 1), options });
   }
   return sections;
 }
@@ -34,7 +34,7 @@ export function isKerberos({ name }: LoginModule): boolean {
 }
 
 /** The passwords of DIGEST-MD5, by user (`SaslServerCallbackHandler`). */
-export function usersOf({ options }: LoginModule): Map<string, string> {
+export function listDigestUsers({ options }: LoginModule): Map<string, string> {
   return new Map(
     [...options].flatMap(([key, value]) => (key.startsWith("user_") ? [[key.slice(5), value]] : [])),
   );

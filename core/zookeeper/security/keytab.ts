@@ -5,16 +5,16 @@
  */
 
 /** @returns principals such as `zookeeper/zk1.example.com@EXAMPLE.COM`, or undefined if the file is not a keytab */
-export function principalsIn(keytab: Buffer): string[] | undefined {
+export function listKeytabPrincipals(keytab: Buffer): string[] | undefined {
   const principals = new Set<string>();
   try {
     if (keytab.readUInt16BE(0) !== 0x0502) return undefined;
-    for (let at = 2; at < keytab.length;) {
-      const size = keytab.readInt32BE(at);
+    for (let offset = 2; offset < keytab.length;) {
+      const size = keytab.readInt32BE(offset);
       if (size === 0) break;
       // A negative size marks a deleted entry.
-      if (size > 0) principals.add(readPrincipal(keytab.subarray(at + 4, at + 4 + size)));
-      at += 4 + Math.abs(size);
+      if (size > 0) principals.add(readPrincipal(keytab.subarray(offset + 4, offset + 4 + size)));
+      offset += 4 + Math.abs(size);
     }
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code?.includes("OUT_OF_")) return undefined;
@@ -25,8 +25,8 @@ export function principalsIn(keytab: Buffer): string[] | undefined {
 
 function readPrincipal(entry: Buffer): string {
   const texts: string[] = [];
-  for (let at = 2; texts.length <= entry.readUInt16BE(0); at += 2 + entry.readUInt16BE(at))
-    texts.push(entry.toString("utf8", at + 2, at + 2 + entry.readUInt16BE(at)));
+  for (let offset = 2; texts.length <= entry.readUInt16BE(0); offset += 2 + entry.readUInt16BE(offset))
+    texts.push(entry.toString("utf8", offset + 2, offset + 2 + entry.readUInt16BE(offset)));
   const [realm, ...names] = texts;
   return `${names.join("/")}@${realm}`;
 }

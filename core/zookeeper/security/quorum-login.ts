@@ -12,10 +12,10 @@ import { Refusal } from "../../engine/errors";
 import { DialFailed } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import type { ServerPort } from "../discovery/process";
-import { isFlag, type Settings } from "../config/settings";
-import { configuredAt, sectionOf } from "./credentials";
+import { isJvmFlag, type Settings } from "../config/settings";
+import { readServerConfig, getJaasSectionName } from "./credentials";
 import { QUORUM_LOGIN } from "./quorum-login-class";
-import type { Configured } from "./stores";
+import type { ServerConfig } from "./stores";
 import { startTls } from "./tls";
 import { isEnabled } from "../config/setting-values";
 
@@ -29,13 +29,13 @@ const runQuorumLoginScript = defineScript<{ pid?: number; class: string; args: r
  * @throws DialFailed if the server ends meanwhile
  * @throws Refusal if the login is refused
  */
-export async function joinSecured(
+export async function joinSecuredQuorum(
   endpoint: ServerPort,
   name: string,
   dial: () => Promise<Duplex>,
 ): Promise<Duplex> {
-  const server = await configuredAt(endpoint);
-  if (!server) throw ended(endpoint.host.name);
+  const server = await readServerConfig(endpoint);
+  if (!server) throw serverEndedError(endpoint.host.name);
   const { settings } = server;
   const open = async () =>
     isEnabled(settings, "sslQuorum") ? startTls(await dial(), server, "ssl.quorum") : dial();
@@ -43,39 +43,39 @@ export async function joinSecured(
 }
 
 async function logIn(
-  { host, pid, settings }: Configured,
+  { host, pid, settings }: ServerConfig,
   name: string,
   open: () => Promise<Duplex>,
 ): Promise<Duplex> {
   const principal = settings.get("quorum.auth.kerberos.servicePrincipal") ?? "zkquorum/localhost";
-  const java = [...flagsOf(settings), "QuorumLogin", principal, sectionOf(settings, "learner"), name];
-  const held = await host.spawn(runQuorumLoginScript, { pid, class: QUORUM_LOGIN.base64, args: java });
+  const java = [...buildLoginFlags(settings), "QuorumLogin", principal, getJaasSectionName(settings, "learner"), name];
+  const helperProcess = await host.spawn(runQuorumLoginScript, { pid, class: QUORUM_LOGIN.base64, args: java });
   let leader: Duplex | undefined;
   try {
-    const [, port, token = ""] = /^login=(\d+) (\S+)$/.exec(held.firstLine) ?? [];
-    if (held.firstLine === "ended") throw ended(host.name);
-    if (port === undefined) throw refused(host.name, held.firstLine);
+    const [, port, token = ""] = /^login=(\d+) (\S+)$/.exec(helperProcess.firstLine) ?? [];
+    if (helperProcess.firstLine === "ended") throw serverEndedError(host.name);
+    if (port === undefined) throw loginRefusedError(host.name, helperProcess.firstLine);
     const dialHelper = async () => {
       const socket = await host.dial(Number(port), "127.0.0.1");
       socket.on("error", () => {}).write(token);
       return socket;
     };
     leader = await open();
-    await passOn(leader, await dialHelper());
+    await proxyLoginExchange(leader, await dialHelper());
     const outcome = await text(await dialHelper());
     if (outcome !== "done")
-      throw outcome.includes("SaslException") ? refused(host.name, outcome) : ended(host.name);
+      throw outcome.includes("SaslException") ? loginRefusedError(host.name, outcome) : serverEndedError(host.name);
     return leader;
   } catch (error) {
     leader?.destroy();
     throw error;
   } finally {
-    held.release().catch(() => undefined);
+    helperProcess.release().catch(() => undefined);
   }
 }
 
 /** Proxies bytes between the leader and the login helper, until the helper closes its end. */
-async function passOn(leader: Duplex, helper: Duplex): Promise<void> {
+async function proxyLoginExchange(leader: Duplex, helper: Duplex): Promise<void> {
   const end = () => helper.end();
   leader.on("error", () => {}).once("close", end);
   leader.pipe(helper).pipe(leader, { end: false });
@@ -85,25 +85,25 @@ async function passOn(leader: Duplex, helper: Duplex): Promise<void> {
 }
 
 /** Builds the JVM flags that locate the JAAS file and the KDC. None of these flags is a secret. */
-function flagsOf(settings: Settings): string[] {
+function buildLoginFlags(settings: Settings): string[] {
   return [...settings]
     .filter(([key]) => /^(-Djavax?\.security\.(auth|krb5)\.|fips-mode$)/.test(key))
-    .map(([key, value]) => `${isFlag(key) ? "" : "-Dzookeeper."}${key}=${value}`);
+    .map(([key, value]) => `${isJvmFlag(key) ? "" : "-Dzookeeper."}${key}=${value}`);
 }
 
-function ended(host: string): DialFailed {
+function serverEndedError(host: string): DialFailed {
   return new DialFailed(host, "failed", {
     reason: "the server has ended, or no longer leads",
     fix: "Check its log.",
   });
 }
 
-function refused(where: string, why: string): Refusal {
+function loginRefusedError(where: string, reason: string): Refusal {
   return new Refusal([
     {
       code: "quorum-login-failed",
       where,
-      found: `no login at the leader with its own JAAS file: ${why}`,
+      found: `no login at the leader with its own JAAS file: ${reason}`,
       expected: "for strategy live, that we can log in there as its followers do",
       fix: "Check that host's keytab, its clock and the KDC. A server in a container needs strategy snapshot.",
     },

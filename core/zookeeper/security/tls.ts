@@ -7,15 +7,15 @@
  */
 import type { Duplex } from "node:stream";
 import { connect, createSecureContext, type SecureContext } from "node:tls";
-import { Refusal, textOf } from "../../engine/errors";
+import { Refusal, getErrorText } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import type { ServerPort } from "../discovery/process";
-import { configuredAt } from "./credentials";
-import { readIdentity, type Configured, type TlsPrefix } from "./stores";
+import { readServerConfig } from "./credentials";
+import { readIdentity, type ServerConfig, type TlsPrefix } from "./stores";
 
 /** Wraps the socket in TLS. A failed handshake is emitted as an error on the returned connection. */
-export async function startTls(socket: Duplex, server: Configured, prefix: TlsPrefix): Promise<Duplex> {
-  return over(socket, contextOf(server, prefix));
+export async function startTls(socket: Duplex, server: ServerConfig, prefix: TlsPrefix): Promise<Duplex> {
+  return wrapInTls(socket, buildSecureContext(server, prefix));
 }
 
 /** Cached per host for the duration of an operation, and per port because a host may run a server of each ensemble. */
@@ -25,15 +25,15 @@ const contexts = new WeakMap<Host, Map<number, SecureContext>>();
 export async function startClientTls(socket: Duplex, server: ServerPort): Promise<Duplex> {
   const known = contexts.get(server.host) ?? new Map<number, SecureContext>();
   contexts.set(server.host, known);
-  const read = async () => {
-    const running = await configuredAt(server);
-    if (running) known.set(server.port, await contextOf(running, "ssl"));
+  const loadContext = async () => {
+    const running = await readServerConfig(server);
+    if (running) known.set(server.port, await buildSecureContext(running, "ssl"));
     return known.get(server.port);
   };
-  return over(socket, Promise.resolve(known.get(server.port) ?? read()));
+  return wrapInTls(socket, Promise.resolve(known.get(server.port) ?? loadContext()));
 }
 
-async function over(socket: Duplex, context: Promise<SecureContext | undefined>): Promise<Duplex> {
+async function wrapInTls(socket: Duplex, context: Promise<SecureContext | undefined>): Promise<Duplex> {
   socket.on("error", () => {});
   const secureContext = await context.catch((error: unknown) => {
     socket.destroy();
@@ -43,7 +43,7 @@ async function over(socket: Duplex, context: Promise<SecureContext | undefined>)
   return connect({ socket, secureContext, rejectUnauthorized: false }).on("error", () => {});
 }
 
-async function contextOf(server: Configured, prefix: TlsPrefix): Promise<SecureContext> {
+async function buildSecureContext(server: ServerConfig, prefix: TlsPrefix): Promise<SecureContext> {
   const identity = await readIdentity(server, prefix);
   try {
     return createSecureContext(identity);
@@ -52,7 +52,7 @@ async function contextOf(server: Configured, prefix: TlsPrefix): Promise<SecureC
       {
         code: "tls-key-unusable",
         where: server.host.name,
-        found: `a key in ${prefix}.keyStore.location that Node cannot use: ${textOf(error)}`,
+        found: `a key in ${prefix}.keyStore.location that Node cannot use: ${getErrorText(error)}`,
         expected: "one with which we can connect to this server",
         fix: "Convert the store to PEM, or update the host's Java: an old keytool exports with RC2.",
       },

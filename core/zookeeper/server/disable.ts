@@ -18,9 +18,9 @@
 import type { Endpoint, Host } from "../../host/contract";
 import { NO_LOG, NO_LOG_PATTERN } from "../protocol/files/file-name";
 import { defineScript } from "../../host/script";
-import { dataFilePath, type Folders } from "./data/data-directory";
+import { getDataFilePath, type DataDirectories } from "./data/data-directory";
 
-export interface StoppedServer extends Folders {
+export interface StoppedServer extends DataDirectories {
   /** Whether the server is the only member of its ensemble. */
   readonly alone: boolean;
 }
@@ -51,54 +51,54 @@ export async function isDisabled(
 }
 
 /** Call this before you start the server. Does nothing if the server was not disabled. */
-export async function enableServer(host: Host, { dataDir, dataLogDir }: Folders): Promise<void> {
+export async function enableServer(host: Host, { dataDir, dataLogDir }: DataDirectories): Promise<void> {
   await host.exec(enableServerScript, { dataDir, dataLogDir });
 }
 
 /** Enables a replicating server so that it can start only while {@link markPortClosed} is in effect. */
-export async function enableWhileClosed(
+export async function enableWhilePortClosed(
   { host, port }: Endpoint<Host>,
-  { dataDir, dataLogDir }: Folders,
+  { dataDir, dataLogDir }: DataDirectories,
 ): Promise<void> {
-  await host.exec(enableServerScript, { dataDir, dataLogDir, closedMark: closedMarkOf(port) });
+  await host.exec(enableServerScript, { dataDir, dataLogDir, closedMark: getClosedMarkPath(port) });
 }
 
 /** Whether {@link enableWhilePortClosed} is in effect. */
-export async function startsOnlyWhileClosed(host: Host, dataLogDir: string): Promise<boolean> {
-  return host.query(isLinkScript, { path: noLogIn(dataLogDir) });
+export async function isEnabledOnlyWhilePortClosed(host: Host, dataLogDir: string): Promise<boolean> {
+  return host.query(isLinkScript, { path: getDisablingLogPath(dataLogDir) });
 }
 
 /** Records, until the next reboot, that the firewall keeps clients out of the port. */
-export async function markClosed({ host, port }: Endpoint<Host>): Promise<void> {
-  await host.exec(markClosedScript, { mark: closedMarkOf(port) });
+export async function markPortClosed({ host, port }: Endpoint<Host>): Promise<void> {
+  await host.exec(markClosedScript, { mark: getClosedMarkPath(port) });
 }
 
-export async function isMarkedClosed({ host, port }: Endpoint<Host>): Promise<boolean> {
-  return (await host.readFile(closedMarkOf(port))) !== undefined;
+export async function isPortMarkedClosed({ host, port }: Endpoint<Host>): Promise<boolean> {
+  return (await host.readFile(getClosedMarkPath(port))) !== undefined;
 }
 
 /** @param dataLogDir if given, the server with this directory may from now on start regardless of the firewall */
-export async function unmarkClosed({ host, port }: Endpoint<Host>, dataLogDir?: string): Promise<void> {
-  const link = dataLogDir === undefined ? undefined : noLogIn(dataLogDir);
-  await host.exec(unmarkClosedScript, { mark: closedMarkOf(port), link });
+export async function unmarkPortClosed({ host, port }: Endpoint<Host>, dataLogDir?: string): Promise<void> {
+  const link = dataLogDir === undefined ? undefined : getDisablingLogPath(dataLogDir);
+  await host.exec(unmarkClosedScript, { mark: getClosedMarkPath(port), link });
 }
 
 /** Returns the shell command with which an operator enables a server manually. */
-export function enableByHand({ dataDir, dataLogDir, alone }: StoppedServer): string {
-  return `rm -rf ${dataFilePath(dataLogDir, NO_LOG_PATTERN)}${alone ? "" : ` && mv ${dataDir}/${RENAMED_MYID} ${dataDir}/myid`}`;
+export function formatEnableCommand({ dataDir, dataLogDir, alone }: StoppedServer): string {
+  return `rm -rf ${getDataFilePath(dataLogDir, NO_LOG_PATTERN)}${alone ? "" : ` && mv ${dataDir}/${RENAMED_MYID} ${dataDir}/myid`}`;
 }
 
 /** Returns the shell command with which an operator disables a server manually. */
-export function disableByHand(dataLogDir: string): string {
-  return `echo disabled-by-pulumi-zookeeper >${noLogIn(dataLogDir)}`;
+export function formatDisableCommand(dataLogDir: string): string {
+  return `echo disabled-by-pulumi-zookeeper >${getDisablingLogPath(dataLogDir)}`;
 }
 
 /** Returns the path of the invalid log that disables a server. */
-export function noLogIn(dataLogDir: string): string {
-  return dataFilePath(dataLogDir, NO_LOG);
+export function getDisablingLogPath(dataLogDir: string): string {
+  return getDataFilePath(dataLogDir, NO_LOG);
 }
 
-function closedMarkOf(port: number): string {
+function getClosedMarkPath(port: number): string {
   return `/run/pulumi-zookeeper/port-${port}-is-closed`;
 }
 
@@ -106,7 +106,7 @@ export const disableServerScript = defineScript<StoppedServer>(__dirname, "scrip
 export const isDisabledScript = defineScript<StoppedServer>(__dirname, "scripts/is-disabled.sh").returning(
   (output) => output.has("disabled"),
 );
-export const enableServerScript = defineScript<Folders & { closedMark?: string }>(
+export const enableServerScript = defineScript<DataDirectories & { closedMark?: string }>(
   __dirname,
   "scripts/enable-server.sh",
 );

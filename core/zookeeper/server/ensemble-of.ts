@@ -1,32 +1,32 @@
 /** Builds an {@link Ensemble} from its arguments. */
 import { gte } from "semver";
-import { namesOf } from "../../arguments/hosts";
+import { listHostNames } from "../../arguments/hosts";
 import type { ActiveSide } from "../../engine/operation";
 import type { EnsembleArgs, ExistingArgs } from "../config/args";
-import { addressOf, homeOf } from "../config/args";
-import { remoteServer } from "./remote-server";
-import { settingsOf } from "../config/config-files";
-import type { MakeServer, Settings } from "./ensemble";
+import { getHostAddress, getReleaseDirectory } from "../config/args";
+import { createRemoteServer } from "./remote-server";
+import { getConfiguredSettings } from "../config/config-files";
+import type { ServerFactory, EnsembleSpec } from "./ensemble";
 import { Ensemble } from "./ensemble";
-import { membershipOf } from "../config/membership";
+import { formatMembership } from "../config/membership";
 import { DEFAULT_JUTE_MAX_BUFFER, isEnabled, readInteger } from "../config/setting-values";
-import { commandsOf } from "../discovery/supervisor";
-import { clientPortsIn, type ClientPorts } from "../config/client-ports";
+import { buildSupervisorCommands } from "../discovery/supervisor";
+import { parseClientPorts, type ClientPorts } from "../config/client-ports";
 import type { Commands } from "../config/supervisor-schema";
 
 /**
  * The result is not connected to any hosts, which is enough for planning. Steps get a connected ensemble from their
  * context.
  */
-export function ensembleOf(
+export function toEnsemble(
   side: ActiveSide,
   args: EnsembleArgs | ExistingArgs,
-  makeServer: MakeServer = remoteServer,
+  makeServer: ServerFactory = createRemoteServer,
 ): Ensemble {
   const { hosts, dataDir, dataLogDir = dataDir } = args;
-  const servers = namesOf(hosts).map((name) => ({ name, address: addressOf(hosts, name) }));
-  const own = "distribution" in args ? ofManaged(args) : ofExisting(args);
-  const { clientPort, tls } = "distribution" in args ? clientPortsOf(args) : args;
+  const servers = listHostNames(hosts).map((name) => ({ name, address: getHostAddress(hosts, name) }));
+  const own = "distribution" in args ? buildManagedSettings(args) : buildExistingSettings(args);
+  const { clientPort, tls } = "distribution" in args ? getClientPorts(args) : args;
   const consent = args.acceptEmptyMajority ? { acceptsEmptyMajority: true as const } : {};
   return new Ensemble(
     { side, servers, clientPort, ...(tls && { tls }), dataDir, dataLogDir, ...consent, ...own },
@@ -34,50 +34,50 @@ export function ensembleOf(
   );
 }
 
-export function clientPortsOf(args: EnsembleArgs): ClientPorts {
-  return clientPortsIn(settingsOf(args)) ?? { clientPort: args.clientPort };
+export function getClientPorts(args: EnsembleArgs): ClientPorts {
+  return parseClientPorts(getConfiguredSettings(args)) ?? { clientPort: args.clientPort };
 }
 
-type Own = Omit<Settings, "side" | "servers" | "clientPort" | "dataDir" | "dataLogDir">;
+type KindSpecificSettings = Omit<EnsembleSpec, "side" | "servers" | "clientPort" | "dataDir" | "dataLogDir">;
 
-function ofManaged(args: EnsembleArgs): Own {
+function buildManagedSettings(args: EnsembleArgs): KindSpecificSettings {
   return {
-    commandsOn: () => ({
-      start: serviceCommand(args, "start"),
-      stop: serviceCommand(args, "stop"),
+    getCommands: () => ({
+      start: formatServiceCommand(args, "start"),
+      stop: formatServiceCommand(args, "stop"),
       ...(args.service === "systemd" && { systemdUnit: "zookeeper.service" }),
     }),
     version: args.version,
-    membership: membershipOf(args),
+    membership: formatMembership(args),
     managed: {
-      home: homeOf(args),
+      home: getReleaseDirectory(args),
       runAs: args.runAs,
       maxHeap: args.jvm.maxHeap,
-      digestLog: digests(args) ? `${args.logDir}/zookeeper.log` : undefined,
+      digestLog: hasDigestsEnabled(args) ? `${args.logDir}/zookeeper.log` : undefined,
     },
-    juteMaxBuffer: readInteger(settingsOf(args), "-Djute.maxbuffer"),
-    extendedTypes: isEnabled(settingsOf(args), "extendedTypesEnabled"),
+    juteMaxBuffer: readInteger(getConfiguredSettings(args), "-Djute.maxbuffer"),
+    extendedTypes: isEnabled(getConfiguredSettings(args), "extendedTypesEnabled"),
   };
 }
 
 /** Assumes ZooKeeper's default limits until the running servers have been observed. */
-function ofExisting({ start, stop, supervisors, inContainers }: ExistingArgs): Own {
-  const commandsOn = (name: string): Commands => {
+function buildExistingSettings({ start, stop, supervisors, inContainers }: ExistingArgs): KindSpecificSettings {
+  const getCommands = (name: string): Commands => {
     const supervisor = supervisors?.[name];
     const unit = supervisor?.kind === "systemd" ? { systemdUnit: supervisor.unit } : {};
     if (start !== undefined && stop !== undefined) return { start, stop, ...unit };
     if (!supervisor) throw new Error(`${name} has no commands, and should have been refused`);
-    const own = commandsOf(supervisor);
+    const own = buildSupervisorCommands(supervisor);
     return { start: start ?? own.start, stop: stop ?? own.stop, ...unit };
   };
-  return { commandsOn, inContainers, juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER, extendedTypes: false };
+  return { getCommands, inContainers, juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER, extendedTypes: false };
 }
 
-function digests(args: EnsembleArgs): boolean {
-  return gte(args.version, "3.6.0") && isEnabled(settingsOf(args), "digest.enabled");
+function hasDigestsEnabled(args: EnsembleArgs): boolean {
+  return gte(args.version, "3.6.0") && isEnabled(getConfiguredSettings(args), "digest.enabled");
 }
 
-export function serviceCommand(args: EnsembleArgs, verb: "start" | "stop"): string {
+export function formatServiceCommand(args: EnsembleArgs, verb: "start" | "stop"): string {
   if (args.service === "systemd") return `systemctl ${verb} zookeeper`;
-  return `runuser -u ${args.runAs} -- ${homeOf(args)}/bin/zkServer.sh ${verb}`;
+  return `runuser -u ${args.runAs} -- ${getReleaseDirectory(args)}/bin/zkServer.sh ${verb}`;
 }

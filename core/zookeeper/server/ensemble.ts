@@ -9,8 +9,8 @@ import { ifReachable, UnknownHost } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
 import type { Observation } from "../../engine/step";
 import type { Host, HostsByName } from "../../host/contract";
-import type { Late, SrvrAnswer } from "../protocol/srvr";
-import type { Answer, Word } from "../protocol/four-letter-words";
+import type { LateAnswer, SrvrAnswer } from "../protocol/srvr";
+import type { Answer, FourLetterWord } from "../protocol/four-letter-words";
 import type { ConnectOptions, ZooKeeperClient } from "../protocol/client";
 import type { ServerPort } from "../discovery/process";
 import type { ClientPorts } from "../config/client-ports";
@@ -28,16 +28,16 @@ export interface Server {
   readonly host: Host;
   /** The client port on the server's host, as the firewall and the kernel's socket list see it. */
   readonly endpoint: ServerPort;
-  readonly folders: { readonly data: string; readonly log: string };
+  readonly directories: { readonly data: string; readonly log: string };
 
   /** Sends `srvr` and parses the answer. @throws HostUnreachable */
   status(options?: StatusOptions): Promise<SrvrAnswer>;
   /** Checks that the server neither listens nor answers at any address. @param timeoutMs see `server/stopped.ts` */
-  observeStopped(patienceMs?: number): Promise<Observation<never>>;
+  observeStopped(timeoutMs?: number): Promise<Observation<never>>;
   /** Enables the server and starts it unless it is running. Resolves when it answers, with or without a quorum. */
-  start(how?: StartOptions): Promise<void>;
+  start(options?: StartOptions): Promise<void>;
   /** Resolves when the server's process has exited. */
-  stop(how?: StopOptions): Promise<void>;
+  stop(options?: StopOptions): Promise<void>;
   /**
    * Prevents the server from starting (`disable.ts`). Does nothing if the disk is not writable, so check
    * {@link isDisabled}.
@@ -51,7 +51,7 @@ export interface Server {
    * Sends a four-letter word, with a timeout that suits a busy server. For `cons`, the answers of all client ports are
    * joined.
    */
-  ask(word: Word): Promise<Answer | Late>;
+  ask(word: FourLetterWord): Promise<Answer | LateAnswer>;
   /**
    * Connects to the quorum port, as a follower would.
    * @param quorumAddress taken from the running server's configuration
@@ -76,7 +76,7 @@ export interface StartOptions {
    * Whether the server replicates the other ensemble. If so, it can start only while its client port is closed.
    * @default false
    */
-  readonly follows?: boolean;
+  readonly isReplicating?: boolean;
   /** Prevents the server from deleting containers and TTL znodes (`server/expiry.ts`). @default false */
   readonly suspendsExpiry?: boolean;
 }
@@ -136,12 +136,12 @@ export interface Installation {
   readonly digestLog?: string;
 }
 
-export type Settings = Omit<Ensemble, Derived | "servers"> & {
+export type EnsembleSpec = Omit<Ensemble, DerivedMember | "servers"> & {
   readonly servers: readonly Member[];
   /** See {@link Ensemble.only}. */
   readonly view?: readonly string[];
 };
-type Derived =
+type DerivedMember =
   | "connectString"
   | "addresses"
   | "voters"
@@ -151,10 +151,10 @@ type Derived =
   | "only"
   | "with"
   | "overTls"
-  | "on";
+  | "withHosts";
 
 /** Creates the servers of an ensemble. Tests pass a factory of fakes. */
-export type MakeServer = (member: Member, ensemble: Ensemble, hosts: HostsByName) => Server;
+export type ServerFactory = (member: Member, ensemble: Ensemble, hosts: HostsByName) => Server;
 
 export class Ensemble implements EnsembleTraits, ClientPorts {
   declare readonly side: ActiveSide;
@@ -163,7 +163,7 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
   declare readonly dataDir: string;
   declare readonly dataLogDir: string;
   /** Returns the start and stop commands of the named server. */
-  declare readonly commandsOn: (server: string) => Commands;
+  declare readonly getCommands: (server: string) => Commands;
   /** Whether servers run in containers that have a network of their own. */
   declare readonly inContainers?: boolean;
   /**
@@ -183,12 +183,12 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
   /** Present if this package installed the ensemble. */
   declare readonly managed?: Installation;
   readonly servers: readonly Server[];
-  readonly #settings: Settings;
-  readonly #makeServer: MakeServer;
+  readonly #settings: EnsembleSpec;
+  readonly #makeServer: ServerFactory;
   readonly #hosts: HostsByName;
 
   /** @param hosts absent for an offline plan */
-  constructor(settings: Settings, makeServer: MakeServer, hosts: HostsByName = NO_HOSTS) {
+  constructor(settings: EnsembleSpec, makeServer: ServerFactory, hosts: HostsByName = NO_HOSTS) {
     const { view, ...all } = settings;
     Object.assign(this, all);
     this.#settings = settings;
@@ -216,14 +216,14 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
 
   /** How many voters make a quorum. */
   get quorum(): number {
-    return quorumOf(this.servers);
+    return getQuorumSize(this.servers);
   }
 
   /** @throws UnknownHost */
   server(name: string): Server {
     const server = this.servers.find((candidate) => candidate.name === name);
     if (server) return server;
-    throw new UnknownHost(name, namesIn(this));
+    throw new UnknownHost(name, listServerNames(this));
   }
 
   /** Sends `srvr` to all servers concurrently. */
@@ -266,7 +266,7 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
   }
 
   /** Returns a copy whose servers are reached through the given hosts. */
-  on(hosts: HostsByName): Ensemble {
+  withHosts(hosts: HostsByName): Ensemble {
     return new Ensemble(this.#settings, this.#makeServer, hosts);
   }
 }
@@ -280,31 +280,31 @@ const NO_HOSTS: HostsByName = {
   },
 };
 
-export function namesIn({ servers }: { readonly servers: readonly Pick<Server, "name">[] }): string[] {
+export function listServerNames({ servers }: { readonly servers: readonly Pick<Server, "name">[] }): string[] {
   return servers.map(({ name }) => name);
 }
 
 /** Lists the names of the known observers, for a step's params. */
-export function observersIn({ servers }: { readonly servers: readonly Member[] }): string[] {
-  return namesIn({ servers: servers.filter(({ observer }) => observer) });
+export function listObserverNames({ servers }: { readonly servers: readonly Member[] }): string[] {
+  return listServerNames({ servers: servers.filter(({ observer }) => observer) });
 }
 
 /** Joins the servers' names for a message: `zk-old1, zk-old2`. */
-export function formatServers(ensemble: Parameters<typeof namesIn>[0]): string {
-  return namesIn(ensemble).join(", ");
+export function formatServers(ensemble: Parameters<typeof listServerNames>[0]): string {
+  return listServerNames(ensemble).join(", ");
 }
 
 /** Returns the size of a majority of the voting members. */
-export function quorumOf(members: readonly Member[]): number {
+export function getQuorumSize(members: readonly Member[]): number {
   return Math.floor(members.filter(({ observer }) => !observer).length / 2) + 1;
 }
 
 /** Container znodes were added in 3.5. An unknown version is assumed not to support them. */
-export function knowsContainers({ version }: Pick<EnsembleTraits, "version">): boolean {
+export function hasContainerSupport({ version }: Pick<EnsembleTraits, "version">): boolean {
   return version !== undefined && gte(version, "3.5.0-alpha");
 }
 
-export interface FromTo {
+export interface EnsemblePair {
   readonly from: Ensemble;
   readonly to: Ensemble;
 }

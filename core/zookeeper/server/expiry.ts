@@ -8,8 +8,8 @@
  */
 import { ifReachable, Refusal } from "../../engine/errors";
 import { defineScript } from "../../host/script";
-import { namesIn, type Ensemble, type Server } from "./ensemble";
-import { isLead, isLed, runs } from "../protocol/srvr";
+import { listServerNames, type Ensemble, type Server } from "./ensemble";
+import { isLeaderMode, hasLeader, isProcessUp } from "../protocol/srvr";
 import { awaitJoined } from "./quorum";
 
 export type Expiry = "suspended" | "normal";
@@ -23,13 +23,13 @@ export const readExpiryScript = defineScript<{ port: number; containedWith?: str
 });
 
 /** @returns undefined if the server does not run */
-export function expiryOf({ endpoint: { host, port, containedWith } }: Server): Promise<Expiry | undefined> {
+export function readExpiry({ endpoint: { host, port, containedWith } }: Server): Promise<Expiry | undefined> {
   return host.query(readExpiryScript, { port, containedWith });
 }
 
 /** @throws Refusal if the server's start command did not pass the flag to the JVM */
-export async function requireSuspended(server: Server): Promise<void> {
-  if ((await expiryOf(server)) === "suspended") return;
+export async function requireExpirySuspended(server: Server): Promise<void> {
+  if ((await readExpiry(server)) === "suspended") return;
   throw new Refusal([
     {
       code: "live-expiring-znodes",
@@ -42,12 +42,12 @@ export async function requireSuspended(server: Server): Promise<void> {
 }
 
 /** Lists the running servers that have the given expiry mode, skipping unreachable hosts. */
-export async function serversWith({ servers }: Ensemble, expiry: Expiry): Promise<Server[]> {
-  const each = await Promise.all(servers.map((server) => ifReachable(expiryOf(server))));
-  return servers.filter((_, at) => each[at] === expiry);
+export async function listServersWithExpiry({ servers }: Ensemble, expiry: Expiry): Promise<Server[]> {
+  const expiries = await Promise.all(servers.map((server) => ifReachable(readExpiry(server))));
+  return servers.filter((_, index) => expiries[index] === expiry);
 }
 
-const JOINED_WITHIN_MS = 600_000;
+const JOIN_TIMEOUT_MS = 600_000;
 
 /**
  * Restarts the servers whose expiry mode differs from `wanted`, one at a time and the leader last, so that there is
@@ -56,28 +56,28 @@ const JOINED_WITHIN_MS = 600_000;
  * An ensemble that returns to normal expiry serves clients, so the restarts end early if the next would cost the
  * quorum. A replicating ensemble has no clients and must not diverge, so it is restarted regardless.
  */
-export async function restartFor(
+export async function restartWithExpiry(
   ensemble: Ensemble,
   wanted: Expiry,
-  say: (line: string) => void,
+  log: (line: string) => void,
 ): Promise<void> {
-  const follows = wanted === "suspended";
-  const left = new Set(namesIn({ servers: await serversWith(ensemble, follows ? "normal" : "suspended") }));
-  const running = ensemble.only(namesIn({ servers: (await ensemble.status()).filter(runs) }));
-  while (left.size > 0) {
-    await awaitJoined(running, JOINED_WITHIN_MS);
-    const due = (await running.status()).filter(({ name }) => left.has(name));
-    const next = due.find(({ answer }) => answer?.kind === "serving" && !isLead(answer.mode)) ?? due[0];
-    if (!next || (!follows && !(await canSpareServer(ensemble)))) break;
-    say(
-      `${next.name}  restart, so that it ${follows ? "keeps" : "deletes"} empty containers and expired TTL znodes`,
+  const isReplicating = wanted === "suspended";
+  const pending = new Set(listServerNames({ servers: await listServersWithExpiry(ensemble, isReplicating ? "normal" : "suspended") }));
+  const running = ensemble.only(listServerNames({ servers: (await ensemble.status()).filter(isProcessUp) }));
+  while (pending.size > 0) {
+    await awaitJoined(running, JOIN_TIMEOUT_MS);
+    const due = (await running.status()).filter(({ name }) => pending.has(name));
+    const next = due.find(({ answer }) => answer?.kind === "serving" && !isLeaderMode(answer.mode)) ?? due[0];
+    if (!next || (!isReplicating && !(await canSpareServer(ensemble)))) break;
+    log(
+      `${next.name}  restart, so that it ${isReplicating ? "keeps" : "deletes"} empty containers and expired TTL znodes`,
     );
     // Killing is safe, because acknowledged writes are synced, and a leader that shuts down gracefully releases its
     // followers later.
     await next.server.stop({ kill: true });
-    await next.server.start({ follows, suspendsExpiry: follows });
-    left.delete(next.name);
-    if (left.size === 0) await awaitJoined(running, JOINED_WITHIN_MS);
+    await next.server.start({ isReplicating, suspendsExpiry: isReplicating });
+    pending.delete(next.name);
+    if (pending.size === 0) await awaitJoined(running, JOIN_TIMEOUT_MS);
   }
 }
 
@@ -85,9 +85,9 @@ export async function restartFor(
 export async function canSpareServer(ensemble: Ensemble): Promise<boolean> {
   const statuses = await ensemble.status();
   const observers = statuses.filter(({ answer }) => answer?.kind === "serving" && answer.mode === "observer");
-  const { servers: voters, quorum } = ensemble.with({ observers: namesIn({ servers: observers }) }).voters;
+  const { servers: voters, quorum } = ensemble.with({ observers: listServerNames({ servers: observers }) }).voters;
   const serving = statuses.filter(
-    (status) => isLed(status) && voters.some(({ name }) => name === status.name),
+    (status) => hasLeader(status) && voters.some(({ name }) => name === status.name),
   );
   return serving.length > quorum || serving.length === voters.length;
 }

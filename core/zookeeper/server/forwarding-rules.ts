@@ -4,8 +4,8 @@
  *
  * This tool reaches the host's own server at {@link RESERVED_ADDRESS}, which is not forwarded.
  */
-import { STATE_FOLDER } from "../../journal/folder";
-import type { Endpoint, Held, Host } from "../../host/contract";
+import { STATE_DIRECTORY } from "../../journal/folder";
+import type { Endpoint, HeldProcess, Host } from "../../host/contract";
 import {
   beginForwardingScript,
   CLIENT_TTLS,
@@ -19,7 +19,7 @@ import {
   type DestinationParams,
   type ForwardingParams,
   type ForwardingState,
-  type Seen,
+  type RecentClient,
 } from "../../host/firewall/forwarding";
 import { RESERVED_ADDRESS } from "../protocol/srvr";
 
@@ -51,26 +51,26 @@ export async function removeForwarding({ host, port }: Endpoint<Host>): Promise<
   await host.exec(removeForwardingScript, toParams(port));
 }
 
-export function forwardingOf({ host, port }: Endpoint<Host>): Promise<ForwardingState> {
+export function readForwardingState({ host, port }: Endpoint<Host>): Promise<ForwardingState> {
   return host.query(readForwardingStateScript, toParams(port));
 }
 
-export function isOn(state: ForwardingState): boolean {
+export function isForwardingActive(state: ForwardingState): boolean {
   return state === "kept" || state === "unkept";
 }
 
 /** Forwards a port for a trial. The forwarding is removed when the handle is released or this process dies. */
-export function forwardForAMoment(forwarding: Forwarding): Promise<Held> {
+export function forwardTemporarily(forwarding: Forwarding): Promise<HeldProcess> {
   return forwarding.host.spawn(tryForwardingScript, toDestinationParams(forwarding));
 }
 
 /** Lists the clients that the host has forwarded. The list is cleared by a reboot or a firewall reload. */
-export function readSeen({ host, port }: Endpoint<Host>): Promise<Seen[]> {
+export function readForwardedClients({ host, port }: Endpoint<Host>): Promise<RecentClient[]> {
   return host.query(listForwardedClientsScript, toParams(port));
 }
 
 function toParams(port: number): ForwardingParams {
-  return { port, stateFolder: STATE_FOLDER, reservedAddress: RESERVED_ADDRESS, ...CLIENT_TTLS };
+  return { port, stateFolder: STATE_DIRECTORY, reservedAddress: RESERVED_ADDRESS, ...CLIENT_TTLS };
 }
 
 function toDestinationParams({ port, toAddress, pairs }: Forwarding): DestinationParams {

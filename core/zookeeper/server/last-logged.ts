@@ -3,12 +3,12 @@ import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import type { Server } from "./ensemble";
 import { drain } from "../protocol/files/drain";
-import { zxidOf } from "../protocol/files/file-name";
-import { HEADER_BYTES, unread, walkLog, type LogVerdict } from "../protocol/files/log";
+import { parseFileZxid } from "../protocol/files/file-name";
+import { LOG_HEADER_BYTES, createEmptyVerdict, walkLog, type LogVerdict } from "../protocol/files/log";
 import { findRecord } from "../protocol/files/log-end";
-import { zxidIn } from "../protocol/files/txn";
-import { counterOf } from "../protocol/files/zxid-order";
-import { listFiles, dataFilePath } from "./data/data-directory";
+import { readTxnZxid } from "../protocol/files/txn";
+import { getZxidCounter } from "../protocol/files/zxid-order";
+import { listServerFiles, getDataFilePath } from "./data/data-directory";
 
 /** Enough for the last record of nearly every log. If that record is larger, the whole log is read. */
 const WINDOW_BYTES = 16 * 1024;
@@ -20,10 +20,10 @@ const WINDOW_BYTES = 16 * 1024;
  * @returns 0 if the files hold no transaction, or undefined if the newest log is corrupt
  */
 export async function readLastLoggedZxid(server: Server): Promise<bigint | undefined> {
-  const { snapshots, logs } = await listFiles(server.host, server.ensemble);
+  const { snapshots, logs } = await listServerFiles(server.host, server.ensemble);
   // A counter of 0 marks the beginning of an epoch, which is not a transaction.
   const snapshotZxid =
-    snapshots.map(({ name }) => zxidOf(name)).findLast((zxid) => counterOf(zxid) > 0n) ?? 0n;
+    snapshots.map(({ name }) => parseFileZxid(name)).findLast((zxid) => getZxidCounter(zxid) > 0n) ?? 0n;
   for (const { name } of logs.toReversed()) {
     const { zxid, end } = await readLogEnd(server, name);
     if (end === "corrupt") return undefined;
@@ -32,23 +32,23 @@ export async function readLastLoggedZxid(server: Server): Promise<bigint | undef
   return snapshotZxid;
 }
 
-async function readLogEnd({ host, folders }: Server, name: string) {
-  const path = dataFilePath(folders.log, name);
+async function readLogEnd({ host, directories: folders }: Server, name: string) {
+  const path = getDataFilePath(folders.log, name);
   const window = await buffer(await host.readStream(path, { withoutPadding: true, lastBytes: WINDOW_BYTES }));
   const offset = findRecord(window);
   if (offset >= 0) {
-    const found = await scanRecords(unread(name, HEADER_BYTES), Readable.from([window.subarray(offset)]));
+    const found = await scanRecords(createEmptyVerdict(name, LOG_HEADER_BYTES), Readable.from([window.subarray(offset)]));
     // Data inside a znode can look like a record, but only real records lead to a clean end.
     if (found.end === "clean") return found;
   }
-  return scanRecords(unread(name), await host.readStream(path, { withoutPadding: true }));
+  return scanRecords(createEmptyVerdict(name), await host.readStream(path, { withoutPadding: true }));
 }
 
 async function scanRecords(start: LogVerdict, bytes: Readable) {
   let zxid = 0n;
   const { end } = await drain(
     walkLog(start, bytes as AsyncIterable<Buffer>, (payload) => {
-      if (zxidIn(payload) > zxid) zxid = zxidIn(payload);
+      if (readTxnZxid(payload) > zxid) zxid = readTxnZxid(payload);
     }),
   );
   return { zxid, end: end.kind };

@@ -8,11 +8,11 @@
  * @see org.apache.zookeeper.server.quorum.FastLeaderElection, ZOOKEEPER-261
  */
 import { defineProblem, type Problem } from "../../engine/errors";
-import { namesIn, type Ensemble, type Server } from "./ensemble";
-import { parseFileName, showZxid } from "../protocol/files/file-name";
-import { counterOf } from "../protocol/files/zxid-order";
-import { listFiles, type NamedFile, versionDirs } from "./data/data-directory";
-import { isLed, runs, type SrvrAnswer } from "../protocol/srvr";
+import { listServerNames, type Ensemble, type Server } from "./ensemble";
+import { parseFileName, formatZxid } from "../protocol/files/file-name";
+import { getZxidCounter } from "../protocol/files/zxid-order";
+import { listServerFiles, type NamedFile, listVersionDirs } from "./data/data-directory";
+import { hasLeader, isProcessUp, type SrvrAnswer } from "../protocol/srvr";
 
 export interface MemberData {
   readonly name: string;
@@ -39,7 +39,7 @@ const FIRST_EPOCH_ZXID = 1n << 32n;
 
 /** @throws HostUnreachable */
 export async function observeMemberData(server: Server): Promise<MemberData> {
-  const [files, answer] = await Promise.all([listFiles(server.host, server.ensemble), server.status()]);
+  const [files, answer] = await Promise.all([listServerFiles(server.host, server.ensemble), server.status()]);
   return toMemberData(server.name, { ...files, answer });
 }
 
@@ -57,8 +57,8 @@ export function toMemberData(
     name,
     hasLog: files.some(({ kind }) => kind === "log"),
     fileZxid: files.map(({ zxid }) => zxid).sort(compareDescending)[0],
-    servingZxid: answer.kind === "serving" && isLed({ answer }) ? answer.zxid : undefined,
-    isRunning: runs({ answer }),
+    servingZxid: answer.kind === "serving" && hasLeader({ answer }) ? answer.zxid : undefined,
+    isRunning: isProcessUp({ answer }),
   };
 }
 
@@ -67,13 +67,13 @@ export function toMemberData(
  * snapshot.
  */
 export function orderMembers(members: readonly MemberData[]): StartOrder {
-  const zxidOf = ({ fileZxid = 0n }: MemberData) => fileZxid;
-  const sorted = members.toSorted((a, b) => compareDescending(zxidOf(a), zxidOf(b)));
+  const getFileZxid = ({ fileZxid = 0n }: MemberData) => fileZxid;
+  const sorted = members.toSorted((a, b) => compareDescending(getFileZxid(a), getFileZxid(b)));
   const withData = members.filter((member) => hasData(member));
   const first =
     withData.length > 0
       ? withData
-      : members.filter((member) => zxidOf(member) === zxidOf(sorted[0] ?? member));
+      : members.filter((member) => getFileZxid(member) === getFileZxid(sorted[0] ?? member));
   return { first, later: sorted.filter((member) => !first.includes(member)) };
 }
 
@@ -90,7 +90,7 @@ export function hasData({ hasLog, fileZxid = 0n, servingZxid }: MemberData, expe
 
 /** Whether the member's files show that a client has ever written or opened a session. */
 export function hasTransactions({ hasLog, fileZxid = 0n }: MemberData): boolean {
-  return hasLog || counterOf(fileZxid) > 0n;
+  return hasLog || getZxidCounter(fileZxid) > 0n;
 }
 
 /** Explains why a member fails {@link hasData}. */
@@ -111,11 +111,11 @@ export function checkEmptyMajority(
   members: readonly MemberData[],
   expectedZxid?: bigint,
 ): Problem[] {
-  const voters = namesIn(ensemble.voters);
+  const voters = listServerNames(ensemble.voters);
   const empty = members.filter((member) => voters.includes(member.name) && !hasData(member, expectedZxid));
   const unknown = voters.filter((name) => !members.some((member) => member.name === name));
   const isSafe = empty.length === 0 || empty.length + unknown.length < ensemble.quorum;
-  return isSafe || ensemble.acceptsEmptyMajority ? [] : [emptyMajority(ensemble, empty, unknown)];
+  return isSafe || ensemble.acceptsEmptyMajority ? [] : [emptyMajorityProblem(ensemble, empty, unknown)];
 }
 
 /**
@@ -128,14 +128,14 @@ export function checkAheadOfLeader(ensemble: Ensemble, members: readonly MemberD
   if (leaderZxid === undefined) return [];
   return members
     .filter((member) => !serving.includes(member) && (member.fileZxid ?? 0n) > leaderZxid)
-    .map((member) => aheadOfLeader(ensemble, member, { serving, leaderZxid }));
+    .map((member) => aheadOfLeaderProblem(ensemble, member, { serving, leaderZxid }));
 }
 
-const emptyMajority = defineProblem(
+const emptyMajorityProblem = defineProblem(
   "empty-majority",
   (ensemble: Ensemble, empty: readonly MemberData[], unknown: readonly string[]) => {
     const lost = [...empty.map(({ name }) => name), ...unknown];
-    const survivors = namesIn(ensemble.voters).filter((name) => !lost.includes(name));
+    const survivors = listServerNames(ensemble.voters).filter((name) => !lost.includes(name));
     const outcome =
       survivors.length > 0
         ? `The ensemble then continues with the data of ${survivors.join(", ")}, which may lack the last acknowledged writes.`
@@ -155,7 +155,7 @@ const emptyMajority = defineProblem(
   },
 );
 
-const aheadOfLeader = defineProblem(
+const aheadOfLeaderProblem = defineProblem(
   "member-ahead-of-leader",
   (
     ensemble: Ensemble,
@@ -163,13 +163,13 @@ const aheadOfLeader = defineProblem(
     { serving, leaderZxid }: { readonly serving: readonly MemberData[]; readonly leaderZxid: bigint },
   ) => {
     const others = serving.map((member) => member.name).join(", ");
-    const folders = versionDirs(ensemble).join(" and ");
+    const directories = listVersionDirs(ensemble).join(" and ");
     return {
       where: name,
-      found: `data up to at least zxid ${showZxid(fileZxid)}, while ${others} serve at ${showZxid(leaderZxid)} and so have started without it`,
+      found: `data up to at least zxid ${formatZxid(fileZxid)}, while ${others} serve at ${formatZxid(leaderZxid)} and so have started without it`,
       expected: "a leader that has all the data of this member",
       fix:
-        `Nothing was changed. Decide whose data to keep. To keep that of ${name}, stop ${others} and rename ${folders} ` +
+        `Nothing was changed. Decide whose data to keep. To keep that of ${name}, stop ${others} and rename ${directories} ` +
         `there. Otherwise stop ${name} and rename them there. Then run pulumi up --refresh.`,
     };
   },

@@ -25,7 +25,7 @@ import {
 import type { Rule, Ruleset } from "../../host/firewall/ruleset";
 import { RESERVED_ADDRESS } from "../protocol/srvr";
 import type { Server } from "./ensemble";
-import { allPortsOf } from "../config/client-ports";
+import { listClientPorts } from "../config/client-ports";
 
 export interface PortRule {
   readonly port: number;
@@ -44,49 +44,49 @@ export interface PortRule {
 }
 
 /** Builds the rule for a server's client ports without contacting the host. */
-export function ruleOf({ ensemble }: Server, silent?: boolean): PortRule {
+export function buildPortRule({ ensemble }: Server, silent?: boolean): PortRule {
   return {
     port: ensemble.clientPort,
-    others: allPortsOf(ensemble).slice(1),
+    others: listClientPorts(ensemble).slice(1),
     silent,
     published: ensemble.inContainers,
   };
 }
 
 /** Reinstalls the rejecting rule if a reboot has removed it, since replication may last for weeks. */
-export async function closeAgain(server: Server): Promise<void> {
-  if (!(await isPortClosed(server.endpoint))) await close(server.host, ruleOf(server));
+export async function ensureClientPortClosed(server: Server): Promise<void> {
+  if (!(await isPortClosed(server.endpoint))) await closeClientPort(server.host, buildPortRule(server));
 }
 
 /** @throws Refusal if the host has no working firewall */
-export async function close(host: Host, rule: PortRule): Promise<void> {
+export async function closeClientPort(host: Host, rule: PortRule): Promise<void> {
   const failure = await applyRules(host, toRuleset(rule));
-  if (failure !== undefined) throw new Refusal([withoutFirewall(host.name, failure)]);
+  if (failure !== undefined) throw new Refusal([noFirewallProblem(host.name, failure)]);
 }
 
-export function observationOf(isClosed: boolean, wanted: boolean): Observation<never> {
+export function toPortObservation(isClosed: boolean, wanted: boolean): Observation<never> {
   return { done: isClosed === wanted, found: isClosed ? "refuses clients" : "open to clients" };
 }
 
 /** A preflight check that refuses hosts whose firewall tool is missing or does not work. */
 export async function checkFirewalls(servers: readonly Server[]): Promise<Problem[]> {
-  const looked = await Promise.all(
+  const problems = await Promise.all(
     servers.map(async (server) => {
-      const failure = await ifReachable(probeRules(server.host, toVariants({ ...ruleOf(server), port: 0 })));
-      return failure === undefined ? [] : [withoutFirewall(server.name, failure.replaceAll("\n", " "))];
+      const failure = await ifReachable(probeRules(server.host, toVariants({ ...buildPortRule(server), port: 0 })));
+      return failure === undefined ? [] : [noFirewallProblem(server.name, failure.replaceAll("\n", " "))];
     }),
   );
-  return looked.flat();
+  return problems.flat();
 }
 
-const withoutFirewall = defineProblem("live-without-firewall", (where: string, why: string) => ({
+const noFirewallProblem = defineProblem("live-without-firewall", (where: string, reason: string) => ({
   where,
-  found: why,
+  found: reason,
   expected: "for strategy live, a firewall that keeps clients out of this server until the cutover",
   fix: "Install nftables or iptables there, or use strategy snapshot.",
 }));
 
-export async function letIn(host: Host, rule: PortRule): Promise<void> {
+export async function openClientPort(host: Host, rule: PortRule): Promise<void> {
   await removeRules(host, toVariants(rule));
 }
 
@@ -95,8 +95,8 @@ export async function letIn(host: Host, rule: PortRule): Promise<void> {
  * does not support this, they notice at the next TCP retransmission.
  * @param state the TCP state of the connections to reset, as `ss` names it
  */
-export async function endConnections(server: Server, state: "fin-wait-1" | "connected"): Promise<void> {
-  await resetConnections(server.host, listPorts(ruleOf(server)), state);
+export async function resetClientConnections(server: Server, state: "fin-wait-1" | "connected"): Promise<void> {
+  await resetConnections(server.host, listPorts(buildPortRule(server)), state);
 }
 
 export function isPortClosed({ host, port }: Endpoint<Host>): Promise<boolean> {

@@ -9,22 +9,22 @@
  * the same session ids (ZOOKEEPER-1622), and closing one such session would end the others too.
  */
 import { MigrationError } from "../../engine/errors";
-import { orNotYet, waitFor } from "../../engine/wait";
+import { observeToleratingErrors, waitFor } from "../../engine/wait";
 import { Code, ConnectionLost, KeeperError } from "../protocol/client";
 import { formatAnswer } from "../protocol/srvr";
 import type { Server } from "./ensemble";
 
-const PROBE = "/zookeeper/pulumi-zookeeper-probe";
+const PROBE_PATH = "/zookeeper/pulumi-zookeeper-probe";
 
 /** A freshly started ensemble may hold a second election, which closes every connection. */
-const SETTLES_WITHIN_MS = 30_000;
+const SETTLE_TIMEOUT_MS = 30_000;
 
 /** How long another server may take to apply the test write. */
-const SEEN_WITHIN_MS = 10_000;
+const APPLY_TIMEOUT_MS = 10_000;
 
 /** @throws MigrationError naming the server on which the write was not seen, or which does not stay connected */
 export async function probeWrite(servers: readonly Server[]): Promise<void> {
-  await onceSettled(() => probeOnce(servers));
+  await retryOnConnectionLoss(() => probeOnce(servers));
 }
 
 /**
@@ -33,7 +33,7 @@ export async function probeWrite(servers: readonly Server[]): Promise<void> {
  * @throws MigrationError if the server does not stay connected
  */
 export function probeSessionId(server: Pick<Server, "connect">): Promise<bigint> {
-  return onceSettled(async () => {
+  return retryOnConnectionLoss(async () => {
     const client = await server.connect();
     await client.close();
     return client.session.sessionId;
@@ -41,15 +41,15 @@ export function probeSessionId(server: Pick<Server, "connect">): Promise<bigint>
 }
 
 /** Repeats the probe while it fails with a lost connection, for up to {@link SETTLE_TIMEOUT_MS}. */
-async function onceSettled<Result>(probe: () => Promise<Result>): Promise<Result> {
+async function retryOnConnectionLoss<Result>(probe: () => Promise<Result>): Promise<Result> {
   let result: Result | undefined;
   const { done, found } = await waitFor(
     () =>
-      orNotYet(async () => {
+      observeToleratingErrors(async () => {
         result = await probe();
         return { done: true, found: "stayed connected" };
       }, ConnectionLost),
-    { timeoutMs: SETTLES_WITHIN_MS, everyMs: 500 },
+    { timeoutMs: SETTLE_TIMEOUT_MS, everyMs: 500 },
   );
   if (!done) throw new MigrationError("probe-write-failed", found);
   return result as Result;
@@ -57,19 +57,19 @@ async function onceSettled<Result>(probe: () => Promise<Result>): Promise<Result
 
 async function probeOnce([first, ...others]: readonly Server[]): Promise<void> {
   if (!first) return;
-  const zxid = await write(first);
-  for (const server of others) await expectApplied(server, zxid);
+  const zxid = await sendTestWrite(first);
+  for (const server of others) await awaitApplied(server, zxid);
 }
 
 /** @returns the zxid of the write, or a later zxid */
-async function write(server: Server): Promise<bigint> {
+async function sendTestWrite(server: Server): Promise<bigint> {
   const writer = await server.connect();
   try {
     // No znode has version -2, so the write fails even if the probe's path has been created.
-    await writer.setData(PROBE, null, -2).catch((error: unknown) => {
-      if (!(error instanceof KeeperError && REFUSED.includes(error.keeperCode))) throw error;
+    await writer.setData(PROBE_PATH, null, -2).catch((error: unknown) => {
+      if (!(error instanceof KeeperError && EXPECTED_ERROR_CODES.includes(error.keeperCode))) throw error;
     });
-    return await lastZxid(server);
+    return await readLastZxid(server);
   } finally {
     await writer.close();
   }
@@ -79,21 +79,21 @@ async function write(server: Server): Promise<bigint> {
  * The errors that the test write may fail with. A server that requires a login rejects the request outright, and the
  * creation of the probe's session then serves as the write.
  */
-const REFUSED: readonly number[] = [Code.noNode, Code.badVersion, Code.noAuth, Code.loginRequired];
+const EXPECTED_ERROR_CODES: readonly number[] = [Code.noNode, Code.badVersion, Code.noAuth, Code.loginRequired];
 
 /** Waits until a server has applied `zxid`. Opening a session first shows that the server also accepts clients. */
-async function expectApplied(server: Server, zxid: bigint): Promise<void> {
+async function awaitApplied(server: Server, zxid: bigint): Promise<void> {
   await (await server.connect()).close();
-  const observe = async () => ({ done: (await lastZxid(server)) >= zxid, found: "behind" });
-  const { done } = await waitFor(observe, { timeoutMs: SEEN_WITHIN_MS });
+  const observe = async () => ({ done: (await readLastZxid(server)) >= zxid, found: "behind" });
+  const { done } = await waitFor(observe, { timeoutMs: APPLY_TIMEOUT_MS });
   if (done) return;
   throw new MigrationError(
     "probe-write-not-seen",
-    `${server.name}: a write acknowledged by the ensemble was not there ${SEEN_WITHIN_MS / 1000} s later`,
+    `${server.name}: a write acknowledged by the ensemble was not there ${APPLY_TIMEOUT_MS / 1000} s later`,
   );
 }
 
-async function lastZxid(server: Server): Promise<bigint> {
+async function readLastZxid(server: Server): Promise<bigint> {
   const answer = await server.status();
   if (answer.kind === "serving") return answer.zxid;
   throw new ConnectionLost(server.name, {

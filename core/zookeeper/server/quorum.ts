@@ -2,7 +2,7 @@
 import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { isLed, runs, formatEach, type Answered } from "../protocol/srvr";
+import { hasLeader, isProcessUp, formatServerAnswers, type NamedSrvrAnswer } from "../protocol/srvr";
 import type { Ensemble } from "./ensemble";
 import { type Mode, parseMntr } from "../protocol/four-letter-words";
 
@@ -12,12 +12,12 @@ import { type Mode, parseMntr } from "../protocol/four-letter-words";
  */
 const LEADER_TIMEOUT_MS = 120_000;
 /** The time that a follower needs to sync with its new leader, or a busy server to answer. */
-const SETTLES_WITHIN_MS = 10_000;
+const SETTLE_TIMEOUT_MS = 10_000;
 
 /** Whether the ensemble can accept writes. Waits for an election to finish if a quorum may be running. */
-export async function servesWithQuorum(ensemble: Ensemble): Promise<boolean> {
-  const { serves } = await waitFor(() => findQuorum(ensemble, mayRun), {
-    timeoutMs: SETTLES_WITHIN_MS,
+export async function hasServingQuorum(ensemble: Ensemble): Promise<boolean> {
+  const { serves } = await waitFor(() => observeQuorum(ensemble, isPossiblyRunning), {
+    timeoutMs: SETTLE_TIMEOUT_MS,
   });
   return serves;
 }
@@ -27,7 +27,7 @@ export async function servesWithQuorum(ensemble: Ensemble): Promise<boolean> {
  * slow server.
  */
 export async function waitForLeader(ensemble: Ensemble): Promise<void> {
-  const observation = await waitFor(() => findQuorum(ensemble, runs), {
+  const observation = await waitFor(() => observeQuorum(ensemble, isProcessUp), {
     timeoutMs: LEADER_TIMEOUT_MS,
   });
   if (!observation.done) {
@@ -41,7 +41,7 @@ export async function waitForLeader(ensemble: Ensemble): Promise<void> {
 /** Whether so many servers are known to be down that the rest cannot form a quorum. */
 export async function isQuorumDown(ensemble: Ensemble): Promise<boolean> {
   const answers = await ensemble.voters.status({ quick: true });
-  const maybeUp = answers.filter((status) => mayRun(status) || status.answer === undefined);
+  const maybeUp = answers.filter((status) => isPossiblyRunning(status) || status.answer === undefined);
   return maybeUp.length < ensemble.quorum;
 }
 
@@ -49,25 +49,25 @@ export async function isQuorumDown(ensemble: Ensemble): Promise<boolean> {
  * Checks whether a quorum is serving. A leader alone is not enough, since its followers answer only once they are
  * synced. The result is also `done` if less than a majority is started, because waiting would not help.
  */
-async function findQuorum(
+async function observeQuorum(
   ensemble: Ensemble,
-  isStarted: (status: Answered) => boolean,
+  isStarted: (status: NamedSrvrAnswer) => boolean,
 ): Promise<Observation & { readonly serves: boolean }> {
   const answers = await ensemble.voters.status({ quick: true });
   const quorum = ensemble.quorum;
-  const serves = answers.filter(isLed).length >= quorum;
+  const serves = answers.filter(hasLeader).length >= quorum;
   const done = serves || answers.filter(isStarted).length < quorum;
-  return { done, found: formatEach(answers), serves };
+  return { done, found: formatServerAnswers(answers), serves };
 }
 
 /** Counts a server that is slow to answer as running. */
-function mayRun(status: Answered): boolean {
-  return runs(status) || status.answer?.kind === "late";
+function isPossiblyRunning(status: NamedSrvrAnswer): boolean {
+  return isProcessUp(status) || status.answer?.kind === "late";
 }
 
 /** @throws MigrationError if the servers have not all joined within `timeoutMs` */
 export async function awaitJoined(ensemble: Ensemble, timeoutMs: number): Promise<void> {
-  const { done, found } = await waitFor(() => haveJoined(ensemble), { timeoutMs });
+  const { done, found } = await waitFor(() => observeJoined(ensemble), { timeoutMs });
   if (!done)
     throw new MigrationError("server-not-joined", `${found}. Check the servers' logs for the reason.`);
 }
@@ -76,20 +76,20 @@ export async function awaitJoined(ensemble: Ensemble, timeoutMs: number): Promis
  * Checks that there is one leader and that all other servers have joined it. The leader's count of synced followers
  * excludes observers.
  */
-export async function haveJoined({ servers }: Ensemble): Promise<Observation<never>> {
+export async function observeJoined({ servers }: Ensemble): Promise<Observation<never>> {
   const answers = await Promise.all(servers.map((server) => server.status()));
   const modes = answers.map((answer) => (answer.kind === "serving" ? answer.mode : answer.kind));
   const found = servers.map(({ name }, index) => `${name} ${modes[index]}`).join(", ");
   // With standaloneEnabled=false, a single server reports itself as leader.
   const lead = servers.length === 1 && modes[0] !== "leader" ? "standalone" : "leader";
   const leader = servers[modes.indexOf(lead)];
-  const count = (mode: Mode) => modes.filter((reported) => reported === mode).length;
-  const complete = count(lead) === 1 && count("follower") + count("observer") === servers.length - 1;
+  const countMode = (mode: Mode) => modes.filter((reported) => reported === mode).length;
+  const complete = countMode(lead) === 1 && countMode("follower") + countMode("observer") === servers.length - 1;
   if (!complete || !leader) return { done: false, found };
   if (servers.length === 1) return { done: true, found };
   const mntr = await leader.ask("mntr");
   // If the server does not allow `mntr`, the answers to `srvr` have to suffice.
   if (mntr.kind !== "answered") return { done: true, found };
   const synced = parseMntr(mntr.text).syncedFollowers ?? 0;
-  return { done: synced === count("follower"), found: `${found}, ${synced} synced` };
+  return { done: synced === countMode("follower"), found: `${found}, ${synced} synced` };
 }

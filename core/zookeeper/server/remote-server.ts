@@ -2,16 +2,16 @@
 import type { Duplex } from "node:stream";
 import type { Observation } from "../../engine/step";
 import type { Endpoint, Host, HostsByName } from "../../host/contract";
-import { RESERVED_ADDRESS, type Late, type SrvrAnswer } from "../protocol/srvr";
-import { askPatiently, askSrvr, askWord } from "./ask-server";
-import type { Answer, Word } from "../protocol/four-letter-words";
+import { RESERVED_ADDRESS, type LateAnswer, type SrvrAnswer } from "../protocol/srvr";
+import { querySrvr, querySrvrQuickly, queryFourLetterWord } from "./ask-server";
+import type { Answer, FourLetterWord } from "../protocol/four-letter-words";
 import type { ConnectOptions, ZooKeeperClient } from "../protocol/client";
 import { connectZooKeeper } from "../protocol/client/connect";
 import type { StoppedServer } from "./disable";
 import { disableServer, isDisabled } from "./disable";
 import type {
   Ensemble,
-  MakeServer,
+  ServerFactory,
   Member,
   QuorumAddress,
   Server,
@@ -19,15 +19,15 @@ import type {
   StatusOptions,
   StopOptions,
 } from "./ensemble";
-import { containerAddressOf, type ServerPort } from "../discovery/process";
+import { findContainerAddress, type ServerPort } from "../discovery/process";
 import { startServer } from "./start-server";
 import { stopServer } from "./stop-server";
 import { observeStopped } from "./stopped";
-import { allPortsOf } from "../config/client-ports";
-import { joinSecured } from "../security/quorum-login";
+import { listClientPorts } from "../config/client-ports";
+import { joinSecuredQuorum } from "../security/quorum-login";
 import { startClientTls } from "../security/tls";
 
-export const remoteServer: MakeServer = (member, ensemble, hosts) =>
+export const createRemoteServer: ServerFactory = (member, ensemble, hosts) =>
   new RemoteServer(member, ensemble, hosts);
 
 class RemoteServer implements Server {
@@ -54,10 +54,10 @@ class RemoteServer implements Server {
   }
 
   get endpoint(): ServerPort {
-    return this.#endpointAt(this.ensemble.clientPort);
+    return this.#buildEndpoint(this.ensemble.clientPort);
   }
 
-  get folders(): Server["folders"] {
+  get directories(): Server["directories"] {
     return { data: this.ensemble.dataDir, log: this.ensemble.dataLogDir };
   }
 
@@ -67,39 +67,39 @@ class RemoteServer implements Server {
       host: from ?? this.host,
       address: address ?? (from ? this.address : this.endpoint.address),
     };
-    return this.#pastFirewall(endpoint, quick ? askSrvr : askPatiently);
+    return this.#queryPastFirewall(endpoint, quick ? querySrvrQuickly : querySrvr);
   }
 
-  observeStopped(patienceMs?: number): Promise<Observation<never>> {
-    return observeStopped(this.#hosts, this.endpoint, patienceMs);
+  observeStopped(timeoutMs?: number): Promise<Observation<never>> {
+    return observeStopped(this.#hosts, this.endpoint, timeoutMs);
   }
 
-  start(how?: StartOptions): Promise<void> {
-    return startServer(this, how);
+  start(options?: StartOptions): Promise<void> {
+    return startServer(this, options);
   }
 
   async stop({ disable, kill, detach }: StopOptions = {}): Promise<void> {
     if (disable) await this.disable();
-    await stopServer(this.endpoint, this.ensemble.commandsOn(this.name).stop, { kill, detach });
+    await stopServer(this.endpoint, this.ensemble.getCommands(this.name).stop, { kill, detach });
   }
 
   disable(): Promise<void> {
-    return disableServer(this.host, this.#stopped());
+    return disableServer(this.host, this.#toStoppedServer());
   }
 
   isDisabled(): Promise<boolean> {
-    return isDisabled(this.host, this.#stopped());
+    return isDisabled(this.host, this.#toStoppedServer());
   }
 
   connect(options?: ConnectOptions): Promise<ZooKeeperClient> {
     return connectZooKeeper(this.endpoint, options);
   }
 
-  async ask(word: Word): Promise<Answer | Late> {
+  async ask(word: FourLetterWord): Promise<Answer | LateAnswer> {
     // `cons` lists only the connections of the port on which it is asked (`ConsCommand`).
-    const ports = word === "cons" ? allPortsOf(this.ensemble) : [this.ensemble.clientPort];
+    const ports = word === "cons" ? listClientPorts(this.ensemble) : [this.ensemble.clientPort];
     const answers = await Promise.all(
-      ports.map((port) => this.#pastFirewall(this.#endpointAt(port), (endpoint) => askWord(endpoint, word))),
+      ports.map((port) => this.#queryPastFirewall(this.#buildEndpoint(port), (endpoint) => queryFourLetterWord(endpoint, word))),
     );
     const texts = answers.flatMap((answer) => (answer.kind === "answered" ? answer.text : []));
     return answers.find(({ kind }) => kind !== "answered") ?? { kind: "answered", text: texts.join("") };
@@ -107,11 +107,11 @@ class RemoteServer implements Server {
 
   joinQuorum({ address, port, isSecured }: QuorumAddress): Promise<Duplex> {
     // A containerized server is configured with a name or wildcard address that is meaningless on the host.
-    const dial = async () => this.host.dial(port, (await containerAddressOf(this.endpoint)) ?? address);
-    return isSecured ? joinSecured(this.endpoint, address, dial) : dial();
+    const dial = async () => this.host.dial(port, (await findContainerAddress(this.endpoint)) ?? address);
+    return isSecured ? joinSecuredQuorum(this.endpoint, address, dial) : dial();
   }
 
-  #endpointAt(port: number): ServerPort {
+  #buildEndpoint(port: number): ServerPort {
     const { inContainers, mayForward, dataDir, tls } = this.ensemble;
     const isLocal = tls?.isPlainLocal && port === tls.plainPort;
     const endpoint = {
@@ -129,17 +129,17 @@ class RemoteServer implements Server {
    * Falls back to the container's address, because the published port of a replicating server is closed but its host
    * still reaches the container.
    */
-  async #pastFirewall<Said extends { readonly kind: string }>(
+  async #queryPastFirewall<Response extends { readonly kind: string }>(
     endpoint: Endpoint,
-    ask: (endpoint: Endpoint) => Promise<Said>,
-  ): Promise<Said> {
+    ask: (endpoint: Endpoint) => Promise<Response>,
+  ): Promise<Response> {
     const answer = await ask(endpoint);
     const isClosed = answer.kind === "refused" && endpoint.address === undefined;
-    const address = isClosed ? await containerAddressOf(this.endpoint) : undefined;
+    const address = isClosed ? await findContainerAddress(this.endpoint) : undefined;
     return address === undefined ? answer : ask({ ...endpoint, address });
   }
 
-  #stopped(): StoppedServer {
+  #toStoppedServer(): StoppedServer {
     const { dataDir, dataLogDir, servers } = this.ensemble;
     return { dataDir, dataLogDir, alone: servers.length === 1 };
   }

@@ -2,8 +2,8 @@
  * Starts servers on their existing files in the order that `member-data.ts` determines, either as stages of a plan or
  * from an undo.
  */
-import { gather, ifReachable, Refusal } from "../../engine/errors";
-import { inOrder } from "../../engine/in-order";
+import { gatherOrRefuse, ifReachable, Refusal } from "../../engine/errors";
+import { createSerialQueue } from "../../engine/in-order";
 import type { Host } from "../../host/contract";
 import type { Ensemble, Server } from "./ensemble";
 import {
@@ -49,7 +49,7 @@ export async function restartMember(
   await queueOrderedStart(async () => startInOrder(server.name, await findPeers(), expectedZxid));
 }
 
-const queueOrderedStart = inOrder();
+const queueOrderedStart = createSerialQueue();
 
 async function startInOrder(name: string, peers: Ensemble, expectedZxid: bigint | undefined): Promise<void> {
   const { ensemble } = peers.server(name);
@@ -60,10 +60,10 @@ async function startInOrder(name: string, peers: Ensemble, expectedZxid: bigint 
   );
   const members = observed.filter((member) => member !== undefined);
   const order = orderMembers(members);
-  await gather(findPrematureVoters(order).map((member) => ensemble.server(member.name).stop()));
+  await gatherOrRefuse(findPrematureVoters(order).map((member) => ensemble.server(member.name).stop()));
   const problems = checkEmptyMajority(ensemble, members, expectedZxid);
   const first = order.first.filter((member) => problems.length === 0 || hasData(member, expectedZxid));
-  await gather(first.map((member) => startOnce(ensemble.server(member.name))));
+  await gatherOrRefuse(first.map((member) => startOnce(ensemble.server(member.name))));
   if (problems.length > 0) throw new Refusal(problems);
   for (const join of listJoins(ensemble, order)) {
     if (join.awaited) await awaitJoined(join.awaited, JOIN_TIMEOUT_MS);
@@ -86,11 +86,11 @@ export function listJoins(
  * Deduplicates starts, because two concurrent calls of zkServer.sh would launch two JVMs and record the pid of the JVM
  * that exits.
  */
-const startsUnderWay = new WeakMap<Host, Promise<void>>();
+const pendingStarts = new WeakMap<Host, Promise<void>>();
 
 function startOnce(server: Server): Promise<void> {
   const { host } = server;
-  const start = startsUnderWay.get(host) ?? server.start().finally(() => startsUnderWay.delete(host));
-  startsUnderWay.set(host, start);
+  const start = pendingStarts.get(host) ?? server.start().finally(() => pendingStarts.delete(host));
+  pendingStarts.set(host, start);
   return start;
 }

@@ -7,12 +7,12 @@ import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { defineScript } from "../../host/script";
 import { isListening } from "../../host/sockets";
-import { formatAnswer, runs } from "../protocol/srvr";
-import { enableServer, enableWhileClosed } from "./disable";
+import { formatAnswer, isProcessUp } from "../protocol/srvr";
+import { enableServer, enableWhilePortClosed } from "./disable";
 import type { Server, StartOptions } from "./ensemble";
 import { awaitStopCommand } from "./stop-server";
-import { requireSuspended } from "./expiry";
-import { listFiles } from "./data/data-directory";
+import { requireExpirySuspended } from "./expiry";
+import { listServerFiles } from "./data/data-directory";
 
 const START_TIMEOUT_MS = 60_000;
 
@@ -32,12 +32,12 @@ export const checkPidFileScript = defineScript<{ dataDir: string }>(
 
 export async function startServer(
   server: Server,
-  { follows, suspendsExpiry }: StartOptions = {},
+  { isReplicating: follows, suspendsExpiry }: StartOptions = {},
 ): Promise<void> {
   const { host, endpoint, ensemble } = server;
-  const commands = ensemble.commandsOn(server.name);
+  const commands = ensemble.getCommands(server.name);
   await Promise.all([
-    follows ? enableWhileClosed(endpoint, ensemble) : enableServer(host, ensemble),
+    follows ? enableWhilePortClosed(endpoint, ensemble) : enableServer(host, ensemble),
     awaitStopCommand(endpoint),
   ]);
   if ((await observeStarted(server)).done) return;
@@ -51,19 +51,19 @@ export async function startServer(
   let failed: Error | undefined;
   const command = host
     .exec(startScript, params, { timeoutMs: START_TIMEOUT_MS })
-    .catch((failure: Error) => unlessStarted(server, failure))
+    .catch((failure: Error) => rethrowUnlessStarted(server, failure))
     .catch((failure: Error) => void (failed = failure));
   // Polling begins while the command is still running, because zkServer.sh sleeps for a second. A failed command ends
   // the wait.
-  const look = async () => {
+  const observe = async () => {
     if (failed) throw failed;
     const answer = await server.status();
-    return { done: runs({ answer }), found: formatAnswer(answer), mayLoad: answer.kind === "late" };
+    return { done: isProcessUp({ answer }), found: formatAnswer(answer), mayLoad: answer.kind === "late" };
   };
-  let observation = await waitFor(look, { timeoutMs: START_TIMEOUT_MS });
+  let observation = await waitFor(observe, { timeoutMs: START_TIMEOUT_MS });
   // A server opens its port first, and answers once it has loaded its data.
-  const loadMs = observation.mayLoad ? await loadTimeOf(server) : 0;
-  if (loadMs > 0) observation = await waitFor(look, { timeoutMs: loadMs });
+  const loadMs = observation.mayLoad ? await estimateLoadTimeMs(server) : 0;
+  if (loadMs > 0) observation = await waitFor(observe, { timeoutMs: loadMs });
   const output = await command;
   if (!observation.done) {
     throw new MigrationError(
@@ -71,21 +71,21 @@ export async function startServer(
       `${host.name}: ${observation.found} ${Math.round((START_TIMEOUT_MS + loadMs) / 1000)} s after "${commands.start}". Check the server's log, and with systemd its journalctl. The command printed: ${formatOutput(output ?? "")}`,
     );
   }
-  if (suspendsExpiry) await requireSuspended(server);
+  if (suspendsExpiry) await requireExpirySuspended(server);
 }
 
 /** A conservative 1 MB/s. Three servers that shared two cores were measured to load ten times as fast. */
-const LOADS_BYTES_PER_MS = 1000;
+const LOAD_BYTES_PER_MS = 1000;
 
-async function loadTimeOf({ host, ensemble }: Server): Promise<number> {
-  const { snapshots } = await listFiles(host, ensemble);
-  return Math.max(0, ...snapshots.map(({ bytes }) => bytes)) / LOADS_BYTES_PER_MS;
+async function estimateLoadTimeMs({ host, ensemble }: Server): Promise<number> {
+  const { snapshots } = await listServerFiles(host, ensemble);
+  return Math.max(0, ...snapshots.map(({ bytes }) => bytes)) / LOAD_BYTES_PER_MS;
 }
 
 /** Ignores a failed start command if the server is running anyway, because a supervisor started it first. */
-async function unlessStarted({ name, host, endpoint, ensemble }: Server, failure: Error): Promise<void> {
+async function rethrowUnlessStarted({ name, host, endpoint, ensemble }: Server, failure: Error): Promise<void> {
   const { dataDir } = ensemble;
-  const { start } = ensemble.commandsOn(name);
+  const { start } = ensemble.getCommands(name);
   if (!(failure instanceof CommandFailed)) throw failure;
   const { isRunning } = await host.query(checkPidFileScript, { dataDir });
   if (isRunning || (await isListening(endpoint))) return;
@@ -98,5 +98,5 @@ async function unlessStarted({ name, host, endpoint, ensemble }: Server, failure
 
 export async function observeStarted(server: Server): Promise<Observation<never>> {
   const answer = await server.status();
-  return { done: runs({ answer }), found: formatAnswer(answer) };
+  return { done: isProcessUp({ answer }), found: formatAnswer(answer) };
 }

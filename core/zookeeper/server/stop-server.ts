@@ -6,11 +6,11 @@ import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import type { Endpoint, Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
-import { listenersOn } from "../../host/sockets";
+import { findListeners } from "../../host/sockets";
 import type { ServerPort } from "../discovery/process";
 
 /** await-stop-command.sh waits 10 s longer than this. */
-const STOP_SECONDS = 60;
+const STOP_TIMEOUT_SECONDS = 60;
 
 /** Returns the surviving pids and the command's output, or undefined if the server has stopped. */
 export const stopScript = defineScript<{
@@ -28,7 +28,7 @@ export const awaitStopScript = defineScript<{ port: number }>(__dirname, "script
   (output) => ({ isStillRunning: output.has("running") }),
 );
 
-interface How {
+interface StopServerOptions {
   /** The timeout for the process to exit. @default 60 */
   readonly seconds?: number;
   /**
@@ -57,7 +57,7 @@ interface How {
 export async function stopServer(
   { host, port, containedWith }: ServerPort,
   command: string,
-  { seconds = STOP_SECONDS, kill = false, detach = false }: How = {},
+  { seconds = STOP_TIMEOUT_SECONDS, kill = false, detach = false }: StopServerOptions = {},
 ): Promise<void> {
   const survivors = await host.exec(
     stopScript,
@@ -76,20 +76,20 @@ export async function stopServer(
  * @throws MigrationError if the command outlives its own time limit
  */
 export async function awaitStopCommand({ host, port }: Endpoint<Host>): Promise<void> {
-  const timeoutMs = (STOP_SECONDS + 30) * 1000;
+  const timeoutMs = (STOP_TIMEOUT_SECONDS + 30) * 1000;
   const { isStillRunning } = await host.query(awaitStopScript, { port }, { timeoutMs });
   if (!isStillRunning) return;
   throw new MigrationError(
     "stop-command-still-runs",
     `${host.name}: found the stop command of the server on port ${port} still running; expected it to end within ` +
-      `${STOP_SECONDS} s. The server was not started, because that command could stop it again. End the command on that host, ` +
+      `${STOP_TIMEOUT_SECONDS} s. The server was not started, because that command could stop it again. End the command on that host, ` +
       "and run the same command again.",
   );
 }
 
 /** Checks only that no process on the host listens on the port. For a ZooKeeper server, use `observeStopped`. */
-export async function isFree(server: Endpoint<Host>): Promise<Observation<never>> {
-  const listeners = await listenersOn(server);
+export async function observePortFree(server: Endpoint<Host>): Promise<Observation<never>> {
+  const listeners = await findListeners(server);
   if (listeners.length === 0) return { done: true, found: `nobody listens on ${server.port}` };
   return {
     done: false,

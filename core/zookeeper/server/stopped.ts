@@ -9,17 +9,17 @@ import { ifReachable } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { Endpoint, Host, HostsByName } from "../../host/contract";
-import { askOnce, type Reply } from "./ask-server";
+import { probeEndpoint, type ProbeReply } from "./ask-server";
 import { isLoopback } from "../../host/addresses";
-import { processesOf, type ServerPort } from "../discovery/process";
-import { forwardingOf, isOn } from "./forwarding-rules";
+import { findServerProcesses, type ServerPort } from "../discovery/process";
+import { readForwardingState, isForwardingActive } from "./forwarding-rules";
 import { RESERVED_ADDRESS } from "../protocol/srvr";
 
 /**
  * How long to wait for connections that are neither accepted nor refused, as behind a firewall that drops packets. The
  * wait always lasts at least as long as the search for the process, so it grows with the latency to the hosts.
  */
-export const PATIENCE_MS = {
+export const STOP_PROBE_TIMEOUT_MS = {
   /** During the cutover, the firewall rule that holds the clients also keeps other hosts from getting an answer. */
   cutover: 40,
   /** Short, because writes may be paused while a step runs. */
@@ -28,7 +28,7 @@ export const PATIENCE_MS = {
 } as const;
 
 /** The kernel accepts connections for a killed server until it has freed its memory. */
-const PORT_FREED_WITHIN_MS = 3000;
+const PORT_RELEASE_TIMEOUT_MS = 3000;
 
 /**
  * @param timeoutMs one of {@link STOP_PROBE_TIMEOUT_MS}. With `cutover`, a connection that is accepted but not answered
@@ -38,23 +38,23 @@ const PORT_FREED_WITHIN_MS = 3000;
 export async function observeStopped(
   runtime: HostsByName,
   server: ServerPort,
-  patienceMs: number = PATIENCE_MS.step,
+  timeoutMs: number = STOP_PROBE_TIMEOUT_MS.step,
 ): Promise<Observation<never>> {
   const observe = async () => {
-    const listeners = processesOf(server);
-    const asked = askEverywhere(runtime, server, Promise.allSettled([listeners, after(patienceMs)]));
-    asked.catch(() => undefined);
+    const listeners = findServerProcesses(server);
+    const pendingReplies = probeAllAddresses(runtime, server, Promise.allSettled([listeners, sleepUnreferenced(timeoutMs)]));
+    pendingReplies.catch(() => undefined);
     const pids = (await listeners).map(({ pid }) => pid).join(", ");
     if (pids !== "") return { done: true, stopped: false, found: `pid ${pids} listens on ${server.port}` };
-    const replies = await asked;
+    const replies = await pendingReplies;
     const answered = replies.find(({ answers }) => answers);
     const unseen = `although no process of ${server.host.name} listens there`;
     if (answered) return { done: true, stopped: false, found: `an answer at ${answered.at}, ${unseen}` };
-    const [accepted] = patienceMs === PATIENCE_MS.cutover ? [] : replies;
+    const [accepted] = timeoutMs === STOP_PROBE_TIMEOUT_MS.cutover ? [] : replies;
     if (accepted) return { done: false, stopped: false, found: `an open port at ${accepted.at}, ${unseen}` };
     return { done: true, stopped: true, found: `nobody listens or answers on ${server.port}` };
   };
-  const { stopped, found } = await waitFor(observe, { timeoutMs: PORT_FREED_WITHIN_MS });
+  const { stopped, found } = await waitFor(observe, { timeoutMs: PORT_RELEASE_TIMEOUT_MS });
   return { done: stopped, found };
 }
 
@@ -63,38 +63,38 @@ export async function observeStopped(
  * one is down. Unreachable hosts contribute no replies.
  * @param deadline ends the wait for outstanding replies
  */
-export async function askEverywhere(
+export async function probeAllAddresses(
   runtime: HostsByName,
   server: Endpoint<Host>,
-  timeUp: Promise<unknown> = after(PATIENCE_MS.step),
-): Promise<Reply[]> {
-  const replies = await askAtUsualAddresses(runtime, server, timeUp);
+  deadline: Promise<unknown> = sleepUnreferenced(STOP_PROBE_TIMEOUT_MS.step),
+): Promise<ProbeReply[]> {
+  const replies = await probeClientAddresses(runtime, server, deadline);
   if (replies.length === 0 || server.address !== RESERVED_ADDRESS) return replies;
   // If the host forwards its port, the replies came from the other ensemble. An unreachable host may be forwarding too.
-  const state = await ifReachable(forwardingOf(server));
-  if (state && !isOn(state)) return replies;
-  return [(await askOnce(server, after(PATIENCE_MS.step))) ?? []].flat();
+  const state = await ifReachable(readForwardingState(server));
+  if (state && !isForwardingActive(state)) return replies;
+  return [(await probeEndpoint(server, sleepUnreferenced(STOP_PROBE_TIMEOUT_MS.step))) ?? []].flat();
 }
 
-async function askAtUsualAddresses(
+async function probeClientAddresses(
   runtime: HostsByName,
   { host, port }: Endpoint<Host>,
-  timeUp: Promise<unknown>,
-): Promise<Reply[]> {
+  deadline: Promise<unknown>,
+): Promise<ProbeReply[]> {
   const addresses = [...new Set([host.address, host.sshAddress ?? host.address])];
   const own = [...new Set([...addresses, "127.0.0.1", "::1"])].map((address) =>
-    askOnce({ host, port, address }, timeUp),
+    probeEndpoint({ host, port, address }, deadline),
   );
-  const others = neighboursOf(runtime, host.name).flatMap((other) =>
+  const others = listNeighbourHosts(runtime, host.name).flatMap((other) =>
     addresses
       .filter((address) => !isLoopback(address))
-      .map((address) => askOnce({ host: other, port, address }, timeUp)),
+      .map((address) => probeEndpoint({ host: other, port, address }, deadline)),
   );
   return (await Promise.all([...own, ...others])).flatMap((reply) => reply ?? []);
 }
 
 /** Sleeps without keeping the process alive. */
-function after(ms: number): Promise<void> {
+function sleepUnreferenced(ms: number): Promise<void> {
   return pause(ms, undefined, { ref: false });
 }
 
@@ -102,9 +102,9 @@ function after(ms: number): Promise<void> {
  * Returns the two adjacent hosts in the list. An ensemble's hosts are listed together, so at least one is a peer if the
  * server has any.
  */
-function neighboursOf(runtime: HostsByName, name: string): Host[] {
+function listNeighbourHosts(runtime: HostsByName, name: string): Host[] {
   const names = runtime.hostNames;
   const index = names.indexOf(name);
   const neighbours = new Set([names.at(index - 1), names[(index + 1) % names.length]]);
-  return [...neighbours].flatMap((one) => (one === undefined || one === name ? [] : [runtime.host(one)]));
+  return [...neighbours].flatMap((neighbour) => (neighbour === undefined || neighbour === name ? [] : [runtime.host(neighbour)]));
 }

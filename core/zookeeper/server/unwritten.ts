@@ -6,7 +6,7 @@
 import { waitFor } from "../../engine/wait";
 import type { Server } from "./ensemble";
 import { probeSessionId } from "./probe";
-import { listFiles } from "./data/data-directory";
+import { listServerFiles } from "./data/data-directory";
 import { readLastLoggedZxid } from "./last-logged";
 
 /** `srvr` counts the root twice, /zookeeper and /zookeeper/quota. From 3.5 on, a server always has a snapshot. */
@@ -25,7 +25,7 @@ export function isEmptyTree({ nodeCount }: { readonly nodeCount: number }): bool
  *   they begin in.
  */
 export async function ensureEmptyTreeIsLogged(server: Server): Promise<boolean> {
-  const { snapshots, logs } = await listFiles(server.host, server.ensemble);
+  const { snapshots, logs } = await listServerFiles(server.host, server.ensemble);
   if (snapshots.length > 0) return false;
   const answer = await server.status();
   if (answer.kind !== "serving" || !isEmptyTree(answer)) return false;

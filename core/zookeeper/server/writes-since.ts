@@ -4,11 +4,11 @@
  *
  * Every step that replaces or deletes data checks this first, and may proceed only if the result is `absent`.
  */
-import { formatSome, ifReachable } from "../../engine/errors";
-import { ABSENT, ifKnown, known, unknown, type Fact } from "../../engine/fact";
-import { zxidOf } from "../protocol/files/file-name";
-import { changesAfter, type Since } from "./data/changes-after";
-import { listFiles } from "./data/data-directory";
+import { formatTruncatedList, ifReachable } from "../../engine/errors";
+import { ABSENT, getKnownValue, knownFact, unknownFact, type Fact } from "../../engine/fact";
+import { parseFileZxid } from "../protocol/files/file-name";
+import { listChangesAfter, type WriteBaseline } from "./data/changes-after";
+import { listServerFiles } from "./data/data-directory";
 import type { Ensemble, Server } from "./ensemble";
 
 /**
@@ -27,7 +27,7 @@ type Members = Pick<Ensemble, "servers" | "quorum">;
 const MAX_LISTED_WRITES = 5;
 
 /** @param since the baseline, or undefined if none was recorded, which makes the result `unknown` */
-export function writesSince(members: Members, since: Since | undefined): Promise<Writes> {
+export function readWritesSince(members: Members, since: WriteBaseline | undefined): Promise<Writes> {
   return collectWrites(members, (server) => readServerWrites(server, since));
 }
 
@@ -40,20 +40,20 @@ export async function collectWrites(
   read: (server: Server) => Promise<Writes>,
 ): Promise<Writes> {
   const answers = await Promise.all(servers.map((server) => ifReachable(read(server))));
-  const writes = [...new Set(answers.flatMap((answer) => ifKnown(answer) ?? []))];
-  if (writes.length > 0) return known(writes);
+  const writes = [...new Set(answers.flatMap((answer) => getKnownValue(answer) ?? []))];
+  if (writes.length > 0) return knownFact(writes);
   const undecided = answers.filter((answer) => answer?.state !== "absent");
-  return undecided.length < quorum ? ABSENT : unknown("too few readable logs");
+  return undecided.length < quorum ? ABSENT : unknownFact("too few readable logs");
 }
 
 /** @throws HostUnreachable */
 export async function readServerWrites(
   { host, ensemble }: Server,
-  since: Since | undefined,
+  since: WriteBaseline | undefined,
 ): Promise<Writes> {
-  const writes = await changesAfter(host, ensemble, since);
-  if (!writes) return unknown("logs that are incomplete or damaged");
-  return writes.length > 0 ? known(writes) : ABSENT;
+  const writes = await listChangesAfter(host, ensemble, since);
+  if (!writes) return unknownFact("logs that are incomplete or damaged");
+  return writes.length > 0 ? knownFact(writes) : ABSENT;
 }
 
 /**
@@ -64,16 +64,16 @@ export async function readServerWrites(
  * @throws HostUnreachable
  */
 export async function readReplicaWrites(server: Server, seedZxid?: string): Promise<Writes> {
-  return readServerWrites(server, { zxid: seedZxid ?? (await findSeedZxid(server)), follows: true });
+  return readServerWrites(server, { zxid: seedZxid ?? (await findSeedZxid(server)), isReplicating: true });
 }
 
 /** Formats writes for a message: `create /app, setData /clickhouse and 3 more`. */
-export function formatChanges(writes: readonly string[]): string {
-  return formatSome(writes, MAX_LISTED_WRITES);
+export function formatWriteList(writes: readonly string[]): string {
+  return formatTruncatedList(writes, MAX_LISTED_WRITES);
 }
 
 async function findSeedZxid({ host, ensemble }: Server): Promise<string> {
-  const [oldest] = (await listFiles(host, ensemble)).snapshots;
+  const [oldest] = (await listServerFiles(host, ensemble)).snapshots;
   // A server that has no snapshot may still have been started, on an empty tree.
-  return oldest ? String(zxidOf(oldest.name)) : "0";
+  return oldest ? String(parseFileZxid(oldest.name)) : "0";
 }

@@ -1,50 +1,50 @@
 /** The handlers of the steps of snapshot and live moves. The plans in `migration/plan/` define their order. */
-import { handlersOf } from "./definition/define-step";
+import { indexHandlersByKind } from "./definition/define-step";
 import { closePort } from "./fence/close-port";
-import { followOrigin } from "./cutover/follow-step";
+import { replicate } from "./cutover/follow-step";
 import { keepSessions } from "./cutover/kept-sessions";
 import { openPort } from "./cutover/open-port";
 import { cutover } from "./cutover/cutover";
-import { tellClients } from "./cutover/tell-clients";
-import { handOverSessions, restoreTimeouts } from "./cutover/timeout-steps";
+import { resetConnectionsDefinition } from "./cutover/tell-clients";
+import { detachSessions, restoreTimeouts } from "./cutover/timeout-steps";
 import { cleanStaging } from "./seed/clean-staging";
 import { dataGuard } from "./undo/data-guard";
-import { writersGone } from "./fence/writers-gone";
-import { expectedTree } from "./verify/expected-tree";
+import { awaitWritersDisconnected } from "./fence/writers-gone";
+import { computeExpectedTreeDefinition } from "./verify/expected-tree";
 import { compact } from "./seed/compact";
 import { distribute } from "./seed/distribute";
-import { noWrites } from "./fence/no-writes";
-import { noWritesSince } from "./tail/no-writes-since";
+import { awaitNoWrites } from "./fence/no-writes";
+import { checkNoWritesSince } from "./tail/no-writes-since";
 import { verifyTree } from "./verify/verify-tree";
 import { backUpData } from "./undo/back-up-data";
 import { stage } from "./seed/stage";
-import { stayedFenced } from "./fence/stayed-fenced";
-import { stillLeads } from "./fence/still-leads";
+import { checkFenced } from "./fence/stayed-fenced";
+import { checkLeader } from "./fence/still-leads";
 import { tail } from "./tail/tail";
 import { undoGuard } from "./undo/undo-guard";
 
-export const snapshotHandlers = handlersOf([
+export const snapshotHandlers = indexHandlersByKind([
   backUpData,
   stage,
   compact,
   distribute,
-  writersGone,
-  stillLeads,
-  noWrites,
+  awaitWritersDisconnected,
+  checkLeader,
+  awaitNoWrites,
   tail,
   closePort,
   keepSessions,
-  followOrigin,
+  replicate,
   restoreTimeouts,
   cutover,
-  handOverSessions,
+  detachSessions,
   openPort,
   dataGuard,
   undoGuard,
-  tellClients,
-  expectedTree,
+  resetConnectionsDefinition,
+  computeExpectedTreeDefinition,
   verifyTree,
-  noWritesSince,
+  checkNoWritesSince,
   cleanStaging,
-  stayedFenced,
+  checkFenced,
 ]);

@@ -17,11 +17,11 @@ export function isMasked(acl: readonly Acl[]): boolean {
 }
 
 /** Whether the ACL lets one of these identities, or `world`, create and delete children. */
-export function letsIn(acl: readonly Acl[], identities: readonly Identity[]): boolean {
+export function canManageChildren(acl: readonly Acl[], identities: readonly Identity[]): boolean {
   const granted = acl
     .filter(
       ({ scheme, id }) =>
-        scheme === "world" || identities.some((own) => own.scheme === scheme && own.id === id),
+        scheme === "world" || identities.some((identity) => identity.scheme === scheme && identity.id === id),
     )
     .reduce((sum, { perms }) => sum | perms, 0);
   return (granted & (CREATE | DELETE)) === (CREATE | DELETE);
@@ -31,35 +31,35 @@ export function letsIn(acl: readonly Acl[], identities: readonly Identity[]): bo
  * Builds the ACL to use while creating children that the final ACL would forbid. Without an identity, it is open to
  * all.
  */
-export function openedFor(acl: readonly Acl[], identities: readonly Identity[]): Acl[] {
+export function buildTemporaryAcl(acl: readonly Acl[], identities: readonly Identity[]): Acl[] {
   if (identities.length === 0) return [{ perms: ALL, scheme: "world", id: "anyone" }];
-  return [...acl, ...identities.map((own) => ({ perms: ALL, ...own }))];
+  return [...acl, ...identities.map((identity) => ({ perms: ALL, ...identity }))];
 }
 
 /** Whether two ACLs have the same entries. The server ignores their order. */
-export function sameAcl(one: readonly Acl[], other: readonly Acl[]): boolean {
-  if (one === other) return true;
-  if (one.length !== other.length) return false;
-  if (one.length === 1) return key(one[0] as Acl) === key(other[0] as Acl);
-  const keys = (acl: readonly Acl[]) => acl.map(key).sort().join("\n");
-  return keys(one) === keys(other);
+export function isSameAcl(left: readonly Acl[], right: readonly Acl[]): boolean {
+  if (left === right) return true;
+  if (left.length !== right.length) return false;
+  if (left.length === 1) return toAclKey(left[0] as Acl) === toAclKey(right[0] as Acl);
+  const toSortedKeys = (acl: readonly Acl[]) => acl.map(toAclKey).sort().join("\n");
+  return toSortedKeys(left) === toSortedKeys(right);
 }
 
 /** Formats an ACL for a message. Digest hashes are omitted, because a password can be brute-forced from its hash. */
 export function formatAcl(acl: readonly Acl[]): string {
-  return acl.map(({ perms, scheme, id }) => `${scheme}:${shown(scheme, id)}:${letters(perms)}`).join(", ");
+  return acl.map(({ perms, scheme, id }) => `${scheme}:${redactId(scheme, id)}:${formatPermissions(perms)}`).join(", ");
 }
 
-function shown(scheme: string, id: string): string {
+function redactId(scheme: string, id: string): string {
   return scheme === "digest" ? `${id.split(":")[0]}:…` : id;
 }
 
-function key({ perms, scheme, id }: Acl): string {
+function toAclKey({ perms, scheme, id }: Acl): string {
   return `${perms} ${scheme} ${id}`;
 }
 
 /** Formats permissions as zkCli.sh does, such as `cdrwa`. */
-function letters(perms: number): string {
+function formatPermissions(perms: number): string {
   const bits: [number, string][] = [
     [CREATE, "c"],
     [DELETE, "d"],

@@ -8,11 +8,11 @@
  * creates.
  */
 import type { Acl, MultiOp } from "../protocol/client";
-import { childPath } from "./namespace";
-import { TreeStopped } from "./errors";
+import { joinChildPath } from "./namespace";
+import { TreeStoppedError } from "./errors";
 import type { TreeWriter } from "./write";
 
-export interface Unfinished {
+export interface CounterAdjustment {
   readonly path: string;
   /** The number of create/delete pairs that are needed. */
   readonly pairs: number;
@@ -20,43 +20,43 @@ export interface Unfinished {
   readonly acl?: readonly Acl[];
 }
 
-interface Owed {
-  readonly unfinished: Unfinished;
+interface PendingAdjustment {
+  readonly unfinished: CounterAdjustment;
   unsent: number;
   unanswered: number;
 }
 
-const CHILD = "pulumi-zookeeper-sequence";
+const TEMPORARY_CHILD_NAME = "pulumi-zookeeper-sequence";
 /** The size of a full batch. Smaller amounts of work are deferred until more accumulates. */
-const PAIRS = 1_000;
+const PAIRS_PER_BATCH = 1_000;
 
-export class Carrier {
-  made = 0;
-  private readonly owed: Owed[] = [];
+export class CounterAdvancer {
+  pairsApplied = 0;
+  private readonly owed: PendingAdjustment[] = [];
   private unsent = 0;
 
   constructor(private readonly writer: TreeWriter) {}
 
-  add(unfinished: Unfinished): void {
+  add(unfinished: CounterAdjustment): void {
     if (unfinished.pairs === 0 && !unfinished.acl) return;
     this.owed.push({ unfinished, unsent: unfinished.pairs, unanswered: unfinished.pairs });
     // A znode that needs only its ACL counts as one pair, or else such znodes would accumulate here without limit.
     this.unsent += Math.max(1, unfinished.pairs);
   }
 
-  get due(): boolean {
-    return this.unsent >= PAIRS;
+  get hasFullBatch(): boolean {
+    return this.unsent >= PAIRS_PER_BATCH;
   }
 
   /** Runs one batch, or returns undefined if no batch is ready. @param full whether to run only a full batch */
-  next(full: boolean): Promise<void> | undefined {
-    if (this.unsent === 0 || (full && !this.due)) return undefined;
-    return this.carry(this.take());
+  runNextBatch(full: boolean): Promise<void> | undefined {
+    if (this.unsent === 0 || (full && !this.hasFullBatch)) return undefined;
+    return this.applyBatch(this.takeBatch());
   }
 
-  private take(): { readonly owed: Owed; readonly pairs: number }[] {
+  private takeBatch(): { readonly owed: PendingAdjustment; readonly pairs: number }[] {
     const taken = [];
-    for (let left = PAIRS; left > 0;) {
+    for (let left = PAIRS_PER_BATCH; left > 0;) {
       const owed = this.owed.at(-1);
       if (!owed) break;
       const pairs = Math.min(owed.unsent, left);
@@ -70,11 +70,11 @@ export class Carrier {
     return taken;
   }
 
-  private async carry(piece: readonly { readonly owed: Owed; readonly pairs: number }[]): Promise<void> {
-    await this.writer.applyPairs(piece.flatMap(({ owed, pairs }) => repeat(owed.unfinished.path, pairs)));
-    const finished: Unfinished[] = [];
-    for (const { owed, pairs } of piece) {
-      this.made += pairs;
+  private async applyBatch(batch: readonly { readonly owed: PendingAdjustment; readonly pairs: number }[]): Promise<void> {
+    await this.writer.applyPairs(batch.flatMap(({ owed, pairs }) => buildCreateDeletePairs(owed.unfinished.path, pairs)));
+    const finished: CounterAdjustment[] = [];
+    for (const { owed, pairs } of batch) {
+      this.pairsApplied += pairs;
       owed.unanswered -= pairs;
       if (owed.unanswered === 0) finished.push(owed.unfinished);
     }
@@ -83,19 +83,19 @@ export class Carrier {
 }
 
 /** @throws TreeStoppedError if a client's znode has the name of the temporary child */
-export function refuseTakenName(parent: string, children: readonly string[]): void {
-  if (!children.includes(CHILD)) return;
-  throw new TreeStopped({
+export function checkTemporaryNameIsFree(parent: string, children: readonly string[]): void {
+  if (!children.includes(TEMPORARY_CHILD_NAME)) return;
+  throw new TreeStoppedError({
     code: "tree-counter-name-taken",
-    where: childPath(parent, CHILD),
+    where: joinChildPath(parent, TEMPORARY_CHILD_NAME),
     found: "a znode of this name",
     expected: "the name to be free: the copy creates and deletes it to carry sequence counters",
     fix: "Check that no application uses it. Delete it on both sides if none does, and run the same command again.",
   });
 }
 
-function repeat(parent: string, pairs: number): (readonly [MultiOp, MultiOp])[] {
-  const path = childPath(parent, CHILD);
+function buildCreateDeletePairs(parent: string, pairs: number): (readonly [MultiOp, MultiOp])[] {
+  const path = joinChildPath(parent, TEMPORARY_CHILD_NAME);
   const pair = [
     { kind: "create", path, data: null },
     { kind: "delete", path },

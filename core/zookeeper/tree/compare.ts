@@ -5,14 +5,14 @@
  * has is one difference, and its descendants are not visited. Ephemerals are ignored on both sides. A sequence counter
  * that is ahead on the target does not count as a difference: it cannot be set back, and never gives a number twice.
  */
-import { isMasked, sameAcl, formatAcl } from "./acl";
-import { childPath, type Namespace } from "./namespace";
-import { Frontier, type Directory, type Group, type Visitor } from "./frontier";
-import { addRoots, checkRoots, READERS, visited, WALK, type TreeOptions } from "./options";
-import { Meter } from "./progress";
-import { everCreated, TreeReader, type ZnodeMetadata } from "./read";
-import { refuseMasked } from "./refuse";
-import { LIMITS, pieces } from "./write";
+import { isMasked, isSameAcl, formatAcl } from "./acl";
+import { joinChildPath, type Namespace } from "./namespace";
+import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "./frontier";
+import { addRoots, checkRoots, READER_SESSIONS, filterVisitedChildren, WALK_OPTIONS, type TreeOptions } from "./options";
+import { ProgressMeter } from "./progress";
+import { countChildrenEverCreated, TreeReader, type ZnodeMetadata } from "./read";
+import { maskedAclError } from "./refuse";
+import { BATCH_LIMITS, splitIntoBatches } from "./write";
 
 /** `sequence`: the target would give out numbers that the source has already given out. */
 export type DifferenceKind = "missing" | "extra" | "data" | "acl" | "sequence";
@@ -54,7 +54,7 @@ export async function compareTrees({
 }: CompareRequest): Promise<TreeComparison> {
   checkRoots(source, roots);
   checkRoots(target, roots);
-  const { readers = READERS } = options;
+  const { readers = READER_SESSIONS } = options;
   const from = await TreeReader.open(source, readers);
   try {
     const to = await TreeReader.open(target, readers);
@@ -72,17 +72,17 @@ export async function compareTrees({
   }
 }
 
-interface Pair {
+interface ZnodePair {
   readonly path: string;
   readonly here: ZnodeMetadata;
   readonly there: ZnodeMetadata;
 }
 
-const KEPT = 1_000;
+const MAX_DIFFERENCES = 1_000;
 
-class Comparison implements Visitor<Directory> {
-  readonly frontier = new Frontier<Directory>(WALK);
-  readonly meter: Meter;
+class Comparison implements TreeVisitor<Directory> {
+  readonly frontier = new Frontier<Directory>(WALK_OPTIONS);
+  readonly meter: ProgressMeter;
   private readonly differences: TreeDifference[] = [];
   private readonly counts = { missing: 0, extra: 0, data: 0, acl: 0, sequence: 0 };
 
@@ -91,37 +91,37 @@ class Comparison implements Visitor<Directory> {
     private readonly to: TreeReader,
     private readonly options: TreeOptions,
   ) {
-    this.meter = new Meter(options.progress);
+    this.meter = new ProgressMeter(options.progress);
   }
 
-  async visit(groups: readonly Group<Directory>[]): Promise<void> {
+  async visit(groups: readonly ChildGroup<Directory>[]): Promise<void> {
     const paths = groups.flatMap(({ directory, names }) =>
-      names.map((name) => childPath(directory.path, name)),
+      names.map((name) => joinChildPath(directory.path, name)),
     );
-    const [source, target] = await Promise.all([this.from.describe(paths), this.to.describe(paths)]);
+    const [source, target] = await Promise.all([this.from.readMetadata(paths), this.to.readMetadata(paths)]);
     const pairs = paths.flatMap((path, index) => {
-      const here = persistent(source[index]);
-      const there = persistent(target[index]);
+      const here = dropIfEphemeral(source[index]);
+      const there = dropIfEphemeral(target[index]);
       if (here && there) return { path, here, there };
-      if (here) this.differ({ kind: "missing", path, expected: "a znode", found: "none" });
-      if (there) this.differ({ kind: "extra", path, expected: "none", found: "a znode" });
+      if (here) this.recordDifference({ kind: "missing", path, expected: "a znode", found: "none" });
+      if (there) this.recordDifference({ kind: "extra", path, expected: "none", found: "a znode" });
       return [];
     });
-    for (const piece of pieces(pairs, LIMITS, ({ here }) => 128 + here.stat.dataLength))
-      await this.compare(piece);
+    for (const batch of splitIntoBatches(pairs, BATCH_LIMITS, ({ here }) => 128 + here.stat.dataLength))
+      await this.compareZnodes(batch);
   }
 
   async list(directories: readonly Directory[]): Promise<void> {
     const paths = directories.map(({ path }) => path);
-    const [source, target] = await Promise.all([this.from.children(paths), this.to.children(paths)]);
+    const [source, target] = await Promise.all([this.from.listChildren(paths), this.to.listChildren(paths)]);
     for (const [index, directory] of directories.entries()) {
       const { excluded } = this.options;
-      const here = visited(
+      const here = filterVisitedChildren(
         this.from.namespace,
         { parent: directory.path, names: source[index]?.children ?? [] },
         excluded,
       );
-      const there = visited(
+      const there = filterVisitedChildren(
         this.to.namespace,
         { parent: directory.path, names: target[index]?.children ?? [] },
         excluded,
@@ -135,19 +135,19 @@ class Comparison implements Visitor<Directory> {
     return { znodes: meter.znodes, bytes: meter.bytes, counts, differences, equal: differences.length === 0 };
   }
 
-  private async compare(pairs: readonly Pair[]): Promise<void> {
+  private async compareZnodes(pairs: readonly ZnodePair[]): Promise<void> {
     const sameSize = pairs.filter(({ here, there }) => here.stat.dataLength === there.stat.dataLength);
     const paths = sameSize.map(({ path }) => path);
-    const [source, target] = await Promise.all([this.from.contents(paths), this.to.contents(paths)]);
-    const equal = new Set(paths.filter((_, index) => sameData(source[index], target[index])));
+    const [source, target] = await Promise.all([this.from.readData(paths), this.to.readData(paths)]);
+    const equal = new Set(paths.filter((_, index) => isSameData(source[index], target[index])));
     for (const { path, here, there } of pairs) {
       const [expected, found] = [formatLength(here), formatLength(there)];
       if (!equal.has(path))
-        this.differ({ kind: "data", path, expected, found: found === expected ? "others" : found });
+        this.recordDifference({ kind: "data", path, expected, found: found === expected ? "others" : found });
       this.compareAcl(path, here, there);
-      const [wanted, given] = [everCreated(here.stat), everCreated(there.stat)];
+      const [wanted, given] = [countChildrenEverCreated(here.stat), countChildrenEverCreated(there.stat)];
       if (given < wanted)
-        this.differ({
+        this.recordDifference({
           kind: "sequence",
           path,
           expected: `next number ${wanted} or above`,
@@ -162,25 +162,25 @@ class Comparison implements Visitor<Directory> {
   }
 
   private compareAcl(path: string, here: ZnodeMetadata, there: ZnodeMetadata): void {
-    if (isMasked(here.acl)) throw refuseMasked(this.from.namespace, path);
-    if (isMasked(there.acl)) throw refuseMasked(this.to.namespace, path);
-    if (!sameAcl(here.acl, there.acl))
-      this.differ({ kind: "acl", path, expected: formatAcl(here.acl), found: formatAcl(there.acl) });
+    if (isMasked(here.acl)) throw maskedAclError(this.from.namespace, path);
+    if (isMasked(there.acl)) throw maskedAclError(this.to.namespace, path);
+    if (!isSameAcl(here.acl, there.acl))
+      this.recordDifference({ kind: "acl", path, expected: formatAcl(here.acl), found: formatAcl(there.acl) });
   }
 
-  private differ(difference: TreeDifference): void {
+  private recordDifference(difference: TreeDifference): void {
     this.counts[difference.kind]++;
-    if (this.differences.length < KEPT) this.differences.push(difference);
+    if (this.differences.length < MAX_DIFFERENCES) this.differences.push(difference);
   }
 }
 
-function persistent(described: ZnodeMetadata | undefined): ZnodeMetadata | undefined {
+function dropIfEphemeral(described: ZnodeMetadata | undefined): ZnodeMetadata | undefined {
   return described?.stat.ephemeralOwner === 0n ? described : undefined;
 }
 
 /** Null and empty data are different. A znode that is gone on both sides is the same. */
-function sameData(one: Buffer | null | undefined, other: Buffer | null | undefined): boolean {
-  return one && other ? one.equals(other) : one === other;
+function isSameData(left: Buffer | null | undefined, right: Buffer | null | undefined): boolean {
+  return left && right ? left.equals(right) : left === right;
 }
 
 function formatLength({ stat }: ZnodeMetadata): string {

@@ -16,7 +16,7 @@ import { Refusal, type Problem } from "../../engine/errors";
 import { TreeCopy } from "./copy-visitor";
 import type { CopyCounts } from "./copy-counts";
 import type { Namespace } from "./namespace";
-import { addRoots, checkRoots, READERS, WRITERS, type CopyOptions } from "./options";
+import { addRoots, checkRoots, READER_SESSIONS, WRITER_SESSIONS, type CopyOptions } from "./options";
 import { createParents } from "./parents";
 import { TreeReader } from "./read";
 import { TreeWriter } from "./write";
@@ -46,21 +46,21 @@ export async function copyTree({
 }: CopyRequest): Promise<TreeCopyResult> {
   checkRoots(source, roots);
   checkRoots(target, roots);
-  const { readers = READERS } = options;
+  const { readers = READER_SESSIONS } = options;
   const from = await TreeReader.open(source, readers);
   try {
-    await refuseMissingRoots(from, roots);
+    await checkRootsExist(from, roots);
     const to = await TreeReader.open(target, readers);
     try {
-      const writer = await TreeWriter.open(target, WRITERS);
+      const writer = await TreeWriter.open(target, WRITER_SESSIONS);
       try {
         for (const root of roots) await createParents(from, writer, root);
         const identities = (await target.identities?.()) ?? [];
         const copy = new TreeCopy({ from, to, writer, identities }, options);
-        addRoots(copy.frontier, roots, (path) => copy.outside(path));
+        addRoots(copy.frontier, roots, (path) => copy.createRootParent(path));
         await copy.frontier.walk(copy);
         copy.meter.finish();
-        return { ...copy.counts, sequencePairs: copy.carrier.made, seconds: copy.meter.seconds };
+        return { ...copy.counts, sequencePairs: copy.carrier.pairsApplied, seconds: copy.meter.seconds };
       } finally {
         await writer.close();
       }
@@ -72,8 +72,8 @@ export async function copyTree({
   }
 }
 
-async function refuseMissingRoots(from: TreeReader, roots: readonly string[]): Promise<void> {
-  const described = await from.describe(roots);
+async function checkRootsExist(from: TreeReader, roots: readonly string[]): Promise<void> {
+  const described = await from.readMetadata(roots);
   const problems = roots.flatMap((root, index): Problem | [] => {
     const stat = described[index]?.stat;
     if (stat && stat.ephemeralOwner === 0n) return [];

@@ -37,12 +37,12 @@ export type DumpHeader = z.infer<typeof header>;
 export type DumpZnode = z.infer<typeof znode>;
 export type DumpEnd = z.infer<typeof end>["end"];
 
-export function formatLine(record: DumpLine): string {
+export function formatDumpLine(record: DumpLine): string {
   return `${JSON.stringify(record)}\n`;
 }
 
 /** Undefined if the text is not a line of a dump. */
-export function parseLine(text: string): DumpLine | undefined {
+export function parseDumpLine(text: string): DumpLine | undefined {
   try {
     return line.parse(JSON.parse(text));
   } catch {

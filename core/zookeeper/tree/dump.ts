@@ -6,14 +6,14 @@
 import { createHash } from "node:crypto";
 import { createGzip } from "node:zlib";
 import { isMasked } from "./acl";
-import { DUMP_FORMAT, DUMP_VERSION, formatLine } from "./dump-format";
-import { childPath, type Namespace } from "./namespace";
-import { Frontier, type Directory, type Group, type Visitor } from "./frontier";
-import { addRoots, checkRoots, READERS, visited, WALK, type TreeOptions } from "./options";
-import { Meter } from "./progress";
-import { everCreated, TreeReader, type ZnodeMetadata } from "./read";
-import { refuseMasked } from "./refuse";
-import { LIMITS, pieces } from "./write";
+import { DUMP_FORMAT, DUMP_VERSION, formatDumpLine } from "./dump-format";
+import { joinChildPath, type Namespace } from "./namespace";
+import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "./frontier";
+import { addRoots, checkRoots, READER_SESSIONS, filterVisitedChildren, WALK_OPTIONS, type TreeOptions } from "./options";
+import { ProgressMeter } from "./progress";
+import { countChildrenEverCreated, TreeReader, type ZnodeMetadata } from "./read";
+import { maskedAclError } from "./refuse";
+import { BATCH_LIMITS, splitIntoBatches } from "./write";
 
 /**
  * Returns the bytes of the dump while the tree is read. Fails if the walk fails. Roots that do not exist are left out.
@@ -25,9 +25,9 @@ export async function* dumpTree(
   options: TreeOptions = {},
 ): AsyncGenerator<Buffer> {
   checkRoots(namespace, roots);
-  const reader = await TreeReader.open(namespace, options.readers ?? READERS);
+  const reader = await TreeReader.open(namespace, options.readers ?? READER_SESSIONS);
   const gzip = createGzip();
-  const dump = new Dump(reader, options, gzip);
+  const dump = new DumpWriter(reader, options, gzip);
   try {
     const walked = dump.write(roots).then(
       () => gzip.end(),
@@ -47,9 +47,9 @@ interface DumpDirectory extends Directory {
   counter?: { readonly wanted: number; dumped: number };
 }
 
-class Dump implements Visitor<DumpDirectory> {
-  private readonly frontier = new Frontier<DumpDirectory>(WALK);
-  private readonly meter: Meter;
+class DumpWriter implements TreeVisitor<DumpDirectory> {
+  private readonly frontier = new Frontier<DumpDirectory>(WALK_OPTIONS);
+  private readonly meter: ProgressMeter;
   private draining: Promise<void> | undefined;
   private readonly sum = createHash("sha256");
 
@@ -58,56 +58,56 @@ class Dump implements Visitor<DumpDirectory> {
     private readonly options: TreeOptions,
     private readonly gzip: ReturnType<typeof createGzip>,
   ) {
-    this.meter = new Meter(options.progress);
+    this.meter = new ProgressMeter(options.progress);
   }
 
   async write(roots: readonly string[]): Promise<void> {
     const from = this.reader.namespace.name;
-    await this.put(formatLine({ format: DUMP_FORMAT, version: DUMP_VERSION, from, roots: [...roots] }));
+    await this.writeText(formatDumpLine({ format: DUMP_FORMAT, version: DUMP_VERSION, from, roots: [...roots] }));
     addRoots(this.frontier, roots, (path) => ({ path, size: 1, pending: 1 }));
     await this.frontier.walk(this);
     const { znodes, bytes } = this.meter;
-    await this.put(formatLine({ end: { znodes, bytes, sha256: this.sum.copy().digest("hex") } }));
+    await this.writeText(formatDumpLine({ end: { znodes, bytes, sha256: this.sum.copy().digest("hex") } }));
     this.meter.finish();
   }
 
-  async visit(groups: readonly Group<DumpDirectory>[]): Promise<void> {
+  async visit(groups: readonly ChildGroup<DumpDirectory>[]): Promise<void> {
     const items = groups.flatMap(({ directory, names }) =>
-      names.map((name) => ({ directory, path: childPath(directory.path, name) })),
+      names.map((name) => ({ directory, path: joinChildPath(directory.path, name) })),
     );
-    const described = await this.reader.describe(items.map(({ path }) => path));
-    const there = items.flatMap(({ directory, path }, index) => {
+    const described = await this.reader.readMetadata(items.map(({ path }) => path));
+    const entries = items.flatMap(({ directory, path }, index) => {
       const found = described[index];
       if (found && found.stat.ephemeralOwner === 0n) return { directory, path, found };
       return { directory, path };
     });
-    for (const piece of pieces(
-      there,
-      LIMITS,
-      (each) => 128 + ("found" in each ? (each.found?.stat.dataLength ?? 0) : 0),
+    for (const batch of splitIntoBatches(
+      entries,
+      BATCH_LIMITS,
+      (entry) => 128 + ("found" in entry ? (entry.found?.stat.dataLength ?? 0) : 0),
     ))
-      await this.dump(piece);
+      await this.dumpBatch(batch);
   }
 
   async list(directories: readonly DumpDirectory[]): Promise<void> {
-    const listed = await this.reader.children(directories.map(({ path }) => path));
+    const listed = await this.reader.listChildren(directories.map(({ path }) => path));
     let text = "";
     for (const [index, directory] of directories.entries()) {
       const found = listed[index];
-      const names = visited(
+      const names = filterVisitedChildren(
         this.reader.namespace,
         { parent: directory.path, names: found?.children ?? [] },
         this.options.excluded,
       );
-      directory.counter = { wanted: found ? everCreated(found.stat) : 0, dumped: 0 };
+      directory.counter = { wanted: found ? countChildrenEverCreated(found.stat) : 0, dumped: 0 };
       directory.pending = names.length;
       if (names.length === 0) text += this.formatDoneLine(directory);
       this.frontier.addChildren(directory, names);
     }
-    await this.put(text);
+    await this.writeText(text);
   }
 
-  private async dump(
+  private async dumpBatch(
     items: readonly {
       readonly directory: DumpDirectory;
       readonly path: string;
@@ -115,7 +115,7 @@ class Dump implements Visitor<DumpDirectory> {
     }[],
   ): Promise<void> {
     const present = items.filter(({ found }) => found);
-    const data = await this.reader.contents(present.map(({ path }) => path));
+    const data = await this.reader.readData(present.map(({ path }) => path));
     const contents = new Map(present.map(({ path }, index) => [path, data[index]]));
     const parents: DumpDirectory[] = [];
     let text = "";
@@ -123,10 +123,10 @@ class Dump implements Visitor<DumpDirectory> {
     for (const { directory, path, found } of items) {
       const content = contents.get(path);
       if (found && content !== undefined) {
-        if (isMasked(found.acl)) throw refuseMasked(this.reader.namespace, path);
-        const children = everCreated(found.stat) > 0 || undefined;
+        if (isMasked(found.acl)) throw maskedAclError(this.reader.namespace, path);
+        const children = countChildrenEverCreated(found.stat) > 0 || undefined;
         const acl = found.acl.map(({ perms, scheme, id }): [number, string, string] => [perms, scheme, id]);
-        text += formatLine({ path, data: content?.toString("base64") ?? null, acl, children });
+        text += formatDumpLine({ path, data: content?.toString("base64") ?? null, acl, children });
         if (directory.counter) directory.counter.dumped++;
         this.meter.znodes++;
         this.meter.bytes += found.stat.dataLength;
@@ -136,31 +136,31 @@ class Dump implements Visitor<DumpDirectory> {
       if (--directory.pending === 0) closing += this.formatDoneLine(directory);
     }
     this.meter.tick();
-    await this.put(text + closing);
+    await this.writeText(text + closing);
     for (const parent of parents) this.frontier.addDirectory(parent);
   }
 
   private formatDoneLine({ path, counter }: DumpDirectory): string {
     if (!counter) return "";
-    return formatLine({ done: path, pairs: Math.max(0, counter.wanted - counter.dumped) });
+    return formatDumpLine({ done: path, pairs: Math.max(0, counter.wanted - counter.dumped) });
   }
 
-  private async put(text: string): Promise<void> {
+  private async writeText(text: string): Promise<void> {
     if (text === "") return;
     this.sum.update(text);
     if (this.gzip.destroyed) throw new Error("nobody takes the dump any more");
-    if (!this.gzip.write(text)) await this.drained();
+    if (!this.gzip.write(text)) await this.waitForDrain();
   }
 
   /** Waits until the gzip stream drains or is closed by its consumer. All workers share one promise. */
-  private drained(): Promise<void> {
+  private waitForDrain(): Promise<void> {
     this.draining ??= new Promise((resolve) => {
-      const go = () => {
-        this.gzip.off("drain", go).off("close", go);
+      const resume = () => {
+        this.gzip.off("drain", resume).off("close", resume);
         this.draining = undefined;
         resolve();
       };
-      this.gzip.once("drain", go).once("close", go);
+      this.gzip.once("drain", resume).once("close", resume);
     });
     return this.draining;
   }

@@ -7,28 +7,28 @@ import { Code, KeeperError, RequestTooLarge } from "../protocol/client";
 import type { Namespace } from "./namespace";
 
 /** The operation stopped part way. What was written stays, and a second run continues from that state. */
-export class TreeStopped extends MigrationError {
+export class TreeStoppedError extends MigrationError {
   constructor(problem: Problem, cause?: Error) {
     super(problem.code, formatProblem(problem), { cause, problems: [problem] });
   }
 }
 
 /** The operation stopped at an ACL. A retry fails at the same znode, even after all writers have stopped. */
-export class StoppedByAcl extends TreeStopped {}
+export class TreeAclError extends TreeStoppedError {}
 
 /** The fix for an ACL that is masked or that denies access. */
-export const GIVE_DIGEST =
+export const ADD_DIGEST_FIX =
   "Add the user:password of its owner or of `super` to strategy.digests, and run pulumi up.";
 
 /** Adds what was expected and what to do to a server's bare error code. Other errors are returned unchanged. */
-export function explain(namespace: Namespace, error: unknown): unknown {
+export function explainKeeperError(namespace: Namespace, error: unknown): unknown {
   if (!(error instanceof KeeperError)) return error;
   const advice = ADVICE[error.keeperCode];
   if (!advice || error instanceof RequestTooLarge) return error;
   const where = `${namespace.name}, ${error.host}: ${error.path || "/"}`;
-  const Stopped =
-    error.keeperCode === Code.noAuth || error.keeperCode === Code.invalidAcl ? StoppedByAcl : TreeStopped;
-  return new Stopped({ where, found: `${error.codeName} to ${error.operation}`, ...advice }, error);
+  const ErrorClass =
+    error.keeperCode === Code.noAuth || error.keeperCode === Code.invalidAcl ? TreeAclError : TreeStoppedError;
+  return new ErrorClass({ where, found: `${error.codeName} to ${error.operation}`, ...advice }, error);
 }
 
 type Advice = Pick<Problem, "code" | "expected" | "fix">;
@@ -37,7 +37,7 @@ const ADVICE: Readonly<Record<number, Advice>> = {
   [Code.noAuth]: {
     code: "tree-access-denied",
     expected: "the right to read, create, delete and administer every znode of the tree",
-    fix: GIVE_DIGEST,
+    fix: ADD_DIGEST_FIX,
   },
   [Code.nodeExists]: {
     code: "tree-znode-created",

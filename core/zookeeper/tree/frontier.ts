@@ -13,15 +13,15 @@ export interface Directory {
 }
 
 /** Children of one directory. */
-export interface Group<D> {
+export interface ChildGroup<D> {
   readonly directory: D;
   readonly names: string[];
 }
 
 /** The tasks of the workers: visiting znodes, listing directories, and running deferred work. */
-export interface Visitor<D extends Directory> {
+export interface TreeVisitor<D extends Directory> {
   /** Handles znodes whose parents have already been handled, and adds each znode that has children to the frontier. */
-  visit(groups: readonly Group<D>[]): Promise<void>;
+  visit(groups: readonly ChildGroup<D>[]): Promise<void>;
   /** Lists directories and adds their children to the frontier. */
   list(directories: readonly D[]): Promise<void>;
   /**
@@ -38,7 +38,7 @@ export interface WalkOptions {
 }
 
 export class Frontier<D extends Directory> {
-  private readonly groups: Group<D>[] = [];
+  private readonly groups: ChildGroup<D>[] = [];
   private readonly directories: D[] = [];
   private ready = 0;
   private failure: { readonly error: unknown } | undefined;
@@ -61,14 +61,14 @@ export class Frontier<D extends Directory> {
    * Visits everything in the frontier, and everything that is added meanwhile. Rejects with the first failure, once all
    * workers have stopped.
    */
-  async walk(visitor: Visitor<D>): Promise<void> {
-    await Promise.all(Array.from({ length: this.options.workers }, () => this.work(visitor)));
+  async walk(visitor: TreeVisitor<D>): Promise<void> {
+    await Promise.all(Array.from({ length: this.options.workers }, () => this.runWorker(visitor)));
     if (this.failure) throw this.failure.error;
   }
 
-  private async work(visitor: Visitor<D>): Promise<void> {
+  private async runWorker(visitor: TreeVisitor<D>): Promise<void> {
     while (!this.failure) {
-      const visit = this.next(visitor);
+      const visit = this.startNextTask(visitor);
       if (!visit && this.busy === 0) break;
       if (!visit) {
         await new Promise<void>((resolve) => this.idle.push(resolve));
@@ -81,15 +81,15 @@ export class Frontier<D extends Directory> {
         this.failure ??= { error };
       }
       this.busy--;
-      this.wake();
+      this.wakeIdleWorkers();
     }
-    this.wake();
+    this.wakeIdleWorkers();
   }
 
-  private next(visitor: Visitor<D>): Promise<void> | undefined {
+  private startNextTask(visitor: TreeVisitor<D>): Promise<void> | undefined {
     const { batch } = this.options;
-    const put = visitor.rest?.(true);
-    if (put) return put;
+    const deferred = visitor.rest?.(true);
+    if (deferred) return deferred;
     if (this.ready < batch && this.directories.length > 0) return visitor.list(this.takeDirectories());
     if (this.ready > 0) return visitor.visit(this.takeZnodes());
     return visitor.rest?.(false);
@@ -107,8 +107,8 @@ export class Frontier<D extends Directory> {
     return taken;
   }
 
-  private takeZnodes(): Group<D>[] {
-    const taken: Group<D>[] = [];
+  private takeZnodes(): ChildGroup<D>[] {
+    const taken: ChildGroup<D>[] = [];
     for (let left = this.options.batch; left > 0;) {
       const group = this.groups.at(-1);
       if (!group) break;
@@ -121,7 +121,7 @@ export class Frontier<D extends Directory> {
     return taken;
   }
 
-  private wake(): void {
+  private wakeIdleWorkers(): void {
     for (const resolve of this.idle.splice(0)) resolve();
   }
 }

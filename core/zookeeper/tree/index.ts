@@ -2,9 +2,9 @@
 export { compareTrees } from "./compare";
 export { copyTree } from "./copy";
 export { dumpTree } from "./dump";
-export { namespaceOn, type Namespace } from "./namespace";
+export { createNamespace, type Namespace } from "./namespace";
 export { loadTree } from "./load";
-export { formatProgress } from "./progress";
-export { refuseMasked } from "./refuse";
+export { formatTreeProgress } from "./progress";
+export { maskedAclError } from "./refuse";
 export { removeTree } from "./remove";
 export { surveyTree } from "./survey";

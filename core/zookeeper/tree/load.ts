@@ -10,12 +10,12 @@ import { Readable } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { Refusal, type Problem } from "../../engine/errors";
 import type { Acl, MultiOp } from "../protocol/client";
-import { letsIn, openedFor } from "./acl";
-import { Carrier } from "./carry";
-import { parseLine, type DumpEnd, type DumpHeader, type DumpLine, type DumpZnode } from "./dump-format";
-import { at, type Namespace, type Identity } from "./namespace";
+import { canManageChildren, buildTemporaryAcl } from "./acl";
+import { CounterAdvancer } from "./carry";
+import { parseDumpLine, type DumpEnd, type DumpHeader, type DumpLine, type DumpZnode } from "./dump-format";
+import { toServerPath, type Namespace, type Identity } from "./namespace";
 import { createEmptyParents } from "./parents";
-import { everCreated } from "./read";
+import { countChildrenEverCreated } from "./read";
 import { TreeWriter } from "./write";
 
 export interface DumpContents {
@@ -36,8 +36,8 @@ async function checkDump(name: string, open: OpenDump): Promise<DumpContents> {
   let end: DumpEnd | undefined;
   let found = "";
   try {
-    for await (const text of lines(await open())) {
-      const line = parseLine(text);
+    for await (const text of readDumpLines(await open())) {
+      const line = parseDumpLine(text);
       if (!line || end)
         throw new Error(end ? "bytes after its end" : "a line that does not belong in a dump");
       if (!header && !("format" in line)) throw new Error("no header of this format and version");
@@ -71,13 +71,13 @@ export async function loadTree(name: string, open: OpenDump, target: Namespace):
   const contents = await checkDump(name, open);
   const writer = await TreeWriter.open(target, 1);
   try {
-    const present = await presentRoots(writer, contents.roots);
+    const present = await checkRootsAreEmpty(writer, contents.roots);
     const identities = (await target.identities?.()) ?? [];
-    const load = new Load(writer, identities, present);
+    const load = new DumpLoader(writer, identities, present);
     for (const root of contents.roots) await createEmptyParents(writer, root);
-    for await (const text of lines(await open())) {
-      const line = parseLine(text);
-      if (line) await load.take(line);
+    for await (const text of readDumpLines(await open())) {
+      const line = parseDumpLine(text);
+      if (line) await load.loadLine(line);
     }
     await load.finish();
     return contents;
@@ -86,16 +86,16 @@ export async function loadTree(name: string, open: OpenDump, target: Namespace):
   }
 }
 
-const BATCH = 500;
+const BATCH_OPERATIONS = 500;
 const BATCH_BYTES = 512 * 1024;
-const IN_FLIGHT = 8;
+const MAX_BATCHES_IN_FLIGHT = 8;
 
-class Load {
+class DumpLoader {
   private operations: MultiOp[] = [];
   private bytes = 0;
   private readonly sent: Promise<void>[] = [];
   private readonly late = new Map<string, readonly Acl[]>();
-  private readonly carrier: Carrier;
+  private readonly carrier: CounterAdvancer;
 
   constructor(
     private readonly writer: TreeWriter,
@@ -103,33 +103,33 @@ class Load {
     /** The roots that already exist, which can only be `/`, with the number of children ever created below them. */
     private readonly present: ReadonlyMap<string, number>,
   ) {
-    this.carrier = new Carrier(writer);
+    this.carrier = new CounterAdvancer(writer);
   }
 
-  async take(line: DumpLine): Promise<void> {
+  async loadLine(line: DumpLine): Promise<void> {
     if ("done" in line) {
       const pairs = Math.max(0, line.pairs - (this.present.get(line.done) ?? 0));
       this.carrier.add({ path: line.done, pairs, acl: this.late.get(line.done) });
       this.late.delete(line.done);
     }
-    if ("path" in line) this.create(line);
-    if (this.operations.length >= BATCH || this.bytes >= BATCH_BYTES) await this.flush();
-    if (!this.carrier.due) return;
+    if ("path" in line) this.queueCreate(line);
+    if (this.operations.length >= BATCH_OPERATIONS || this.bytes >= BATCH_BYTES) await this.flush();
+    if (!this.carrier.hasFullBatch) return;
     // The parents must be created before their counters are advanced, so send the creates first, on the same session.
     await this.flush();
-    while (this.carrier.due) await this.carrier.next(true);
+    while (this.carrier.hasFullBatch) await this.carrier.runNextBatch(true);
   }
 
   async finish(): Promise<void> {
     await this.flush();
     await Promise.all(this.sent.splice(0));
-    for (let piece = this.carrier.next(false); piece; piece = this.carrier.next(false)) await piece;
+    for (let batch = this.carrier.runNextBatch(false); batch; batch = this.carrier.runNextBatch(false)) await batch;
   }
 
-  private create({ path, data, acl: entries, children }: DumpZnode): void {
+  private queueCreate({ path, data, acl: entries, children }: DumpZnode): void {
     const final = entries.map(([perms, scheme, id]) => ({ perms, scheme, id }));
-    const late = children === true && !letsIn(final, this.identities);
-    const acl = late ? openedFor(final, this.identities) : final;
+    const late = children === true && !canManageChildren(final, this.identities);
+    const acl = late ? buildTemporaryAcl(final, this.identities) : final;
     const content = data === null ? null : Buffer.from(data, "base64");
     if (this.present.has(path)) this.operations.push({ kind: "setData", path, data: content });
     else this.operations.push({ kind: "create", path, data: content, acl });
@@ -145,24 +145,24 @@ class Load {
     // An await below reports the error. Until then, it must not count as unhandled.
     written.catch(() => {});
     this.sent.push(written);
-    if (this.sent.length >= IN_FLIGHT) await this.sent.shift();
+    if (this.sent.length >= MAX_BATCHES_IN_FLIGHT) await this.sent.shift();
   }
 }
 
 /** @throws Refusal if a root already exists */
-async function presentRoots(writer: TreeWriter, roots: readonly string[]): Promise<Map<string, number>> {
+async function checkRootsAreEmpty(writer: TreeWriter, roots: readonly string[]): Promise<Map<string, number>> {
   const stats = await Promise.all(roots.map((root) => writer.stat(root)));
   const present = new Map<string, number>();
   const problems = roots.flatMap((root, index): Problem | [] => {
     const stat = stats[index];
     if (!stat) return [];
-    const top = at(writer.namespace, root) === "/";
-    present.set(root, everCreated(stat));
+    const top = toServerPath(writer.namespace, root) === "/";
+    present.set(root, countChildrenEverCreated(stat));
     // `/` cannot be removed, and always has the server's own child.
     if (top && stat.numChildren <= 1) return [];
     return {
       code: "dump-root-not-empty",
-      where: `${writer.namespace.name}: ${at(writer.namespace, root)}`,
+      where: `${writer.namespace.name}: ${toServerPath(writer.namespace, root)}`,
       found: `a znode with ${stat.numChildren} children`,
       expected: top ? "no children but /zookeeper" : "nothing there",
       fix: "Load the dump into an ensemble that does not have these znodes. They may be in use, so nothing was changed.",
@@ -172,7 +172,7 @@ async function presentRoots(writer: TreeWriter, roots: readonly string[]): Promi
   return present;
 }
 
-async function* lines(bytes: AsyncIterable<Buffer>): AsyncGenerator<string> {
+async function* readDumpLines(bytes: AsyncIterable<Buffer>): AsyncGenerator<string> {
   const source = Readable.from(bytes);
   const gunzip = createGunzip();
   source.on("error", (error) => gunzip.destroy(error));

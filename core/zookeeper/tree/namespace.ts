@@ -36,19 +36,19 @@ export interface NamespaceOptions {
 }
 
 /** A namespace on the servers of one ensemble. @throws MigrationError if the chroot is not a path */
-export function namespaceOn(options: NamespaceOptions): Namespace {
+export function createNamespace(options: NamespaceOptions): Namespace {
   const { name, servers, digest = () => [] } = options;
   const chroot = options.chroot?.replace(/\/+$/, "") ?? "";
-  if (chroot !== "" && !isPath(chroot))
+  if (chroot !== "" && !isValidZnodePath(chroot))
     throw new MigrationError(
       "tree-chroot-invalid",
       `${name}: found the chroot ${chroot}; expected a path such as /clickhouse.`,
     );
-  const dead = new Set<Pick<Server, "connect">>();
+  const unreachable = new Set<Pick<Server, "connect">>();
   let turn = 0;
   const connect = async (): Promise<ZooKeeperClient> => {
-    const alive = servers.filter((server) => !dead.has(server));
-    const server = alive[turn++ % alive.length];
+    const reachable = servers.filter((server) => !unreachable.has(server));
+    const server = reachable[turn++ % reachable.length];
     if (!server)
       throw new MigrationError(
         "tree-without-servers",
@@ -58,9 +58,9 @@ export function namespaceOn(options: NamespaceOptions): Namespace {
       return await server.connect(options.connect);
     } catch (error) {
       if (!(error instanceof HostUnreachable)) throw error;
-      dead.add(server);
-      if (dead.size < servers.length) return connect();
-      dead.clear();
+      unreachable.add(server);
+      if (unreachable.size < servers.length) return connect();
+      unreachable.clear();
       throw error;
     }
   };
@@ -70,25 +70,25 @@ export function namespaceOn(options: NamespaceOptions): Namespace {
     open: async () => {
       const client = await connect();
       try {
-        for (const each of await digest()) await client.addAuth("digest", Buffer.from(each));
+        for (const credential of await digest()) await client.addAuth("digest", Buffer.from(credential));
         return client;
       } catch (error) {
         await client.close();
         throw error;
       }
     },
-    identities: async () => (await digest()).map((each) => ({ scheme: "digest", id: digestId(each) })),
+    identities: async () => (await digest()).map((credential) => ({ scheme: "digest", id: computeDigestId(credential) })),
   };
 }
 
 /** Prefixes a path with the namespace's chroot. */
-export function at(namespace: Namespace, path: string): string {
+export function toServerPath(namespace: Namespace, path: string): string {
   const chroot = namespace.chroot ?? "";
   return path === "/" ? chroot || "/" : chroot + path;
 }
 
 /** Joins a parent and a name. `""` is the parent of the root, so that every znode has a parent and a name. */
-export function childPath(parent: string, name: string): string {
+export function joinChildPath(parent: string, name: string): string {
   return `${parent === "/" ? "" : parent}/${name}`;
 }
 
@@ -100,16 +100,16 @@ export function splitPath(path: string): { readonly parent: string; readonly nam
 }
 
 /** Whether the path is ZooKeeper's internal /zookeeper. Below a chroot, that name is an ordinary znode. */
-export function isReserved(namespace: Namespace, path: string): boolean {
-  return at(namespace, path) === "/zookeeper";
+export function isReservedPath(namespace: Namespace, path: string): boolean {
+  return toServerPath(namespace, path) === "/zookeeper";
 }
 
-export function isPath(path: string): boolean {
+export function isValidZnodePath(path: string): boolean {
   return path === "/" || /^(\/[^/]+)+$/.test(path);
 }
 
 /** Computes the ACL id for `user:password`, as `DigestAuthenticationProvider.generateDigest` does. */
-function digestId(userAndPassword: string): string {
+function computeDigestId(userAndPassword: string): string {
   const user = userAndPassword.slice(0, userAndPassword.indexOf(":"));
   return `${user}:${createHash("sha1").update(userAndPassword).digest("base64")}`;
 }

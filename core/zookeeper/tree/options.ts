@@ -1,6 +1,6 @@
 /** Options of every walk over a tree. */
 import { MigrationError } from "../../engine/errors";
-import { isPath, isReserved, splitPath, type Namespace } from "./namespace";
+import { isValidZnodePath, isReservedPath, splitPath, type Namespace } from "./namespace";
 import type { Directory, Frontier, WalkOptions } from "./frontier";
 import type { OnProgress } from "./progress";
 
@@ -19,25 +19,25 @@ export interface CopyOptions extends TreeOptions {
   readonly removeExtras?: boolean;
 }
 
-export const READERS = 40;
-export const WRITERS = 3;
-export const WALK: WalkOptions = { batch: 500, workers: 10 };
+export const READER_SESSIONS = 40;
+export const WRITER_SESSIONS = 3;
+export const WALK_OPTIONS: WalkOptions = { batch: 500, workers: 10 };
 
 /** @throws MigrationError for a root that is not a path, or that lies within another */
 export function checkRoots(namespace: Namespace, roots: readonly string[]): void {
-  const say = (root: string, found: string, expected: string) =>
+  const invalidRootError = (root: string, found: string, expected: string) =>
     new MigrationError(
       "tree-root-invalid",
       `${namespace.name}: root ${root}: found ${found}; expected ${expected}.`,
     );
-  if (roots.length === 0) throw say("(none)", "no root", "at least one, such as /pegasus/onebox");
+  if (roots.length === 0) throw invalidRootError("(none)", "no root", "at least one, such as /pegasus/onebox");
   for (const root of roots) {
-    if (!isPath(root)) throw say(root, "no path", "one such as /pegasus/onebox, without a slash at its end");
-    if (isReserved(namespace, root))
-      throw say(root, "the server's own part of the tree", "one of the users'");
+    if (!isValidZnodePath(root)) throw invalidRootError(root, "no path", "one such as /pegasus/onebox, without a slash at its end");
+    if (isReservedPath(namespace, root))
+      throw invalidRootError(root, "the server's own part of the tree", "one of the users'");
     const outer = roots.find((other) => other !== root && root.startsWith(other === "/" ? "/" : `${other}/`));
     if (outer || roots.indexOf(root) !== roots.lastIndexOf(root))
-      throw say(root, `it within ${outer ?? root}, another root`, "roots apart from each other");
+      throw invalidRootError(root, `it within ${outer ?? root}, another root`, "roots apart from each other");
   }
 }
 
@@ -45,22 +45,22 @@ export function checkRoots(namespace: Namespace, roots: readonly string[]): void
 export function addRoots<D extends Directory>(
   frontier: Frontier<D>,
   roots: readonly string[],
-  parentOf: (path: string) => D,
+  createParent: (path: string) => D,
 ): void {
   for (const root of roots) {
     const { parent, name } = splitPath(root);
-    frontier.addChildren(parentOf(parent), [name]);
+    frontier.addChildren(createParent(parent), [name]);
   }
 }
 
 /** Returns the children that the walk visits, which excludes /zookeeper and excluded paths. */
-export function visited(
+export function filterVisitedChildren(
   namespace: Namespace,
   { parent, names }: { readonly parent: string; readonly names: readonly string[] },
   excluded: TreeOptions["excluded"],
 ): string[] {
   return names.filter((name) => {
     const path = `${parent === "/" ? "" : parent}/${name}`;
-    return !isReserved(namespace, path) && !excluded?.(path);
+    return !isReservedPath(namespace, path) && !excluded?.(path);
   });
 }

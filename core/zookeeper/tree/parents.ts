@@ -3,49 +3,49 @@
  */
 import { OPEN_ACL } from "../protocol/client";
 import { isMasked } from "./acl";
-import { at, splitPath } from "./namespace";
-import { GIVE_DIGEST, StoppedByAcl } from "./errors";
+import { toServerPath, splitPath } from "./namespace";
+import { ADD_DIGEST_FIX, TreeAclError } from "./errors";
 import type { TreeReader } from "./read";
 import type { TreeWriter } from "./write";
 
 /** Ancestors are paired from the root upwards, because the chroots may differ. Any extra ancestors get the open ACL. */
 export async function createParents(from: TreeReader, writer: TreeWriter, root: string): Promise<void> {
-  const wanted = ancestors(at(writer.namespace, root));
-  const like = ancestors(at(from.namespace, root));
-  const missing = await writer.single(async (client) => {
+  const wanted = listAncestors(toServerPath(writer.namespace, root));
+  const sourceAncestors = listAncestors(toServerPath(from.namespace, root));
+  const missing = await writer.withClient(async (client) => {
     const stats = await Promise.all(wanted.map((path) => client.exists(path)));
     return wanted.filter((_, index) => !stats[index]);
   });
   for (const path of missing.reverse()) {
-    const model = like[wanted.indexOf(path)];
-    const acl = model === undefined ? OPEN_ACL : await from.aclOnServer(model);
-    if (isMasked(acl)) throw maskedAbove(from.namespace.name, model ?? "/");
-    await writer.single((client) => client.create(path, null, { acl }));
+    const model = sourceAncestors[wanted.indexOf(path)];
+    const acl = model === undefined ? OPEN_ACL : await from.readAclByServerPath(model);
+    if (isMasked(acl)) throw maskedParentError(from.namespace.name, model ?? "/");
+    await writer.withClient((client) => client.create(path, null, { acl }));
   }
 }
 
 /** Creates the znodes above a root if there is no source to take ACLs from. */
 export async function createEmptyParents(writer: TreeWriter, root: string): Promise<void> {
-  for (const path of ancestors(at(writer.namespace, root)).reverse()) {
-    await writer.single(async (client) => {
+  for (const path of listAncestors(toServerPath(writer.namespace, root)).reverse()) {
+    await writer.withClient(async (client) => {
       if (!(await client.exists(path))) await client.create(path, null);
     });
   }
 }
 
 /** Lists the ancestors of a path, nearest first. */
-function ancestors(path: string): string[] {
+function listAncestors(path: string): string[] {
   const above: string[] = [];
   for (let { parent } = splitPath(path); parent !== ""; { parent } = splitPath(parent)) above.push(parent);
   return above;
 }
 
-function maskedAbove(name: string, path: string): StoppedByAcl {
-  return new StoppedByAcl({
+function maskedParentError(name: string, path: string): TreeAclError {
+  return new TreeAclError({
     code: "tree-parent-acl-hidden",
     where: `${name}: ${path}`,
     found: "an ACL with a digest that the server hides from us",
     expected: "to read it, because the parents of the copied root are created with the ACLs they have",
-    fix: `${GIVE_DIGEST} Or create the parents on the target.`,
+    fix: `${ADD_DIGEST_FIX} Or create the parents on the target.`,
   });
 }

@@ -9,42 +9,42 @@ export interface TreeProgress {
 
 export type OnProgress = (progress: TreeProgress) => void;
 
-const EVERY_MS = 1_000;
+const REPORT_INTERVAL_MS = 1_000;
 
-export class Meter {
+export class ProgressMeter {
   znodes = 0;
   bytes = 0;
   private readonly began = performance.now();
-  private told = performance.now();
+  private lastReportMs = performance.now();
 
   constructor(private readonly onProgress: OnProgress | undefined) {}
 
   /** Reports the progress, at most once a second. */
   tick(): void {
-    if (this.onProgress && performance.now() - this.told >= EVERY_MS) this.tell();
+    if (this.onProgress && performance.now() - this.lastReportMs >= REPORT_INTERVAL_MS) this.report();
   }
 
   /** Reports the final progress. */
   finish(): void {
-    this.tell();
+    this.report();
   }
 
   get seconds(): number {
     return (performance.now() - this.began) / 1000;
   }
 
-  private tell(): void {
-    this.told = performance.now();
+  private report(): void {
+    this.lastReportMs = performance.now();
     const { seconds, znodes, bytes } = this;
     this.onProgress?.({ znodes, bytes, znodesPerSecond: Math.round(znodes / seconds) });
   }
 }
 
 /** Formats progress, such as `41 200 znodes, 12 900/s`. */
-export function formatProgress({ znodes, znodesPerSecond }: TreeProgress): string {
-  return `${spaced(znodes)} znodes, ${spaced(znodesPerSecond)}/s`;
+export function formatTreeProgress({ znodes, znodesPerSecond }: TreeProgress): string {
+  return `${groupThousands(znodes)} znodes, ${groupThousands(znodesPerSecond)}/s`;
 }
 
-function spaced(count: number): string {
+function groupThousands(count: number): string {
   return String(count).replace(/\B(?=(\d{3})+$)/g, " ");
 }

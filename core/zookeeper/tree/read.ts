@@ -13,59 +13,59 @@ import {
   type Stat,
   type ZooKeeperClient,
 } from "../protocol/client";
-import { at, type Namespace } from "./namespace";
-import { explain } from "./errors";
-import { Sessions } from "./sessions";
+import { toServerPath, type Namespace } from "./namespace";
+import { explainKeeperError } from "./errors";
+import { SessionPool } from "./sessions";
 
 export interface ZnodeMetadata {
   readonly acl: readonly Acl[];
   readonly stat: BriefStat;
 }
 
-export interface Listed {
+export interface ChildListing {
   readonly children: string[];
   readonly stat: Stat;
 }
 
 /** The number of requests that are sent over one session before moving to the next session. */
-const SLICE = 50;
+const REQUESTS_PER_SLICE = 50;
 
 export class TreeReader {
   private constructor(
     readonly namespace: Namespace,
-    private readonly sessions: Sessions,
+    private readonly sessions: SessionPool,
     private readonly inBulk: boolean,
   ) {}
 
   static async open(namespace: Namespace, sessions: number): Promise<TreeReader> {
-    const inBulk = await readsInBulk(namespace);
-    return new TreeReader(namespace, await Sessions.open(namespace, sessions), inBulk);
+    const inBulk = await supportsMultiRead(namespace);
+    return new TreeReader(namespace, await SessionPool.open(namespace, sessions), inBulk);
   }
 
   /** ACL and stat of each path. Undefined if there is no znode. */
-  describe(paths: readonly string[]): Promise<(ZnodeMetadata | undefined)[]> {
-    return this.sliced(paths, (client, slice) =>
-      client.getACLs(slice.map((path) => at(this.namespace, path))),
+  readMetadata(paths: readonly string[]): Promise<(ZnodeMetadata | undefined)[]> {
+    return this.readInSlices(paths, (client, slice) =>
+      client.getACLs(slice.map((path) => toServerPath(this.namespace, path))),
     );
   }
 
   /** The ACL of a path on the server. The path may be above the chroot. */
-  async aclOnServer(path: string): Promise<readonly Acl[]> {
-    return (await this.explained(this.sessions.use((client) => client.getACL(path)))).acl;
+  async readAclByServerPath(path: string): Promise<readonly Acl[]> {
+    return (await this.withExplainedErrors(this.sessions.use((client) => client.getACL(path)))).acl;
   }
 
   /** Data of each path, all in memory at once. Undefined if there is no znode. */
-  contents(paths: readonly string[]): Promise<(Buffer | null | undefined)[]> {
-    if (this.inBulk) return this.explained(this.sessions.use((client) => this.bulk(client, paths)));
-    return this.sliced(paths, (client, slice) =>
-      client.getDatas(slice.map((path) => at(this.namespace, path))),
+  readData(paths: readonly string[]): Promise<(Buffer | null | undefined)[]> {
+    if (this.inBulk) return this.withExplainedErrors(this.sessions.use((client) => this.readDataInBulk(client, paths)));
+    return this.readInSlices(paths, (client, slice) =>
+      client.getDatas(slice.map((path) => toServerPath(this.namespace, path))),
     );
   }
 
   /** Reads the children and the stat of each path atomically. An entry is undefined if the znode does not exist. */
-  children(paths: readonly string[]): Promise<(Listed | undefined)[]> {
-    return this.sliced(paths, (client, slice) =>
-      Promise.all(slice.map((path) => orNothing(client.getChildren(at(this.namespace, path))))),
+  listChildren(paths: readonly string[]): Promise<(ChildListing | undefined)[]> {
+    return this.readInSlices(paths, (client, slice) =>
+      Promise.all(slice.map((path) => ignoreNoNode(client.getChildren(toServerPath(this.namespace, path))))),
     );
   }
 
@@ -73,32 +73,32 @@ export class TreeReader {
     return this.sessions.close();
   }
 
-  private async bulk(client: ZooKeeperClient, paths: readonly string[]) {
+  private async readDataInBulk(client: ZooKeeperClient, paths: readonly string[]) {
     if (paths.length === 0) return [];
-    const results = await client.multiRead(paths.map((path) => at(this.namespace, path)));
+    const results = await client.multiRead(paths.map((path) => toServerPath(this.namespace, path)));
     return results.map((result, index) => {
       if (!("code" in result)) return result.data;
       if (result.code === Code.noNode) return undefined;
-      const path = at(this.namespace, paths[index] ?? "");
+      const path = toServerPath(this.namespace, paths[index] ?? "");
       throw new KeeperError(client.session.host, { operation: "getData", path }, result.code);
     });
   }
 
-  private async sliced<T>(
+  private async readInSlices<T>(
     paths: readonly string[],
     read: (client: ZooKeeperClient, slice: readonly string[]) => Promise<T[]>,
   ): Promise<T[]> {
     const reads: Promise<T[]>[] = [];
-    for (let from = 0; from < paths.length; from += SLICE)
-      reads.push(this.sessions.use((client) => read(client, paths.slice(from, from + SLICE))));
-    return (await this.explained(Promise.all(reads))).flatMap((each) => each);
+    for (let from = 0; from < paths.length; from += REQUESTS_PER_SLICE)
+      reads.push(this.sessions.use((client) => read(client, paths.slice(from, from + REQUESTS_PER_SLICE))));
+    return (await this.withExplainedErrors(Promise.all(reads))).flatMap((results) => results);
   }
 
-  private async explained<T>(work: Promise<T>): Promise<T> {
+  private async withExplainedErrors<T>(work: Promise<T>): Promise<T> {
     try {
       return await work;
     } catch (error) {
-      throw explain(this.namespace, error);
+      throw explainKeeperError(this.namespace, error);
     }
   }
 }
@@ -107,11 +107,11 @@ export class TreeReader {
  * How many children were ever created below a znode. Its next sequential child gets this number. The server keeps this
  * count, but answers twice the count minus the number of present children (`DataNode.copyStat`).
  */
-export function everCreated(stat: BriefStat): number {
+export function countChildrenEverCreated(stat: BriefStat): number {
   return ((stat.cversion + stat.numChildren) >>> 0) / 2;
 }
 
-async function orNothing<T>(work: Promise<T>): Promise<T | undefined> {
+async function ignoreNoNode<T>(work: Promise<T>): Promise<T | undefined> {
   try {
     return await work;
   } catch (error) {
@@ -124,7 +124,7 @@ async function orNothing<T>(work: Promise<T>): Promise<T | undefined> {
  * Tests whether the server supports multiRead. Servers before 3.4.6 ignore an unknown request, so a second request is
  * sent, whose out-of-order reply ends the connection.
  */
-async function readsInBulk(namespace: Namespace): Promise<boolean> {
+async function supportsMultiRead(namespace: Namespace): Promise<boolean> {
   const client = await namespace.open();
   try {
     await Promise.all([client.multiRead(["/"]), client.exists("/")]);

@@ -4,12 +4,12 @@
  * Nothing is removed from a subtree that contains an ephemeral, because a client is still using the subtree.
  */
 import { Refusal } from "../../engine/errors";
-import { childPath, type Namespace } from "./namespace";
-import { checkRoots, READERS } from "./options";
+import { joinChildPath, type Namespace } from "./namespace";
+import { checkRoots, READER_SESSIONS } from "./options";
 import { TreeReader } from "./read";
-import { refuseEphemeral } from "./refuse";
+import { ephemeralConflictError } from "./refuse";
 import { surveyTree } from "./survey";
-import { LIMITS, pieces, TreeWriter } from "./write";
+import { BATCH_LIMITS, splitIntoBatches, TreeWriter } from "./write";
 
 /**
  * Deletes the roots and everything below. Roots that do not exist count as done.
@@ -30,11 +30,11 @@ export async function removeTree(namespace: Namespace, roots: readonly string[])
       },
     ]);
   }
-  const reader = await TreeReader.open(namespace, READERS);
+  const reader = await TreeReader.open(namespace, READER_SESSIONS);
   try {
     const writer = await TreeWriter.open(namespace, 1);
     try {
-      return await removeBelow(reader, writer, roots);
+      return await removeSubtrees(reader, writer, roots);
     } finally {
       await writer.close();
     }
@@ -47,12 +47,12 @@ export async function removeTree(namespace: Namespace, roots: readonly string[])
  * Deletes these paths and their descendants. Ephemerals among `paths` are left in place.
  * @throws TreeStoppedError if a descendant is ephemeral
  */
-export async function removeBelow(
+export async function removeSubtrees(
   reader: TreeReader,
   writer: TreeWriter,
   paths: readonly string[],
 ): Promise<number> {
-  const described = await reader.describe(paths);
+  const described = await reader.readMetadata(paths);
   const persistent = paths.filter((_, index) => described[index]?.stat.ephemeralOwner === 0n);
   let removed = 0;
   let batch: string[] = [];
@@ -61,27 +61,27 @@ export async function removeBelow(
     removed += batch.length;
     batch = [];
   };
-  for await (const path of childrenFirst(reader, persistent)) {
+  for await (const path of walkChildrenFirst(reader, persistent)) {
     batch.push(path);
-    if (batch.length >= LIMITS.count) await flush();
+    if (batch.length >= BATCH_LIMITS.count) await flush();
   }
   await flush();
   return removed;
 }
 
 /** Lists only a few directories at a time, so a large tree is never in memory as a whole. */
-async function* childrenFirst(reader: TreeReader, paths: readonly string[]): AsyncGenerator<string> {
-  for (const window of pieces(paths, LIMITS, (path) => path.length)) {
-    const described = await reader.describe(window);
+async function* walkChildrenFirst(reader: TreeReader, paths: readonly string[]): AsyncGenerator<string> {
+  for (const window of splitIntoBatches(paths, BATCH_LIMITS, (path) => path.length)) {
+    const described = await reader.readMetadata(window);
     for (const [index, path] of window.entries()) {
       const stat = described[index]?.stat;
       if (!stat) continue;
-      if (stat.ephemeralOwner !== 0n) throw refuseEphemeral(reader.namespace, path);
+      if (stat.ephemeralOwner !== 0n) throw ephemeralConflictError(reader.namespace, path);
       if (stat.numChildren > 0) {
-        const [listed] = await reader.children([path]);
-        yield* childrenFirst(
+        const [listed] = await reader.listChildren([path]);
+        yield* walkChildrenFirst(
           reader,
-          (listed?.children ?? []).map((name) => childPath(path, name)),
+          (listed?.children ?? []).map((name) => joinChildPath(path, name)),
         );
       }
       yield path;

@@ -8,7 +8,7 @@
 import type { ZooKeeperClient } from "../protocol/client";
 import type { Namespace } from "./namespace";
 
-export class Sessions {
+export class SessionPool {
   private turn = 0;
   private busy = 0;
   private closed = false;
@@ -16,13 +16,13 @@ export class Sessions {
 
   private constructor(
     private readonly namespace: Namespace,
-    private most: number,
+    private maxSessions: number,
     private readonly clients: ZooKeeperClient[],
   ) {}
 
   /** Opens one session, synced with the leader. More are opened on demand, up to `maxSessions` in total. */
-  static async open(namespace: Namespace, most: number): Promise<Sessions> {
-    return new Sessions(namespace, most, [await openSynced(namespace)]);
+  static async open(namespace: Namespace, maxSessions: number): Promise<SessionPool> {
+    return new SessionPool(namespace, maxSessions, [await openSyncedSession(namespace)]);
   }
 
   async use<T>(work: (client: ZooKeeperClient) => Promise<T>): Promise<T> {
@@ -47,17 +47,17 @@ export class Sessions {
    * work.
    */
   private grow(): void {
-    if (this.closed || this.clients.length + this.opening.size >= this.most) return;
-    const opened = openSynced(this.namespace).then(
+    if (this.closed || this.clients.length + this.opening.size >= this.maxSessions) return;
+    const opened = openSyncedSession(this.namespace).then(
       (client) => void this.clients.push(client),
-      () => void (this.most = this.clients.length),
+      () => void (this.maxSessions = this.clients.length),
     );
     this.opening.add(opened);
     void opened.then(() => this.opening.delete(opened));
   }
 }
 
-async function openSynced(namespace: Namespace): Promise<ZooKeeperClient> {
+async function openSyncedSession(namespace: Namespace): Promise<ZooKeeperClient> {
   const client = await namespace.open();
   try {
     await client.sync();

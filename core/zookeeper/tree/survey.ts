@@ -3,10 +3,10 @@
  * copy before anything is written.
  */
 import { isMasked } from "./acl";
-import { childPath, type Namespace } from "./namespace";
-import { Frontier, type Directory, type Group, type Visitor } from "./frontier";
-import { addRoots, checkRoots, READERS, visited, WALK, type TreeOptions } from "./options";
-import { Meter } from "./progress";
+import { joinChildPath, type Namespace } from "./namespace";
+import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "./frontier";
+import { addRoots, checkRoots, READER_SESSIONS, filterVisitedChildren, WALK_OPTIONS, type TreeOptions } from "./options";
+import { ProgressMeter } from "./progress";
 import { TreeReader, type ZnodeMetadata } from "./read";
 
 export interface TreeSurvey {
@@ -20,7 +20,7 @@ export interface TreeSurvey {
   readonly masked: readonly string[];
 }
 
-const EXAMPLES = 20;
+const MAX_EXAMPLES = 20;
 
 /** Roots that do not exist count as empty. Also throws the errors of the wire client. */
 export async function surveyTree(
@@ -29,7 +29,7 @@ export async function surveyTree(
   options: TreeOptions = {},
 ): Promise<TreeSurvey> {
   checkRoots(namespace, roots);
-  const reader = await TreeReader.open(namespace, options.readers ?? READERS);
+  const reader = await TreeReader.open(namespace, options.readers ?? READER_SESSIONS);
   try {
     const survey = new Survey(reader, options);
     addRoots(survey.frontier, roots, (path) => ({ path, size: 1 }));
@@ -41,9 +41,9 @@ export async function surveyTree(
   }
 }
 
-class Survey implements Visitor<Directory> {
-  readonly frontier = new Frontier<Directory>(WALK);
-  readonly meter: Meter;
+class Survey implements TreeVisitor<Directory> {
+  readonly frontier = new Frontier<Directory>(WALK_OPTIONS);
+  readonly meter: ProgressMeter;
   private largest: TreeSurvey["largest"];
   private ephemerals = 0;
   private readonly masked: string[] = [];
@@ -52,28 +52,28 @@ class Survey implements Visitor<Directory> {
     private readonly reader: TreeReader,
     private readonly options: TreeOptions,
   ) {
-    this.meter = new Meter(options.progress);
+    this.meter = new ProgressMeter(options.progress);
   }
 
-  async visit(groups: readonly Group<Directory>[]): Promise<void> {
+  async visit(groups: readonly ChildGroup<Directory>[]): Promise<void> {
     const paths = groups.flatMap(({ directory, names }) =>
-      names.map((name) => childPath(directory.path, name)),
+      names.map((name) => joinChildPath(directory.path, name)),
     );
-    const described = await this.reader.describe(paths);
+    const described = await this.reader.readMetadata(paths);
     for (const [index, path] of paths.entries()) {
       const found = described[index];
       const size = found?.stat.numChildren ?? 0;
-      if (found) this.count(path, found);
+      if (found) this.countZnode(path, found);
       if (found && size > 0) this.frontier.addDirectory({ path, size });
     }
     this.meter.tick();
   }
 
   async list(directories: readonly Directory[]): Promise<void> {
-    const listed = await this.reader.children(directories.map(({ path }) => path));
+    const listed = await this.reader.listChildren(directories.map(({ path }) => path));
     for (const [index, directory] of directories.entries()) {
       const all = listed[index]?.children ?? [];
-      const names = visited(
+      const names = filterVisitedChildren(
         this.reader.namespace,
         { parent: directory.path, names: all },
         this.options.excluded,
@@ -87,7 +87,7 @@ class Survey implements Visitor<Directory> {
     return { znodes: meter.znodes, bytes: meter.bytes, largest, ephemerals, masked };
   }
 
-  private count(path: string, { acl, stat }: ZnodeMetadata): void {
+  private countZnode(path: string, { acl, stat }: ZnodeMetadata): void {
     if (stat.ephemeralOwner !== 0n) {
       this.ephemerals++;
       return;
@@ -95,6 +95,6 @@ class Survey implements Visitor<Directory> {
     this.meter.znodes++;
     this.meter.bytes += stat.dataLength;
     if (stat.dataLength > (this.largest?.bytes ?? 0)) this.largest = { path, bytes: stat.dataLength };
-    if (isMasked(acl) && this.masked.length < EXAMPLES) this.masked.push(path);
+    if (isMasked(acl) && this.masked.length < MAX_EXAMPLES) this.masked.push(path);
   }
 }

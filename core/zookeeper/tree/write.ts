@@ -5,9 +5,9 @@
  * still exist before their children.
  */
 import type { Acl, MultiOp, Stat, ZooKeeperClient } from "../protocol/client";
-import { at, type Namespace } from "./namespace";
-import { explain } from "./errors";
-import { Sessions } from "./sessions";
+import { toServerPath, type Namespace } from "./namespace";
+import { explainKeeperError } from "./errors";
+import { SessionPool } from "./sessions";
 
 export interface BatchLimits {
   /** The maximum size of a multi. A larger operation is sent in a multi of its own. @default 524288 */
@@ -16,48 +16,48 @@ export interface BatchLimits {
   readonly count: number;
 }
 
-export const LIMITS: BatchLimits = { bytes: 512 * 1024, count: 500 };
+export const BATCH_LIMITS: BatchLimits = { bytes: 512 * 1024, count: 500 };
 
 export class TreeWriter {
   private constructor(
     readonly namespace: Namespace,
-    private readonly sessions: Sessions,
+    private readonly sessions: SessionPool,
     readonly limits: BatchLimits,
   ) {}
 
   static async open(
     namespace: Namespace,
     sessions: number,
-    limits: BatchLimits = LIMITS,
+    limits: BatchLimits = BATCH_LIMITS,
   ): Promise<TreeWriter> {
-    return new TreeWriter(namespace, await Sessions.open(namespace, sessions), limits);
+    return new TreeWriter(namespace, await SessionPool.open(namespace, sessions), limits);
   }
 
   /** Applies the operations in this order, all on one session. Each multi is all or nothing. */
   async apply(operations: readonly MultiOp[]): Promise<void> {
-    const cut = pieces(operations, this.limits, (each) => this.sizeOf(each));
-    await this.send(cut.map((piece) => piece.map(this.resolved)));
+    const batches = splitIntoBatches(operations, this.limits, (item) => this.estimateBytes(item));
+    await this.send(batches.map((batch) => batch.map(this.addChroot)));
   }
 
   /** Like {@link apply}, for pairs that must stay in one multi. */
   async applyPairs(pairs: readonly (readonly [MultiOp, MultiOp])[]): Promise<void> {
     const limits = { ...this.limits, count: Math.max(1, Math.floor(this.limits.count / 2)) };
-    const size = (pair: readonly MultiOp[]) => pair.reduce((sum, each) => sum + this.sizeOf(each), 0);
-    await this.send(pieces(pairs, limits, size).map((piece) => piece.flat().map(this.resolved)));
+    const size = (pair: readonly MultiOp[]) => pair.reduce((sum, item) => sum + this.estimateBytes(item), 0);
+    await this.send(splitIntoBatches(pairs, limits, size).map((batch) => batch.flat().map(this.addChroot)));
   }
 
   async setAcl(path: string, acl: readonly Acl[]): Promise<void> {
-    await this.single((client) => client.setACL(at(this.namespace, path), acl));
+    await this.withClient((client) => client.setACL(toServerPath(this.namespace, path), acl));
   }
 
   /** The znode's stat. Undefined if there is no znode. */
   stat(path: string): Promise<Stat | undefined> {
-    return this.single((client) => client.exists(at(this.namespace, path)));
+    return this.withClient((client) => client.exists(toServerPath(this.namespace, path)));
   }
 
   /** Runs `work` with a pooled client, for the few requests that have no method of their own. */
-  async single<T>(work: (client: ZooKeeperClient) => Promise<T>): Promise<T> {
-    return this.settled(this.sessions.use(work));
+  async withClient<T>(work: (client: ZooKeeperClient) => Promise<T>): Promise<T> {
+    return this.withExplainedErrors(this.sessions.use(work));
   }
 
   close(): Promise<void> {
@@ -66,46 +66,46 @@ export class TreeWriter {
 
   private async send(multis: readonly (readonly MultiOp[])[]): Promise<void> {
     if (multis.length === 0) return;
-    await this.single((client) => Promise.all(multis.map((each) => client.multi(each))));
+    await this.withClient((client) => Promise.all(multis.map((item) => client.multi(item))));
   }
 
-  private readonly resolved = (operation: MultiOp): MultiOp => ({
+  private readonly addChroot = (operation: MultiOp): MultiOp => ({
     ...operation,
-    path: at(this.namespace, operation.path),
+    path: toServerPath(this.namespace, operation.path),
   });
 
-  private sizeOf(operation: MultiOp): number {
-    return operationBytes(operation) + (this.namespace.chroot?.length ?? 0);
+  private estimateBytes(operation: MultiOp): number {
+    return estimateOperationBytes(operation) + (this.namespace.chroot?.length ?? 0);
   }
 
-  private async settled<T>(work: Promise<T>): Promise<T> {
+  private async withExplainedErrors<T>(work: Promise<T>): Promise<T> {
     try {
       return await work;
     } catch (error) {
-      throw explain(this.namespace, error);
+      throw explainKeeperError(this.namespace, error);
     }
   }
 }
 
 /** Splits a list into batches within the limits, preserving its order. */
-export function pieces<T>(all: readonly T[], limits: BatchLimits, bytesOf: (each: T) => number): T[][] {
-  const cut: T[][] = [];
+export function splitIntoBatches<T>(all: readonly T[], limits: BatchLimits, measureBytes: (item: T) => number): T[][] {
+  const batches: T[][] = [];
   let bytes = Infinity;
-  let piece: T[] = [];
-  for (const each of all) {
-    const size = bytesOf(each);
-    if (bytes + size > limits.bytes || piece.length >= limits.count) {
-      cut.push((piece = []));
+  let batch: T[] = [];
+  for (const item of all) {
+    const size = measureBytes(item);
+    if (bytes + size > limits.bytes || batch.length >= limits.count) {
+      batches.push((batch = []));
       bytes = 0;
     }
-    piece.push(each);
+    batch.push(item);
     bytes += size;
   }
-  return cut;
+  return batches;
 }
 
 /** Estimates the size of an operation in a multi, erring on the high side. */
-function operationBytes(operation: MultiOp): number {
+function estimateOperationBytes(operation: MultiOp): number {
   const data = "data" in operation ? (operation.data?.length ?? 0) : 0;
   const acl = operation.kind === "create" ? (operation.acl ?? []) : [];
   return 64 + Buffer.byteLength(operation.path) + data + acl.reduce((sum, { id }) => sum + 32 + id.length, 0);

@@ -10,22 +10,22 @@
 import type { LabHost } from "../../lab/host";
 import type { Lab } from "../../lab/lab";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
-import { until } from "../../lab/wait";
-import { openZooKeeper } from "../../lab/zookeeper-session";
+import { pollUntil } from "../../lab/wait";
+import { openNativeSession } from "../../lab/zookeeper-session";
 
 const ROOT = "/bench-age";
 const IN_FLIGHT = 200;
 /** Far more than the snapCount of the lab's servers. */
-const GIVE_UP_AFTER = 20_000;
+const MAX_WRITES = 20_000;
 
 export async function ageEnsemble(lab: Lab): Promise<void> {
-  const session = await openZooKeeper(lab.inventory.old);
+  const session = await openNativeSession(lab.inventory.old);
   try {
     await session.create(ROOT, "");
-    for (let made = 0; !(await everyoneHasSnapshot(lab)); made += IN_FLIGHT) {
-      if (made >= GIVE_UP_AFTER) throw new Error(`no snapshot on every server after ${made} writes`);
+    for (let made = 0; !(await hasSnapshotOnAllServers(lab)); made += IN_FLIGHT) {
+      if (made >= MAX_WRITES) throw new Error(`no snapshot on every server after ${made} writes`);
       await Promise.all(
-        Array.from({ length: IN_FLIGHT }, (_, at) => session.create(`${ROOT}/n${made + at}`, "")),
+        Array.from({ length: IN_FLIGHT }, (_, index) => session.create(`${ROOT}/n${made + index}`, "")),
       );
     }
   } finally {
@@ -33,27 +33,27 @@ export async function ageEnsemble(lab: Lab): Promise<void> {
   }
 }
 
-async function everyoneHasSnapshot(lab: Lab): Promise<boolean> {
-  const each = await Promise.all(lab.oldEnsemble.map(({ name }) => hasFittingSnapshot(lab.host(name))));
-  return each.every(Boolean);
+async function hasSnapshotOnAllServers(lab: Lab): Promise<boolean> {
+  const results = await Promise.all(lab.oldEnsemble.map(({ name }) => hasSnapshotMatchingLog(lab.host(name))));
+  return results.every(Boolean);
 }
 
 /** Prints the newest file of a kind. $1 is the directory, and $2 is `snapshot` or `log`. */
 const NEWEST = 'ls -t "$1/version-2/$2".* 2>/dev/null | head -n 1';
 
-async function hasFittingSnapshot(host: LabHost): Promise<boolean> {
-  const newest = async (folder: string, kind: string) =>
-    (await host.exec(["sh", "-c", NEWEST, "sh", folder, kind])).stdout.trim();
+async function hasSnapshotMatchingLog(host: LabHost): Promise<boolean> {
+  const findNewestFile = async (directory: string, kind: string) =>
+    (await host.exec(["sh", "-c", NEWEST, "sh", directory, kind])).stdout.trim();
   const [snapshot, log] = await Promise.all([
-    newest(ZK_DATA_DIR, "snapshot"),
-    newest(ZK_DATA_LOG_DIR, "log"),
+    findNewestFile(ZK_DATA_DIR, "snapshot"),
+    findNewestFile(ZK_DATA_LOG_DIR, "log"),
   ]);
   if (snapshot === "") return false;
-  await until(`${snapshot} is written`, async () => {
+  await pollUntil(`${snapshot} is written`, async () => {
     const { stdout } = await host.exec(["tail", "-c", "5", snapshot]);
     return stdout === "\0\0\0\x01/" ? undefined : "it has no end mark";
   });
-  const zxidOf = (path: string) => BigInt(`0x${path.slice(path.lastIndexOf(".") + 1)}`);
+  const parseZxid = (path: string) => BigInt(`0x${path.slice(path.lastIndexOf(".") + 1)}`);
   // A snapshot is named after the last transaction that was applied, which may be a few before the log's first.
-  return zxidOf(snapshot) + BigInt(IN_FLIGHT) >= zxidOf(log);
+  return parseZxid(snapshot) + BigInt(IN_FLIGHT) >= parseZxid(log);
 }

@@ -4,7 +4,7 @@ import type { MigrationArgs } from "../../../core/migration/state/args";
 import { moveData, repointOrRollBack } from "../../../core/migration/operations/move";
 import type { ClickHouseVersion } from "../../lab/clickhouse-config";
 import type { Inventory } from "../../lab/inventory";
-import { stackConfig } from "../../lab/stack-config";
+import { buildStackConfig } from "../../lab/stack-config";
 import type { Phases } from "./table";
 import { parseMigration } from "../../unit/inputs";
 
@@ -23,32 +23,32 @@ export function pausesWriters({ clickhouseVersion, fence }: Choices): boolean {
 }
 
 /** The lab's stack configuration as checked arguments. It names the load as the writers if they must be paused. */
-export function argsOf(inventory: Inventory, active: "target" | "source", choices: Choices): MigrationArgs {
+export function buildSwitchoverArgs(inventory: Inventory, active: "target" | "source", choices: Choices): MigrationArgs {
   const { fence, strategy } = choices;
-  const config = stackConfig(inventory, { withLoad: pausesWriters(choices) }) as Record<string, Plain>;
+  const config = buildStackConfig(inventory, { withLoad: pausesWriters(choices) }) as Record<string, Plain>;
   const { ssh = {}, source = {}, target = {}, consumers = {} } = config;
   const login = { user: ssh["user"], privateKey: readFileSync(String(ssh["privateKeyFile"]), "utf8") };
   const clickhouse = consumers["clickhouse"] as Plain;
   return parseMigration({
-    source: withLogin(source, login),
-    target: withLogin(target, login),
-    consumers: [{ ...withLogin(clickhouse, login), name: "clickhouse", fence }],
+    source: addLogin(source, login),
+    target: addLogin(target, login),
+    consumers: [{ ...addLogin(clickhouse, login), name: "clickhouse", fence }],
     active,
     strategy,
   });
 }
 
 /** Moves the data, repoints ClickHouse and resumes its writers, as `pulumi up` does. */
-export async function runOurs(args: MigrationArgs, say: (line: string) => void): Promise<Phases> {
+export async function runOurProcedure(args: MigrationArgs, log: (line: string) => void): Promise<Phases> {
   const { active, consumers } = args;
   const [consumer] = consumers;
   if (!consumer) throw new Error("no consumer to repoint");
-  const moved = await moveData(args, active, { say });
-  const repointed = await repointOrRollBack({ consumer, migration: args, verify: [] }, { say });
+  const moved = await moveData(args, active, { log });
+  const repointed = await repointOrRollBack({ consumer, migration: args, verify: [] }, { log });
   return [...moved.timeline, ...repointed.timeline].map(({ phase, seconds }) => ({ name: phase, seconds }));
 }
 
-function withLogin(value: Plain, login: Plain): Plain {
+function addLogin(value: Plain, login: Plain): Plain {
   const hosts = Object.entries(value["hosts"] as Record<string, { connection: Plain }>);
   return {
     ...value,

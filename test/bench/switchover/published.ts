@@ -6,17 +6,17 @@ import { METRIKA_XML } from "../../lab/clickhouse";
 import type { Inventory } from "../../lab/inventory";
 import * as layout from "../../lab/layout";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { sidesOf } from "../../../core/migration/state/sides";
+import { getMoveEnsembles } from "../../../core/migration/state/sides";
 import type { Phases } from "./table";
 
 /** @throws Error with the script's output if one of its commands fails */
-export async function runPublished(
+export async function runPublishedProcedure(
   args: MigrationArgs,
   inventory: Inventory,
   to: "target" | "source",
 ): Promise<Phases> {
-  const sides = sidesOf(args, to);
-  const addresses = (servers: readonly { readonly address: string }[]) =>
+  const sides = getMoveEnsembles(args, to);
+  const joinAddresses = (servers: readonly { readonly address: string }[]) =>
     servers.map(({ address }) => address).join(" ");
   const hosts = Object.values(inventory.hosts);
   const clickhouse = args.consumers.find(({ kind }) => kind === "clickhouse");
@@ -25,13 +25,13 @@ export async function runPublished(
     env: {
       ...process.env,
       KEY: hosts[0]?.keyPath,
-      FROM: addresses(sides.from.servers),
-      TO: addresses(sides.to.servers),
-      CLICKHOUSE: addresses(hosts.filter(({ role }) => role === "clickhouse")),
+      FROM: joinAddresses(sides.from.servers),
+      TO: joinAddresses(sides.to.servers),
+      CLICKHOUSE: joinAddresses(hosts.filter(({ role }) => role === "clickhouse")),
       DATA: layout.ZK_DATA_DIR,
       LOG: layout.ZK_DATA_LOG_DIR,
-      TO_START: sides.to.commandsOn(sides.to.servers[0]?.name ?? "").start,
-      TO_STOP: sides.to.commandsOn(sides.to.servers[0]?.name ?? "").stop,
+      TO_START: sides.to.getCommands(sides.to.servers[0]?.name ?? "").start,
+      TO_STOP: sides.to.getCommands(sides.to.servers[0]?.name ?? "").stop,
       TO_OWNER: sides.to.managed?.runAs ?? "root",
       PORT: String(sides.to.clientPort),
       METRIKA: METRIKA_XML,

@@ -1,36 +1,36 @@
 /** The tables that the bench prints: the phases of each direction, and what the writers saw. */
 import Table from "cli-table3";
-import type { Counts } from "../../lab/load/ledger";
+import type { StatementCounts } from "../../lab/load/ledger";
 
 /** The phases of one switchover, in the order in which they began. */
 export type Phases = { readonly name: string; readonly seconds: number }[];
 
-export interface Measured {
+export interface SwitchoverMeasurement {
   readonly phases: Phases;
   /** The longest time, in seconds, in which no replica acknowledged an insert. */
   readonly pause: number;
-  readonly inserts: Counts;
+  readonly inserts: StatementCounts;
   /** Latency of the slowest acknowledged insert, in seconds. */
   readonly slowestInsert: number;
 }
 
-export function phasesTable(title: string, { phases }: Measured): string {
+export function formatPhasesTable(title: string, { phases }: SwitchoverMeasurement): string {
   const table = new Table({ head: [title, "seconds"], style: PLAIN, colAligns: ["left", "right"] });
   for (const { name, seconds } of phases) table.push([name, seconds.toFixed(1)]);
   return table.toString();
 }
 
-export function insertsTable(runs: readonly (Measured & { readonly title: string })[]): string {
+export function formatInsertsTable(runs: readonly (SwitchoverMeasurement & { readonly title: string })[]): string {
   const table = new Table({
     head: ["", "failed inserts", "slowest insert", "no insert for"],
     style: PLAIN,
     colAligns: ["left", "right", "right", "right"],
   });
   for (const { title, inserts, slowestInsert, pause } of runs)
-    table.push([title, `${inserts.failed} of ${inserts.sent}`, say(slowestInsert), say(pause)]);
+    table.push([title, `${inserts.failed} of ${inserts.sent}`, formatSeconds(slowestInsert), formatSeconds(pause)]);
   return table.toString();
 }
 
-const say = (seconds: number) => `${seconds.toFixed(1)} s`;
+const formatSeconds = (seconds: number) => `${seconds.toFixed(1)} s`;
 
 const PLAIN = { head: [], border: [] };

@@ -2,7 +2,7 @@
 import { gte } from "semver";
 import type { Scenario } from "../../lab/layout";
 
-export interface Case {
+export interface VersionCase {
   readonly source: string;
   readonly target: string;
   /** What is unusual about this case. */
@@ -19,7 +19,7 @@ export interface Case {
 const SOURCES = ["3.4.5", "3.4.6", "3.4.14", "3.5.9", "3.6.4", "3.7.1", "3.8.5", "3.9.4"];
 const TARGETS = ["3.7.1", "3.7.2", "3.8.5", "3.9.4"];
 
-const UNUSUAL: readonly Case[] = [
+const UNUSUAL: readonly VersionCase[] = [
   { source: "3.4.14", target: "3.9.4", what: "one server", scenario: "single" },
   { source: "3.4.5", target: "3.7.1", what: "five, one an observer", scenario: "observer" },
   {
@@ -55,13 +55,13 @@ const PAIRS = SOURCES.flatMap((source) =>
   TARGETS.filter((target) => gte(target, source)).map((target) => ({ source, target })),
 );
 
-export const CASES: readonly Case[] = [
+export const CASES: readonly VersionCase[] = [
   ...PAIRS,
   ...UNUSUAL,
   ...PAIRS.map((pair) => ({ ...pair, what: "live", strategy: "live" as const })),
 ];
 
-export const nameOf = ({ source, target, what }: Case) =>
+export const formatCaseName = ({ source, target, what }: VersionCase) =>
   `${source} → ${target}${what === undefined ? "" : `, ${what}`}`;
 
 /** The cases that run before a release: an observer, and versions that no end-to-end test covers. */
@@ -73,4 +73,4 @@ export const SAMPLE = [
 ];
 
 /** Whether to test container and TTL znodes. Sources before 3.5.5 have none, and `live` cannot replicate them. */
-export const hasNewKinds = ({ source, strategy }: Case) => gte(source, "3.5.5") && strategy !== "live";
+export const hasExtendedZnodes = ({ source, strategy }: VersionCase) => gte(source, "3.5.5") && strategy !== "live";

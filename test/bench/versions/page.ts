@@ -2,10 +2,10 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { format, resolveConfig } from "prettier";
-import { CASES, nameOf } from "./cases";
-import type { Trip } from "./round-trip";
+import { CASES, formatCaseName } from "./cases";
+import type { RoundTripResult } from "./round-trip";
 
-export interface Row extends Trip {
+export interface Row extends RoundTripResult {
   readonly name: string;
   /** The date of the test, such as `2026-12-18`. */
   readonly date: string;
@@ -18,7 +18,7 @@ const HEAD = [
 ];
 
 /** Replaces the row of the same case. */
-export async function keepRow(row: Row): Promise<void> {
+export async function saveRow(row: Row): Promise<void> {
   const text = readFileSync(PAGE, "utf8");
   const begin = text.indexOf("| from");
   const known = new Map(
@@ -27,17 +27,17 @@ export async function keepRow(row: Row): Promise<void> {
       .split("\n")
       .map((line) => [line.split("|")[1]?.trim() ?? "", line] as const),
   );
-  known.set(row.name, lineOf(row));
-  const lines = CASES.flatMap((one) => known.get(nameOf(one)) ?? []);
+  known.set(row.name, formatRow(row));
+  const lines = CASES.flatMap((testCase) => known.get(formatCaseName(testCase)) ?? []);
   const page = `${text.slice(0, begin)}${[...HEAD, ...lines].join("\n")}\n`;
   writeFileSync(PAGE, await format(page, { ...(await resolveConfig(PAGE)), filepath: PAGE }));
 }
 
-export function tableOf(rows: readonly Row[]): string {
-  return [...HEAD, ...rows.map(lineOf)].join("\n");
+export function formatVersionTable(rows: readonly Row[]): string {
+  return [...HEAD, ...rows.map(formatRow)].join("\n");
 }
 
-function lineOf({ name, pauses, fault, date }: Row): string {
+function formatRow({ name, pauses, fault, date }: Row): string {
   const [up = "", back = "", again = ""] = pauses.map((seconds) => `${seconds} s`);
   const result = fault === undefined ? "no difference" : `**${fault.replaceAll("|", "/")}**`;
   return `| ${[name, up, back, again, result, date].join(" | ")} |`;

@@ -1,14 +1,14 @@
 /** Runs one case on its own lab, and drives the product's resources as Pulumi does. */
-import type { Span } from "../../../core/engine/timeline";
+import type { PhaseSpan } from "../../../core/engine/timeline";
 import { ensureEnsemble, removeEnsemble } from "../../../core/migration/operations/install";
 import { moveData, rollBack } from "../../../core/migration/operations/move";
 import type { HostSpec } from "../../lab/layout";
 import { ZK_CLIENT_PORT } from "../../lab/layout";
 import { Scene } from "../../e2e/direct/scene";
-import { differences, readTree, withClient } from "../../e2e/harness/tree";
-import { hasNewKinds, type Case } from "./cases";
+import { diffTrees, readTree, withClient } from "../../e2e/harness/tree";
+import { hasExtendedZnodes, type VersionCase } from "./cases";
 
-export interface Trip {
+export interface RoundTripResult {
   /** Seconds from the fence to the verification of each move: forward, back and forward again. */
   readonly pauses: readonly string[];
   /** What went wrong first, and when. */
@@ -17,21 +17,21 @@ export interface Trip {
 
 const EXTENDED = "extendedTypesEnabled";
 
-export async function roundTrip(one: Case): Promise<Trip> {
-  const newKinds = hasNewKinds(one);
-  const { source, target, scenario = "zookeeper", sourceSettings = [], strategy, change = {} } = one;
-  const scene = await Scene.bare({
+export async function runRoundTrip(testCase: VersionCase): Promise<RoundTripResult> {
+  const newKinds = hasExtendedZnodes(testCase);
+  const { source, target, scenario = "zookeeper", sourceSettings = [], strategy, change = {} } = testCase;
+  const scene = await Scene.openWithoutTarget({
     sourceVersion: source,
     targetVersion: target,
     scenario,
     sourceSettings: [...sourceSettings, ...(newKinds ? [`${EXTENDED}=true`] : [])],
   });
-  const said: string[] = [];
-  const progress = { say: (line: string) => said.push(line) };
+  const logLines: string[] = [];
+  const progress = { log: (line: string) => logLines.push(line) };
   const pauses: string[] = [];
   let doing = "installing";
   try {
-    const args = scene.args((args) => {
+    const args = scene.buildArgs((args) => {
       const zooCfg = { ...(change["zooCfg"] as object), ...(newKinds ? { [EXTENDED]: "true" } : {}) };
       Object.assign(args.target, change, { zooCfg, removeData: true });
       args["strategy"] = strategy ?? "snapshot";
@@ -41,15 +41,15 @@ export async function roundTrip(one: Case): Promise<Trip> {
       what: string,
       from: readonly HostSpec[],
       to: readonly HostSpec[],
-      act: () => Promise<Span[]>,
+      act: () => Promise<PhaseSpan[]>,
     ) => {
       doing = `${what}, writing before`;
-      await write(serverOf(from), what, newKinds);
-      const before = await readTree(serverOf(from));
+      await writeSampleZnodes(getFirstServer(from), what, newKinds);
+      const before = await readTree(getFirstServer(from));
       doing = what;
-      pauses.push(...pauseOf(await act()));
+      pauses.push(...measurePause(await act()));
       doing = `${what}, comparing`;
-      const wrong = [...differences(before, await readTree(serverOf(to))), ...(await strangersIn(from, to))];
+      const wrong = [...diffTrees(before, await readTree(getFirstServer(to))), ...(await findStaleConfigs(from, to))];
       if (wrong.length > 0) throw new Error(`${wrong.length} differences: ${wrong.slice(0, 3).join("; ")}`);
     };
     const forward = async () => [...(await moveData(args, "target", progress)).timeline];
@@ -66,21 +66,21 @@ export async function roundTrip(one: Case): Promise<Trip> {
     await removeEnsemble(args.target, progress);
     return { pauses };
   } catch (error) {
-    console.error(`${said.slice(-20).join("\n")}\n${(error as Error).stack}`);
+    console.error(`${logLines.slice(-20).join("\n")}\n${(error as Error).stack}`);
     return { pauses, fault: `${doing}: ${(error as Error).message.split("\n")[0]}` };
   } finally {
     await scene.close();
   }
 }
 
-const serverOf = ([first]: readonly HostSpec[]) => `${first?.address}:${ZK_CLIENT_PORT}`;
+const getFirstServer = ([first]: readonly HostSpec[]) => `${first?.address}:${ZK_CLIENT_PORT}`;
 
-const IN_PAUSE = new Set<Span["phase"]>(["fence", "copy", "start", "cutover"]);
+const PAUSE_PHASES = new Set<PhaseSpan["phase"]>(["fence", "copy", "start", "cutover"]);
 
 /** With `live`, the new servers start before the fence. */
-function pauseOf(timeline: readonly Span[]): string[] {
+function measurePause(timeline: readonly PhaseSpan[]): string[] {
   const fence = timeline.findIndex(({ phase }) => phase === "fence");
-  const spans = timeline.slice(Math.max(0, fence)).filter(({ phase }) => IN_PAUSE.has(phase));
+  const spans = timeline.slice(Math.max(0, fence)).filter(({ phase }) => PAUSE_PHASES.has(phase));
   if (spans.length === 0) return [];
   const from = Math.min(...spans.map((span) => Date.parse(span.from)));
   const to = Math.max(...spans.map((span) => Date.parse(span.to)));
@@ -88,13 +88,13 @@ function pauseOf(timeline: readonly Span[]): string[] {
 }
 
 /** Writes a realistic mix of znodes: every kind, and some that are changed, deleted or sequential. */
-async function write(server: string, round: string, newKinds: boolean): Promise<void> {
+async function writeSampleZnodes(server: string, round: string, newKinds: boolean): Promise<void> {
   await withClient(server, async (client) => {
     const root = `/${round} größe`;
     await client.create(root, null);
     await Promise.all(
-      Array.from({ length: 20 }, (_, at) =>
-        client.create(`${root}/job-`, Buffer.from(`${at}`), { mode: "persistentSequential" }),
+      Array.from({ length: 20 }, (_, index) =>
+        client.create(`${root}/job-`, Buffer.from(`${index}`), { mode: "persistentSequential" }),
       ),
     );
     await client.setData(`${root}/job-0000000003`, Buffer.from("changed"));
@@ -113,10 +113,10 @@ async function write(server: string, round: string, newKinds: boolean): Promise<
  * Servers whose /zookeeper/config still names the ensemble that we moved away from. Clients that read this znode would
  * return to that ensemble.
  */
-async function strangersIn(left: readonly HostSpec[], joined: readonly HostSpec[]): Promise<string[]> {
+async function findStaleConfigs(left: readonly HostSpec[], joined: readonly HostSpec[]): Promise<string[]> {
   const named = await Promise.all(
     joined.map(async (host) => {
-      const data = await withClient(serverOf([host]), (client) => client.getData("/zookeeper/config")).then(
+      const data = await withClient(getFirstServer([host]), (client) => client.getData("/zookeeper/config")).then(
         ({ data }) => data?.toString() ?? "",
         () => "",
       );

@@ -18,27 +18,27 @@ export interface AlertCase {
 }
 
 /** Labels of a server's metrics as set by the scrape targets. */
-export function server(host: string, role = "serving", side: "old" | "new" = "new"): Record<string, string> {
+export function getServerLabels(host: string, role = "serving", side: "old" | "new" = "new"): Record<string, string> {
   return { ensemble: `zk-${side}`, host, side, role, job: "zookeeper", instance: `${host}:7000` };
 }
 
 /** Labels of a host's metrics. */
-export function node(host: string, role = "serving", side: "old" | "new" = "new"): Record<string, string> {
+export function getNodeLabels(host: string, role = "serving", side: "old" | "new" = "new"): Record<string, string> {
   return { ensemble: `zk-${side}`, host, side, role, job: "zookeeper-hosts", instance: `${host}:9100` };
 }
 
 /** Labels of a sum over an ensemble. */
-export function ensemble(role = "serving", side: "old" | "new" = "new"): Record<string, string> {
+export function getEnsembleLabels(role = "serving", side: "old" | "new" = "new"): Record<string, string> {
   return { ensemble: `zk-${side}`, side, role };
 }
 
-export function series(name: string, labels: Readonly<Record<string, string>>): string {
+export function formatSeries(name: string, labels: Readonly<Record<string, string>>): string {
   const pairs = Object.entries(labels).map(([label, value]) => `${label}="${value}"`);
   return `${name}{${pairs.join(",")}}`;
 }
 
 /** A case that fires, and a similar case that stays silent. */
-export function pair(
+export function createCasePair(
   alert: string,
   at: string,
   fires: { description: string; input: AlertCase["input"]; labels: Record<string, string>; summary: string },
@@ -52,6 +52,6 @@ export function pair(
 }
 
 /** Like {@link createCasePair}, for alerts that take hours: one value every five minutes. */
-export function slowly(...cases: Parameters<typeof pair>): AlertCase[] {
-  return pair(...cases).map((one) => ({ ...one, interval: "5m" }));
+export function createSlowCasePair(...cases: Parameters<typeof createCasePair>): AlertCase[] {
+  return createCasePair(...cases).map((alertCase) => ({ ...alertCase, interval: "5m" }));
 }

@@ -1,40 +1,40 @@
 /** Hosts: see core/monitoring/alerts/host.ts. */
-import { type AlertCase, node, pair, series, slowly } from "./case";
+import { type AlertCase, getNodeLabels, createCasePair, formatSeries, createSlowCasePair } from "./case";
 
-const zk1 = node("zk1");
+const zk1 = getNodeLabels("zk1");
 const { ensemble, host, side, role } = zk1;
 const disk = { ...zk1, device: "/dev/vda", fstype: "ext4", mountpoint: "/opt" };
-const avail = series("node_filesystem_avail_bytes", disk);
-const size = series("node_filesystem_size_bytes", disk);
+const avail = formatSeries("node_filesystem_avail_bytes", disk);
+const size = formatSeries("node_filesystem_size_bytes", disk);
 const tmpfs = { ...disk, fstype: "tmpfs", mountpoint: "/run" };
-const idle = (cpu: string) => series("node_cpu_seconds_total", { ...zk1, cpu, mode: "idle" });
-const free = series("node_memory_MemAvailable_bytes", zk1);
-const total = series("node_memory_MemTotal_bytes", zk1);
+const formatIdleSeries = (cpu: string) => formatSeries("node_cpu_seconds_total", { ...zk1, cpu, mode: "idle" });
+const free = formatSeries("node_memory_MemAvailable_bytes", zk1);
+const total = formatSeries("node_memory_MemTotal_bytes", zk1);
 
 export const HOST_CASES = [
-  ...pair(
+  ...createCasePair(
     "HostNotAnswering",
     "5m",
     {
       description: "the node exporter is gone",
-      input: { [series("up", zk1)]: "0x40" },
+      input: { [formatSeries("up", zk1)]: "0x40" },
       labels: zk1,
       summary: "zk1: the node exporter does not answer; the host may be down",
     },
-    { description: "one scrape failed", input: { [series("up", zk1)]: "1x10 0 1x40" } },
+    { description: "one scrape failed", input: { [formatSeries("up", zk1)]: "1x10 0 1x40" } },
   ),
-  ...pair(
+  ...createCasePair(
     "HostCpuBusy",
     "20m",
     {
       description: "both CPUs idle 5 % of the time",
-      input: { [idle("0")]: "0+0.75x100", [idle("1")]: "0+0.75x100" },
+      input: { [formatIdleSeries("0")]: "0+0.75x100", [formatIdleSeries("1")]: "0+0.75x100" },
       labels: { ensemble, host, side, role } as Record<string, string>,
       summary: "zk1: CPU 95% busy",
     },
-    { description: "one CPU of two is busy", input: { [idle("0")]: "0+0.75x100", [idle("1")]: "0+15x100" } },
+    { description: "one CPU of two is busy", input: { [formatIdleSeries("0")]: "0+0.75x100", [formatIdleSeries("1")]: "0+15x100" } },
   ),
-  ...pair(
+  ...createCasePair(
     "HostMemoryLow",
     "10m",
     {
@@ -45,7 +45,7 @@ export const HOST_CASES = [
     },
     { description: "15 of 100 available", input: { [free]: "15x60", [total]: "100x60" } },
   ),
-  ...pair(
+  ...createCasePair(
     "HostDiskAlmostFull",
     "5m",
     {
@@ -59,12 +59,12 @@ export const HOST_CASES = [
       input: {
         [avail]: "40x40",
         [size]: "100x40",
-        [series("node_filesystem_avail_bytes", tmpfs)]: "0x40",
-        [series("node_filesystem_size_bytes", tmpfs)]: "100x40",
+        [formatSeries("node_filesystem_avail_bytes", tmpfs)]: "0x40",
+        [formatSeries("node_filesystem_size_bytes", tmpfs)]: "100x40",
       },
     },
   ),
-  ...slowly(
+  ...createSlowCasePair(
     "HostDiskFullWithinADay",
     "7h",
     {

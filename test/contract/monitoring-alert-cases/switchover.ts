@@ -5,19 +5,19 @@
  * idle. Then it is stopped, emptied, started with the data, and serves. The role is a label of the targets, so each
  * side has two sets of series. The first set ends with `stale`, as in Prometheus when a target is gone.
  */
-import { node, series, server } from "./case";
+import { getNodeLabels, formatSeries, getServerLabels } from "./case";
 
 /** Numbers of samples before and during the pause, one every 15 s. */
-const BEFORE = 80;
-const PAUSE = 4;
+const SAMPLES_BEFORE = 80;
+const PAUSE_SAMPLES = 4;
 const HOSTS = ["1", "2", "3"];
 
-const before = (values: string) => `${values}x${BEFORE - 1} stale`;
-const after = (values: string) => `_x${BEFORE + PAUSE} ${values}x100`;
+const beforePause = (values: string) => `${values}x${SAMPLES_BEFORE - 1} stale`;
+const afterPause = (values: string) => `_x${SAMPLES_BEFORE + PAUSE_SAMPLES} ${values}x100`;
 
-export const HEALTHY_SWITCHOVER: Readonly<Record<string, string>> = Object.assign(
+export const HEALTHY_MIGRATION: Readonly<Record<string, string>> = Object.assign(
   {},
-  ...HOSTS.map((n) => ({ ...oldSide(`old${n}`), ...newSide(`zk${n}`, n === "1") })),
+  ...HOSTS.map((n) => ({ ...buildOldSideSeries(`old${n}`), ...buildNewSideSeries(`zk${n}`, n === "1") })),
 );
 
 /** Moments before, during and after the pause. */
@@ -35,39 +35,39 @@ export const ANY_ALERT_FREE_MOMENTS = [
   "40m",
 ];
 
-function oldSide(host: string): Record<string, string> {
-  const serving = node(host, "serving", "old");
-  const stopped = node(host, "stopped", "old");
+function buildOldSideSeries(host: string): Record<string, string> {
+  const serving = getNodeLabels(host, "serving", "old");
+  const stopped = getNodeLabels(host, "stopped", "old");
   return {
-    [series("up", serving)]: before("1"),
-    [series("up", stopped)]: after("1"),
-    [series("zookeeper_srvr_up", serving)]: before("1"),
-    [series("zookeeper_srvr_up", stopped)]: after("0"),
-    [series("zookeeper_srvr_clients", serving)]: before("2"),
-    [series("zookeeper_srvr_zxid_counter", serving)]: `1000+5x${BEFORE - 1} stale`,
+    [formatSeries("up", serving)]: beforePause("1"),
+    [formatSeries("up", stopped)]: afterPause("1"),
+    [formatSeries("zookeeper_srvr_up", serving)]: beforePause("1"),
+    [formatSeries("zookeeper_srvr_up", stopped)]: afterPause("0"),
+    [formatSeries("zookeeper_srvr_clients", serving)]: beforePause("2"),
+    [formatSeries("zookeeper_srvr_zxid_counter", serving)]: `1000+5x${SAMPLES_BEFORE - 1} stale`,
   };
 }
 
-function newSide(host: string, leads: boolean): Record<string, string> {
-  const idle = server(host, "idle");
-  const serving = server(host, "serving");
+function buildNewSideSeries(host: string, leads: boolean): Record<string, string> {
+  const idle = getServerLabels(host, "idle");
+  const serving = getServerLabels(host, "serving");
   return {
-    [series("up", idle)]: before("1"),
-    [series("up", serving)]: after("1"),
-    [series("quorum_size", idle)]: before("3"),
-    [series("quorum_size", serving)]: after("3"),
-    [series("num_alive_connections", idle)]: before("0"),
-    [series("num_alive_connections", serving)]: after("2"),
-    [series("znode_count", idle)]: before("5"),
-    [series("znode_count", serving)]: after("20134"),
-    [series("proposal_count", idle)]: before("4"),
-    [series("proposal_count", serving)]: `_x${BEFORE + PAUSE} 1+5x100`,
+    [formatSeries("up", idle)]: beforePause("1"),
+    [formatSeries("up", serving)]: afterPause("1"),
+    [formatSeries("quorum_size", idle)]: beforePause("3"),
+    [formatSeries("quorum_size", serving)]: afterPause("3"),
+    [formatSeries("num_alive_connections", idle)]: beforePause("0"),
+    [formatSeries("num_alive_connections", serving)]: afterPause("2"),
+    [formatSeries("znode_count", idle)]: beforePause("5"),
+    [formatSeries("znode_count", serving)]: afterPause("20134"),
+    [formatSeries("proposal_count", idle)]: beforePause("4"),
+    [formatSeries("proposal_count", serving)]: `_x${SAMPLES_BEFORE + PAUSE_SAMPLES} 1+5x100`,
     ...(leads
       ? {
-          [series("leader_uptime", idle)]: `0+15000x${BEFORE - 1} stale`,
-          [series("leader_uptime", serving)]: `_x${BEFORE + PAUSE} 0+15000x100`,
-          [series("synced_followers", idle)]: before("2"),
-          [series("synced_followers", serving)]: after("2"),
+          [formatSeries("leader_uptime", idle)]: `0+15000x${SAMPLES_BEFORE - 1} stale`,
+          [formatSeries("leader_uptime", serving)]: `_x${SAMPLES_BEFORE + PAUSE_SAMPLES} 0+15000x100`,
+          [formatSeries("synced_followers", idle)]: beforePause("2"),
+          [formatSeries("synced_followers", serving)]: afterPause("2"),
         }
       : {}),
   };

@@ -2,13 +2,13 @@
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { observeStatus } from "../../../core/migration/operations/status";
 import type { Scene } from "../direct/scene";
-import { traces } from "../../lab/forwarding";
+import { findForwardingLeftovers } from "../../lab/forwarding";
 
 /** Returns the clients that `status` reports as currently connected through the forwarded addresses. */
-export async function forwardedNow(args: MigrationArgs) {
+export async function listForwardedClients(args: MigrationArgs) {
   return ((await observeStatus(args)).forwarded ?? []).filter(({ isCurrent }) => isCurrent);
 }
 
-export async function expectNoTraces({ lab }: Scene): Promise<void> {
-  expect(await traces(lab)).toEqual([]);
+export async function expectNoLeftovers({ lab }: Scene): Promise<void> {
+  expect(await findForwardingLeftovers(lab)).toEqual([]);
 }

@@ -1,21 +1,21 @@
 /** Helpers for tests of labs that use SASL or TLS. */
-import { directlyTo } from "../../../core/host/direct";
+import { createDirectDialler } from "../../../core/host/direct";
 import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
 import type { Lab } from "../../lab/lab";
-import { withRole, ZK_CLIENT_PORT, type HostSpec } from "../../lab/layout";
+import { filterByRole, ZK_CLIENT_PORT, type HostSpec } from "../../lab/layout";
 import { ZK_SECURE_PORT, type Security } from "../../lab/security";
-import type { Witness, Witnessed } from "./real-clients";
+import type { Witness, WitnessReport } from "./real-clients";
 
-export function securityOf(lab: Lab): Security {
+export function getLabSecurity(lab: Lab): Security {
   if (!lab.inventory.security) throw new Error("the lab is not secured");
   return lab.inventory.security;
 }
 
 /** Builds the connect string for the given ensembles, with the TLS port if the lab uses TLS. */
-export function serversOf(lab: Lab, ...sides: readonly ("old" | "new")[]): string {
-  const port = securityOf(lab).kind === "tls" ? ZK_SECURE_PORT : ZK_CLIENT_PORT;
+export function buildSecuredConnectString(lab: Lab, ...sides: readonly ("old" | "new")[]): string {
+  const port = getLabSecurity(lab).kind === "tls" ? ZK_SECURE_PORT : ZK_CLIENT_PORT;
   return sides
-    .flatMap((side) => withRole(lab.specs, `${side}-zookeeper`).map(({ name }) => `${name}:${port}`))
+    .flatMap((side) => filterByRole(lab.specs, `${side}-zookeeper`).map(({ name }) => `${name}:${port}`))
     .join();
 }
 
@@ -23,17 +23,17 @@ export function serversOf(lab: Lab, ...sides: readonly ("old" | "new")[]): strin
  * Expects that the client still writes in its first session with its own identity, and has lost no acknowledged write.
  */
 export async function expectLoggedIn(lab: Lab, client: Witness): Promise<void> {
-  const { faults, identity } = await client.ask<Witnessed & { identity: string }>("report");
+  const { faults, identity } = await client.sendCommand<WitnessReport & { identity: string }>("report");
   expect({ faults, identity }).toEqual({
     faults: [],
-    identity: securityOf(lab).kind === "tls" ? "'x509,'CN=app" : "'sasl,'app",
+    identity: getLabSecurity(lab).kind === "tls" ? "'x509,'CN=app" : "'sasl,'app",
   });
 }
 
 /** Tries to read the znodes of `Login.java` without authenticating, and returns the error message. */
 export async function readWithoutLogin({ address }: HostSpec): Promise<string> {
   try {
-    const client = await connectZooKeeper({ host: directlyTo(address), port: ZK_CLIENT_PORT });
+    const client = await connectZooKeeper({ host: createDirectDialler(address), port: ZK_CLIENT_PORT });
     await client.getChildren("/private").finally(() => client.close());
     return "it may";
   } catch (error) {

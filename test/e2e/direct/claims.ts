@@ -7,7 +7,7 @@ import type { Arguments, Ensemble } from "../../lab/arguments";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
 
 /** Derives a wrong value from the correct one. Returning undefined omits the argument. */
-export type Mistake = (right: unknown, all: Arguments) => unknown;
+export type Mistake = (correct: unknown, all: Arguments) => unknown;
 
 export interface Claim {
   readonly mistakes: Readonly<Record<string, Mistake>>;
@@ -19,217 +19,217 @@ export interface Claim {
 
 type Hosts = Ensemble["hosts"];
 
-const values = (others: Readonly<Record<string, unknown>>, alias?: RegExp): Claim => ({
+const claimWithWrongValues = (others: Readonly<Record<string, unknown>>, alias?: RegExp): Claim => ({
   mistakes: Object.fromEntries(Object.entries(others).map(([name, value]) => [name, () => value])),
   alias,
 });
 
 /** @param alias matches the name of the missing or extra host in the refusal */
-function hosts(alias: RegExp, { swapped = true, missing = true } = {}): Claim {
+function claimWithWrongHosts(alias: RegExp, { swapped = true, missing = true } = {}): Claim {
   const mistakes: Record<string, Mistake> = {
-    "one too many": (right, all) => {
-      const isOld = "zk-old1" in (right as Hosts);
+    "one too many": (correct, all) => {
+      const isOld = "zk-old1" in (correct as Hosts);
       const [name, others] = isOld
         ? ["ck2", all.consumers["clickhouse"]?.["hosts"]]
         : ["zk-old3", all.source.hosts];
-      return { ...(right as Hosts), [name]: (others as Hosts)[name] };
+      return { ...(correct as Hosts), [name]: (others as Hosts)[name] };
     },
   };
   if (missing)
-    mistakes["one missing"] = (right) => Object.fromEntries(Object.entries(right as Hosts).slice(0, -1));
+    mistakes["one missing"] = (correct) => Object.fromEntries(Object.entries(correct as Hosts).slice(0, -1));
   if (swapped)
-    mistakes["two addresses swapped"] = (right) => {
-      const [[a, first], [b, second]] = Object.entries(right as Hosts) as [
+    mistakes["two addresses swapped"] = (correct) => {
+      const [[a, first], [b, second]] = Object.entries(correct as Hosts) as [
         [string, Hosts[string]],
         [string, Hosts[string]],
       ];
-      const at = (host: Hosts[string], other: Hosts[string]) => ({
+      const withSwappedAddress = (host: Hosts[string], other: Hosts[string]) => ({
         ...host,
         address: other.connection["host"],
       });
-      return { ...(right as Hosts), [a]: at(first, second), [b]: at(second, first) };
+      return { ...(correct as Hosts), [a]: withSwappedAddress(first, second), [b]: withSwappedAddress(second, first) };
     };
   return { mistakes, alias };
 }
 
 const NO_PROGRAM = { "a program that is not there": "/usr/local/bin/nothing" };
 
-function command(otherVerb: string, more: Readonly<Record<string, string>> = {}): Claim {
-  const { mistakes } = values({ ...NO_PROGRAM, ...more });
-  return { mistakes: { ...mistakes, "another verb": (right) => String(right).replace(/\w+$/, otherVerb) } };
+function claimWithWrongCommands(otherVerb: string, more: Readonly<Record<string, string>> = {}): Claim {
+  const { mistakes } = claimWithWrongValues({ ...NO_PROGRAM, ...more });
+  return { mistakes: { ...mistakes, "another verb": (correct) => String(correct).replace(/\w+$/, otherVerb) } };
 }
 
-const commands = values(
+const WRITER_COMMANDS_CLAIM = claimWithWrongValues(
   {
     "a program that is not there": [{ run: "nothing", on: "ck1" }],
     "a host that is not there": [{ run: "true", on: "ck9" }],
   },
   /ck9/,
 );
-const WITHOUT_TLS = values({ "while there is no TLS port": true });
-const taken = values({ "that of sshd": 22 });
+const WITHOUT_TLS = claimWithWrongValues({ "while there is no TLS port": true });
+const PORT_IN_USE_CLAIM = claimWithWrongValues({ "that of sshd": 22 });
 const OTHER_CONFIG = "/opt/zookeeper-3.4.14/bin/zkServer.sh VERB /etc/other-zoo.cfg";
 
-function overHttps(all: Arguments): void {
+function enableHttps(all: Arguments): void {
   Object.assign(all.consumers["clickhouse"] ?? {}, { query: { https: true, port: 8123 } });
 }
 
-function onlyPegasus(all: Arguments): void {
+function keepOnlyPegasus(all: Arguments): void {
   all.consumers = { pegasus: all.consumers["pegasus"] ?? {} };
   Object.assign(all, { strategy: { kind: "tree", roots: ["/pegasus/lab"] } });
 }
 
-function withShellOn(all: Arguments): void {
+function setShellHost(all: Arguments): void {
   const pegasus = all.consumers["pegasus"] ?? {};
   pegasus["shell"] = { run: pegasus["shell"], on: "pg-meta1" };
 }
 
 export const CLAIMS: Readonly<Record<string, Claim>> = {
-  "source.hosts": hosts(/source\.hosts|ck2/),
-  "source.clientPort": values(
+  "source.hosts": claimWithWrongHosts(/source\.hosts|ck2/),
+  "source.clientPort": claimWithWrongValues(
     { "one that is closed": 2182, "the election port": 3888, "that of sshd": 22 },
     /2182|3888|port 22/,
   ),
-  "source.dataDir": values({
+  "source.dataDir": claimWithWrongValues({
     "that of the logs": ZK_DATA_LOG_DIR,
     "its parent": "/opt/zookeeper",
     "none that exists": "/nowhere",
   }),
-  "source.dataLogDir": values({ "that of the snapshots": ZK_DATA_DIR, "none that exists": "/nowhere" }),
-  "source.start": command("stop", { "that of another server": OTHER_CONFIG.replace("VERB", "start") }),
-  "source.stop": command("status", { "that of another server": OTHER_CONFIG.replace("VERB", "stop") }),
+  "source.dataLogDir": claimWithWrongValues({ "that of the snapshots": ZK_DATA_DIR, "none that exists": "/nowhere" }),
+  "source.start": claimWithWrongCommands("stop", { "that of another server": OTHER_CONFIG.replace("VERB", "start") }),
+  "source.stop": claimWithWrongCommands("status", { "that of another server": OTHER_CONFIG.replace("VERB", "stop") }),
 
-  "target.hosts": hosts(/zk-old3|zk-new[12]/, { missing: false }),
-  "target.version": values({ "not that of the file": "3.8.4" }, /3\.8\.4/),
-  "target.distribution.path": values({
+  "target.hosts": claimWithWrongHosts(/zk-old3|zk-new[12]/, { missing: false }),
+  "target.version": claimWithWrongValues({ "not that of the file": "3.8.4" }, /3\.8\.4/),
+  "target.distribution.path": claimWithWrongValues({
     "another file": "/etc/passwd",
     "none that exists": "/nowhere.tar.gz",
   }),
-  "target.distribution.sha512": values({ "another one": "ab".repeat(64) }, /SHA-512/),
+  "target.distribution.sha512": claimWithWrongValues({ "another one": "ab".repeat(64) }, /SHA-512/),
   "target.distribution.url": {
-    ...values({ "one at which nothing answers": "http://127.0.0.1:1/zookeeper.tar.gz" }, /127\.0\.0\.1:1\//),
+    ...claimWithWrongValues({ "one at which nothing answers": "http://127.0.0.1:1/zookeeper.tar.gz" }, /127\.0\.0\.1:1\//),
     given: (all) => delete (all.target["distribution"] as { path?: string }).path,
   },
-  "target.clientPort": taken,
-  "target.peerPort": taken,
-  "target.electionPort": taken,
-  "target.metrics.port": { ...taken, given: (all) => (all.target["metrics"] = {}) },
-  "target.dataDir": values({ "a folder of somebody else": "/home/sre" }),
-  "target.dataLogDir": values({ "a folder of somebody else": "/home/sre" }),
-  "target.logDir": values({ "a folder of the system": "/var/log" }),
-  "target.jvm.maxHeap": values({ "more than the host has": "9999g", "less than the tree": "1k" }),
-  "target.jvm.flags": values({ "one that Java does not know": ["-XX:+Nonsense"] }),
-  "target.files": values({
+  "target.clientPort": PORT_IN_USE_CLAIM,
+  "target.peerPort": PORT_IN_USE_CLAIM,
+  "target.electionPort": PORT_IN_USE_CLAIM,
+  "target.metrics.port": { ...PORT_IN_USE_CLAIM, given: (all) => (all.target["metrics"] = {}) },
+  "target.dataDir": claimWithWrongValues({ "a folder of somebody else": "/home/sre" }),
+  "target.dataLogDir": claimWithWrongValues({ "a folder of somebody else": "/home/sre" }),
+  "target.logDir": claimWithWrongValues({ "a folder of the system": "/var/log" }),
+  "target.jvm.maxHeap": claimWithWrongValues({ "more than the host has": "9999g", "less than the tree": "1k" }),
+  "target.jvm.flags": claimWithWrongValues({ "one that Java does not know": ["-XX:+Nonsense"] }),
+  "target.files": claimWithWrongValues({
     "a local file that does not exist": { one: { path: "/etc/zookeeper/one", localPath: "/nowhere" } },
     "the path of a file of the host": { one: { path: "/etc/hostname", text: "" } },
     "a host that is not there": { one: { path: "/etc/zookeeper/one", text: "", hosts: ["zk-new9"] } },
   }),
-  "target.service": values({ "one that the hosts lack": "systemd" }),
+  "target.service": claimWithWrongValues({ "one that the hosts lack": "systemd" }),
   "target.inheritFrom.hosts": {
     mistakes: { "hosts without a server": (_, all) => all.target.hosts },
     alias: /skipACL/,
   },
   "target.inheritFrom.clientPort": {
-    ...values({ "one that is closed": 2182 }, /skipACL/),
+    ...claimWithWrongValues({ "one that is closed": 2182 }, /skipACL/),
     given: (all) => (all.target["inheritFrom"] = { hosts: all.source.hosts }),
   },
 
   "strategy.tree.roots": {
-    ...values({ "another znode": ["/clickhouse"], "none that exists": ["/nowhere"] }, /roots|\/nowhere/),
-    given: onlyPegasus,
+    ...claimWithWrongValues({ "another znode": ["/clickhouse"], "none that exists": ["/nowhere"] }, /roots|\/nowhere/),
+    given: keepOnlyPegasus,
   },
 
-  "consumers.clickhouse.hosts": hosts(/ck2|zk-old3/, { swapped: false }),
+  "consumers.clickhouse.hosts": claimWithWrongHosts(/ck2|zk-old3/, { swapped: false }),
   "consumers.clickhouse.secure": WITHOUT_TLS,
-  "consumers.clickhouse.configPath": values({
+  "consumers.clickhouse.configPath": claimWithWrongValues({
     "another file of it": "/etc/clickhouse-server/users.xml",
     "none that exists": "/nowhere.xml",
   }),
-  "consumers.clickhouse.element": values({ "another one": "auxiliary_zookeepers/cold" }),
-  "consumers.clickhouse.restart": command("stop"),
-  "consumers.clickhouse.stop": command("restart"),
-  "consumers.clickhouse.query.port": values(
+  "consumers.clickhouse.element": claimWithWrongValues({ "another one": "auxiliary_zookeepers/cold" }),
+  "consumers.clickhouse.restart": claimWithWrongCommands("stop"),
+  "consumers.clickhouse.stop": claimWithWrongCommands("restart"),
+  "consumers.clickhouse.query.port": claimWithWrongValues(
     { "the native one": 9000, "one that is closed": 8124 },
     /9000|8124/,
   ),
-  "consumers.clickhouse.query.https": values({ "while it is off": true }, /8443/),
+  "consumers.clickhouse.query.https": claimWithWrongValues({ "while it is off": true }, /8443/),
   "consumers.clickhouse.query.caFile": {
-    ...values({ "none that exists": "/nowhere.pem" }),
-    given: overHttps,
+    ...claimWithWrongValues({ "none that exists": "/nowhere.pem" }),
+    given: enableHttps,
   },
   "consumers.clickhouse.query.serverName": {
-    ...values({ "of a server without TLS": "ck.example.com" }, /TLS|https/i),
-    given: overHttps,
+    ...claimWithWrongValues({ "of a server without TLS": "ck.example.com" }, /TLS|https/i),
+    given: enableHttps,
   },
-  "consumers.clickhouse.query.user": values({ "another one": "nobody" }),
-  "consumers.clickhouse.query.password": values({ "another one": "hunter2" }),
-  "consumers.clickhouse.query.database": values({ "none that exists": "nowhere" }),
-  "consumers.clickhouse.query.cluster": values({ "none that exists": "nowhere" }),
-  "consumers.clickhouse.writers.pause": commands,
-  "consumers.clickhouse.writers.resume": commands,
+  "consumers.clickhouse.query.user": claimWithWrongValues({ "another one": "nobody" }),
+  "consumers.clickhouse.query.password": claimWithWrongValues({ "another one": "hunter2" }),
+  "consumers.clickhouse.query.database": claimWithWrongValues({ "none that exists": "nowhere" }),
+  "consumers.clickhouse.query.cluster": claimWithWrongValues({ "none that exists": "nowhere" }),
+  "consumers.clickhouse.writers.pause": WRITER_COMMANDS_CLAIM,
+  "consumers.clickhouse.writers.resume": WRITER_COMMANDS_CLAIM,
   "consumers.clickhouse.writers.addresses": {
-    mistakes: { "that of the consumer": (_, all) => [hostOf(all, "ck1")] },
+    mistakes: { "that of the consumer": (_, all) => [getClickHouseAddress(all, "ck1")] },
   },
 
-  "consumers.pegasus.metas": hosts(/pg-meta2|zk-old3/, { swapped: false }),
-  "consumers.pegasus.configPath": values(
+  "consumers.pegasus.metas": claimWithWrongHosts(/pg-meta2|zk-old3/, { swapped: false }),
+  "consumers.pegasus.configPath": claimWithWrongValues(
     { "that of the shell": "/pegasus/config.ini", "none that exists": "/nowhere.ini" },
     /\/pegasus\/config\.ini|nowhere/,
   ),
-  "consumers.pegasus.start": command("stop"),
-  "consumers.pegasus.stop": command("start"),
-  "consumers.pegasus.shell": values({
+  "consumers.pegasus.start": claimWithWrongCommands("stop"),
+  "consumers.pegasus.stop": claimWithWrongCommands("start"),
+  "consumers.pegasus.shell": claimWithWrongValues({
     ...NO_PROGRAM,
     "that of a replica server": "/pegasus/run.sh shell --cluster pg-rep1:34801",
   }),
-  "consumers.pegasus.shell.run": { ...values(NO_PROGRAM, /shell/), given: withShellOn },
+  "consumers.pegasus.shell.run": { ...claimWithWrongValues(NO_PROGRAM, /shell/), given: setShellHost },
   "consumers.pegasus.shell.on": {
-    ...values({ "a host without it": "ck1", "a host that is not there": "ck9" }, /shell|ck9/),
-    given: withShellOn,
+    ...claimWithWrongValues({ "a host without it": "ck1", "a host that is not there": "ck9" }, /shell|ck9/),
+    given: setShellHost,
   },
-  "consumers.pegasus.clusterRoot": values({ "its parent": "/pegasus", "another znode": "/clickhouse" }),
-  "consumers.pegasus.writers.pause": commands,
-  "consumers.pegasus.writers.resume": commands,
+  "consumers.pegasus.clusterRoot": claimWithWrongValues({ "its parent": "/pegasus", "another znode": "/clickhouse" }),
+  "consumers.pegasus.writers.pause": WRITER_COMMANDS_CLAIM,
+  "consumers.pegasus.writers.resume": WRITER_COMMANDS_CLAIM,
 
-  "consumers.generic.hosts": hosts(/zk-old3|\.52: found 1 connection/, { swapped: false }),
+  "consumers.generic.hosts": claimWithWrongHosts(/zk-old3|\.52: found 1 connection/, { swapped: false }),
   "consumers.generic.secure": WITHOUT_TLS,
-  "consumers.generic.files.path": values(
+  "consumers.generic.files.path": claimWithWrongValues(
     { "another file": "/etc/hostname", "none that exists": "/nowhere" },
     /hostname|nowhere/,
   ),
-  "consumers.generic.files.key": values(
+  "consumers.generic.files.key": claimWithWrongValues(
     { "another one": "retries", "none that exists": "nothing" },
     /retries|nothing/,
   ),
-  "consumers.generic.files.format": values({ "another one": "xml" }, /member\.properties/),
-  "consumers.generic.restart": command("stop"),
-  "consumers.generic.reload": values({ ...NO_PROGRAM, "another verb": "member stop" }),
-  "consumers.generic.stop": command("restart"),
-  "consumers.generic.health": values(NO_PROGRAM),
-  "consumers.generic.runAs": values({ "another user": "nobody", "none that exists": "nothing" }),
-  "consumers.generic.writers.pause": commands,
-  "consumers.generic.writers.resume": commands,
+  "consumers.generic.files.format": claimWithWrongValues({ "another one": "xml" }, /member\.properties/),
+  "consumers.generic.restart": claimWithWrongCommands("stop"),
+  "consumers.generic.reload": claimWithWrongValues({ ...NO_PROGRAM, "another verb": "member stop" }),
+  "consumers.generic.stop": claimWithWrongCommands("restart"),
+  "consumers.generic.health": claimWithWrongValues(NO_PROGRAM),
+  "consumers.generic.runAs": claimWithWrongValues({ "another user": "nobody", "none that exists": "nothing" }),
+  "consumers.generic.writers.pause": WRITER_COMMANDS_CLAIM,
+  "consumers.generic.writers.resume": WRITER_COMMANDS_CLAIM,
   "consumers.generic.writers.addresses": {
-    mistakes: { "that of another consumer": (_, all) => [hostOf(all, "ck1")] },
+    mistakes: { "that of another consumer": (_, all) => [getClickHouseAddress(all, "ck1")] },
   },
 
   // The Kafka claims are tested in `forwarding.long.test.ts`, which has real brokers.
   "consumers.kafka.hosts": {
     mistakes: {
-      "one too many": (right, all) => ({ ...(right as Hosts), "zk-old3": all.source.hosts["zk-old3"] }),
+      "one too many": (correct, all) => ({ ...(correct as Hosts), "zk-old3": all.source.hosts["zk-old3"] }),
     },
     alias: /zk-old3/,
   },
   "consumers.kafka.secure": WITHOUT_TLS,
-  "consumers.kafka.configPath": values(
+  "consumers.kafka.configPath": claimWithWrongValues(
     { "another file": "/etc/hostname", "none that exists": "/nowhere" },
     /hostname|nowhere/,
   ),
-  "consumers.kafka.restart": values({ ...NO_PROGRAM, "another verb": "systemctl stop kafka" }),
-  "consumers.kafka.stop": values({ ...NO_PROGRAM, "another verb": "systemctl restart kafka" }),
-  "consumers.kafka.runAs": values({ "another user": "root", "none that exists": "nothing" }),
-  "consumers.kafka.writers.pause": commands,
-  "consumers.kafka.writers.resume": commands,
+  "consumers.kafka.restart": claimWithWrongValues({ ...NO_PROGRAM, "another verb": "systemctl stop kafka" }),
+  "consumers.kafka.stop": claimWithWrongValues({ ...NO_PROGRAM, "another verb": "systemctl restart kafka" }),
+  "consumers.kafka.runAs": claimWithWrongValues({ "another user": "root", "none that exists": "nothing" }),
+  "consumers.kafka.writers.pause": WRITER_COMMANDS_CLAIM,
+  "consumers.kafka.writers.resume": WRITER_COMMANDS_CLAIM,
   "consumers.kafka.writers.addresses": {
     mistakes: {
       "that of a broker": (_, all) => [
@@ -238,13 +238,13 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
     },
   },
 
-  verify: values({
+  verify: claimWithWrongValues({
     "for no consumer": { nobody: ["true"] },
     "a program that is not there": { clickhouse: ["nothing"] },
   }),
 };
 
-function hostOf(all: Arguments, name: string): unknown {
+function getClickHouseAddress(all: Arguments, name: string): unknown {
   return (all.consumers["clickhouse"]?.["hosts"] as Hosts | undefined)?.[name]?.connection["host"];
 }
 
@@ -263,22 +263,22 @@ export const CHOICES: readonly string[] = [
   ...["acceptDataLoss", "acceptForeignClients", "onFailure", "onCall.name", "onCall.contact", "reports"],
   // A wrong digest has the same effect as a missing digest; see `unit/migration/tree-acls.test.ts`.
   "strategy.tree.digests",
-  ...under("target", "myIds installDir runAs inheritFrom notInherited tickTime initLimit syncLimit zooCfg"),
+  ...prefixPaths("target", "myIds installDir runAs inheritFrom notInherited tickTime initLimit syncLimit zooCfg"),
   // A password that does not open its key store is refused; see `secured-edge-cases.long.test.ts`.
   "target.secretSettings",
-  ...under("target", "metrics metrics.exportJvmInfo jvm.initialHeap startsWithData removeData"),
+  ...prefixPaths("target", "metrics metrics.exportJvmInfo jvm.initialHeap startsWithData removeData"),
   "source.acceptEmptyMajority",
   "target.acceptEmptyMajority",
-  ...under("target.log4j", "level maxFileSize maxBackupIndex"),
-  ...under("consumers.clickhouse", "kind name fence canary query.insecureSkipVerify"),
-  ...under(
+  ...prefixPaths("target.log4j", "level maxFileSize maxBackupIndex"),
+  ...prefixPaths("consumers.clickhouse", "kind name fence canary query.insecureSkipVerify"),
+  ...prefixPaths(
     "consumers.pegasus",
     "kind name method skipBadNodes skipLostPartitions acceptLost canary healthTimeoutSeconds",
   ),
-  ...under("consumers.kafka", "kind name healthTimeoutSeconds"),
-  ...under("consumers.generic", "kind name healthTimeoutSeconds rollout fence"),
+  ...prefixPaths("consumers.kafka", "kind name healthTimeoutSeconds"),
+  ...prefixPaths("consumers.generic", "kind name healthTimeoutSeconds rollout fence"),
 ];
 
-function under(parent: string, names: string): string[] {
+function prefixPaths(parent: string, names: string): string[] {
   return names.split(" ").map((name) => `${parent}.${name}`);
 }

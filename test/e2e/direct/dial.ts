@@ -1,9 +1,9 @@
 /** Connects the provider's wire client to a lab host without SSH, to create znodes that the lab's client cannot. */
 import type { Dialler } from "../../../core/host/contract";
-import { directlyTo } from "../../../core/host/direct";
+import { createDirectDialler } from "../../../core/host/direct";
 import type { HostSpec } from "../../lab/layout";
 
 export function dialDirectly(spec: HostSpec | undefined): Dialler {
   if (!spec) throw new Error("no such host in the lab");
-  return directlyTo(spec.address, spec.name);
+  return createDirectDialler(spec.address, spec.name);
 }

@@ -13,25 +13,25 @@ import type { Arguments } from "../../lab/arguments";
  * Completes the arguments from the hosts. The target inherits from the source, as in the component.
  * @throws Refusal
  */
-export async function discover({ source, target, ...rest }: Arguments): Promise<MigrationArgs> {
+export async function discoverArgs({ source, target, ...rest }: Arguments): Promise<MigrationArgs> {
   const inheritFrom = { hosts: source.hosts, clientPort: source["clientPort"] };
   const read = readArguments(migrationSchema, { ...rest, source, target: { inheritFrom, ...target } });
   if ("problems" in read) throw new Refusal(read.problems);
   return discoverMigration(read.args);
 }
 
-export interface Previewed {
+export interface PreviewOutcome {
   /** The reasons for the refusal, or an empty string if the preview passed. */
   readonly refused: string;
   readonly summary: string;
 }
 
 /** Runs the preflight checks of the ensemble and then of the migration, in the same order as Pulumi. */
-export async function preview(written: Arguments): Promise<Previewed> {
+export async function runPreview(written: Arguments): Promise<PreviewOutcome> {
   try {
-    const args = await discover(written);
+    const args = await discoverArgs(written);
     const { problems } = await reviewEnsemble(args.target);
-    const shown = problems.length > 0 ? { problems } : await previewMigration(args, { say: () => undefined });
+    const shown = problems.length > 0 ? { problems } : await previewMigration(args, { log: () => undefined });
     if ("problems" in shown) return { refused: shown.problems.map(formatProblem).join("\n"), summary: "" };
     return { refused: "", summary: formatFacts("summary" in shown ? shown.summary : shown.found) };
   } catch (error) {

@@ -5,7 +5,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { BRIDGE_ADDRESS } from "../../lab/layout";
 
-export async function withDownload(file: string, act: (url: string) => Promise<void>): Promise<void> {
+export async function withDownloadServer(file: string, act: (url: string) => Promise<void>): Promise<void> {
   const server = createServer((_, response) => createReadStream(file).pipe(response));
   server.listen(0, BRIDGE_ADDRESS);
   await once(server, "listening");

@@ -3,84 +3,84 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { handlers } from "../../../core/migration/session/handlers";
 import type { LabHost } from "../../lab/host";
 import { BRIDGE_ADDRESS } from "../../lab/layout";
-import type { Place } from "./places";
-import type { OnStep, Scene, Told } from "./scene";
+import type { RunPoint } from "./places";
+import type { StepListener, Scene, CapturedRun } from "./scene";
 
 /** The time limit for a command, whatever the fault. On an idle machine a command needs a tenth of this. */
-const BOUND_S = 300;
+const COMMAND_TIMEOUT_SECONDS = 300;
 
-type Command = (onStep: OnStep) => Promise<Told>;
+type Command = (onStep: StepListener) => Promise<CapturedRun>;
 type Fault = () => Promise<unknown>;
 
 /**
  * Runs a command, starts `injectFault` when the command reaches `point`, and waits for both. The command keeps running
  * meanwhile, so the fault may hit any later step. Use {@link runWithFaultBetweenSteps} to hit an exact point.
  */
-export async function happening(command: Command, place: Place, happen: Fault): Promise<Told> {
-  let happened: Promise<unknown> | undefined;
-  const told = await within(
+export async function runWithConcurrentFault(command: Command, point: RunPoint, injectFault: Fault): Promise<CapturedRun> {
+  let injection: Promise<unknown> | undefined;
+  const result = await withCommandTimeout(
     command((event) => {
-      if (happened || !place.isAt(event)) return;
-      happened = happen();
-      happened.catch(() => undefined); // Rethrown below, after the command has ended.
+      if (injection || !point.isAt(event)) return;
+      injection = injectFault();
+      injection.catch(() => undefined); // Rethrown below, after the command has ended.
     }),
   );
-  if (!happened)
-    throw new Error(`nothing happened: the run was never ${place.name}\n${told.said}\n${told.failed}`);
-  await happened;
-  return told;
+  if (!injection)
+    throw new Error(`nothing happened: the run was never ${point.name}\n${result.output}\n${result.failed}`);
+  await injection;
+  return result;
 }
 
 /**
  * Runs a command, and calls `injectFault` after the stage that contains `point`. The next stage waits for
  * `injectFault`, so the fault hits the same point on a machine of any speed.
  */
-export async function betweenSteps(command: Command, place: Place, happen: Fault): Promise<Told> {
+export async function runWithFaultBetweenSteps(command: Command, point: RunPoint, injectFault: Fault): Promise<CapturedRun> {
   let isDue = false;
-  let happened: Promise<unknown> | undefined;
+  let injection: Promise<unknown> | undefined;
   const replaced = Object.entries(handlers).map(([kind, handler]) =>
     jest.replaceProperty(handlers, kind, {
       ...handler,
       // Every step begins by calling `observe`, so this hook delays the whole next stage.
       async observe(context) {
-        if (isDue && !context.applied) await (happened ??= happen());
+        if (isDue && !context.applied) await (injection ??= injectFault());
         return handler.observe(context);
       },
     }),
   );
   try {
-    const told = await within(command((event) => (isDue ||= place.isAt(event))));
-    if (!happened)
-      throw new Error(`nothing happened: no step came ${place.name}\n${told.said}\n${told.failed}`);
-    await happened;
-    return told;
+    const result = await withCommandTimeout(command((event) => (isDue ||= point.isAt(event))));
+    if (!injection)
+      throw new Error(`nothing happened: no step came ${point.name}\n${result.output}\n${result.failed}`);
+    await injection;
+    return result;
   } finally {
-    for (const each of replaced) each.restore();
+    for (const replacement of replaced) replacement.restore();
   }
 }
 
 /** Simulates a crash of the operator's process at `point`, before the step is journaled as done. */
-export function diesAt(place: Place): OnStep {
+export function crashAt(point: RunPoint): StepListener {
   return (event) => {
-    if (place.isAt(event)) throw new Error("the operator's process dies here");
+    if (point.isAt(event)) throw new Error("the operator's process dies here");
   };
 }
 
-export async function within<T>(act: Promise<T>): Promise<T> {
-  const late = new AbortController();
-  const bound = sleep(BOUND_S * 1000, undefined, { signal: late.signal }).then(() => {
-    throw new Error(`not ended within ${BOUND_S} s`);
+export async function withCommandTimeout<T>(act: Promise<T>): Promise<T> {
+  const cancelTimeout = new AbortController();
+  const timeout = sleep(COMMAND_TIMEOUT_SECONDS * 1000, undefined, { signal: cancelTimeout.signal }).then(() => {
+    throw new Error(`not ended within ${COMMAND_TIMEOUT_SECONDS} s`);
   });
-  bound.catch(() => undefined);
-  return Promise.race([act, bound]).finally(() => late.abort());
+  timeout.catch(() => undefined);
+  return Promise.race([act, timeout]).finally(() => cancelTimeout.abort());
 }
 
 /** Drops the host's packets to the operator. The host can still reach all other hosts. */
 export const cutOffFromOperator = (scene: Scene, name: string) =>
-  scene.on(name, 'ip route add blackhole "$1/32"', BRIDGE_ADDRESS);
+  scene.runOnHost(name, 'ip route add blackhole "$1/32"', BRIDGE_ADDRESS);
 
 export const reconnectToOperator = (scene: Scene, name: string) =>
-  scene.on(name, 'ip route del blackhole "$1/32"', BRIDGE_ADDRESS);
+  scene.runOnHost(name, 'ip route del blackhole "$1/32"', BRIDGE_ADDRESS);
 
 /** While `act` runs, the host's firewall tools refuse every command. */
 export async function withoutFirewall<T>(host: LabHost, act: () => Promise<T>): Promise<T> {
@@ -91,9 +91,9 @@ export async function withoutFirewall<T>(host: LabHost, act: () => Promise<T>): 
 }
 
 /** Expects success, or an error without a stack trace that names the host and says what to do next. */
-export function expectSaid(told: Told, name: string): void {
-  if (told.failed === "") return;
-  expect(told.failed).toContain(name);
-  expect(told.failed).toMatch(/pulumi up|same command/);
-  expect(told.failed).not.toMatch(/\n +at /);
+export function expectSuccessOrAdvice(result: CapturedRun, name: string): void {
+  if (result.failed === "") return;
+  expect(result.failed).toContain(name);
+  expect(result.failed).toMatch(/pulumi up|same command/);
+  expect(result.failed).not.toMatch(/\n +at /);
 }

@@ -12,12 +12,12 @@ import { moveData, repointOrRollBack } from "../../../core/migration/operations/
 
 const [argsFile = "", pointsFile = ""] = process.argv.slice(2);
 const tried = new Set(readFileSync(pointsFile, "utf8").split("\n"));
-const FENCED = /^(stop meta|unlock backups|prove the copy)/;
+const FENCED_STEP_IDS = /^(stop meta|unlock backups|prove the copy)/;
 let operation = "move";
 
-function dieIfNew(when: "before" | "after", entries: readonly Entry[]): void {
+function killSelfAtUntriedPoint(when: "before" | "after", entries: readonly Entry[]): void {
   const isPrepared = entries.some(
-    (entry) => entry.event === "end" || ("step" in entry && FENCED.test(entry.step)),
+    (entry) => entry.event === "end" || ("step" in entry && FENCED_STEP_IDS.test(entry.step)),
   );
   if (operation === "move" && !isPrepared) return;
   const points = entries
@@ -30,20 +30,20 @@ function dieIfNew(when: "before" | "after", entries: readonly Entry[]): void {
 
 const append = Reflect.get(RemoteJournal.prototype, "append");
 RemoteJournal.prototype.append = async function (entries) {
-  dieIfNew("before", entries);
+  killSelfAtUntriedPoint("before", entries);
   await append.call(this, entries);
-  dieIfNew("after", entries);
+  killSelfAtUntriedPoint("after", entries);
 };
 
-async function up(): Promise<void> {
+async function runUp(): Promise<void> {
   const migration = JSON.parse(readFileSync(argsFile, "utf8")) as MigrationArgs;
-  const caller = { say: (line: string) => console.log(line) };
+  const caller = { log: (line: string) => console.log(line) };
   await moveData(migration, migration.active, caller);
   operation = "repoint";
   for (const consumer of migration.consumers) await repointOrRollBack({ consumer, migration }, caller);
 }
 
-up().then(
+runUp().then(
   () => process.exit(0),
   (error: unknown) => {
     console.log(error instanceof Error ? error.message : error);

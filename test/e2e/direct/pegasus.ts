@@ -7,26 +7,26 @@
 import { get } from "node:http";
 import { text } from "node:stream/consumers";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { connectString, PEGASUS_META_PORT, withRole, type HostSpec, type Scenario } from "../../lab/layout";
+import { formatLabConnectString, PEGASUS_META_PORT, filterByRole, type HostSpec, type Scenario } from "../../lab/layout";
 import {
-  metaList,
+  formatMetaList,
   PEGASUS_CONFIG,
   PEGASUS_RUN,
   PEGASUS_SERVICE,
-  untilHealthy,
-  view,
+  waitForHealthyPegasus,
+  queryClusterView,
 } from "../../lab/pegasus-hosts";
 import type { Release } from "../../lab/pegasus/server/config";
-import { call } from "../../lab/pegasus/server/protocol";
+import { callServer } from "../../lab/pegasus/server/protocol";
 import type { Arguments } from "../../lab/arguments";
 import type { Lab } from "../../lab/lab";
 import { Scene } from "./scene";
 
-export type Method = "copy" | "recover";
+export type PegasusMethod = "copy" | "recover";
 type Consumer = Record<string, unknown>;
 
 /** The state of a cluster, which a move must not change. */
-export interface ClusterLook {
+export interface PegasusClusterState {
   /** `id name status partitions/replicas envs`. */
   readonly tables: readonly string[];
   readonly nodes: readonly string[];
@@ -41,17 +41,17 @@ export class PegasusCluster {
   constructor(readonly lab: Lab) {}
 
   get metas(): HostSpec[] {
-    return withRole(this.lab.specs, "pegasus-meta");
+    return filterByRole(this.lab.specs, "pegasus-meta");
   }
 
   get replicaServers(): HostSpec[] {
-    return withRole(this.lab.specs, "pegasus-replica");
+    return filterByRole(this.lab.specs, "pegasus-replica");
   }
 
   /** Waits until every partition is healthy, and returns the state of the cluster. */
-  async observe(): Promise<ClusterLook> {
-    await untilHealthy(this.metas);
-    const { view: seen } = await view(this.metas);
+  async observe(): Promise<PegasusClusterState> {
+    await waitForHealthyPegasus(this.metas);
+    const { view: seen } = await queryClusterView(this.metas);
     if (!seen) throw new Error("no meta leads");
     return {
       tables: seen.apps.map(
@@ -61,40 +61,40 @@ export class PegasusCluster {
       nodes: seen.nodes.map((node) => `${node.name} ${node.alive ? "ALIVE" : "UNALIVE"}`),
       level: seen.level,
       root: seen.zookeeperRoot,
-      replicaServers: await Promise.all(this.replicaServers.map(({ name }) => this.processOn(name))),
+      replicaServers: await Promise.all(this.replicaServers.map(({ name }) => this.readProcessIdentity(name))),
     };
   }
 
   /** Returns the pid and start time of the host's Pegasus server, both of which change on a restart. */
-  processOn(host: string): Promise<string> {
-    return this.on(
+  readProcessIdentity(host: string): Promise<string> {
+    return this.runOnHost(
       host,
       'pid=$(cat /run/pegasus.pid) && echo "$(hostname) $pid $(cut -d" " -f22 "/proc/$pid/stat")"',
     );
   }
 
   /** The `hosts_list` that each meta server has loaded, in the order of the meta servers. */
-  hostsLists(): Promise<string[]> {
-    return Promise.all(this.metas.map(({ address }) => loadedBy(address)));
+  readHostsLists(): Promise<string[]> {
+    return Promise.all(this.metas.map(({ address }) => fetchLoadedHostsList(address)));
   }
 
-  ensemble(side: "old" | "new"): string {
-    return connectString(side === "old" ? this.lab.oldEnsemble : withRole(this.lab.specs, "new-zookeeper"));
+  getConnectString(side: "old" | "new"): string {
+    return formatLabConnectString(side === "old" ? this.lab.oldEnsemble : filterByRole(this.lab.specs, "new-zookeeper"));
   }
 
   /** SHA-256 of each meta's config.ini. */
-  configs(): Promise<string[]> {
-    return Promise.all(this.metas.map(({ name }) => this.on(name, `sha256sum ${PEGASUS_CONFIG}`)));
+  hashConfigs(): Promise<string[]> {
+    return Promise.all(this.metas.map(({ name }) => this.runOnHost(name, `sha256sum ${PEGASUS_CONFIG}`)));
   }
 
   /**
    * Runs a Pegasus shell command and returns its output. The shell is given only the leading meta server, because it
    * might otherwise pick a stopped server.
    */
-  async shell(command: string): Promise<string> {
-    const { primary } = await this.leader();
-    const leading = metaList(this.metas.filter(({ name }) => name === primary));
-    return this.on(primary, `echo "$1" | ${PEGASUS_RUN} shell --cluster ${leading} 2>&1`, command);
+  async runShell(command: string): Promise<string> {
+    const { primary } = await this.findMetaRoles();
+    const leading = formatMetaList(this.metas.filter(({ name }) => name === primary));
+    return this.runOnHost(primary, `echo "$1" | ${PEGASUS_RUN} shell --cluster ${leading} 2>&1`, command);
   }
 
   /**
@@ -105,7 +105,7 @@ export class PegasusCluster {
     const edit = `sed -i -E 's/fd_lease_seconds = .*/fd_lease_seconds = ${seconds}/; s/fd_grace_seconds = .*/fd_grace_seconds = ${seconds + 1}/' ${PEGASUS_CONFIG}`;
     await Promise.all(
       [...this.metas, ...this.replicaServers].map(({ name }) =>
-        this.on(name, `${edit}; ${PEGASUS_SERVICE} stop; ${PEGASUS_SERVICE} start`),
+        this.runOnHost(name, `${edit}; ${PEGASUS_SERVICE} stop; ${PEGASUS_SERVICE} start`),
       ),
     );
   }
@@ -115,26 +115,26 @@ export class PegasusCluster {
     const edit = `sed -i '/^release = /,$d' ${PEGASUS_CONFIG}; printf 'release = ${release}\\n[http]\\nenable_http_server = ${http}\\n' >>${PEGASUS_CONFIG}`;
     await Promise.all(
       [...this.metas, ...this.replicaServers].map(({ name }) =>
-        this.on(name, `${edit}; ${PEGASUS_SERVICE} stop; ${PEGASUS_SERVICE} start`),
+        this.runOnHost(name, `${edit}; ${PEGASUS_SERVICE} stop; ${PEGASUS_SERVICE} start`),
       ),
     );
   }
 
   /** Returns the stdout of all meta servers since the lab's first boot, which includes any crash. */
-  async printed(): Promise<string> {
+  async readMetaOutput(): Promise<string> {
     const logs = await Promise.all(
-      this.metas.map(({ name }) => this.on(name, "cat /pegasus/bin/stdout.log")),
+      this.metas.map(({ name }) => this.runOnHost(name, "cat /pegasus/bin/stdout.log")),
     );
     return logs.join("\n");
   }
 
-  service(host: string, verb: "start" | "stop"): Promise<string> {
-    return this.on(host, `${PEGASUS_SERVICE} ${verb}`);
+  controlService(host: string, verb: "start" | "stop"): Promise<string> {
+    return this.runOnHost(host, `${PEGASUS_SERVICE} ${verb}`);
   }
 
   /** Returns the host names of the primary and the backup meta server. */
-  async leader(): Promise<{ primary: string; backup: string }> {
-    const { view: seen } = await view(this.metas);
+  async findMetaRoles(): Promise<{ primary: string; backup: string }> {
+    const { view: seen } = await queryClusterView(this.metas);
     const [leads = ""] = (seen?.primaryMetaServer ?? "").split(":");
     // Before Pegasus 2.6, meta servers are identified by address instead of by name.
     const primary = this.metas.find(({ address }) => address === leads)?.name ?? leads;
@@ -143,13 +143,13 @@ export class PegasusCluster {
   }
 
   /** Expects a healthy cluster whose state equals `before` and whose meta servers all use the given ensemble. */
-  async expectOn(side: "old" | "new", before: ClusterLook): Promise<void> {
+  async expectHealthyOnEnsemble(side: "old" | "new", before: PegasusClusterState): Promise<void> {
     expect(await this.observe()).toEqual(before);
-    const wanted = this.ensemble(side);
-    expect(await this.hostsLists()).toEqual([wanted, wanted]);
+    const wanted = this.getConnectString(side);
+    expect(await this.readHostsLists()).toEqual([wanted, wanted]);
   }
 
-  private async on(host: string, script: string, ...args: string[]): Promise<string> {
+  private async runOnHost(host: string, script: string, ...args: string[]): Promise<string> {
     const { code, stdout, stderr } = await this.lab.host(host).exec(["sh", "-c", script, "sh", ...args]);
     if (code !== 0) throw new Error(`${host}: ${script}: exit code ${code}: ${stderr}`);
     return stdout.trim();
@@ -176,11 +176,11 @@ export class PegasusScene extends PegasusCluster {
   }
 
   /** Builds migration arguments with Pegasus as the consumer, using `method` and the strategy that it requires. */
-  args(
-    method: Method,
+  buildArgs(
+    method: PegasusMethod,
     change: (consumer: Consumer, input: Arguments) => void = () => undefined,
   ): MigrationArgs {
-    return this.scene.args((input) => {
+    return this.scene.buildArgs((input) => {
       const consumer = (input["lab consumers"] as Arguments["consumers"])["pegasus"] ?? {};
       consumer["method"] = method;
       if (method === "recover") input["strategy"] = { kind: "none" };
@@ -191,18 +191,18 @@ export class PegasusScene extends PegasusCluster {
 }
 
 /** Parses from a run's output how long the recovery stopped reads and writes. Undefined if the output does not say. */
-export function readStoppedMs(said: string): number | undefined {
-  const seconds = /reads and writes were stopped for (\S+) s at most.* then for (\S+) s/.exec(said)?.slice(1);
-  return seconds && seconds.reduce((sum, one) => sum + Number(one) * 1000, 0);
+export function parseOutageMs(output: string): number | undefined {
+  const seconds = /reads and writes were stopped for (\S+) s at most.* then for (\S+) s/.exec(output)?.slice(1);
+  return seconds && seconds.reduce((sum, duration) => sum + Number(duration) * 1000, 0);
 }
 
-async function loadedBy(address: string): Promise<string> {
-  const { err, hostsList } = await call(`${address}:${PEGASUS_META_PORT}`, "loaded", {});
+async function fetchLoadedHostsList(address: string): Promise<string> {
+  const { err, hostsList } = await callServer(`${address}:${PEGASUS_META_PORT}`, "loaded", {});
   if (hostsList === undefined) throw new Error(`${address}: ${err}`);
   return hostsList;
 }
 
-export function ask(address: string, path: string): Promise<string> {
+export function fetchFromMeta(address: string, path: string): Promise<string> {
   return new Promise((resolve, reject) => {
     get(`http://${address}:${PEGASUS_META_PORT}${path}`, { agent: false, timeout: 3_000 }, (reply) => {
       text(reply).then(resolve, reject);

@@ -9,15 +9,15 @@ import { readArguments } from "../../../core/arguments/read";
 import { ensureMonitoring } from "../../../core/resources/deliver-monitoring";
 import { monitoringSchema } from "../../../core/resources/monitoring-args";
 import { formatProblem } from "../../../core/engine/errors";
-import { TEXTFILE_FOLDER } from "../../../core/monitoring/textfile";
+import { TEXTFILE_DIRECTORY } from "../../../core/monitoring/textfile";
 import type { Arguments } from "../../lab/arguments";
 import { findAssets } from "../../lab/assets";
 import { ZK_CLIENT_PORT } from "../../lab/layout";
-import { until } from "../../lab/wait";
+import { pollUntil } from "../../lab/wait";
 import type { Scene } from "./scene";
 
 export const PROMETHEUS_HOST = "ck1";
-const FOLDER = "/etc/prometheus/zookeeper";
+const CONFIG_DIRECTORY = "/etc/prometheus/zookeeper";
 const PORT = 9090;
 const BIN = "/usr/local/bin";
 
@@ -36,10 +36,10 @@ export class Prometheus {
   install(): void {
     const { lab, newEnsemble } = this.scene;
     const cached = join(findAssets().labPackages, "monitoring/usr/bin");
-    const copy = (program: string, host: string) =>
-      copyFileSync(join(cached, program), lab.host(host).seenFromOutside(join(BIN, program)));
-    for (const program of ["prometheus", "promtool"]) copy(program, PROMETHEUS_HOST);
-    for (const { name } of [...lab.oldEnsemble, ...newEnsemble]) copy("prometheus-node-exporter", name);
+    const copyProgram = (program: string, host: string) =>
+      copyFileSync(join(cached, program), lab.host(host).toMachinePath(join(BIN, program)));
+    for (const program of ["prometheus", "promtool"]) copyProgram(program, PROMETHEUS_HOST);
+    for (const { name } of [...lab.oldEnsemble, ...newEnsemble]) copyProgram("prometheus-node-exporter", name);
   }
 
   /**
@@ -50,12 +50,12 @@ export class Prometheus {
     const { oldEnsemble } = this.scene.lab;
     await Promise.all(
       [...oldEnsemble, ...this.scene.newEnsemble].map(({ name }) =>
-        this.scene.on(name, NODE_EXPORTER, BIN, TEXTFILE_FOLDER),
+        this.scene.runOnHost(name, NODE_EXPORTER, BIN, TEXTFILE_DIRECTORY),
       ),
     );
     await Promise.all(
       oldEnsemble.map(({ name, address }) =>
-        this.scene.on(name, TEXTFILE_LOOP, address, String(ZK_CLIENT_PORT), TEXTFILE_FOLDER),
+        this.scene.runOnHost(name, TEXTFILE_LOOP, address, String(ZK_CLIENT_PORT), TEXTFILE_DIRECTORY),
       ),
     );
   }
@@ -64,18 +64,18 @@ export class Prometheus {
    * Deploys the monitoring files for the given active side.
    * @throws Error if the arguments are refused
    */
-  async deliver(
+  async deployMonitoring(
     active: Side,
     change: (args: Record<string, unknown>) => void = () => undefined,
   ): Promise<void> {
     const args: Record<string, unknown> = {
-      migration: this.scene.arguments((one) => (one["active"] = active)),
+      migration: this.scene.buildRawArgs((input) => (input["active"] = active)),
       source: { metrics: { kind: "textfile" } },
-      host: { [PROMETHEUS_HOST]: this.hostArguments() },
-      directory: FOLDER,
-      config: `${FOLDER}/prometheus.yml`,
+      host: { [PROMETHEUS_HOST]: this.getHostArguments() },
+      directory: CONFIG_DIRECTORY,
+      config: `${CONFIG_DIRECTORY}/prometheus.yml`,
       promtool: join(BIN, "promtool"),
-      reload: ["sh", "-c", RELOAD, "sh", BIN, FOLDER],
+      reload: ["sh", "-c", RELOAD_SCRIPT, "sh", BIN, CONFIG_DIRECTORY],
       files: this.files,
       scrapeInterval: "1s",
       // The lab's servers share one busy machine, whose load must not cause alerts.
@@ -91,18 +91,18 @@ export class Prometheus {
     change(args);
     const read = readArguments(monitoringSchema, args);
     if ("problems" in read) throw new Error(read.problems.map(formatProblem).join("\n"));
-    await ensureMonitoring(read.args, { say: () => undefined });
-    await this.scene.on(PROMETHEUS_HOST, HURRY, FOLDER);
-    await until("Prometheus answers", async () => {
-      const seen = await this.count("vector(1)").catch((error: Error) => error.message);
+    await ensureMonitoring(read.args, { log: () => undefined });
+    await this.scene.runOnHost(PROMETHEUS_HOST, SHORTEN_INTERVALS_SCRIPT, CONFIG_DIRECTORY);
+    await pollUntil("Prometheus answers", async () => {
+      const seen = await this.countSeries("vector(1)").catch((error: Error) => error.message);
       return seen === 1 ? undefined : String(seen);
     });
   }
 
   /** Copies the generated textfile script to /usr/local/bin, as docs/runbook.md instructs. */
-  async bringTextfileScript(host: string): Promise<void> {
+  async installTextfileScript(host: string): Promise<void> {
     const script = readFileSync(join(this.files, "textfile/zookeeper-srvr.sh"), "utf8");
-    await this.scene.on(
+    await this.scene.runOnHost(
       host,
       'printf %s "$1" > /usr/local/bin/zookeeper-srvr.sh; chmod 0755 /usr/local/bin/zookeeper-srvr.sh',
       script,
@@ -113,7 +113,7 @@ export class Prometheus {
    * Returns the number of series that the query yields.
    * @throws Error if Prometheus rejects the query
    */
-  async count(expr: string): Promise<number> {
+  async countSeries(expr: string): Promise<number> {
     return (await this.query(expr)).length;
   }
 
@@ -134,7 +134,7 @@ export class Prometheus {
    * Returns the alerts that fired during the period `within`.
    * @param selector extra label matchers, after a comma
    */
-  async fired(within: string, selector = ""): Promise<Alerts> {
+  async listFiredAlerts(within: string, selector = ""): Promise<Alerts> {
     const series = await this.query(`max_over_time(ALERTS{alertstate="firing"${selector}}[${within}])`);
     const alerts = new Map<string, string[]>();
     for (const { metric } of series) {
@@ -145,10 +145,10 @@ export class Prometheus {
   }
 
   /** Waits until each alert is firing for at least the given number of hosts, which may not all start at once. */
-  async untilFiring(wanted: Readonly<Record<string, number>>): Promise<Alerts> {
+  async waitUntilFiring(wanted: Readonly<Record<string, number>>): Promise<Alerts> {
     let alerts: Alerts = new Map();
-    await until(`alerts ${JSON.stringify(wanted)}`, async () => {
-      alerts = await this.fired("3s");
+    await pollUntil(`alerts ${JSON.stringify(wanted)}`, async () => {
+      alerts = await this.listFiredAlerts("3s");
       const fire = Object.entries(wanted).every(([name, hosts]) => (alerts.get(name)?.length ?? 0) >= hosts);
       return fire ? undefined : `firing: ${JSON.stringify(Object.fromEntries(alerts))}`;
     });
@@ -159,9 +159,9 @@ export class Prometheus {
     return this.scene.lab.inventory.hosts[PROMETHEUS_HOST]!.address;
   }
 
-  private hostArguments(): unknown {
+  private getHostArguments(): unknown {
     let host: unknown;
-    this.scene.arguments((args) => {
+    this.scene.buildRawArgs((args) => {
       const lab = args["lab consumers"] as Arguments["consumers"];
       host = (lab["clickhouse"]!["hosts"] as Record<string, unknown>)[PROMETHEUS_HOST];
     });
@@ -187,13 +187,13 @@ setsid sh -c 'while :; do /usr/local/bin/zookeeper-srvr.sh "$1" "$2" "$3"; sleep
   sh "$1" "$2" "$3" >/dev/null 2>&1 </dev/null &`;
 
 /** Reloads Prometheus, or starts it and waits until it listens, because it cannot handle SIGHUP before then. */
-const RELOAD = `
+const RELOAD_SCRIPT = `
 pkill -HUP -x prometheus && exit
 setsid "$1/prometheus" --config.file="$2/prometheus.yml" --storage.tsdb.path=/var/lib/prometheus-data \
   --web.listen-address=0.0.0.0:${PORT} >/var/log/prometheus.log 2>&1 </dev/null &
 until [ -n "$(/usr/bin/ss -Hltn "sport = :${PORT}")" ]; do kill -0 $! || exit 1; sleep 0.1; done`;
 
 /** Reduces every `for` and the rates' window of 2 minutes to a tenth, and reloads Prometheus. */
-const HURRY = `
+const SHORTEN_INTERVALS_SCRIPT = `
 sed -i -E -e 's/^( *for: )([0-9]+)m$/echo "\\1$((\\2 * 6))s"/e' -e 's/[[]2m[]]/[12s]/g' "$1/rules/zookeeper.yml"
 pkill -HUP -x prometheus`;

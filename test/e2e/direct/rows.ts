@@ -1,12 +1,12 @@
 /** Inserts and checks rows in the lab's ClickHouse. Each writer numbers its own rows. */
 import { randomUUID } from "node:crypto";
-import { query, untilWritable } from "../../lab/clickhouse";
+import { queryClickHouse, waitForWritableTables } from "../../lab/clickhouse";
 import type { HostSpec } from "../../lab/layout";
-import { until } from "../../lab/wait";
+import { pollUntil } from "../../lab/wait";
 
 /** Inserts a row on the first of the given replicas. */
 export const insertRow = ([first]: readonly HostSpec[], writer: string, id: number) =>
-  query(first!, `INSERT INTO lab.audit (writer, id, payload) VALUES ('${writer}', ${id}, '')`);
+  queryClickHouse(first!, `INSERT INTO lab.audit (writer, id, payload) VALUES ('${writer}', ${id}, '')`);
 
 /**
  * Expects that every replica is writable and has all rows of `writer`.
@@ -15,16 +15,16 @@ export const insertRow = ([first]: readonly HostSpec[], writer: string, id: numb
  * 20 s late (see ClickHouse's ReplicatedMergeTreeRestartingThread). Meanwhile 18.16 reports its tables as writable and
  * synchronized, so this function polls for the rows themselves.
  */
-export async function expectRowsOf(
+export async function expectWriterRows(
   clickhouse: readonly HostSpec[],
   writer: string,
   count: number,
 ): Promise<void> {
-  await untilWritable(clickhouse);
+  await waitForWritableTables(clickhouse);
   for (const host of clickhouse) {
-    await query(host, "SYSTEM SYNC REPLICA lab.audit");
-    await until(`${host.name}: ${count} rows of "${writer}"`, async () => {
-      const found = await query(host, `SELECT count() FROM lab.audit WHERE writer = '${writer}'`);
+    await queryClickHouse(host, "SYSTEM SYNC REPLICA lab.audit");
+    await pollUntil(`${host.name}: ${count} rows of "${writer}"`, async () => {
+      const found = await queryClickHouse(host, `SELECT count() FROM lab.audit WHERE writer = '${writer}'`);
       return found === `${count}` ? undefined : `it has ${found}`;
     });
   }
@@ -35,7 +35,7 @@ export async function expectRowsOf(
  */
 export async function expectReplication(clickhouse: readonly HostSpec[]): Promise<void> {
   const writer = randomUUID();
-  await untilWritable(clickhouse);
+  await waitForWritableTables(clickhouse);
   for (const [id, host] of clickhouse.entries()) await insertRow([host], writer, id);
-  await expectRowsOf(clickhouse, writer, clickhouse.length);
+  await expectWriterRows(clickhouse, writer, clickhouse.length);
 }

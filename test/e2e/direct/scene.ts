@@ -4,8 +4,8 @@
  */
 import type { EnsembleArgs } from "../../../core/zookeeper/config/args";
 import { ensembleSchema } from "../../../core/zookeeper/config/args";
-import { enableByHand } from "../../../core/zookeeper/server/disable";
-import { serviceCommand } from "../../../core/zookeeper/server/ensemble-of";
+import { formatEnableCommand } from "../../../core/zookeeper/server/disable";
+import { formatServiceCommand } from "../../../core/zookeeper/server/ensemble-of";
 import { formatProblem } from "../../../core/engine/errors";
 import { completeMigration, type MigrationArgs } from "../../../core/migration/state/args";
 import { readArguments } from "../../../core/arguments/read";
@@ -16,19 +16,19 @@ import type { ActiveSide } from "../../../core/engine/operation";
 import type { StepEvent } from "../../../core/engine/progress";
 import type { Lab, LabOptions } from "../../lab/lab";
 import { bootLab } from "../../lab/lab";
-import { withRole, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec, type Scenario } from "../../lab/layout";
-import { modeOf, untilQuorum } from "../../lab/old-zookeeper";
-import { labArguments, type Arguments, type Ensemble } from "../../lab/arguments";
+import { filterByRole, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec, type Scenario } from "../../lab/layout";
+import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
+import { buildLabArguments, type Arguments, type Ensemble } from "../../lab/arguments";
 import { completeEnsemble } from "../../../core/zookeeper/discovery/complete";
 
 /** The outcome of a run and the lines that it logged. */
-export interface Told {
-  readonly said: string;
+export interface CapturedRun {
+  readonly output: string;
   /** The message of the error that ended the run, or an empty string on success. */
   readonly failed: string;
 }
 
-export type OnStep = (event: StepEvent) => void;
+export type StepListener = (event: StepEvent) => void;
 
 /** `undefined` selects the provider's default strategy, which is live where possible. */
 export type SceneStrategy = "snapshot" | undefined;
@@ -41,9 +41,9 @@ interface SceneOptions extends LabOptions {
 }
 
 /** The script that starts and stops a source server of the default version. */
-export const OLD_SERVER = "/opt/zookeeper-3.4.14/bin/zkServer.sh";
+export const SOURCE_SERVER_SCRIPT = "/opt/zookeeper-3.4.14/bin/zkServer.sh";
 
-const INSTALLED = "direct-installed";
+const INSTALLED_CHECKPOINT = "direct-installed";
 
 export class Scene {
   protected constructor(
@@ -54,16 +54,16 @@ export class Scene {
 
   /** Boots a lab with some znodes and installs the target, so that each test begins with the move itself. */
   static async open(scenario: Scenario, options: Omit<SceneOptions, "scenario"> = {}): Promise<Scene> {
-    const scene = await Scene.bare({ scenario, metrics: false, ...options });
+    const scene = await Scene.openWithoutTarget({ scenario, metrics: false, ...options });
     // Pegasus moves only a subtree, which requires a target that is already serving.
     const serves = scenario.startsWith("pegasus");
-    await scene.install(scene.target((ensemble) => (ensemble["startsWithData"] = !serves)));
+    await scene.installTarget(scene.buildTargetArgs((ensemble) => (ensemble["startsWithData"] = !serves)));
     if (serves) await scene.startTargetAtBoot();
     return scene;
   }
 
   /** Boots a lab without installing anything on the target hosts. */
-  static async bare({ metrics = true, strategy, ...options }: SceneOptions = {}): Promise<Scene> {
+  static async openWithoutTarget({ metrics = true, strategy, ...options }: SceneOptions = {}): Promise<Scene> {
     return new Scene(await bootLab({ znodes: 300, replace: true, ...options }), metrics, strategy);
   }
 
@@ -72,7 +72,7 @@ export class Scene {
    * first call takes the copy of the disks, so that tests that never reset do not pay for it.
    */
   reset(): Promise<void> {
-    return this.lab.reset(INSTALLED);
+    return this.lab.reset(INSTALLED_CHECKPOINT);
   }
 
   close(): Promise<void> {
@@ -82,8 +82,8 @@ export class Scene {
   /**
    * Builds the lab's unvalidated arguments. They have no consumers unless `change` copies some from "lab consumers".
    */
-  arguments(change: (input: Arguments) => void = () => undefined): Arguments {
-    const input = labArguments(this.lab.inventory);
+  buildRawArgs(change: (input: Arguments) => void = () => undefined): Arguments {
+    const input = buildLabArguments(this.lab.inventory);
     if (!this.metrics) input.target["metrics"] = false;
     if (this.strategy) input["strategy"] = this.strategy;
     const consumers = input.consumers;
@@ -98,55 +98,55 @@ export class Scene {
    * Builds validated migration arguments.
    * @throws Error that lists the problems, if the arguments are refused
    */
-  args(change?: (input: Arguments) => void): MigrationArgs {
-    const read = readArguments(migrationSchema, this.arguments(change));
+  buildArgs(change?: (input: Arguments) => void): MigrationArgs {
+    const read = readArguments(migrationSchema, this.buildRawArgs(change));
     if ("args" in read) return completeMigration(read.args);
     throw new Error(read.problems.map(formatProblem).join("\n"));
   }
 
-  target(change?: (input: Ensemble) => void): EnsembleArgs {
-    const read = readArguments(ensembleSchema, this.arguments((input) => change?.(input.target)).target);
+  buildTargetArgs(change?: (input: Ensemble) => void): EnsembleArgs {
+    const read = readArguments(ensembleSchema, this.buildRawArgs((input) => change?.(input.target)).target);
     if ("args" in read) return completeEnsemble(read.args);
     throw new Error(read.problems.map(formatProblem).join("\n"));
   }
 
-  async install(input: EnsembleArgs): Promise<void> {
-    await ensureEnsemble(input, { say: () => undefined });
+  async installTarget(input: EnsembleArgs): Promise<void> {
+    await ensureEnsemble(input, { log: () => undefined });
   }
 
-  forward(input = this.args(), onStep?: OnStep): Promise<Told> {
+  migrate(input = this.buildArgs(), onStep?: StepListener): Promise<CapturedRun> {
     return this.move(input, "target", onStep);
   }
 
-  back(input = this.args(), onStep?: OnStep): Promise<Told> {
+  moveBack(input = this.buildArgs(), onStep?: StepListener): Promise<CapturedRun> {
     return this.move(input, "source", onStep);
   }
 
   /** Does what `pulumi up` does: moves the data and repoints every consumer. */
-  up(input: MigrationArgs, onStep?: OnStep): Promise<Told> {
+  up(input: MigrationArgs, onStep?: StepListener): Promise<CapturedRun> {
     const { active } = input;
-    return tell(async (say) => {
-      await moveData(input, active, { say, step: onStep });
+    return captureRun(async (log) => {
+      await moveData(input, active, { log, step: onStep });
       for (const consumer of input.consumers)
         await repointOrRollBack(
           { consumer, migration: input, verify: input.verify[consumer.name] ?? [] },
-          { say, step: onStep },
+          { log, step: onStep },
         );
     });
   }
 
   /** Does what `pulumi destroy` does: rolls back the data and the consumers. */
-  destroy(input: MigrationArgs, onStep?: OnStep): Promise<Told> {
-    return tell((say) => rollBack(input, { say, step: onStep }));
+  destroy(input: MigrationArgs, onStep?: StepListener): Promise<CapturedRun> {
+    return captureRun((log) => rollBack(input, { log, step: onStep }));
   }
 
   /** Returns the host name of the source's leader. */
-  async oldLeader(): Promise<string> {
-    return leaderOf(this.lab.oldEnsemble);
+  async findSourceLeader(): Promise<string> {
+    return findLeaderName(this.lab.oldEnsemble);
   }
 
-  async newLeader(): Promise<string> {
-    return leaderOf(this.newEnsemble);
+  async findTargetLeader(): Promise<string> {
+    return findLeaderName(this.newEnsemble);
   }
 
   get newEnsemble(): HostSpec[] {
@@ -157,7 +157,7 @@ export class Scene {
    * Runs a shell script on a host as root, and returns its trimmed stdout.
    * @throws Error if the script fails
    */
-  async on(host: string, script: string, ...scriptArgs: string[]): Promise<string> {
+  async runOnHost(host: string, script: string, ...scriptArgs: string[]): Promise<string> {
     const { code, stdout, stderr } = await this.lab
       .host(host)
       .exec(["sh", "-c", script, "sh", ...scriptArgs]);
@@ -166,7 +166,7 @@ export class Scene {
   }
 
   /** Restarts the source servers with extra JVM flags and extra zoo.cfg lines. */
-  async restartOld({
+  async restartSource({
     flags = "",
     settings = [],
   }: {
@@ -177,44 +177,44 @@ export class Scene {
     const { oldEnsemble, inventory } = this.lab;
     await Promise.all(
       oldEnsemble.map(({ name }) =>
-        this.on(name, restart, inventory.source.home, flags, settings.join("\n")),
+        this.runOnHost(name, restart, inventory.source.home, flags, settings.join("\n")),
       ),
     );
-    await untilQuorum(oldEnsemble);
+    await waitForLabQuorum(oldEnsemble);
   }
 
   /** Re-enables and starts a server that a move has disabled, as an administrator might do by hand. */
-  startAllTheSame(name: string, start: string): Promise<string> {
-    const alone = withRole(this.lab.specs, this.lab.host(name).spec.role).length === 1;
+  startDisabledServer(name: string, start: string): Promise<string> {
+    const alone = filterByRole(this.lab.specs, this.lab.host(name).spec.role).length === 1;
     const folders = { dataDir: ZK_DATA_DIR, dataLogDir: ZK_DATA_LOG_DIR, alone };
-    return this.on(name, `${enableByHand(folders)} && ${start}`);
+    return this.runOnHost(name, `${formatEnableCommand(folders)} && ${start}`);
   }
 
   private async startTargetAtBoot(): Promise<void> {
-    const script = `#!/bin/sh\nexec ${serviceCommand(this.target(), "start")}\n`;
+    const script = `#!/bin/sh\nexec ${formatServiceCommand(this.buildTargetArgs(), "start")}\n`;
     const put = 'cd /etc/lab/boot.d; printf %s "$1" >zookeeper; chmod +x zookeeper';
-    await Promise.all(this.newEnsemble.map(({ name }) => this.on(name, put, script)));
+    await Promise.all(this.newEnsemble.map(({ name }) => this.runOnHost(name, put, script)));
   }
 
-  protected move(input: MigrationArgs, to: ActiveSide, onStep?: OnStep): Promise<Told> {
-    return tell((say) => moveData(input, to, { say, step: onStep }));
+  protected move(input: MigrationArgs, to: ActiveSide, onStep?: StepListener): Promise<CapturedRun> {
+    return captureRun((log) => moveData(input, to, { log, step: onStep }));
   }
 }
 
 /** Runs `act`, and returns its log output and error message instead of throwing. */
-export async function tell(act: (say: (line: string) => void) => Promise<unknown>): Promise<Told> {
+export async function captureRun(act: (log: (line: string) => void) => Promise<unknown>): Promise<CapturedRun> {
   const lines: string[] = [];
-  const say = (line: string) => void lines.push(line);
+  const log = (line: string) => void lines.push(line);
   try {
-    await act(say);
-    return { said: lines.join("\n"), failed: "" };
+    await act(log);
+    return { output: lines.join("\n"), failed: "" };
   } catch (error) {
-    return { said: lines.join("\n"), failed: (error as Error).message };
+    return { output: lines.join("\n"), failed: (error as Error).message };
   }
 }
 
-async function leaderOf(servers: readonly HostSpec[]): Promise<string> {
-  const modes = await Promise.all(servers.map(async (spec) => ({ spec, mode: await modeOf(spec) })));
+async function findLeaderName(servers: readonly HostSpec[]): Promise<string> {
+  const modes = await Promise.all(servers.map(async (spec) => ({ spec, mode: await queryServerMode(spec) })));
   const leader = modes.find(({ mode }) => mode === "leader");
   if (!leader) throw new Error(`no leader: ${modes.map(({ mode }) => mode).join(", ")}`);
   return leader.spec.name;

@@ -1,6 +1,6 @@
 /** Reads and writes znodes with the C client, so that the checks share no code with the provider under test. */
 import type { ZooKeeperSession } from "../../lab/zookeeper-session";
-import { openZooKeeper } from "../../lab/zookeeper-session";
+import { openNativeSession } from "../../lab/zookeeper-session";
 
 export type Tree = Readonly<Record<string, string>>;
 
@@ -9,7 +9,7 @@ export async function readTree(connectString: string, root = "/"): Promise<Tree>
   return withZooKeeper(connectString, async (session) => {
     await session.sync("/");
     const tree: Record<string, string> = {};
-    const visit = async (path: string): Promise<void> => {
+    const visitZnode = async (path: string): Promise<void> => {
       if (path === "/zookeeper") return;
       const [{ data, ephemeral }, acl, children] = await Promise.all([
         session.get(path),
@@ -18,9 +18,9 @@ export async function readTree(connectString: string, root = "/"): Promise<Tree>
       ]);
       if (ephemeral) return;
       tree[path] = `${data.toString("base64")} ${JSON.stringify(acl)}`;
-      await Promise.all(children.map((child) => visit(`${path === "/" ? "" : path}/${child}`)));
+      await Promise.all(children.map((child) => visitZnode(`${path === "/" ? "" : path}/${child}`)));
     };
-    await visit(root);
+    await visitZnode(root);
     return tree;
   });
 }
@@ -29,7 +29,7 @@ export async function withZooKeeper<T>(
   connectString: string,
   act: (session: ZooKeeperSession) => Promise<T>,
 ): Promise<T> {
-  const session = await openZooKeeper(connectString);
+  const session = await openNativeSession(connectString);
   try {
     return await act(session);
   } finally {
@@ -38,10 +38,10 @@ export async function withZooKeeper<T>(
 }
 
 /** Creates `count` znodes below `parent`, and returns their paths. Also creates `parent` if it is missing. */
-export async function write(connectString: string, parent: string, count: number): Promise<string[]> {
+export async function createZnodes(connectString: string, parent: string, count: number): Promise<string[]> {
   return withZooKeeper(connectString, async (session) => {
     await session.create(parent, "").catch(() => parent);
-    const paths = Array.from({ length: count }, (_, at) => `${parent}/n${at}`);
+    const paths = Array.from({ length: count }, (_, index) => `${parent}/n${index}`);
     await Promise.all(paths.map((path) => session.create(path, `written as ${path}`)));
     return paths;
   });

@@ -1,8 +1,8 @@
 /** Faults in which a ClickHouse host loses power or becomes unreachable for the operator, in each phase of a move. */
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { cutOffFromOperator, expectSaid, happening, reconnectToOperator, within } from "../direct/faults";
-import { after, LEADER_STOPPED, type Place } from "../direct/places";
+import { cutOffFromOperator, expectSuccessOrAdvice, runWithConcurrentFault, reconnectToOperator, withCommandTimeout } from "../direct/faults";
+import { afterStep, LEADER_STOPPED, type RunPoint } from "../direct/places";
 import { expectReplication } from "../direct/rows";
 import type { Scene } from "../direct/scene";
 
@@ -18,13 +18,13 @@ type Fault = keyof typeof FAULTS;
 /**
  * Each case is a host, its fault, the destination, and the point at which the fault is injected. Directions alternate.
  */
-export const CLICKHOUSE_LOSSES: [string, Fault, ActiveSide, Place][] = [
-  ["ck1", "loses its power", "target", after("zk.backUpData")],
+export const CLICKHOUSE_HOST_FAULTS: [string, Fault, ActiveSide, RunPoint][] = [
+  ["ck1", "loses its power", "target", afterStep("zk.backUpData")],
   ["ck2", "loses its power", "source", LEADER_STOPPED],
-  ["ck2", "loses its power", "target", after("ck.edit")],
-  ["ck1", "loses its power", "source", after("ck.edit")],
+  ["ck2", "loses its power", "target", afterStep("ck.edit")],
+  ["ck1", "loses its power", "source", afterStep("ck.edit")],
   ["ck2", "is cut off from the operator", "target", LEADER_STOPPED],
-  ["ck1", "is cut off from the operator", "source", after("ck.edit")],
+  ["ck1", "is cut off from the operator", "source", afterStep("ck.edit")],
 ];
 
 /**
@@ -32,22 +32,22 @@ export const CLICKHOUSE_LOSSES: [string, Fault, ActiveSide, Place][] = [
  * and must succeed when repeated after the host is back.
  * @returns the output of both runs
  */
-export async function moveLosing(
+export async function moveWithLostClickHouseHost(
   scene: Scene,
   args: MigrationArgs,
-  { name, fault, place }: { readonly name: string; readonly fault: Fault; readonly place: Place },
+  { name, fault, place: point }: { readonly name: string; readonly fault: Fault; readonly place: RunPoint },
 ): Promise<string> {
   const { begin, end } = FAULTS[fault];
-  const told = await happening(
+  const result = await runWithConcurrentFault(
     (onStep) => scene.up(args, onStep),
-    place,
+    point,
     () => begin(scene, name),
   );
   await end(scene, name);
-  expectSaid(told, name);
+  expectSuccessOrAdvice(result, name);
   // A ClickHouse that boots while its ensemble is fenced does not come up. The move has to start it.
-  const again = await within(scene.up(args));
+  const again = await withCommandTimeout(scene.up(args));
   expect(again).toMatchObject({ failed: "" });
   await expectReplication(scene.lab.clickhouse);
-  return `${told.said}\n${again.said}`;
+  return `${result.output}\n${again.output}`;
 }

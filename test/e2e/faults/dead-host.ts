@@ -1,123 +1,123 @@
 /**
  * Faults in which a host dies permanently. The error must say how to proceed, and that advice must keep every znode.
  */
-import { modeOf, untilQuorum } from "../../lab/old-zookeeper";
-import { until } from "../../lab/wait";
-import { diesAt, within } from "../direct/faults";
-import { after, FOLLOWER_STOPPED, LAST_WRITES, LEADER_STOPPED, type Place } from "../direct/places";
-import { OLD_SERVER } from "../direct/scene";
-import { type FaultScene, type Faults } from "./scene";
+import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
+import { pollUntil } from "../../lab/wait";
+import { crashAt, withCommandTimeout } from "../direct/faults";
+import { afterStep, FOLLOWER_STOPPED, LAST_WRITES, LEADER_STOPPED, type RunPoint } from "../direct/places";
+import { SOURCE_SERVER_SCRIPT } from "../direct/scene";
+import { type FaultScene, type FaultScenarios } from "./scene";
 
-export const DEAD_ON_THE_WAY_FORWARD: Faults = {
+export const DEAD_HOST_MIGRATION_FAULTS: FaultScenarios = {
   async "if a source server dies after the fence, the move is undone without it and needs no further clean-up"(
     scene,
   ) {
-    const leader = await scene.oldLeader();
+    const leader = await scene.findSourceLeader();
     const follower = leader === "zk-old1" ? "zk-old2" : "zk-old1";
     // Kills a host that the move cannot do without: a move by snapshot needs every target server to start, and a live
     // move needs the source leader's log.
-    const { name, needed, place } = scene.strategy
+    const { name, needed, place: point } = scene.strategy
       ? { name: follower, needed: "zk-new3", place: LAST_WRITES }
       : { name: leader, needed: leader, place: LEADER_STOPPED };
-    const told = await scene.moveWaitingFor("target", place, () =>
+    const result = await scene.moveWithFaultBetweenSteps("target", point, () =>
       scene.cutPower([...new Set([name, needed])]),
     );
-    expect(told.failed).toContain(needed);
-    expect(told.failed).toContain("the source serves again");
-    expect(told.said).toContain(`${name}  could not start; continuing without it`);
-    await scene.thenAgain("source");
+    expect(result.failed).toContain(needed);
+    expect(result.failed).toContain("the source serves again");
+    expect(result.output).toContain(`${name}  could not start; continuing without it`);
+    await scene.expectMoveSucceeds("source");
     await scene.lab.host(name).start();
     // The host also starts its server at boot, but that attempt may have come before the server was re-enabled.
-    await scene.startAllTheSame(name, "true");
-    await until(`${name}: its server runs`, async () => {
-      const mode = await modeOf(scene.lab.host(name).spec);
+    await scene.startDisabledServer(name, "true");
+    await pollUntil(`${name}: its server runs`, async () => {
+      const mode = await queryServerMode(scene.lab.host(name).spec);
       if (/^(leader|follower)$/.test(mode)) return undefined;
-      await scene.on(name, `${OLD_SERVER} start || true`);
+      await scene.runOnHost(name, `${SOURCE_SERVER_SCRIPT} start || true`);
       return mode;
     });
-    await untilQuorum(scene.lab.oldEnsemble);
+    await waitForLabQuorum(scene.lab.oldEnsemble);
   },
 };
 
-export const DEAD_ON_THE_WAY_BACK: Faults = {
+export const DEAD_HOST_ROLLBACK_FAULTS: FaultScenarios = {
   async "if the leader dies before the fence, the rollback is planned again without it"(scene) {
-    const name = await scene.newLeader();
-    const told = await scene.moveWaitingFor("source", after("zk.stage"), () => scene.lab.host(name).kill());
-    expect(told.failed).toContain(name);
-    expect(told.failed).toContain("the target still serves");
-    await scene.thenAgain("source");
+    const name = await scene.findTargetLeader();
+    const result = await scene.moveWithFaultBetweenSteps("source", afterStep("zk.stage"), () => scene.lab.host(name).kill());
+    expect(result.failed).toContain(name);
+    expect(result.failed).toContain("the target still serves");
+    await scene.expectMoveSucceeds("source");
   },
 
   async "if a follower dies during the fence, the target serves again without it and the next rollback succeeds"(
     scene,
   ) {
-    const [follower] = await scene.newFollowers();
-    await diesInTheFence(scene, follower, scene.places.beforeFence);
+    const [follower] = await scene.findTargetFollowers();
+    await killHostDuringFence(scene, follower, scene.points.beforeFence);
   },
 
   async "if the leader dies during the fence, the target serves again without it and the next rollback succeeds"(
     scene,
   ) {
-    await diesInTheFence(scene, await scene.newLeader(), FOLLOWER_STOPPED);
+    await killHostDuringFence(scene, await scene.findTargetLeader(), FOLLOWER_STOPPED);
   },
 
   async "if two of three servers die during the fence, the rollback uses the third once data loss is accepted"(
     scene,
   ) {
-    const dead = await scene.newFollowers();
-    const told = await scene.moveWaitingFor("source", scene.places.beforeFence, () => scene.cutPower(dead));
-    expect(told.failed).toContain("nothing is lost");
-    expect((await within(scene.forward())).failed).toContain(
+    const dead = await scene.findTargetFollowers();
+    const result = await scene.moveWithFaultBetweenSteps("source", scene.points.beforeFence, () => scene.cutPower(dead));
+    expect(result.failed).toContain("nothing is lost");
+    expect((await withCommandTimeout(scene.migrate())).failed).toContain(
       "Bring the host back and run the same command again",
     );
-    expect((await within(scene.back())).failed).toContain("acceptDataLoss: true");
-    expect(await within(scene.backAcceptingLoss())).toMatchObject({ failed: "" });
-    await scene.expectWhole("source");
+    expect((await withCommandTimeout(scene.moveBack())).failed).toContain("acceptDataLoss: true");
+    expect(await withCommandTimeout(scene.rollBackAcceptingLoss())).toMatchObject({ failed: "" });
+    await scene.expectAllZnodes("source");
   },
 
   async "if the donor dies after the copy, the rollback continues with the copied data instead of starting over"(
     scene,
   ) {
-    const leader = await scene.newLeader();
-    await bringEverything(scene);
+    const leader = await scene.findTargetLeader();
+    await crashAfterRollbackCopy(scene);
     await scene.lab.host(leader).kill();
-    await scene.on("zk-old2", `${OLD_SERVER} stop`);
-    const refused = await within(scene.back());
+    await scene.runOnHost("zk-old2", `${SOURCE_SERVER_SCRIPT} stop`);
+    const refused = await withCommandTimeout(scene.moveBack());
     expect(refused.failed).toContain('zk-old2: "start" is no longer in effect');
     expect(refused.failed).toContain(`would have to start over, but cannot reach ${leader}`);
-    await scene.on("zk-old2", `${OLD_SERVER} start`);
-    await untilQuorum(scene.lab.oldEnsemble);
-    const told = await within(scene.back());
-    expect(told).toMatchObject({ failed: "" });
-    expect(told.said).not.toContain("restore version-2");
-    await scene.expectWhole("source");
+    await scene.runOnHost("zk-old2", `${SOURCE_SERVER_SCRIPT} start`);
+    await waitForLabQuorum(scene.lab.oldEnsemble);
+    const result = await withCommandTimeout(scene.moveBack());
+    expect(result).toMatchObject({ failed: "" });
+    expect(result.output).not.toContain("restore version-2");
+    await scene.expectAllZnodes("source");
   },
 
   async "if the whole target dies after the copy, the copy is kept and the rollback finishes once data loss is accepted"(
     scene,
   ) {
-    await bringEverything(scene);
+    await crashAfterRollbackCopy(scene);
     await scene.cutPower(scene.newEnsemble.map(({ name }) => name));
-    const again = await within(scene.back());
+    const again = await withCommandTimeout(scene.moveBack());
     expect(again.failed).toContain("nothing is lost");
-    const away = await within(scene.forward());
+    const away = await withCommandTimeout(scene.migrate());
     expect(away.failed).toContain("version-2 keeps the copied data");
-    expect((await within(scene.back())).failed).toContain("acceptDataLoss: true");
-    expect(await within(scene.backAcceptingLoss())).toMatchObject({ failed: "" });
-    await scene.expectWhole("source");
+    expect((await withCommandTimeout(scene.moveBack())).failed).toContain("acceptDataLoss: true");
+    expect(await withCommandTimeout(scene.rollBackAcceptingLoss())).toMatchObject({ failed: "" });
+    await scene.expectAllZnodes("source");
   },
 };
 
-async function diesInTheFence(scene: FaultScene, name: string, place: Place): Promise<void> {
-  const told = await scene.moveWaitingFor("source", place, () => scene.lab.host(name).kill());
-  expect(told.failed).toContain(name);
-  expect(told.failed).toContain("active: target makes the target serve again, even if a host is gone");
-  await scene.thenAgain("target");
-  await scene.thenAgain("source");
+async function killHostDuringFence(scene: FaultScene, name: string, point: RunPoint): Promise<void> {
+  const result = await scene.moveWithFaultBetweenSteps("source", point, () => scene.lab.host(name).kill());
+  expect(result.failed).toContain(name);
+  expect(result.failed).toContain("active: target makes the target serve again, even if a host is gone");
+  await scene.expectMoveSucceeds("target");
+  await scene.expectMoveSucceeds("source");
 }
 
 /** Runs a rollback until all data is on the source, and then simulates a crash of the operator's process. */
-async function bringEverything(scene: FaultScene): Promise<void> {
-  const dies = diesAt(scene.places.afterLastWrites);
-  expect((await within(scene.back(scene.args(), dies))).failed).toContain("dies here");
+async function crashAfterRollbackCopy(scene: FaultScene): Promise<void> {
+  const crash = crashAt(scene.points.afterLastWrites);
+  expect((await withCommandTimeout(scene.moveBack(scene.buildArgs(), crash))).failed).toContain("dies here");
 }

@@ -4,13 +4,13 @@
  * clock is set.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { untilQuorum } from "../../lab/old-zookeeper";
+import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import type { Scene } from "../direct/scene";
 
-const OFFSET = "/etc/clock-offset";
+const OFFSET_FILE = "/etc/clock-offset";
 const ENVIRONMENT = [
   "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1",
-  `FAKETIME_TIMESTAMP_FILE=${OFFSET}`,
+  `FAKETIME_TIMESTAMP_FILE=${OFFSET_FILE}`,
   "FAKETIME_NO_CACHE=1",
   "FAKETIME_DONT_FAKE_MONOTONIC=1",
   // Without this setting, libfaketime treats Java's monotonic waits as wall-clock waits, which then end immediately or
@@ -21,16 +21,16 @@ const ENVIRONMENT = [
 const EXPORTS = `export ${ENVIRONMENT.map((assignment) => `'${assignment}'`).join(" ")}`;
 
 /** Enables libfaketime on the hosts and reboots them. A target server uses the fake clock from its next start. */
-export async function giveClocks(scene: Scene, hosts: readonly string[]): Promise<void> {
+export async function installFakeClocks(scene: Scene, hosts: readonly string[]): Promise<void> {
   for (const name of hosts) {
     await setHostClock(scene, name, 0);
     // sshd uses only the first line with a keyword.
-    await scene.on(name, 'sed -i "s|^SetEnv .*|& $*|" /etc/ssh/sshd_config', ...ENVIRONMENT);
+    await scene.runOnHost(name, 'sed -i "s|^SetEnv .*|& $*|" /etc/ssh/sshd_config', ...ENVIRONMENT);
     if (scene.lab.host(name).spec.role === "old-zookeeper") await addToJavaEnv(scene, name, EXPORTS);
     await scene.lab.host(name).kill();
     await scene.lab.host(name).start();
   }
-  await untilQuorum(scene.lab.oldEnsemble);
+  await waitForLabQuorum(scene.lab.oldEnsemble);
 }
 
 /** @param days offset from the real time */
@@ -40,7 +40,7 @@ export async function setHostClock(scene: Scene, name: string, days: number): Pr
 
 /** Much shorter than a session timeout, and longer than the time between two followers that join together. */
 const TICK_MS = 2000;
-const ONCE = "/etc/clock-once";
+const NEXT_START_ONLY_FILE = "/etc/clock-once";
 
 /**
  * While `act` runs, gives each source server a clock that advances only every two seconds, for its next start only.
@@ -49,25 +49,25 @@ const ONCE = "/etc/clock-once";
  */
 export async function withCoarseClocks<T>(scene: Scene, act: () => Promise<T>): Promise<T> {
   const names = scene.lab.oldEnsemble.map(({ name }) => name);
-  const setAll = (time: string) => Promise.all(names.map((name) => setClock(scene, name, time)));
-  const tick = async () => setAll(await scene.on(names[0]!, "date '+%F %T'"));
-  await tick();
+  const setAllClocks = (time: string) => Promise.all(names.map((name) => setClock(scene, name, time)));
+  const advanceClocks = async () => setAllClocks(await scene.runOnHost(names[0]!, "date '+%F %T'"));
+  await advanceClocks();
   for (const name of names) {
-    await addToJavaEnv(scene, name, `if [ "$1" = start ] && rm ${ONCE} 2>/dev/null; then ${EXPORTS}; fi`);
-    await scene.on(name, `touch ${ONCE}`);
+    await addToJavaEnv(scene, name, `if [ "$1" = start ] && rm ${NEXT_START_ONLY_FILE} 2>/dev/null; then ${EXPORTS}; fi`);
+    await scene.runOnHost(name, `touch ${NEXT_START_ONLY_FILE}`);
   }
   const acting = act();
   const hasEnded = Promise.allSettled([acting]);
-  while (!(await Promise.race([hasEnded, sleep(TICK_MS)]))) await tick();
-  await setAll("+0");
+  while (!(await Promise.race([hasEnded, sleep(TICK_MS)]))) await advanceClocks();
+  await setAllClocks("+0");
   return acting;
 }
 
 /** @param time an offset such as `+1d`, or a date and time at which the clock stands still */
 function setClock(scene: Scene, name: string, time: string): Promise<string> {
-  return scene.on(name, 'echo "$1" >"$2.new"; mv "$2.new" "$2"', time, OFFSET);
+  return scene.runOnHost(name, 'echo "$1" >"$2.new"; mv "$2.new" "$2"', time, OFFSET_FILE);
 }
 
 function addToJavaEnv(scene: Scene, name: string, line: string): Promise<string> {
-  return scene.on(name, 'echo "$1" >>"$2"', line, `${scene.lab.inventory.source.home}/conf/java.env`);
+  return scene.runOnHost(name, 'echo "$1" >>"$2"', line, `${scene.lab.inventory.source.home}/conf/java.env`);
 }

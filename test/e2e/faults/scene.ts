@@ -5,25 +5,25 @@
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import type { Lab } from "../../lab/lab";
-import { betweenSteps, happening, within } from "../direct/faults";
-import { after, LAST_WRITES, type Place } from "../direct/places";
-import { Scene, type OnStep, type SceneStrategy, type Told } from "../direct/scene";
-import { readTree, write, type Tree } from "../direct/tree";
+import { runWithFaultBetweenSteps, runWithConcurrentFault, withCommandTimeout } from "../direct/faults";
+import { afterStep, LAST_WRITES, type RunPoint } from "../direct/places";
+import { Scene, type StepListener, type SceneStrategy, type CapturedRun } from "../direct/scene";
+import { readTree, createZnodes, type Tree } from "../direct/tree";
 
 /** Fault scenarios, keyed by test title. */
-export type Faults = Readonly<Record<string, (scene: FaultScene) => Promise<void>>>;
+export type FaultScenarios = Readonly<Record<string, (scene: FaultScene) => Promise<void>>>;
 
 /** Equivalent points in a move, which each strategy reaches after a different step. */
-const PLACES = {
+const RUN_POINTS = {
   snapshot: {
-    beforeFence: after("zk.compact"),
+    beforeFence: afterStep("zk.compact"),
     beforeStart: LAST_WRITES,
-    afterLastWrites: after("zk.awaitQuorum"),
+    afterLastWrites: afterStep("zk.awaitQuorum"),
   },
   live: {
-    beforeFence: after("check replication"),
-    beforeStart: after("zk.distribute"),
-    afterLastWrites: after("open"),
+    beforeFence: afterStep("check replication"),
+    beforeStart: afterStep("zk.distribute"),
+    afterLastWrites: afterStep("open"),
   },
 };
 
@@ -34,7 +34,7 @@ const PLACES = {
 export function useFaultScene(strategy: SceneStrategy): () => FaultScene {
   let scene: FaultScene;
   beforeAll(async () => {
-    scene = await FaultScene.openFor(strategy);
+    scene = await FaultScene.openWithStrategy(strategy);
   });
   afterAll(() => scene?.close());
   return () => scene;
@@ -55,59 +55,59 @@ export class FaultScene extends Scene {
     super(lab, false, strategy);
   }
 
-  static async openFor(strategy: SceneStrategy): Promise<FaultScene> {
+  static async openWithStrategy(strategy: SceneStrategy): Promise<FaultScene> {
     const { lab } = await Scene.open("zookeeper");
     const { old } = lab.inventory;
-    await write(old, "/kept", 200);
+    await createZnodes(old, "/kept", 200);
     return new FaultScene(lab, await readTree(old), strategy);
   }
 
-  get places(): (typeof PLACES)["live"] {
-    return PLACES[this.strategy ?? "live"];
+  get points(): (typeof RUN_POINTS)["live"] {
+    return RUN_POINTS[this.strategy ?? "live"];
   }
 
   /** Runs a fault-free move to `side`, unless that side is already active. */
-  async beOn(side: ActiveSide): Promise<void> {
-    if (this.active !== side) await this.thenAgain(side);
+  async ensureActiveSide(side: ActiveSide): Promise<void> {
+    if (this.active !== side) await this.expectMoveSucceeds(side);
   }
 
   /** Creates 20 znodes below `path` on the target, and adds them to the expected tree. */
   async writeOnTarget(path: string): Promise<void> {
     const { new: target } = this.lab.inventory;
-    this.writtenOnTarget = [path, ...(await write(target, path, 20))];
+    this.writtenOnTarget = [path, ...(await createZnodes(target, path, 20))];
     this.expected = await readTree(target);
   }
 
   /** Runs a move, and starts `injectFault` at `point` while the move continues. */
-  moveWhile(to: ActiveSide, place: Place, happen: () => Promise<unknown>): Promise<Told> {
-    return happening((onStep) => this.move(this.args(), to, onStep), place, happen);
+  moveWithConcurrentFault(to: ActiveSide, point: RunPoint, injectFault: () => Promise<unknown>): Promise<CapturedRun> {
+    return runWithConcurrentFault((onStep) => this.move(this.buildArgs(), to, onStep), point, injectFault);
   }
 
   /** Like {@link moveWithConcurrentFault}, but the next step waits until `injectFault` has finished. */
-  moveWaitingFor(to: ActiveSide, place: Place, happen: () => Promise<unknown>): Promise<Told> {
-    return betweenSteps((onStep) => this.move(this.args(), to, onStep), place, happen);
+  moveWithFaultBetweenSteps(to: ActiveSide, point: RunPoint, injectFault: () => Promise<unknown>): Promise<CapturedRun> {
+    return runWithFaultBetweenSteps((onStep) => this.move(this.buildArgs(), to, onStep), point, injectFault);
   }
 
   /** Runs a move without a fault, and expects that it succeeds and that the destination has every znode. */
-  async thenAgain(to: ActiveSide): Promise<void> {
-    const told = await within(this.move(this.args(), to));
-    expect(told).toMatchObject({ failed: "" });
-    await this.expectWhole(to);
+  async expectMoveSucceeds(to: ActiveSide): Promise<void> {
+    const result = await withCommandTimeout(this.move(this.buildArgs(), to));
+    expect(result).toMatchObject({ failed: "" });
+    await this.expectAllZnodes(to);
   }
 
-  async expectWhole(side: ActiveSide): Promise<void> {
+  async expectAllZnodes(side: ActiveSide): Promise<void> {
     const { old, new: target } = this.lab.inventory;
     expect(await readTree(side === "target" ? target : old)).toEqual(this.expected);
   }
 
-  backAcceptingLoss(): Promise<Told> {
-    return this.back({ ...this.args(), acceptDataLoss: true });
+  rollBackAcceptingLoss(): Promise<CapturedRun> {
+    return this.moveBack({ ...this.buildArgs(), acceptDataLoss: true });
   }
 
   /**
    * Returns the sorted paths that are missing or different on the source, and no longer expects them in later moves.
    */
-  async takeLosses(): Promise<string[]> {
+  async collectLostPaths(): Promise<string[]> {
     const before = this.expected;
     this.expected = await readTree(this.lab.inventory.old);
     return Object.keys(before)
@@ -115,8 +115,8 @@ export class FaultScene extends Scene {
       .sort();
   }
 
-  async newFollowers(): Promise<[string, string]> {
-    const leader = await this.newLeader();
+  async findTargetFollowers(): Promise<[string, string]> {
+    const leader = await this.findTargetLeader();
     return this.newEnsemble.map(({ name }) => name).filter((name) => name !== leader) as [string, string];
   }
 
@@ -127,16 +127,16 @@ export class FaultScene extends Scene {
   /**
    * Waits until no host lock is held. A host that was cut off releases its lock after 30 s without the lock's owner.
    */
-  async untilUnlocked(): Promise<void> {
+  async waitUntilUnlocked(): Promise<void> {
     const wait = "flock --verbose --wait 60 /var/lib/pulumi-zookeeper/lock true";
-    await Promise.all(this.lab.specs.map(({ name }) => this.on(name, wait)));
+    await Promise.all(this.lab.specs.map(({ name }) => this.runOnHost(name, wait)));
   }
 
-  protected override async move(args: MigrationArgs, to: ActiveSide, onStep?: OnStep): Promise<Told> {
-    const told = await super.move(args, to, onStep);
+  protected override async move(args: MigrationArgs, to: ActiveSide, onStep?: StepListener): Promise<CapturedRun> {
+    const result = await super.move(args, to, onStep);
     // Detects a silent fallback to a snapshot in a live migration. Only a rollback from a broken target may fall back.
-    if (!this.strategy && to === "target") expect(told.said).not.toContain("copy the rest of");
-    this.active = told.failed === "" ? to : undefined;
-    return told;
+    if (!this.strategy && to === "target") expect(result.output).not.toContain("copy the rest of");
+    this.active = result.failed === "" ? to : undefined;
+    return result;
   }
 }

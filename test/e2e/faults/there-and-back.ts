@@ -2,33 +2,33 @@
  * Alternates between a fault in a migration and a fault in a rollback. Few moves are then needed only to set up a test,
  * and each direction has to cope with what the previous fault left behind.
  */
-import { untilQuorum } from "../../lab/old-zookeeper";
+import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import type { SceneStrategy } from "../direct/scene";
-import { BROKEN_TARGET } from "./broken-target";
-import { DEAD_ON_THE_WAY_BACK, DEAD_ON_THE_WAY_FORWARD } from "./dead-host";
-import { ON_THE_WAY_FORWARD } from "./forward";
+import { BROKEN_TARGET_FAULTS } from "./broken-target";
+import { DEAD_HOST_ROLLBACK_FAULTS, DEAD_HOST_MIGRATION_FAULTS } from "./dead-host";
+import { MIGRATION_FAULTS } from "./forward";
 import { useFaultScene } from "./scene";
 
-const forward = Object.entries({ ...DEAD_ON_THE_WAY_FORWARD, ...ON_THE_WAY_FORWARD });
-const back = Object.entries({ ...BROKEN_TARGET, ...DEAD_ON_THE_WAY_BACK });
+const migrationFaults = Object.entries({ ...DEAD_HOST_MIGRATION_FAULTS, ...MIGRATION_FAULTS });
+const rollbackFaults = Object.entries({ ...BROKEN_TARGET_FAULTS, ...DEAD_HOST_ROLLBACK_FAULTS });
 
-export function testThereAndBack(strategy: SceneStrategy): void {
-  const sceneOf = useFaultScene(strategy);
-  afterEach(() => Promise.all(sceneOf().newEnsemble.map(({ name }) => sceneOf().lab.host(name).start())));
+export function testRoundTripFaults(strategy: SceneStrategy): void {
+  const getScene = useFaultScene(strategy);
+  afterEach(() => Promise.all(getScene().newEnsemble.map(({ name }) => getScene().lab.host(name).start())));
 
-  for (let round = 0; round < Math.max(forward.length, back.length); round++) {
-    for (const [name, fault] of forward.slice(round, round + 1)) {
+  for (let round = 0; round < Math.max(migrationFaults.length, rollbackFaults.length); round++) {
+    for (const [name, fault] of migrationFaults.slice(round, round + 1)) {
       test(`migration: ${name}`, async () => {
-        const scene = sceneOf();
-        await scene.beOn("source");
-        await untilQuorum(scene.lab.oldEnsemble);
+        const scene = getScene();
+        await scene.ensureActiveSide("source");
+        await waitForLabQuorum(scene.lab.oldEnsemble);
         await fault(scene);
       });
     }
-    for (const [name, fault] of back.slice(round, round + 1)) {
+    for (const [name, fault] of rollbackFaults.slice(round, round + 1)) {
       test(`rollback: ${name}`, async () => {
-        const scene = sceneOf();
-        await scene.beOn("target");
+        const scene = getScene();
+        await scene.ensureActiveSide("target");
         await scene.writeOnTarget(`/since-${round}`);
         await fault(scene);
       });

@@ -3,18 +3,18 @@ import { ZK_CLIENT_PORT } from "../../lab/layout";
 import type { LabHost } from "../../lab/host";
 
 /** Returns the distinct addresses of the ZooKeeper servers that the host is connected to. */
-export async function serversOf(host: LabHost): Promise<string[]> {
-  const peers = await established(host, `dport = :${ZK_CLIENT_PORT}`);
+export async function listConnectedServers(host: LabHost): Promise<string[]> {
+  const peers = await listEstablishedConnections(host, `dport = :${ZK_CLIENT_PORT}`);
   return [...new Set(peers.map(({ peer }) => peer))].sort();
 }
 
 /** Returns the distinct addresses of the clients that are connected to the host's ZooKeeper server. */
-export async function clientsOf(host: LabHost): Promise<string[]> {
-  const peers = await established(host, `sport = :${ZK_CLIENT_PORT}`);
+export async function listConnectedClients(host: LabHost): Promise<string[]> {
+  const peers = await listEstablishedConnections(host, `sport = :${ZK_CLIENT_PORT}`);
   return [...new Set(peers.map(({ peer }) => peer))].sort();
 }
 
-async function established(host: LabHost, filter: string): Promise<{ peer: string }[]> {
+async function listEstablishedConnections(host: LabHost, filter: string): Promise<{ peer: string }[]> {
   const { code, stdout, stderr } = await host.exec([
     "/usr/bin/ss",
     "-Htn",

@@ -3,24 +3,24 @@ import { createHash } from "node:crypto";
 import { createReadStream, lstatSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import { drain } from "../../../core/zookeeper/protocol/files/drain";
-import { unread, walkLog } from "../../../core/zookeeper/protocol/files/log";
-import { txnOf, type Txn } from "../../../core/zookeeper/protocol/files/txn";
-import { hostDir, ZK_DATA_LOG_DIR, type HostSpec } from "../../lab/layout";
+import { createEmptyVerdict, walkLog } from "../../../core/zookeeper/protocol/files/log";
+import { parseTxn, type Txn } from "../../../core/zookeeper/protocol/files/txn";
+import { getHostDir, ZK_DATA_LOG_DIR, type HostSpec } from "../../lab/layout";
 import type { Lab } from "../../lab/lab";
-import { capture } from "../../lab/shell";
-import { until } from "../../lab/wait";
+import { runAndCapture } from "../../lab/shell";
+import { pollUntil } from "../../lab/wait";
 import { parseFileName } from "../../../core/zookeeper/protocol/files/file-name";
 
 /** Ignored in comparisons, because the host's services write there constantly and sshd logs every login. */
-const LOGS = ["/var/log", "/alidata1/log"];
+const LOG_DIRECTORIES = ["/var/log", "/alidata1/log"];
 
 /** Maps `HOST:PATH` to the type, mode, owner and SHA-256 of every file on the hosts' disks, except logs. */
-export function disksOf(hosts: readonly HostSpec[], besides: readonly string[] = []): Map<string, string> {
+export function fingerprintDisks(hosts: readonly HostSpec[], excluded: readonly string[] = []): Map<string, string> {
   const found = new Map<string, string>();
-  const skipped = [...LOGS, ...besides];
+  const skipped = [...LOG_DIRECTORIES, ...excluded];
   const walk = (host: string, path: string) => {
     if (skipped.includes(path)) return;
-    const file = join(hostDir(host), "upper", path);
+    const file = join(getHostDir(host), "upper", path);
     const stat = lstatSync(file);
     const kind = stat.isDirectory()
       ? "folder"
@@ -46,15 +46,15 @@ export function disksOf(hosts: readonly HostSpec[], besides: readonly string[] =
  * Like {@link fingerprintDisks}, but waits until the disks stop changing. A follower may write its transaction log
  * after the client has received its reply.
  */
-export async function settledDisks(
+export async function fingerprintSettledDisks(
   hosts: readonly HostSpec[],
-  besides: readonly string[] = [],
+  excluded: readonly string[] = [],
 ): Promise<Map<string, string>> {
-  let now = disksOf(hosts, besides);
-  await until("the hosts' disks are at rest", async () => {
+  let now = fingerprintDisks(hosts, excluded);
+  await pollUntil("the hosts' disks are at rest", async () => {
     const before = now;
-    now = disksOf(hosts, besides);
-    return changesOf(before, now)[0];
+    now = fingerprintDisks(hosts, excluded);
+    return diffFingerprints(before, now)[0];
   });
   return now;
 }
@@ -65,15 +65,15 @@ export async function settledDisks(
  * @param expression the tests to pass to `find`
  * @returns `HOST:PATH` of each file
  */
-export async function findOn(lab: Lab, which: string): Promise<string[]> {
+export async function findFilesOnHosts(lab: Lab, expression: string): Promise<string[]> {
   // Files that disappear during the search are ignored, but an invalid expression still fails.
-  const find = (folders: string) => `find ${folders} -ignore_readdir_race -xdev ${which}`;
+  const buildFindCommand = (folders: string) => `find ${folders} -ignore_readdir_race -xdev ${expression}`;
   const found = await Promise.all(
     lab.specs.map(async ({ name }) => {
-      const disk = join(hostDir(name), "upper");
+      const disk = join(getHostDir(name), "upper");
       const outputs = await Promise.all([
-        capture(["sh", "-c", `cd "$1" && ${find(".")}`, "sh", disk]),
-        lab.host(name).exec(["sh", "-c", `cd / && ${find("./tmp ./run")}`]),
+        runAndCapture(["sh", "-c", `cd "$1" && ${buildFindCommand(".")}`, "sh", disk]),
+        lab.host(name).exec(["sh", "-c", `cd / && ${buildFindCommand("./tmp ./run")}`]),
       ]);
       return outputs.flatMap(({ code, stdout, stderr }) => {
         if (code !== 0) throw new Error(`${name}: find: ${stderr}`);
@@ -86,20 +86,20 @@ export async function findOn(lab: Lab, which: string): Promise<string[]> {
 }
 
 /** Every transaction in the logs of a host's ZooKeeper server, oldest first. */
-export async function transactionsOn(host: string): Promise<Omit<Txn, "body">[]> {
-  const folder = join(hostDir(host), "upper", ZK_DATA_LOG_DIR, "version-2");
-  const firstZxid = (log: string) => Number.parseInt(log.slice("log.".length), 16);
-  const logs = readdirSync(folder).filter((name) => parseFileName(name)?.kind === "log");
+export async function readLoggedTransactions(host: string): Promise<Omit<Txn, "body">[]> {
+  const directory = join(getHostDir(host), "upper", ZK_DATA_LOG_DIR, "version-2");
+  const parseFirstZxid = (log: string) => Number.parseInt(log.slice("log.".length), 16);
+  const logs = readdirSync(directory).filter((name) => parseFileName(name)?.kind === "log");
   const found: Omit<Txn, "body">[] = [];
-  for (const log of logs.sort((a, b) => firstZxid(a) - firstZxid(b))) {
-    const file = join(folder, log);
-    await drain(walkLog(unread(file), createReadStream(file), (payload) => found.push(txnOf(payload))));
+  for (const log of logs.sort((a, b) => parseFirstZxid(a) - parseFirstZxid(b))) {
+    const file = join(directory, log);
+    await drain(walkLog(createEmptyVerdict(file), createReadStream(file), (payload) => found.push(parseTxn(payload))));
   }
   return found;
 }
 
 /** Returns one line for each path that was added, removed or changed. */
-export function changesOf(before: ReadonlyMap<string, string>, after: ReadonlyMap<string, string>): string[] {
+export function diffFingerprints(before: ReadonlyMap<string, string>, after: ReadonlyMap<string, string>): string[] {
   const paths = [...new Set([...before.keys(), ...after.keys()])].sort();
   return paths
     .filter((path) => before.get(path) !== after.get(path))

@@ -6,9 +6,9 @@
 import { basename } from "node:path";
 import { inspect } from "node:util";
 import { TestEnvironment } from "jest-environment-node";
-import { newCrashes } from "../../lab/clickhouse-log";
-import { keepEvidence } from "../../lab/evidence";
-import { clearGround, readRecord } from "../../lab/ground";
+import { collectNewCrashes } from "../../lab/clickhouse-log";
+import { saveFailureLogs } from "../../lab/evidence";
+import { removeLab, readLabRecord } from "../../lab/ground";
 
 /** The fields of a jest-circus event that this environment reads. */
 interface Event {
@@ -19,7 +19,7 @@ interface Event {
 }
 
 /** The jest-circus events that report a failure. `error` is an uncaught exception or an unhandled rejection. */
-const FAILURES = ["test_fn_failure", "hook_failure", "error"];
+const FAILURE_EVENTS = ["test_fn_failure", "hook_failure", "error"];
 
 export default class LabEnvironment extends TestEnvironment {
   private readonly file: string;
@@ -30,25 +30,25 @@ export default class LabEnvironment extends TestEnvironment {
   }
 
   handleTestEvent({ name, error, test, hook }: Event): void {
-    if (![...FAILURES, "test_fn_success"].includes(name) || !isOurLab()) return;
-    const crashes = test && newCrashes();
+    if (![...FAILURE_EVENTS, "test_fn_success"].includes(name) || !isLabOwnedByThisProcess()) return;
+    const crashes = test && collectNewCrashes();
     if (crashes) test.errors.push(crashes);
-    if (FAILURES.includes(name)) this.keep({ name, error, test, hook });
-    else if (crashes) this.keep({ name, error: crashes, test });
+    if (FAILURE_EVENTS.includes(name)) this.saveFailureEvidence({ name, error, test, hook });
+    else if (crashes) this.saveFailureEvidence({ name, error: crashes, test });
   }
 
-  private keep({ error, test, hook }: Event): void {
+  private saveFailureEvidence({ error, test, hook }: Event): void {
     const what = `${this.file}: ${test?.name ?? hook?.type ?? "uncaught error"}`;
-    process.stderr.write(`Failed: ${what}. ${keepEvidence(what, error?.stack ?? inspect(error))}\n`);
+    process.stderr.write(`Failed: ${what}. ${saveFailureLogs(what, error?.stack ?? inspect(error))}\n`);
   }
 
   /** Shuts down a lab that is still running, which happens when `beforeAll` fails before it has returned the lab. */
   override async teardown(): Promise<void> {
-    if (isOurLab()) await clearGround();
+    if (isLabOwnedByThisProcess()) await removeLab();
     await super.teardown();
   }
 }
 
-function isOurLab(): boolean {
-  return readRecord()?.bootedBy === process.pid;
+function isLabOwnedByThisProcess(): boolean {
+  return readLabRecord()?.bootedBy === process.pid;
 }

@@ -1,26 +1,26 @@
 /** A Pulumi program outside this checkout, run by the real CLI with its own state. */
 import { mkdirSync } from "node:fs";
-import { pulumiEnvironment, pulumiFolders } from "../../lab/pulumi";
-import { capture, must, type Output } from "../../lab/shell";
+import { buildPulumiEnvironment, getPulumiDirectories } from "../../lab/pulumi";
+import { runAndCapture, runOrThrow, type Output } from "../../lab/shell";
 
 /**
  * Creates an empty stack for the Pulumi program in `directory`.
  * @param path directories to prepend to PATH
  * @returns a function that runs `pulumi` with the given arguments
  */
-export async function programIn(
-  folder: string,
+export async function initProgramStack(
+  directory: string,
   ...path: string[]
 ): Promise<(...args: string[]) => Promise<Output>> {
-  for (const one of Object.values(pulumiFolders(folder))) mkdirSync(one);
-  const env = Object.entries(pulumiEnvironment(folder, path)).map(([name, value]) => `${name}=${value}`);
-  const command = (args: readonly string[]) => [
+  for (const pulumiDirectory of Object.values(getPulumiDirectories(directory))) mkdirSync(pulumiDirectory);
+  const env = Object.entries(buildPulumiEnvironment(directory, path)).map(([name, value]) => `${name}=${value}`);
+  const buildPulumiCommand = (args: readonly string[]) => [
     "env",
     ...env,
     "pulumi",
-    ...["--cwd", folder, "--non-interactive", "--color", "never"],
+    ...["--cwd", directory, "--non-interactive", "--color", "never"],
     ...args,
   ];
-  await must(command(["stack", "init", "test"]));
-  return (...args) => capture(command(args));
+  await runOrThrow(buildPulumiCommand(["stack", "init", "test"]));
+  return (...args) => runAndCapture(buildPulumiCommand(args));
 }

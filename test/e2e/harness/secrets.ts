@@ -7,9 +7,9 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { CLICKHOUSE_SERVICE, METRIKA_XML, untilWritable } from "../../lab/clickhouse";
-import { checkout, hostDir } from "../../lab/layout";
-import { commandLineOf, everyPid } from "../../lab/processes";
+import { CLICKHOUSE_SERVICE, METRIKA_XML, waitForWritableTables } from "../../lab/clickhouse";
+import { getCheckoutDir, getHostDir } from "../../lab/layout";
+import { readCommandLine, listAllPids } from "../../lab/processes";
 import { STACK_NAME, type StackOptions } from "../../lab/stack-config";
 import type { Stage } from "./stage";
 
@@ -20,19 +20,19 @@ const USERS_XML = "/etc/clickhouse-server/users.d/planted.xml";
 
 export interface Secrets {
   /** Expects no secret in `printed`, on the hosts' disks, in Pulumi's directory, or in any command line seen so far. */
-  expectNowhere(printed: readonly string[]): void;
+  expectNoLeaks(printed: readonly string[]): void;
   end(): void;
 }
 
 /** Configures the stack with the secrets, and begins to watch the command lines. */
 export async function plantSecrets(stage: Stage, options: StackOptions): Promise<Secrets> {
-  const folder = mkdtempSync(join(tmpdir(), "planted-"));
-  const keyFile = join(folder, "key");
+  const directory = mkdtempSync(join(tmpdir(), "planted-"));
+  const keyFile = join(directory, "key");
   execFileSync("ssh-keygen", ["-q", "-t", "ed25519", "-N", PASSPHRASE, "-f", keyFile]);
   const key = readFileSync(keyFile, "utf8").split("\n")[2] ?? "";
-  const plants = [PASSPHRASE, PASSWORD, IDENTITY, key];
-  await letIn(stage, readFileSync(`${keyFile}.pub`, "utf8"));
-  await guardClickHouse(stage);
+  const secrets = [PASSPHRASE, PASSWORD, IDENTITY, key];
+  await authorizeSshKey(stage, readFileSync(`${keyFile}.pub`, "utf8"));
+  await addClickHouseCredentials(stage);
   stage.configure((config) => {
     const { clickhouse } = config.consumers as Record<string, Record<string, unknown>>;
     Object.assign(clickhouse!, { query: { user: "planted" } });
@@ -43,14 +43,14 @@ export async function plantSecrets(stage: Stage, options: StackOptions): Promise
   setSecret(stage, "clickhousePassword", PASSWORD);
 
   // The files in which the secrets were planted do not count as leaks.
-  const planted = foundOnDisks(stage, plants);
-  const watch = watchCommandLines(plants);
+  const planted = findSecretsOnHosts(stage, secrets);
+  const watch = watchCommandLines(secrets);
   return {
-    expectNowhere(printed) {
+    expectNoLeaks(printed) {
       expect({
-        printed: plants.filter((plant) => printed.some((text) => text.includes(plant))),
-        disks: foundOnDisks(stage, plants).filter((path) => !planted.includes(path)),
-        state: foundBelow(stage.pulumi.folder, plants),
+        printed: secrets.filter((secret) => printed.some((text) => text.includes(secret))),
+        disks: findSecretsOnHosts(stage, secrets).filter((path) => !planted.includes(path)),
+        state: findSecretsInDirectory(stage.pulumi.folder, secrets),
         commandLines: [...watch.found],
       }).toEqual({ printed: [], disks: [], state: [], commandLines: [] });
       // Guards against a vacuous pass: the secrets were planted, a diff could have leaked them, and processes were
@@ -62,20 +62,20 @@ export async function plantSecrets(stage: Stage, options: StackOptions): Promise
     },
     end() {
       watch.end();
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(directory, { recursive: true, force: true });
     },
   };
 }
 
 export function setSecret(stage: Stage, key: string, value: string): void {
   execFileSync("pulumi", ["config", "set", "--secret", "--path", key, "--stack", STACK_NAME], {
-    cwd: checkout(),
+    cwd: getCheckoutDir(),
     env: { ...process.env, ...stage.pulumi.env },
     input: value,
   });
 }
 
-async function letIn(stage: Stage, publicKey: string): Promise<void> {
+async function authorizeSshKey(stage: Stage, publicKey: string): Promise<void> {
   const script = 'printf "%s" "$1" > /root/.ssh/authorized_keys';
   await Promise.all(
     stage.lab.specs.map(({ name }) => stage.lab.host(name).exec(["sh", "-c", script, "sh", publicKey])),
@@ -83,7 +83,7 @@ async function letIn(stage: Stage, publicKey: string): Promise<void> {
 }
 
 /** Adds a ClickHouse user with a password, and a ZooKeeper digest next to the nodes that the migration edits. */
-async function guardClickHouse(stage: Stage): Promise<void> {
+async function addClickHouseCredentials(stage: Stage): Promise<void> {
   const users = `<yandex><users><planted><password>${PASSWORD}</password><networks><ip>::/0</ip></networks>
 <profile>default</profile><quota>default</quota></planted></users></yandex>`;
   // The file is rewritten in place, because it is a mount point on one of the replicas.
@@ -95,26 +95,26 @@ printf "%s\\n" "$guarded" > "$3"; ${CLICKHOUSE_SERVICE} restart`;
     const { code, stderr } = await stage.lab.host(name).exec(argv);
     if (code !== 0) throw new Error(stderr);
   }
-  await untilWritable(stage.clickhouse);
+  await waitForWritableTables(stage.clickhouse);
 }
 
 /** Legitimate copies of edited files: the provider's backups, which only root can read, and ClickHouse's own copies. */
-const COPIES = [
+const ALLOWED_COPIES = [
   /^\/var\/lib\/pulumi-zookeeper\/[^/]+\/originals\//,
   /^\/var\/lib\/clickhouse\/preprocessed_configs\//,
 ];
 
 /** Returns `HOST:PATH` of each file that contains a planted secret, except for {@link ALLOWED_COPIES}. */
-export function foundOnDisks(stage: Stage, plants: readonly string[]): string[] {
+export function findSecretsOnHosts(stage: Stage, secrets: readonly string[]): string[] {
   return stage.lab.specs.flatMap(({ name }) =>
-    foundBelow(join(hostDir(name), "upper"), plants)
-      .filter((path) => !COPIES.some((copies) => copies.test(path)))
+    findSecretsInDirectory(join(getHostDir(name), "upper"), secrets)
+      .filter((path) => !ALLOWED_COPIES.some((copies) => copies.test(path)))
       .map((path) => `${name}:${path}`),
   );
 }
 
-export function foundBelow(root: string, plants: readonly string[]): string[] {
-  const patterns = plants.flatMap((plant) => ["-e", plant]);
+export function findSecretsInDirectory(root: string, secrets: readonly string[]): string[] {
+  const patterns = secrets.flatMap((secret) => ["-e", secret]);
   const { status, stdout, stderr } = spawnSync("grep", ["-rlaF", ...patterns, root], { encoding: "utf8" });
   if (status === null || status > 1) throw new Error(stderr);
   return stdout
@@ -124,17 +124,17 @@ export function foundBelow(root: string, plants: readonly string[]): string[] {
 }
 
 /** Polls the command lines of all processes on this machine, including those of the lab's hosts, for the secrets. */
-export function watchCommandLines(plants: readonly string[]) {
+export function watchCommandLines(secrets: readonly string[]) {
   const watch = { looks: 0, found: new Set<string>(), end: () => clearTimeout(timer) };
-  const observe = () => {
+  const scanProcesses = () => {
     watch.looks++;
-    for (const pid of everyPid()) {
-      const line = commandLineOf(pid);
-      if (plants.some((plant) => line.includes(plant))) watch.found.add(line);
+    for (const pid of listAllPids()) {
+      const line = readCommandLine(pid);
+      if (secrets.some((secret) => line.includes(secret))) watch.found.add(line);
     }
     // Pauses between scans, because other end-to-end tests share this machine.
-    timer = setTimeout(observe, 50).unref();
+    timer = setTimeout(scanProcesses, 50).unref();
   };
-  let timer = setTimeout(observe).unref();
+  let timer = setTimeout(scanProcesses).unref();
   return watch;
 }

@@ -10,18 +10,18 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Versions } from "../../lab/assets";
-import { serverInUse, untilWritable, type ClickHouseOptions } from "../../lab/clickhouse";
-import { startsOf } from "../../lab/clickhouse-log";
+import { queryConnectedZooKeeper, waitForWritableTables, type ClickHouseOptions } from "../../lab/clickhouse";
+import { countClickHouseStarts } from "../../lab/clickhouse-log";
 import { bootLab, type Lab, type LabOptions } from "../../lab/lab";
 import type { HostSpec, Scenario } from "../../lab/layout";
-import { checkout, withRole, ZK_CLIENT_PORT } from "../../lab/layout";
+import { getCheckoutDir, filterByRole, ZK_CLIENT_PORT } from "../../lab/layout";
 import { Load, NEVER_PAUSED } from "../../lab/load/process";
 import { PulumiStack } from "../../lab/pulumi";
 import { ZK_SECURE_PORT } from "../../lab/security";
-import { capture, must, type Output } from "../../lab/shell";
-import { STACK_NAME, stackConfig, type StackOptions } from "../../lab/stack-config";
+import { runAndCapture, runOrThrow, type Output } from "../../lab/shell";
+import { STACK_NAME, buildStackConfig, type StackOptions } from "../../lab/stack-config";
 
-const CLI = [process.execPath, join(checkout(), "dist/cli/pulumi-zookeeper.js")];
+const CLI = [process.execPath, join(getCheckoutDir(), "dist/cli/pulumi-zookeeper.js")];
 
 export type StackConfig = Record<string, unknown> & { options: Record<string, unknown> };
 
@@ -41,7 +41,7 @@ export function useStage({ metrics = false, strategy, ...options }: StageOptions
   const stage = new Stage(metrics, strategy);
   process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ""} --require "${require.resolve("./code-cache.cjs")}"`;
   beforeAll(() => stage.boot({ znodes: 500, ...options }));
-  afterAll(() => stage.down());
+  afterAll(() => stage.shutDown());
   return stage;
 }
 
@@ -72,7 +72,7 @@ export class Stage {
   }
 
   get new(): HostSpec[] {
-    return withRole(this.lab.specs, "new-zookeeper");
+    return filterByRole(this.lab.specs, "new-zookeeper");
   }
 
   get clickhouse(): HostSpec[] {
@@ -84,13 +84,13 @@ export class Stage {
     change: (stackSettings: StackConfig) => void = () => undefined,
     options: StackOptions = {},
   ): void {
-    const stackSettings = this.config(options);
+    const stackSettings = this.buildConfig(options);
     change(stackSettings);
     this.pulumi.configure(stackSettings);
   }
 
-  config(options: StackOptions = {}): StackConfig {
-    const stackSettings = structuredClone(stackConfig(this.lab.inventory, options));
+  buildConfig(options: StackOptions = {}): StackConfig {
+    const stackSettings = structuredClone(buildStackConfig(this.lab.inventory, options));
     if (!this.metrics) Object.assign(stackSettings["target"] as object, { metrics: false });
     const { strategy } = this;
     return {
@@ -100,14 +100,14 @@ export class Stage {
   }
 
   /** Returns the full plan of the last preview, as `pulumi-zookeeper plan` prints it. */
-  plan(): Promise<string> {
-    return must([...CLI, "plan", "--reports", this.pulumi.reports]);
+  readPlan(): Promise<string> {
+    return runOrThrow([...CLI, "plan", "--reports", this.pulumi.reports]);
   }
 
   /** Runs `pulumi-zookeeper` for the lab's stack. */
-  cli(...args: string[]): Promise<Output> {
+  runCli(...args: string[]): Promise<Output> {
     const env = Object.entries(this.pulumi.env).map(([name, value]) => `${name}=${value}`);
-    return capture(["env", "-C", checkout(), ...env, ...CLI, ...args, "--stack", STACK_NAME]);
+    return runAndCapture(["env", "-C", getCheckoutDir(), ...env, ...CLI, ...args, "--stack", STACK_NAME]);
   }
 
   /**
@@ -122,7 +122,7 @@ export class Stage {
   /** Starts inserts and SELECTs on each replica. Do not declare this load in the stack, so that it is never paused. */
   async startUnpausedLoad(): Promise<Load> {
     this.load = await Load.start(this.folder, { ...NEVER_PAUSED, inserts: 2, selects: 2 });
-    this.startsAtLoad = this.starts();
+    this.startsAtLoad = this.countClickHouseStarts();
     return this.load;
   }
 
@@ -131,18 +131,18 @@ export class Stage {
    * and no server has restarted since {@link startUnpausedLoad}.
    * @param secure whether the replicas connect to the TLS port
    */
-  async expectUnnoticed(side: "old" | "new", { secure = false } = {}): Promise<void> {
+  async expectClientsUndisturbed(side: "old" | "new", { secure = false } = {}): Promise<void> {
     const load = this.load;
     if (!load) throw new Error("there is no load");
-    await load.untilWriting();
+    await load.waitForWrites();
     const ensemble = this.lab.inventory[side];
     const servers = this[side].map(({ address }) =>
       secure ? `secure://${address}:${ZK_SECURE_PORT}` : `${address}:${ZK_CLIENT_PORT}`,
     );
-    for (const host of this.clickhouse) expect(servers).toContain(await serverInUse(host));
+    for (const host of this.clickhouse) expect(servers).toContain(await queryConnectedZooKeeper(host));
     const { missing } = await load.verify(this.lab.inventory, ensemble);
-    const { failures, selects } = load.statements();
-    expect({ missing, failures, startCounts: this.starts() }).toEqual({
+    const { failures, selects } = load.getStatementStats();
+    expect({ missing, failures, startCounts: this.countClickHouseStarts() }).toEqual({
       missing: [],
       failures: [],
       startCounts: this.startsAtLoad,
@@ -151,30 +151,30 @@ export class Stage {
   }
 
   /** Returns how many times each ClickHouse server has started. */
-  starts(): number[] {
-    return this.clickhouse.map(({ name }) => startsOf(name));
+  countClickHouseStarts(): number[] {
+    return this.clickhouse.map(({ name }) => countClickHouseStarts(name));
   }
 
   async boot(options: LabOptions): Promise<void> {
     this.folder = mkdtempSync(join(tmpdir(), "journey-"));
     this.booted = await bootLab({ ...options, replace: true });
-    this.running = await PulumiStack.create(join(this.folder, "pulumi"), this.config());
+    this.running = await PulumiStack.create(join(this.folder, "pulumi"), this.buildConfig());
   }
 
   /** Expects every acknowledged write on the given ensemble and on every replica. Pauses the load while checking. */
-  async expectComplete(side: "old" | "new"): Promise<void> {
+  async expectNoWritesLost(side: "old" | "new"): Promise<void> {
     const load = this.load;
     if (!load) throw new Error("there is no load");
-    await load.untilWriting();
-    await untilWritable(this.clickhouse);
-    await load.give("pause");
+    await load.waitForWrites();
+    await waitForWritableTables(this.clickhouse);
+    await load.sendCommand("pause");
     const { rows, znodes, missing } = await load.verify(this.lab.inventory, this.lab.inventory[side]);
     expect([rows > 0, znodes > 0, missing]).toEqual([true, true, []]);
-    await load.give("resume");
-    await load.untilWriting();
+    await load.sendCommand("resume");
+    await load.waitForWrites();
   }
 
-  async down(): Promise<void> {
+  async shutDown(): Promise<void> {
     await this.load?.end();
     await this.booted?.down();
     rmSync(this.folder, { recursive: true, force: true });

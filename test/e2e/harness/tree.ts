@@ -5,7 +5,7 @@
  * writes are checked with the native client.
  */
 import { createHash } from "node:crypto";
-import { directlyTo } from "../../../core/host/direct";
+import { createDirectDialler } from "../../../core/host/direct";
 import {
   Code,
   KeeperError,
@@ -26,7 +26,7 @@ export interface Znode {
 
 export type Tree = ReadonlyMap<string, Znode>;
 
-const IN_FLIGHT = 64;
+const MAX_CONCURRENT_READS = 64;
 
 /** Connects to the server without SSH, and authenticates as the load's user so that the load's znodes are readable. */
 export async function withClient<T>(
@@ -34,7 +34,7 @@ export async function withClient<T>(
   act: (client: ZooKeeperClient) => Promise<T>,
 ): Promise<T> {
   const [address = "", port = "2181"] = server.split(":");
-  const client = await connectZooKeeper({ host: directlyTo(address), port: Number(port) });
+  const client = await connectZooKeeper({ host: createDirectDialler(address), port: Number(port) });
   try {
     await client.addAuth("digest", Buffer.from(LOAD_DIGEST));
     return await act(client);
@@ -45,12 +45,12 @@ export async function withClient<T>(
 
 /** @param server `HOST:PORT` */
 export function readTree(server: string): Promise<Tree> {
-  return walk(server, readZnode);
+  return walkTree(server, readZnode);
 }
 
 /** Reads only the stats, with a third of the requests. @param server `HOST:PORT` */
 export function readStats(server: string): Promise<ReadonlyMap<string, Stat>> {
-  return walk(server, async (client, path) => {
+  return walkTree(server, async (client, path) => {
     const { children, stat } = await client.getChildren(path);
     return { found: stat, children };
   });
@@ -61,33 +61,33 @@ export const isEphemeral = ({ ephemeralOwner }: Stat): boolean => ephemeralOwner
 /**
  * Returns one line for each difference in a persistent znode of `before`, and for each znode that is new in `after`.
  */
-export function differences(before: Tree, after: Tree): string[] {
+export function diffTrees(before: Tree, after: Tree): string[] {
   const persistent = [...before.values()].filter(({ stat }) => !isEphemeral(stat));
-  const lines = persistent.flatMap((was) => {
-    const is = after.get(was.path);
-    return is ? differenceOf(was, is) : [`${was.path}: missing`];
+  const lines = persistent.flatMap((original) => {
+    const current = after.get(original.path);
+    return current ? diffZnodes(original, current) : [`${original.path}: missing`];
   });
   const added = [...after.keys()].filter((path) => {
-    const was = before.get(path);
-    return was === undefined || isEphemeral(was.stat);
+    const original = before.get(path);
+    return original === undefined || isEphemeral(original.stat);
   });
   return [...lines, ...added.map((path) => `${path}: was not there`)];
 }
 
-function differenceOf(was: Znode, is: Znode): string[] {
+function diffZnodes(original: Znode, current: Znode): string[] {
   const fields: (keyof Stat)[] = ["version", "aversion", "czxid", "mzxid", "ctime", "mtime"];
   const lines = fields
-    .filter((field) => was.stat[field] !== is.stat[field])
-    .map((field) => `${was.path}: ${field} ${was.stat[field]} → ${is.stat[field]}`);
-  if (was.sha256 !== is.sha256) lines.push(`${was.path}: data differs`);
-  if (was.acl !== is.acl) lines.push(`${was.path}: ACL ${was.acl} → ${is.acl}`);
-  if (is.stat.cversion < was.stat.cversion)
-    lines.push(`${was.path}: cversion fell from ${was.stat.cversion} to ${is.stat.cversion}`);
+    .filter((field) => original.stat[field] !== current.stat[field])
+    .map((field) => `${original.path}: ${field} ${original.stat[field]} → ${current.stat[field]}`);
+  if (original.sha256 !== current.sha256) lines.push(`${original.path}: data differs`);
+  if (original.acl !== current.acl) lines.push(`${original.path}: ACL ${original.acl} → ${current.acl}`);
+  if (current.stat.cversion < original.stat.cversion)
+    lines.push(`${original.path}: cversion fell from ${original.stat.cversion} to ${current.stat.cversion}`);
   return lines;
 }
 
 /** Creates a sequential znode below `parent`, deletes it, and returns its number. */
-export function nextNumber(server: string, parent: string): Promise<number> {
+export function probeNextSequenceNumber(server: string, parent: string): Promise<number> {
   return withClient(server, async (client) => {
     const path = await client.create(`${parent === "/" ? "" : parent}/probe-`, Buffer.alloc(0), {
       mode: "persistentSequential",
@@ -97,22 +97,22 @@ export function nextNumber(server: string, parent: string): Promise<number> {
   });
 }
 
-interface Read<T> {
+interface ZnodeRead<T> {
   readonly found: T;
   /** Names of the children, without the parent's path. */
   readonly children: readonly string[];
 }
 
 /** Reads every znode, skipping any that is deleted during the walk because a session ends or a consumer cleans up. */
-function walk<T>(
+function walkTree<T>(
   server: string,
-  read: (client: ZooKeeperClient, path: string) => Promise<Read<T>>,
+  read: (client: ZooKeeperClient, path: string) => Promise<ZnodeRead<T>>,
 ): Promise<ReadonlyMap<string, T>> {
   return withClient(server, async (client) => {
     await client.sync("/");
     const tree = new Map<string, T>();
     const waiting = ["/"];
-    const one = async (path: string) => {
+    const visitZnode = async (path: string) => {
       const { found, children } = await read(client, path);
       tree.set(path, found);
       const inside = path === "/" ? "" : path;
@@ -121,17 +121,17 @@ function walk<T>(
       );
     };
     while (waiting.length > 0) {
-      await Promise.all(waiting.splice(0, IN_FLIGHT).map((path) => one(path).catch(unlessGone)));
+      await Promise.all(waiting.splice(0, MAX_CONCURRENT_READS).map((path) => visitZnode(path).catch(ignoreNoNodeError)));
     }
     return tree;
   });
 }
 
-function unlessGone(error: unknown): void {
+function ignoreNoNodeError(error: unknown): void {
   if (!(error instanceof KeeperError && error.keeperCode === Code.noNode)) throw error;
 }
 
-async function readZnode(client: ZooKeeperClient, path: string): Promise<Read<Znode>> {
+async function readZnode(client: ZooKeeperClient, path: string): Promise<ZnodeRead<Znode>> {
   const [{ data, stat }, { acl }, { children }] = await Promise.all([
     client.getData(path),
     client.getACL(path),

@@ -4,11 +4,11 @@
  */
 import { Command } from "commander";
 import { readInventory } from "../inventory";
-import { inventoryFile } from "../layout";
-import { LedgerReader, longestPauses } from "./ledger";
+import { getInventoryFile } from "../layout";
+import { LedgerReader, findLongestPauses } from "./ledger";
 import { verifyLedger } from "./verify";
 
-const PRINTED_AT_MOST = 50;
+const MAX_PRINTED_LINES = 50;
 
 interface Options {
   readonly ledger: string;
@@ -21,12 +21,12 @@ async function main(options: Options): Promise<void> {
   const replicas = Object.values(inventory.hosts).filter((host) => host.role === "clickhouse");
   const entries = new LedgerReader(options.ledger).entries();
   const verdict = await verifyLedger(entries, options.connect ?? inventory.old, replicas);
-  for (const pause of longestPauses(entries)) {
+  for (const pause of findLongestPauses(entries)) {
     console.log(`${pause.who.padEnd(8)} longest pause ${(pause.ms / 1000).toFixed(1)} s`);
   }
-  for (const line of verdict.missing.slice(0, PRINTED_AT_MOST)) console.error(line);
-  if (verdict.missing.length > PRINTED_AT_MOST)
-    console.error(`… and ${verdict.missing.length - PRINTED_AT_MOST} more`);
+  for (const line of verdict.missing.slice(0, MAX_PRINTED_LINES)) console.error(line);
+  if (verdict.missing.length > MAX_PRINTED_LINES)
+    console.error(`… and ${verdict.missing.length - MAX_PRINTED_LINES} more`);
   const found =
     verdict.missing.length === 0 ? "all of it is there" : `${verdict.missing.length} missing or different`;
   console.log(`acknowledged: ${verdict.rows} rows, ${verdict.znodes} znodes; ${found}`);
@@ -35,7 +35,7 @@ async function main(options: Options): Promise<void> {
 
 new Command("check")
   .requiredOption("--ledger <file>", "what test/lab/load/main.ts wrote")
-  .option("--inventory <file>", "the lab's inventory", inventoryFile())
+  .option("--inventory <file>", "the lab's inventory", getInventoryFile())
   .option("--connect <servers>", "ensemble that must hold the znodes (default: the old one)")
   .action(main)
   .parseAsync()

@@ -10,17 +10,17 @@ import { createInterface } from "node:readline";
 import { BRIDGE_ADDRESS } from "../layout";
 
 export const CONTROL_PORT = 7711;
-const ANSWER_WITHIN_MS = 60_000;
+const REPLY_TIMEOUT_MS = 60_000;
 
 export type CommandHandler = (command: string, argument: string) => Promise<string>;
 
-export function listen(handle: CommandHandler): Promise<Server> {
+export function listenForCommands(handle: CommandHandler): Promise<Server> {
   const server = createServer((socket) => {
     socket.on("error", () => socket.destroy());
     createInterface({ input: socket }).on("line", (line) => {
       const [command = "", argument = ""] = line.trim().split(/\s+/, 2);
       handle(command, argument).then(
-        (said) => socket.end(`ok ${said}\n`),
+        (reply) => socket.end(`ok ${reply}\n`),
         (error: Error) => socket.end(`error ${error.message}\n`),
       );
     });
@@ -35,15 +35,15 @@ export function listen(handle: CommandHandler): Promise<Server> {
  * Sends a command to the running load.
  * @throws Error if the load generator rejects the command or is not running
  */
-export function give(command: string): Promise<string> {
+export function sendLoadCommand(command: string): Promise<string> {
   return new Promise((resolve, reject) => {
     let answer = "";
-    const socket = connect({ host: BRIDGE_ADDRESS, port: CONTROL_PORT, timeout: ANSWER_WITHIN_MS }, () =>
+    const socket = connect({ host: BRIDGE_ADDRESS, port: CONTROL_PORT, timeout: REPLY_TIMEOUT_MS }, () =>
       socket.write(`${command}\n`),
     );
     socket.setEncoding("utf8");
     socket.on("data", (text: string) => (answer += text));
-    socket.on("timeout", () => socket.destroy(new Error(`no answer within ${ANSWER_WITHIN_MS} ms`)));
+    socket.on("timeout", () => socket.destroy(new Error(`no answer within ${REPLY_TIMEOUT_MS} ms`)));
     socket.on("error", reject);
     socket.on("close", () => {
       if (answer.startsWith("ok ")) resolve(answer.slice(3).trim());

@@ -5,7 +5,7 @@
  */
 import { createHash } from "node:crypto";
 import { TABLES } from "../clickhouse";
-import { send, type Client } from "./statement";
+import { sendStatement, type Client } from "./statement";
 import { WriterLoop } from "./writer-loop";
 
 const ROWS_PER_BLOCK = 5;
@@ -13,7 +13,7 @@ const ROWS_PER_BLOCK = 5;
 export class InsertWriter {
   readonly loop: WriterLoop;
   private next = 0;
-  private refused = false;
+  private wasRefused = false;
 
   constructor(
     private readonly client: Client,
@@ -31,27 +31,27 @@ export class InsertWriter {
     const table = TABLES[(from / ROWS_PER_BLOCK) % TABLES.length] ?? TABLES[0];
     const writer = `${this.run}-${replica}`;
     const began = Date.now();
-    const reason = await send(
+    const reason = await sendStatement(
       this.client,
-      `INSERT INTO lab.${table} FORMAT TabSeparated\n${rowsOf(writer, from)}`,
+      `INSERT INTO lab.${table} FORMAT TabSeparated\n${formatRowBlock(writer, from)}`,
     );
     const at = Date.now();
     if (reason === undefined) {
       ledger.add({ kind: "insert", at, replica, table, writer, from, to, ms: at - began });
     } else {
       ledger.add({ kind: "failure", at, replica, of: "insert", reason });
-      if (!this.refused) ledger.note(`${replica} refuses inserts: ${reason}`);
+      if (!this.wasRefused) ledger.note(`${replica} refuses inserts: ${reason}`);
     }
-    this.refused = reason !== undefined;
+    this.wasRefused = reason !== undefined;
   }
 }
 
-export function payloadOf(writer: string, id: number): string {
+export function computeRowPayload(writer: string, id: number): string {
   return createHash("sha256").update(`${writer}:${id}`).digest("hex");
 }
 
-function rowsOf(writer: string, from: number): string {
+function formatRowBlock(writer: string, from: number): string {
   const day = new Date().toISOString().slice(0, 10);
-  const row = (id: number) => `${day}\t${writer}\t${id}\t${payloadOf(writer, id)}\n`;
-  return Array.from({ length: ROWS_PER_BLOCK }, (_, at) => row(from + at)).join("");
+  const formatRow = (id: number) => `${day}\t${writer}\t${id}\t${computeRowPayload(writer, id)}\n`;
+  return Array.from({ length: ROWS_PER_BLOCK }, (_, index) => formatRow(from + index)).join("");
 }

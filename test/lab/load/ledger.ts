@@ -57,35 +57,35 @@ export interface NoteEntry {
 export type LedgerEntry = InsertEntry | SelectEntry | FailureEntry | ZnodeEntry | NoteEntry;
 
 /** Returns the replica's name for an insert, `znodes` for a znode write, and undefined for all other entries. */
-export function writerOf(entry: LedgerEntry): string | undefined {
+export function getWriterName(entry: LedgerEntry): string | undefined {
   if (entry.kind === "insert") return entry.replica;
   return entry.kind === "znode" ? "znodes" : undefined;
 }
 
 /** Statistics of the statements that the load sent to ClickHouse. */
-export interface Statements {
-  readonly inserts: Counts;
-  readonly selects: Counts;
+export interface StatementStats {
+  readonly inserts: StatementCounts;
+  readonly selects: StatementCounts;
   /** Latency of the slowest acknowledged insert, or 0 if no insert was acknowledged. */
   readonly slowestInsertMs: number;
   /** One line for each statement that failed. */
   readonly failures: readonly string[];
 }
 
-export interface Counts {
+export interface StatementCounts {
   readonly sent: number;
   readonly failed: number;
 }
 
-export function countStatements(entries: readonly LedgerEntry[]): Statements {
+export function countStatements(entries: readonly LedgerEntry[]): StatementStats {
   const failures = entries.filter((entry) => entry.kind === "failure");
-  const counts = (kind: FailureEntry["of"]): Counts => {
+  const countByKind = (kind: FailureEntry["of"]): StatementCounts => {
     const failed = failures.filter(({ of }) => of === kind).length;
     return { sent: failed + entries.filter((entry) => entry.kind === kind).length, failed };
   };
   return {
-    inserts: counts("insert"),
-    selects: counts("select"),
+    inserts: countByKind("insert"),
+    selects: countByKind("select"),
     slowestInsertMs: entries.reduce(
       (most, entry) => Math.max(most, entry.kind === "insert" ? entry.ms : 0),
       0,
@@ -111,26 +111,26 @@ export class Ledger {
 /** Reads a growing ledger file incrementally. */
 export class LedgerReader {
   private readonly known: LedgerEntry[] = [];
-  private at = 0;
+  private offset = 0;
 
   constructor(private readonly file: string) {}
 
   /** All entries so far. A line that is only half written is left for the next call. */
   entries(): readonly LedgerEntry[] {
-    const added = readFrom(this.file, this.at);
+    const added = readFromOffset(this.file, this.offset);
     const lines = added.subarray(0, added.lastIndexOf("\n") + 1);
-    this.at += lines.length;
+    this.offset += lines.length;
     for (const line of lines.toString().split("\n").filter(Boolean))
       this.known.push(JSON.parse(line) as LedgerEntry);
     return [...this.known];
   }
 }
 
-function readFrom(file: string, at: number): Buffer {
+function readFromOffset(file: string, offset: number): Buffer {
   const opened = openSync(file, "r");
   try {
-    const added = Buffer.alloc(fstatSync(opened).size - at);
-    return added.subarray(0, readSync(opened, added, 0, added.length, at));
+    const added = Buffer.alloc(fstatSync(opened).size - offset);
+    return added.subarray(0, readSync(opened, added, 0, added.length, offset));
   } finally {
     closeSync(opened);
   }
@@ -146,22 +146,22 @@ export interface Pause {
 }
 
 /** The longest pause of each replica and of the raw znodes, longest first: the write pause as the writers saw it. */
-export function longestPauses(entries: readonly LedgerEntry[]): Pause[] {
+export function findLongestPauses(entries: readonly LedgerEntry[]): Pause[] {
   const acknowledged = new Map<string, number[]>();
   for (const entry of entries) {
-    const who = writerOf(entry);
+    const who = getWriterName(entry);
     if (who === undefined) continue;
     acknowledged.set(who, [...(acknowledged.get(who) ?? []), entry.at]);
   }
-  return [...acknowledged].map(([who, times]) => longestPause(who, times)).sort((a, b) => b.ms - a.ms);
+  return [...acknowledged].map(([who, times]) => findLongestPause(who, times)).sort((a, b) => b.ms - a.ms);
 }
 
 /** @param times of the acknowledged writes, in any order */
-export function longestPause(who: string, times: readonly number[]): Pause {
+export function findLongestPause(who: string, times: readonly number[]): Pause {
   const sorted = [...times].sort((a, b) => a - b);
   let pause: Pause = { who, from: sorted[0] ?? 0, to: sorted[0] ?? 0, ms: 0 };
-  for (let at = 1; at < sorted.length; at++) {
-    const [from = 0, to = 0] = sorted.slice(at - 1, at + 1);
+  for (let index = 1; index < sorted.length; index++) {
+    const [from = 0, to = 0] = sorted.slice(index - 1, index + 1);
     if (to - from > pause.ms) pause = { who, from, to, ms: to - from };
   }
   return pause;

@@ -6,11 +6,11 @@
  */
 import { Command } from "commander";
 import { readInventory } from "../inventory";
-import { inventoryFile } from "../layout";
-import { listen } from "./control";
+import { getInventoryFile } from "../layout";
+import { listenForCommands } from "./control";
 import { InsertWriter } from "./insert-writer";
 import { Ledger } from "./ledger";
-import { readerLoop } from "./reader";
+import { createSelectLoop } from "./reader";
 import { ZnodeWriter } from "./znode-writer";
 
 interface Options {
@@ -37,16 +37,16 @@ async function main(options: Options): Promise<void> {
     }));
   const inserts =
     Number(options.inserts) > 0
-      ? clients.map((one) => new InsertWriter(one, run, Number(options.inserts)))
+      ? clients.map((client) => new InsertWriter(client, run, Number(options.inserts)))
       : [];
   const readers =
-    Number(options.selects) > 0 ? clients.map((one) => readerLoop(one, Number(options.selects))) : [];
+    Number(options.selects) > 0 ? clients.map((client) => createSelectLoop(client, Number(options.selects))) : [];
   const znodes =
     Number(options.znodes) > 0 ? [new ZnodeWriter(inventory.old, run, ledger, Number(options.znodes))] : [];
   const loops = [...[...inserts, ...znodes].map((writer) => writer.loop), ...readers];
 
   const pause = () =>
-    Promise.all([...inserts.map((writer) => writer.loop.pause()), ...znodes.map((w) => w.pause())]);
+    Promise.all([...inserts.map((writer) => writer.loop.pause()), ...znodes.map((writer) => writer.pause())]);
   const stop = async () => {
     await Promise.all(loops.map((loop) => loop.stop()));
     await Promise.all(znodes.map((writer) => writer.pause()));
@@ -76,7 +76,7 @@ async function main(options: Options): Promise<void> {
       return "stopping";
     },
   };
-  const server = await listen((command, argument) => {
+  const server = await listenForCommands((command, argument) => {
     const handler = commands[command];
     if (handler) return handler(argument);
     return Promise.reject(
@@ -96,7 +96,7 @@ const isClickHouse = (host: { readonly role: string }) => host.role === "clickho
 
 const program = new Command("load")
   .requiredOption("--ledger <file>", "where acknowledged writes are noted")
-  .option("--inventory <file>", "the lab's inventory", inventoryFile())
+  .option("--inventory <file>", "the lab's inventory", getInventoryFile())
   .option("--inserts <perSecond>", "blocks a second and replica; 0 for none", "10")
   .option("--selects <perSecond>", "SELECTs a second and replica; they are never paused", "0")
   .option("--timeout <seconds>", "how long a statement waits for ClickHouse's answer", "20")

@@ -4,12 +4,12 @@ import { once } from "node:events";
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Inventory } from "../inventory";
-import { checkout, inventoryFile } from "../layout";
-import { endSession } from "../processes";
-import { until } from "../wait";
-import { give } from "./control";
-import { countStatements, LedgerReader, writerOf, type LedgerEntry, type Statements } from "./ledger";
-import { verifyLedger, type Verdict } from "./verify";
+import { getCheckoutDir, getInventoryFile } from "../layout";
+import { killProcessSession } from "../processes";
+import { pollUntil } from "../wait";
+import { sendLoadCommand } from "./control";
+import { countStatements, LedgerReader, getWriterName, type LedgerEntry, type StatementStats } from "./ledger";
+import { verifyLedger, type LedgerVerification } from "./verify";
 
 export interface LoadOptions {
   /** Inserted blocks per second on each replica. @default 10 */
@@ -35,33 +35,33 @@ export class Load {
   ) {}
 
   /** Starts the load with an empty ledger in `directory`, and waits until each writer has an acknowledged write. */
-  static async start(folder: string, options: LoadOptions = {}): Promise<Load> {
-    const ledger = join(folder, "ledger.jsonl");
+  static async start(directory: string, options: LoadOptions = {}): Promise<Load> {
+    const ledger = join(directory, "ledger.jsonl");
     rmSync(ledger, { force: true });
-    const log = openSync(join(folder, "load.log"), "w");
+    const log = openSync(join(directory, "load.log"), "w");
     const rates = Object.entries(options).flatMap(([name, value]) => [`--${name}`, String(value)]);
     const child = spawn(
       process.execPath,
       [
         "--import",
         "tsx",
-        join(checkout(), "test/lab/load/main.ts"),
+        join(getCheckoutDir(), "test/lab/load/main.ts"),
         "--while-stdin",
         "--ledger",
         ledger,
         ...rates,
-      ].concat("--inventory", inventoryFile()),
-      { cwd: checkout(), detached: true, stdio: ["pipe", log, log] },
+      ].concat("--inventory", getInventoryFile()),
+      { cwd: getCheckoutDir(), detached: true, stdio: ["pipe", log, log] },
     );
     closeSync(log);
     const load = new Load(child, new LedgerReader(ledger));
     const writers = (options.inserts === 0 ? 0 : 2) + (options.znodes === 0 ? 0 : 1);
     const ended = once(child, "exit").then(() => {
-      throw new Error(`the load ended: ${readFileSync(join(folder, "load.log"), "utf8")}`);
+      throw new Error(`the load ended: ${readFileSync(join(directory, "load.log"), "utf8")}`);
     });
     ended.catch(() => undefined);
-    const writing = until("the load writes", async () => {
-      const seen = writersIn(existsSync(ledger) ? load.entries() : []);
+    const writing = pollUntil("the load writes", async () => {
+      const seen = collectWriterNames(existsSync(ledger) ? load.entries() : []);
       return seen.size >= writers ? undefined : `acknowledged so far: ${[...seen].join(", ") || "nothing"}`;
     });
     try {
@@ -77,8 +77,8 @@ export class Load {
    * Sends `pause`, `resume`, `repoint CONNECT` or `status`.
    * @throws Error if the load generator rejects the command
    */
-  give(command: string): Promise<string> {
-    return give(command);
+  sendCommand(command: string): Promise<string> {
+    return sendLoadCommand(command);
   }
 
   entries(): readonly LedgerEntry[] {
@@ -86,16 +86,16 @@ export class Load {
   }
 
   /** @param since ignore statements before this Unix time, in milliseconds */
-  statements(since = 0): Statements {
+  getStatementStats(since = 0): StatementStats {
     return countStatements(this.entries().filter(({ at }) => at >= since));
   }
 
   /** Waits until each writer has another acknowledged write. */
-  async untilWriting(): Promise<void> {
+  async waitForWrites(): Promise<void> {
     const since = Date.now();
-    const all = writersIn(this.entries());
-    await until("every writer is acknowledged again", async () => {
-      const now = writersIn(this.entries().filter(({ at }) => at > since));
+    const all = collectWriterNames(this.entries());
+    await pollUntil("every writer is acknowledged again", async () => {
+      const now = collectWriterNames(this.entries().filter(({ at }) => at > since));
       const silent = [...all].filter((who) => !now.has(who));
       if (silent.length === 0) return undefined;
       const notes = this.entries().flatMap((entry) => (entry.kind === "note" ? [entry.text] : []));
@@ -104,7 +104,7 @@ export class Load {
   }
 
   /** Checks that every write that was acknowledged so far is in `connectString` and on every replica. */
-  verify(inventory: Inventory, connectString: string): Promise<Verdict> {
+  verify(inventory: Inventory, connectString: string): Promise<LedgerVerification> {
     const replicas = Object.values(inventory.hosts).filter(({ role }) => role === "clickhouse");
     return verifyLedger(this.entries(), connectString, replicas);
   }
@@ -112,13 +112,13 @@ export class Load {
   /** Kills the load at once. Writes that were not answered yet are not in the ledger. */
   async end(): Promise<void> {
     if (this.child.pid === undefined || this.child.exitCode !== null) return;
-    endSession(this.child.pid);
-    await until("the load is gone", async () =>
+    killProcessSession(this.child.pid);
+    await pollUntil("the load is gone", async () =>
       this.child.exitCode === null && this.child.signalCode === null ? "it still runs" : undefined,
     );
   }
 }
 
-function writersIn(entries: readonly LedgerEntry[]): Set<string> {
-  return new Set(entries.flatMap((entry) => writerOf(entry) ?? []));
+function collectWriterNames(entries: readonly LedgerEntry[]): Set<string> {
+  return new Set(entries.flatMap((entry) => getWriterName(entry) ?? []));
 }

@@ -1,13 +1,13 @@
 /** Reads the replicated tables over one replica's HTTP port, table after table. */
 import { TABLES } from "../clickhouse";
-import { send, type Client } from "./statement";
+import { sendStatement, type Client } from "./statement";
 import { WriterLoop } from "./writer-loop";
 
-export function readerLoop(client: Client, perSecond: number): WriterLoop {
+export function createSelectLoop(client: Client, perSecond: number): WriterLoop {
   const { replica, ledger } = client;
   let sent = 0;
   return new WriterLoop(async () => {
-    const reason = await send(client, `SELECT count(), max(id) FROM lab.${TABLES[sent++ % TABLES.length]}`);
+    const reason = await sendStatement(client, `SELECT count(), max(id) FROM lab.${TABLES[sent++ % TABLES.length]}`);
     const at = Date.now();
     ledger.add(
       reason === undefined

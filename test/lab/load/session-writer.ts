@@ -9,12 +9,12 @@
 import { fork, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
-import { openZooKeeper, ZkFailure, type ZooKeeperSession } from "../zookeeper-session";
+import { openNativeSession, ZkFailure, type ZooKeeperSession } from "../zookeeper-session";
 
 const SESSION_TIMEOUT_MS = 10_000;
 
 /** The outcome of a session writer's run. */
-export interface Written {
+export interface SessionWriteResult {
   readonly acknowledged: number;
   /** Znodes that were acknowledged but are not there at the end. */
   readonly missing: readonly string[];
@@ -38,24 +38,24 @@ export class SessionWriter {
     const child = fork(__filename, [connectString, String(keep), String(inOrder)], {
       execArgv: ["--import", "tsx"],
     });
-    await answerOf(child);
+    await receiveMessage(child);
     return new SessionWriter(child);
   }
 
   /** Stops the writer after its next acknowledged write, when it is known to be connected and can verify its znodes. */
-  async end(): Promise<Written> {
+  async end(): Promise<SessionWriteResult> {
     const { connected, exitCode, signalCode } = this.child;
     if (!connected) {
       const lost = `the writer's process has ended (${signalCode ?? `exit code ${exitCode}`})`;
       return { acknowledged: 0, missing: [], longestGapMs: 0, lost };
     }
     this.child.send("end");
-    return (await answerOf(this.child)) as Written;
+    return (await receiveMessage(this.child)) as SessionWriteResult;
   }
 }
 
 /** @throws Error if the process ends without an answer */
-async function answerOf(child: ChildProcess): Promise<unknown> {
+async function receiveMessage(child: ChildProcess): Promise<unknown> {
   const gone = new AbortController();
   const { signal } = gone;
   const ended = once(child, "exit", { signal }).then(([code]) => {
@@ -71,47 +71,47 @@ async function answerOf(child: ChildProcess): Promise<unknown> {
 }
 
 /** The paths include the pid, because an earlier writer may have used the same ensemble. */
-const WRITES = `/writes-${process.pid}`;
-const HELD = `/held-${process.pid}`;
+const WRITES_PATH = `/writes-${process.pid}`;
+const EPHEMERAL_PATH = `/held-${process.pid}`;
 
-async function writeUntilTold(
+async function writeUntilStopped(
   session: ZooKeeperSession,
   keep: number,
-  tell: (message: Written | "writing") => void,
+  notifyParent: (message: SessionWriteResult | "writing") => void,
 ) {
-  await session.create(HELD, "", "ephemeral");
-  await session.create(WRITES, "");
-  let toldToEnd = false;
-  process.once("message", () => (toldToEnd = true));
+  await session.create(EPHEMERAL_PATH, "", "ephemeral");
+  await session.create(WRITES_PATH, "");
+  let isStopRequested = false;
+  process.once("message", () => (isStopRequested = true));
   /** Znodes that were acknowledged and not removed. */
   const kept: string[] = [];
   let acknowledged = 0;
   let longestGapMs = 0;
   let last = Date.now();
-  const acknowledge = () => {
+  const recordGap = () => {
     longestGapMs = Math.max(longestGapMs, Date.now() - last);
     last = Date.now();
   };
   for (let id = 0; !session.isOver; id++) {
-    const isLast = toldToEnd;
-    if (await acknowledges(session.create(`${WRITES}/w${id}`, `w${id}`))) {
-      acknowledge();
+    const isLast = isStopRequested;
+    if (await isAcknowledged(session.create(`${WRITES_PATH}/w${id}`, `w${id}`))) {
+      recordGap();
       kept.push(`w${id}`);
-      if (++acknowledged === 1) tell("writing");
+      if (++acknowledged === 1) notifyParent("writing");
       if (isLast) break;
     }
     // If the removal is not acknowledged, we do not know whether the znode is still there.
-    if (kept.length > keep) await acknowledges(session.remove(`${WRITES}/${kept.shift()}`));
+    if (kept.length > keep) await isAcknowledged(session.remove(`${WRITES_PATH}/${kept.shift()}`));
     await sleep(10);
   }
-  acknowledge();
-  const { missing, lost } = await lookBack(session, kept);
-  tell({ acknowledged, missing, longestGapMs, lost });
+  recordGap();
+  const { missing, lost } = await verifyWrites(session, kept);
+  notifyParent({ acknowledged, missing, longestGapMs, lost });
   await session.close();
   process.disconnect();
 }
 
-async function acknowledges(write: Promise<unknown>): Promise<boolean> {
+async function isAcknowledged(write: Promise<unknown>): Promise<boolean> {
   try {
     await write;
     return true;
@@ -125,14 +125,14 @@ async function acknowledges(write: Promise<unknown>): Promise<boolean> {
  * Checks that the acknowledged znodes exist, and that the session survived, as shown by the ephemeral znode created at
  * the start.
  */
-async function lookBack(session: ZooKeeperSession, kept: readonly string[]) {
+async function verifyWrites(session: ZooKeeperSession, kept: readonly string[]) {
   if (session.isOver) return { missing: [], lost: "the session has expired" };
   await session.sync("/");
-  const there = new Set(await session.children(WRITES));
-  const { ephemeral } = await session.get(HELD);
+  const existing = new Set(await session.children(WRITES_PATH));
+  const { ephemeral } = await session.get(EPHEMERAL_PATH);
   return {
-    missing: kept.filter((name) => !there.has(name)),
-    lost: ephemeral ? "" : `${HELD} is not ephemeral`,
+    missing: kept.filter((name) => !existing.has(name)),
+    lost: ephemeral ? "" : `${EPHEMERAL_PATH} is not ephemeral`,
   };
 }
 
@@ -140,8 +140,8 @@ if (require.main === module) {
   const [connectString = "", keep, inOrder] = process.argv.slice(2);
   // Exit once the parent process has died or has received the result.
   process.once("disconnect", () => process.exit());
-  void openZooKeeper(connectString, {
+  void openNativeSession(connectString, {
     timeoutMs: SESSION_TIMEOUT_MS,
     inOrder: inOrder === "true",
-  }).then((session) => writeUntilTold(session, Number(keep), (message) => process.send?.(message)));
+  }).then((session) => writeUntilStopped(session, Number(keep), (message) => process.send?.(message)));
 }

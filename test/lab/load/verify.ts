@@ -5,18 +5,18 @@
  * ClickHouse replicates asynchronously, so a row counts as missing only after a timeout.
  */
 import { createHash } from "node:crypto";
-import { query } from "../clickhouse";
+import { queryClickHouse } from "../clickhouse";
 import type { HostSpec } from "../layout";
-import { until } from "../wait";
-import { openZooKeeper, ZkFailure, type ZooKeeperSession } from "../zookeeper-session";
-import { payloadOf } from "./insert-writer";
+import { pollUntil } from "../wait";
+import { openNativeSession, ZkFailure, type ZooKeeperSession } from "../zookeeper-session";
+import { computeRowPayload } from "./insert-writer";
 import type { InsertEntry, LedgerEntry, ZnodeEntry } from "./ledger";
-import { digestIdentity, LOAD_DIGEST } from "./znode-writer";
+import { toDigestIdentity, LOAD_DIGEST } from "./znode-writer";
 
-const REPLICATED_WITHIN_MS = 30_000;
+const REPLICATION_TIMEOUT_MS = 30_000;
 const READS_IN_FLIGHT = 64;
 
-export interface Verdict {
+export interface LedgerVerification {
   readonly rows: number;
   readonly znodes: number;
   /** One line for each acknowledged write that is missing or different. */
@@ -28,14 +28,14 @@ export async function verifyLedger(
   entries: readonly LedgerEntry[],
   connectString: string,
   replicas: readonly HostSpec[],
-): Promise<Verdict> {
+): Promise<LedgerVerification> {
   const inserts = entries.filter((entry): entry is InsertEntry => entry.kind === "insert");
   const znodes = entries.filter(
     (entry): entry is ZnodeEntry => entry.kind === "znode" && entry.shape !== "ephemeral",
   );
   const missing = [
-    ...(await Promise.all(replicas.map((replica) => missingRows(replica, inserts)))).flat(),
-    ...(await missingZnodes(connectString, znodes)),
+    ...(await Promise.all(replicas.map((replica) => waitForReplicatedRows(replica, inserts)))).flat(),
+    ...(await findMissingZnodes(connectString, znodes)),
   ];
   return {
     rows: inserts.reduce((sum, entry) => sum + entry.to - entry.from + 1, 0),
@@ -44,26 +44,26 @@ export async function verifyLedger(
   };
 }
 
-async function missingRows(replica: HostSpec, inserts: readonly InsertEntry[]): Promise<string[]> {
+async function waitForReplicatedRows(replica: HostSpec, inserts: readonly InsertEntry[]): Promise<string[]> {
   let missing: string[] = [];
-  await until(
+  await pollUntil(
     `${replica.name}: all acknowledged rows`,
     async () => {
-      missing = await lookForRows(replica, inserts);
+      missing = await findMissingRows(replica, inserts);
       return missing.length === 0 ? undefined : `${missing.length} are not there`;
     },
-    REPLICATED_WITHIN_MS,
+    REPLICATION_TIMEOUT_MS,
   ).catch((error: unknown) => {
     if (missing.length === 0) missing = [error instanceof Error ? error.message : String(error)];
   });
   return missing;
 }
 
-async function lookForRows(replica: HostSpec, inserts: readonly InsertEntry[]): Promise<string[]> {
+async function findMissingRows(replica: HostSpec, inserts: readonly InsertEntry[]): Promise<string[]> {
   const missing: string[] = [];
   for (const table of new Set(inserts.map((entry) => entry.table))) {
     const found = new Map<string, string>();
-    const rows = await query(replica, `SELECT writer, id, payload FROM lab.${table} FORMAT TabSeparated`);
+    const rows = await queryClickHouse(replica, `SELECT writer, id, payload FROM lab.${table} FORMAT TabSeparated`);
     for (const row of rows.split("\n")) {
       const [writer = "", id = "", payload = ""] = row.split("\t");
       if (found.has(`${writer} ${id}`))
@@ -74,7 +74,7 @@ async function lookForRows(replica: HostSpec, inserts: readonly InsertEntry[]): 
       for (let id = from; id <= to; id++) {
         const payload = found.get(`${writer} ${id}`);
         if (payload === undefined) missing.push(`${replica.name}: lab.${table} lacks row ${id} of ${writer}`);
-        else if (payload !== payloadOf(writer, id)) {
+        else if (payload !== computeRowPayload(writer, id)) {
           missing.push(`${replica.name}: lab.${table} row ${id} of ${writer} has another payload`);
         }
       }
@@ -83,33 +83,33 @@ async function lookForRows(replica: HostSpec, inserts: readonly InsertEntry[]): 
   return missing;
 }
 
-async function missingZnodes(connectString: string, znodes: readonly ZnodeEntry[]): Promise<string[]> {
+async function findMissingZnodes(connectString: string, znodes: readonly ZnodeEntry[]): Promise<string[]> {
   if (znodes.length === 0) return [];
-  const session = await openZooKeeper(connectString, { digest: LOAD_DIGEST });
+  const session = await openNativeSession(connectString, { digest: LOAD_DIGEST });
   try {
     await session.sync("/");
     const missing: string[] = [];
     let next = 0;
-    const reader = async () => {
+    const checkRemainingZnodes = async () => {
       for (let entry = znodes[next++]; entry; entry = znodes[next++]) {
-        const wrong = await whatIsWrong(session, entry);
-        if (wrong) missing.push(`${entry.path}: ${wrong}`);
+        const mismatch = await describeZnodeMismatch(session, entry);
+        if (mismatch) missing.push(`${entry.path}: ${mismatch}`);
       }
     };
-    await Promise.all(Array.from({ length: READS_IN_FLIGHT }, reader));
+    await Promise.all(Array.from({ length: READS_IN_FLIGHT }, checkRemainingZnodes));
     return missing;
   } finally {
     await session.close();
   }
 }
 
-async function whatIsWrong(session: ZooKeeperSession, entry: ZnodeEntry): Promise<string | undefined> {
+async function describeZnodeMismatch(session: ZooKeeperSession, entry: ZnodeEntry): Promise<string | undefined> {
   try {
     const { data } = await session.get(entry.path);
     const sum = createHash("sha256").update(data).digest("hex");
     if (sum !== entry.sha256) return `found ${data.length} bytes, wrote ${entry.bytes}; the content differs`;
     const [acl] = await session.getAcl(entry.path);
-    const expected = entry.acl === "open" ? "world:anyone" : `digest:${digestIdentity(LOAD_DIGEST)}`;
+    const expected = entry.acl === "open" ? "world:anyone" : `digest:${toDigestIdentity(LOAD_DIGEST)}`;
     const found = `${acl?.scheme}:${acl?.auth}`;
     return found === expected ? undefined : `ACL is ${found}, was set to ${expected}`;
   } catch (error) {

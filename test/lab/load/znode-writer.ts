@@ -7,7 +7,7 @@
 import { createHash, randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
-  openZooKeeper,
+  openNativeSession,
   ZK_NODE_EXISTS,
   ZkFailure,
   type ZnodeKind,
@@ -20,11 +20,11 @@ import { WriterLoop } from "./writer-loop";
 export const LOAD_DIGEST = "load:lab-only";
 export const LOAD_ROOT = "/lab-load";
 const SHAPES: readonly ZnodeKind[] = ["persistent", "persistent", "sequential", "sequential", "ephemeral"];
-const SIZES = [0, 1, 24, 24, 200, 200, 1_000, 8_000, 50_000];
+const SIZES_BYTES = [0, 1, 24, 24, 200, 200, 1_000, 8_000, 50_000];
 const LARGEST_BYTES = 900_000;
 const LARGEST_EVERY = 250;
-const GUARDED_EVERY = 7;
-const ANSWER_WITHIN_MS = 15_000;
+const DIGEST_ACL_EVERY = 7;
+const REPLY_TIMEOUT_MS = 15_000;
 
 export class ZnodeWriter {
   readonly loop: WriterLoop;
@@ -57,8 +57,8 @@ export class ZnodeWriter {
   private async write(): Promise<void> {
     const id = this.next++;
     try {
-      const session = await this.connected();
-      this.ledger.add(await withinTime(createOne(session, this.run, id)));
+      const session = await this.ensureSession();
+      this.ledger.add(await withReplyTimeout(createZnode(session, this.run, id)));
       this.lost = false;
     } catch (error) {
       if (!this.lost) this.ledger.note(`znodes: ${error instanceof Error ? error.message : String(error)}`);
@@ -68,9 +68,9 @@ export class ZnodeWriter {
     }
   }
 
-  private async connected(): Promise<ZooKeeperSession> {
+  private async ensureSession(): Promise<ZooKeeperSession> {
     if (this.session && !this.session.isOver) return this.session;
-    const session = await openZooKeeper(this.connectString, {
+    const session = await openNativeSession(this.connectString, {
       timeoutMs: 10_000,
       connectWithinMs: 3_000,
       digest: LOAD_DIGEST,
@@ -91,36 +91,36 @@ export class ZnodeWriter {
 }
 
 /** Converts `user:password` to the `user:hash` form that a digest ACL stores. */
-export function digestIdentity(digest: string): string {
+export function toDigestIdentity(digest: string): string {
   const user = digest.split(":")[0] ?? "";
   return `${user}:${createHash("sha1").update(digest).digest("base64")}`;
 }
 
-async function createOne(session: ZooKeeperSession, run: string, id: number): Promise<ZnodeEntry> {
+async function createZnode(session: ZooKeeperSession, run: string, id: number): Promise<ZnodeEntry> {
   const shape = SHAPES[id % SHAPES.length] ?? "persistent";
-  const guarded = shape !== "ephemeral" && id % GUARDED_EVERY === 0;
+  const hasDigestAcl = shape !== "ephemeral" && id % DIGEST_ACL_EVERY === 0;
   const data = randomBytes(
-    id % LARGEST_EVERY === LARGEST_EVERY - 2 ? LARGEST_BYTES : (SIZES[id % SIZES.length] ?? 0),
+    id % LARGEST_EVERY === LARGEST_EVERY - 2 ? LARGEST_BYTES : (SIZES_BYTES[id % SIZES_BYTES.length] ?? 0),
   );
   const path = await session.create(`${LOAD_ROOT}/${run}/${shape}-${id}-`, data, shape);
-  if (guarded)
-    await session.setAcl(path, [{ perms: 31, scheme: "digest", auth: digestIdentity(LOAD_DIGEST) }]);
+  if (hasDigestAcl)
+    await session.setAcl(path, [{ perms: 31, scheme: "digest", auth: toDigestIdentity(LOAD_DIGEST) }]);
   return {
     kind: "znode",
     at: Date.now(),
     path,
     sha256: createHash("sha256").update(data).digest("hex"),
     bytes: data.length,
-    acl: guarded ? "digest" : "open",
+    acl: hasDigestAcl ? "digest" : "open",
     shape,
   };
 }
 
 /** Adds a time limit, because the C client never answers the calls of an expired session. */
-async function withinTime<T>(work: Promise<T>): Promise<T> {
+async function withReplyTimeout<T>(work: Promise<T>): Promise<T> {
   const late = new AbortController();
-  const timer = sleep(ANSWER_WITHIN_MS, undefined, { signal: late.signal }).then(() => {
-    throw new Error(`no answer within ${ANSWER_WITHIN_MS} ms`);
+  const timer = sleep(REPLY_TIMEOUT_MS, undefined, { signal: late.signal }).then(() => {
+    throw new Error(`no answer within ${REPLY_TIMEOUT_MS} ms`);
   });
   timer.catch(() => undefined);
   try {

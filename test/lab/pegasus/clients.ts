@@ -7,16 +7,16 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { HostSpec } from "../layout";
-import { askLeader, view } from "../pegasus-hosts";
-import { until } from "../wait";
-import { call } from "./server/protocol";
+import { callLeadingMeta, queryClusterView } from "../pegasus-hosts";
+import { pollUntil } from "../wait";
+import { callServer } from "./server/protocol";
 
-const EVERY_MS = 500;
+const ROUND_INTERVAL_MS = 500;
 /** Timeout of one request. A running server answers within milliseconds. */
 const TIMEOUT_MS = 2_000;
 
 /** What the clients noticed since they started. */
-export interface Felt {
+export interface ClientImpact {
   readonly requests: number;
   /** Such as `write of 3.1: ERR_INVALID_STATE, 2 times`. */
   readonly failed: readonly string[];
@@ -41,8 +41,8 @@ export class PegasusClients {
   private requests = 0;
   private readonly failed = new Map<string, number>();
   private readonly lost = new Set<string>();
-  private readonly served = new Gaps();
-  private readonly creating = new Gaps();
+  private readonly served = new OutageTracker();
+  private readonly creating = new OutageTracker();
   private readonly ending = new AbortController();
   private working: Promise<unknown> = Promise.resolve();
 
@@ -53,76 +53,76 @@ export class PegasusClients {
    * @param metas the meta servers of a healthy cluster
    * @returns the impact on the clients, and the result of `action` as `value`
    */
-  static async during<T>(
+  static async measureDuring<T>(
     metas: readonly HostSpec[],
-    act: () => Promise<T>,
-  ): Promise<Felt & { readonly value: T }> {
+    action: () => Promise<T>,
+  ): Promise<ClientImpact & { readonly value: T }> {
     const clients = await PegasusClients.start(metas);
-    const acting = act();
+    const acting = action();
     await acting.catch(() => undefined);
-    const felt = await clients.stop();
-    return { ...felt, value: await acting };
+    const impact = await clients.stop();
+    return { ...impact, value: await acting };
   }
 
   private static async start(metas: readonly HostSpec[]): Promise<PegasusClients> {
     const clients = new PegasusClients(metas);
-    await until("every partition is served", () => clients.notServed());
+    await pollUntil("every partition is served", () => clients.findUnservedPartition());
     clients.working = Promise.all([
-      clients.again(() => clients.askAll()),
-      clients.again(() => clients.askForTable()),
+      clients.repeatUntilStopped(() => clients.probeAllPartitions()),
+      clients.repeatUntilStopped(() => clients.probeTableCreation()),
     ]);
     return clients;
   }
 
   /** A replica server that has just started serves only after the leading meta has told it its role. */
-  private async notServed(): Promise<string | undefined> {
+  private async findUnservedPartition(): Promise<string | undefined> {
     await this.findPrimaries();
     const reads = this.partitions.map(async ({ gpid, primary = "nobody:1" }) => {
-      const { err } = await call(primary, "read", { gpid, key: "clients" }, TIMEOUT_MS);
+      const { err } = await callServer(primary, "read", { gpid, key: "clients" }, TIMEOUT_MS);
       return err === "ERR_OK" ? undefined : `${gpid}: ${err}`;
     });
     return (await Promise.all(reads)).find((refused) => refused !== undefined);
   }
 
-  private async stop(): Promise<Felt> {
+  private async stop(): Promise<ClientImpact> {
     this.ending.abort();
     await this.working;
     return {
       requests: this.requests,
       failed: [...this.failed].map(([what, times]) => `${what}, ${times} times`),
-      stoppedMs: this.served.longest(),
-      noTablesMs: this.creating.longest(),
+      stoppedMs: this.served.getLongestMs(),
+      noTablesMs: this.creating.getLongestMs(),
       lost: [...this.lost],
     };
   }
 
-  private async again(round: () => Promise<void>): Promise<void> {
+  private async repeatUntilStopped(round: () => Promise<void>): Promise<void> {
     while (!this.ending.signal.aborted) {
       await round();
-      await pause(EVERY_MS);
+      await pause(ROUND_INTERVAL_MS);
     }
   }
 
-  private async askAll(): Promise<void> {
-    const served = await Promise.all(this.partitions.map((one) => this.ask(one)));
+  private async probeAllPartitions(): Promise<void> {
+    const served = await Promise.all(this.partitions.map((partition) => this.probePartition(partition)));
     if (served.includes(false)) await this.findPrimaries().catch(() => undefined);
   }
 
   /** Reads the value that was written last, and writes the next one. */
-  private async ask(partition: Partition): Promise<boolean> {
+  private async probePartition(partition: Partition): Promise<boolean> {
     const { gpid, primary = "nobody:1" } = partition;
-    const read = await call(primary, "read", { gpid, key: "clients" }, TIMEOUT_MS);
-    const isRead = this.note(gpid, "read", read.err);
+    const read = await callServer(primary, "read", { gpid, key: "clients" }, TIMEOUT_MS);
+    const isRead = this.recordResult(gpid, "read", read.err);
     if (isRead && Number(read.value ?? 0) < partition.acknowledged) this.lost.add(gpid);
     const value = String(++partition.written);
-    const write = await call(primary, "write", { gpid, key: "clients", value }, TIMEOUT_MS);
-    const isWritten = this.note(gpid, "write", write.err);
+    const write = await callServer(primary, "write", { gpid, key: "clients", value }, TIMEOUT_MS);
+    const isWritten = this.recordResult(gpid, "write", write.err);
     if (isWritten) partition.acknowledged = partition.written;
     if (isRead && isWritten) this.served.end(gpid);
     return isRead && isWritten;
   }
 
-  private note(gpid: string, what: "read" | "write", err: string): boolean {
+  private recordResult(gpid: string, what: "read" | "write", err: string): boolean {
     this.requests++;
     if (err === "ERR_OK") return true;
     const failure = `${what} of ${gpid}: ${err}`;
@@ -135,9 +135,9 @@ export class PegasusClients {
    * Checks that tables can be created, by requesting a table that exists: the leader only answers ERR_APP_EXIST in a
    * state in which it could create a new table.
    */
-  private async askForTable(): Promise<void> {
+  private async probeTableCreation(): Promise<void> {
     const table = { name: "stat", partitions: 4, replicas: 3 };
-    const err = await askLeader(this.metas, "create-app", table).then(
+    const err = await callLeadingMeta(this.metas, "create-app", table).then(
       (reply) => reply.err,
       () => "no meta leads",
     );
@@ -146,11 +146,11 @@ export class PegasusClients {
   }
 
   private async findPrimaries(): Promise<void> {
-    const { apps = [], nodes = [] } = (await view(this.metas)).view ?? {};
+    const { apps = [], nodes = [] } = (await queryClusterView(this.metas)).view ?? {};
     const tables = apps.filter(({ status }) => status === "AVAILABLE");
     // After a recovery, a partition may know its primary only by host name, which does not resolve here.
     const addresses = new Map(nodes.map(({ name, ip }) => [name, ip]));
-    const known = new Map(this.partitions.map((one) => [one.gpid, one]));
+    const known = new Map(this.partitions.map((partition) => [partition.gpid, partition]));
     this.partitions = tables
       .flatMap(({ partitions }) => partitions)
       .map(({ pid: gpid, primary }) => {
@@ -161,23 +161,23 @@ export class PegasusClients {
 }
 
 /** Measures the time between a first failure and the next success, for each partition or for the creation of tables. */
-class Gaps {
+class OutageTracker {
   private readonly open = new Map<string, number>();
   private closed = 0;
 
-  begin(who: string): void {
-    if (!this.open.has(who)) this.open.set(who, performance.now());
+  begin(key: string): void {
+    if (!this.open.has(key)) this.open.set(key, performance.now());
   }
 
-  end(who: string): void {
-    const since = this.open.get(who);
+  end(key: string): void {
+    const since = this.open.get(key);
     if (since === undefined) return;
     this.closed = Math.max(this.closed, performance.now() - since);
-    this.open.delete(who);
+    this.open.delete(key);
   }
 
   /** A gap that has not ended counts until now. */
-  longest(): number {
+  getLongestMs(): number {
     return Math.max(this.closed, ...[...this.open.values()].map((since) => performance.now() - since));
   }
 }

@@ -3,28 +3,28 @@
  */
 import * as pulumi from "@pulumi/pulumi";
 import { migrationSchema } from "../../../core/migration/state/schema";
-import { hideSecrets } from "../../../providers/secrets";
-import { ensembleInput, existing } from "../zookeeper/samples";
+import { markSecrets } from "../../../providers/secrets";
+import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
 const login = { host: "10.0.0.1", password: "planted", privateKey: "planted", privateKeyPassword: "planted" };
 const query = { user: "reader", password: "planted" };
 const hosts = { zk1: { connection: { ...login, proxy: { ...login, proxy: login } } } };
 const args = {
-  source: { ...existing, hosts },
-  target: pulumi.output(ensembleInput({ hosts })),
+  source: { ...EXISTING_ENSEMBLE, hosts },
+  target: pulumi.output(buildEnsembleInput({ hosts })),
   consumers: { ck: { kind: "clickhouse", hosts: Promise.resolve(hosts), query } },
   strategy: { kind: "tree", digests: ["app:planted"] },
 };
 
 /** What Pulumi sends to its engine, with a word in place of each secret. */
-async function shown(value: unknown): Promise<unknown> {
-  if (value instanceof Promise) return shown(await value);
+async function resolveWithMaskedSecrets(value: unknown): Promise<unknown> {
+  if (value instanceof Promise) return resolveWithMaskedSecrets(await value);
   if (pulumi.Output.isInstance(value)) {
     if (await pulumi.isSecret(value)) return "[secret]";
-    return shown(await (value as unknown as { promise(): Promise<unknown> }).promise());
+    return resolveWithMaskedSecrets(await (value as unknown as { promise(): Promise<unknown> }).promise());
   }
   if (typeof value !== "object" || value === null) return value;
-  const entries = Object.entries(value).map(async ([key, inner]) => [key, await shown(inner)] as const);
+  const entries = Object.entries(value).map(async ([key, inner]) => [key, await resolveWithMaskedSecrets(inner)] as const);
   return Object.fromEntries(await Promise.all(entries));
 }
 
@@ -36,9 +36,9 @@ test("secrets are hidden at every depth, and nothing else is", async () => {
     privateKeyPassword: "[secret]",
   };
   const hiddenHosts = { zk1: { connection: { ...hidden, proxy: { ...hidden, proxy: hidden } } } };
-  expect(await shown(hideSecrets(migrationSchema, args))).toEqual({
-    source: { ...existing, hosts: hiddenHosts },
-    target: ensembleInput({ hosts: hiddenHosts }),
+  expect(await resolveWithMaskedSecrets(markSecrets(migrationSchema, args))).toEqual({
+    source: { ...EXISTING_ENSEMBLE, hosts: hiddenHosts },
+    target: buildEnsembleInput({ hosts: hiddenHosts }),
     consumers: { ck: { kind: "clickhouse", hosts: hiddenHosts, query: { ...query, password: "[secret]" } } },
     strategy: { kind: "tree", digests: "[secret]" },
   });

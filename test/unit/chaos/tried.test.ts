@@ -1,21 +1,21 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { Tried } from "../../chaos/tried";
+import { ProgressLog } from "../../chaos/tried";
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "tried-"));
+  directory = mkdtempSync(join(tmpdir(), "tried-"));
 });
-afterEach(() => rmSync(folder, { recursive: true }));
+afterEach(() => rmSync(directory, { recursive: true }));
 
 test("--resume starts a shard that the earlier run did not reach, and refuses a different build of the program", () => {
-  const file = join(folder, "tried", "pegasus-recover-1-of-2.jsonl");
-  const mover = join(folder, "mover.cjs");
+  const file = join(directory, "tried", "pegasus-recover-1-of-2.jsonl");
+  const mover = join(directory, "mover.cjs");
   writeFileSync(mover, "one version");
 
-  expect(Tried.goOn(file, mover)).toMatchObject({ relays: [], outcomes: [] });
+  expect(ProgressLog.resume(file, mover)).toMatchObject({ relays: [], outcomes: [] });
 
   writeFileSync(mover, "another version");
-  expect(() => Tried.goOn(file, mover)).toThrow("the earlier run tested a different build");
+  expect(() => ProgressLog.resume(file, mover)).toThrow("the earlier run tested a different build");
 });

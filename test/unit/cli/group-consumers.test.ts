@@ -1,7 +1,7 @@
 /** `init` writes one consumer for each cluster. The ClickHouse servers and the hosts are fakes. */
 import { groupConsumers } from "../../../cli/init/group-consumers";
 import { recognizeConsumer } from "../../../core/consumers/drivers";
-import { ensemble, play } from "../clickhouse/scene";
+import { buildEnsembleXml, fakeClickHouse } from "../clickhouse/scene";
 import { findStatusFile } from "../../../core/consumers/clickhouse/identify-cluster";
 import { FakeHost } from "../runtime";
 
@@ -19,8 +19,8 @@ async function recognizeServer(
 ) {
   const host = new FakeHost(name);
   const members = cluster.map((member) => `main\t${member}\t192.0.2.1\t${Number(member === name)}\n`);
-  play(host, {
-    loaded: ensemble("zookeeper", "10.0.0.11").replace("</zookeeper>", `<root>${root}</root></zookeeper>`),
+  fakeClickHouse(host, {
+    loaded: buildEnsembleXml("zookeeper", "10.0.0.11").replace("</zookeeper>", `<root>${root}</root></zookeeper>`),
     answer(sql) {
       if (needsPassword) return new Error("Code: 516. Authentication failed");
       if (sql.includes("system.replicas")) return tables.map((path) => `${path}\n`).join("");

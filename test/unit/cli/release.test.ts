@@ -2,11 +2,11 @@
 import { findRelease } from "../../../cli/init/release";
 
 const SHA512 = "ab".repeat(64);
-const answers = (text: string, status = 200) =>
+const createFakeFetch = (text: string, status = 200) =>
   jest.fn<Promise<Response>, [unknown]>(async () => new Response(text, { status }));
 
 test("the published checksum is fetched over HTTPS, for a release that is not older than the source", async () => {
-  const get = answers(`${SHA512}  apache-zookeeper-3.8.4-bin.tar.gz\n`);
+  const get = createFakeFetch(`${SHA512}  apache-zookeeper-3.8.4-bin.tar.gz\n`);
   const { version, distribution } = await findRelease({}, "3.8.4", get);
   expect([version, distribution]).toEqual([
     "3.8.4",
@@ -17,10 +17,10 @@ test("the published checksum is fetched over HTTPS, for a release that is not ol
 });
 
 test("an unpublished release, a page without a checksum and a missing file are refused", async () => {
-  await expect(findRelease({ release: "9.9.9" }, undefined, answers(SHA512, 404))).rejects.toThrow(
+  await expect(findRelease({ release: "9.9.9" }, undefined, createFakeFetch(SHA512, 404))).rejects.toThrow(
     "the status 404",
   );
-  await expect(findRelease({}, undefined, answers("Please log in"))).rejects.toThrow("no checksum");
+  await expect(findRelease({}, undefined, createFakeFetch("Please log in"))).rejects.toThrow("no checksum");
   await expect(findRelease({ distribution: "/nowhere.tar.gz" }, undefined)).rejects.toThrow(
     "[init-release-unknown]",
   );

@@ -1,14 +1,14 @@
 /** Where `standby` gets its arguments from: the stack's state. */
-import { migrationIn } from "../../../cli/stack-state";
+import { findMigrationInputs } from "../../../cli/stack-state";
 
 const URN = "urn:pulumi:prod::zookeeper::pulumi-nodejs:dynamic/zkDataMigration:ZkDataMigration";
 
-function state(...names: string[]): string {
-  const secret = (value: unknown) => ({
+function buildStackExport(...names: string[]): string {
+  const toExportedSecret = (value: unknown) => ({
     "4dabf18193072939515e22adb298388d": "1b47061264138c4ac30d75fd1eb44270",
     plaintext: JSON.stringify(value),
   });
-  const inputs = { active: "target", consumers: secret([{ password: secret("hunter2") }]) };
+  const inputs = { active: "target", consumers: toExportedSecret([{ password: toExportedSecret("hunter2") }]) };
   const migrations = names.map((name) => ({
     type: "pulumi-nodejs:dynamic/zkDataMigration:ZkDataMigration",
     urn: `${URN}::${name}`,
@@ -19,14 +19,14 @@ function state(...names: string[]): string {
 }
 
 test("returns the inputs of the migration with their secrets revealed", () => {
-  expect(migrationIn(state("zookeeper-data"))).toEqual({
+  expect(findMigrationInputs(buildStackExport("zookeeper-data"))).toEqual({
     active: "target",
     consumers: [{ password: "hunter2" }],
   });
 });
 
 test("a stack without a migration, or with two, is refused", () => {
-  expect(() => migrationIn(state())).toThrow(/found 0 migrations \(none\).*pulumi up first/);
-  expect(() => migrationIn(state("a", "b"))).toThrow(/found 2 migrations .*::a, .*::b/);
-  expect(() => migrationIn('{"version":3,"deployment":{}}')).toThrow(/found 0 migrations/);
+  expect(() => findMigrationInputs(buildStackExport())).toThrow(/found 0 migrations \(none\).*pulumi up first/);
+  expect(() => findMigrationInputs(buildStackExport("a", "b"))).toThrow(/found 2 migrations .*::a, .*::b/);
+  expect(() => findMigrationInputs('{"version":3,"deployment":{}}')).toThrow(/found 0 migrations/);
 });

@@ -1,8 +1,8 @@
-import { wrap } from "../../../providers/wrap";
+import { wrapLines } from "../../../providers/wrap";
 
 test("lines break between words, and stay in their column", () => {
   expect(
-    wrap("WRITES PAUSE  about 4 s, whatever the data\nnothing was changed by this preview", 32).split("\n"),
+    wrapLines("WRITES PAUSE  about 4 s, whatever the data\nnothing was changed by this preview", 32).split("\n"),
   ).toEqual([
     "WRITES PAUSE  about 4 s,",
     "              whatever the data",
@@ -12,7 +12,7 @@ test("lines break between words, and stay in their column", () => {
 });
 
 test("a path stays whole", () => {
-  expect(wrap("Page  /a/very/long/path/to/the/plan.html", 20)).toBe(
+  expect(wrapLines("Page  /a/very/long/path/to/the/plan.html", 20)).toBe(
     "Page  /a/very/long/path/to/the/plan.html",
   );
 });

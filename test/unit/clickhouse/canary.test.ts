@@ -1,34 +1,34 @@
 /** Tests the SQL statements that the canary sends to fake servers. */
-import { runCanary } from "../../../core/consumers/clickhouse/canary";
+import { runClickHouseCanary } from "../../../core/consumers/clickhouse/canary";
 import { FakeHost } from "../runtime";
-import { play } from "./scene";
+import { fakeClickHouse } from "./scene";
 
 const LEFT_OVER = "pulumi_zookeeper_canary_1_0badf00d";
 
 /** Returns the statements, other than SELECTs, that ck1 and ck2 received. Only ck2 is a leader. */
-async function statements(version: string, ensemble?: string): Promise<string[][]> {
+async function collectCanaryStatements(version: string, ensemble?: string): Promise<string[][]> {
   let rows = 0;
   const fakes = ["ck1", "ck2"].map((name) => {
     const host = new FakeHost(name);
     let tables = [LEFT_OVER];
     const answer = (sql: string) => {
       const [, verb, table = ""] = /^(CREATE|DROP) TABLE .*?default\.(\w+)/.exec(sql) ?? [];
-      tables = verb === "CREATE" ? [...tables, table] : tables.filter((one) => one !== table);
+      tables = verb === "CREATE" ? [...tables, table] : tables.filter((tableName) => tableName !== table);
       if (sql.startsWith("INSERT")) rows = 2;
       if (sql.includes("DROP PARTITION")) rows = 1;
       if (sql.startsWith("SELECT is_leader")) return `${name === "ck2" ? 1 : 0}\t/clickhouse/canary\n`;
-      if (sql.includes("system.tables")) return tables.map((one) => `${one}\n`).join("");
+      if (sql.includes("system.tables")) return tables.map((tableName) => `${tableName}\n`).join("");
       return sql.startsWith("SELECT count()") ? `${rows}\n` : undefined;
     };
-    return { host, fake: play(host, { version, answer }) };
+    return { host, fake: fakeClickHouse(host, { version, answer }) };
   });
   const servers = fakes.map(({ host }) => ({ host, port: 8123, user: "ops", password: "secret" }));
-  await runCanary(servers, { database: "default", migration: "migration-1", ensemble });
+  await runClickHouseCanary(servers, { database: "default", migration: "migration-1", ensemble });
   return fakes.map(({ fake }) => fake.asked.filter((sql) => !sql.startsWith("SELECT")));
 }
 
 test("runs ALTER only on the leader, because another replica would forward it without a password", async () => {
-  const alters = (await statements("18.16.1")).map(
+  const alters = (await collectCanaryStatements("18.16.1")).map(
     (asked) => asked.filter((sql) => sql.startsWith("ALTER")).length,
   );
   expect(alters).toEqual([0, 2]);
@@ -38,7 +38,7 @@ test.each([
   ["18.16.1", ""],
   ["25.8.2.1", " SYNC"],
 ])("on %s, drops an earlier attempt's table first and its own table last", async (version, sync) => {
-  for (const [first, create = "", ...rest] of await statements(version)) {
+  for (const [first, create = "", ...rest] of await collectCanaryStatements(version)) {
     const table = /default\.\w+/.exec(create)?.[0];
     expect(first).toBe(`DROP TABLE IF EXISTS default.${LEFT_OVER}${sync}`);
     expect(table).not.toContain(LEFT_OVER);
@@ -47,6 +47,6 @@ test.each([
 });
 
 test("creates the table on the auxiliary ensemble if only that ensemble moves", async () => {
-  const [[, create] = []] = await statements("25.8.2.1", "cold");
+  const [[, create] = []] = await collectCanaryStatements("25.8.2.1", "cold");
   expect(create).toContain("ReplicatedMergeTree('cold:/clickhouse/pulumi_zookeeper_canary_1_");
 });

@@ -6,29 +6,29 @@ import { editConfigStep } from "../../../core/consumers/clickhouse/steps/edit-co
 import { consumerHandlers } from "../../../core/consumers/drivers";
 import { tryEditStep } from "../../../core/consumers/clickhouse/steps/try-edit";
 import type { Step } from "../../../core/engine/step";
-import { folderOf } from "../../../core/journal/folder";
-import { runtimeOf } from "../consumer-scene";
-import { contextOf } from "../runtime";
-import { BACK, ensemble, FORWARD, play, xml } from "./scene";
+import { getMigrationDirectory } from "../../../core/journal/folder";
+import { fakeConsumerRuntime } from "../consumer-scene";
+import { createTestContext } from "../runtime";
+import { ROLLBACK, buildEnsembleXml, FORWARD, fakeClickHouse, buildConfigXml } from "./scene";
 
 const PATH = "/etc/clickhouse-server/metrika.xml";
 const EDIT = editConfigStep(FORWARD, { name: "ck1" });
-const RESTORE = editConfigStep(BACK, { name: "ck1" });
+const RESTORE = editConfigStep(ROLLBACK, { name: "ck1" });
 
-const configOf = (server: string) => xml(ensemble("zookeeper-servers", server));
-const [OLD, NEW] = [configOf("10.0.0.11"), configOf("10.0.0.21")];
+const buildConfig = (server: string) => buildConfigXml(buildEnsembleXml("zookeeper-servers", server));
+const [OLD, NEW] = [buildConfig("10.0.0.11"), buildConfig("10.0.0.21")];
 
-function scene(files: Record<string, string>) {
-  const runtime = runtimeOf(FORWARD, ["ck1"]);
+function createScene(files: Record<string, string>) {
+  const runtime = fakeConsumerRuntime(FORWARD, ["ck1"]);
   const host = runtime.host("ck1");
-  const server = play(host, { loaded: "", resolves: { "zk-old1": ["10.0.0.11"] } }, files);
+  const server = fakeClickHouse(host, { loaded: "", resolves: { "zk-old1": ["10.0.0.11"] } }, files);
   return {
     host,
     server,
-    kept: `${folderOf(runtime.migration)}/originals${PATH}`,
+    kept: `${getMigrationDirectory(runtime.migration)}/originals${PATH}`,
     read: (path: string) => host.files.get(path)?.toString(),
     run: (step: Step, verb: "apply" | "undo" = "apply") =>
-      consumerHandlers[step.kind]?.[verb]?.(contextOf(step, runtime)),
+      consumerHandlers[step.kind]?.[verb]?.(createTestContext(step, runtime)),
   };
 }
 
@@ -36,76 +36,76 @@ function scene(files: Record<string, string>) {
  * Applies or undoes the edit without observing first.
  * @param original the copy saved before the first edit, if any
  */
-async function after(verb: "apply" | "undo", config: string, original?: string) {
-  const { host, kept, read, run } = scene({ [PATH]: config });
+async function runEditStep(verb: "apply" | "undo", config: string, original?: string) {
+  const { host, kept, read, run } = createScene({ [PATH]: config });
   if (original !== undefined) host.files.set(kept, Buffer.from(original));
   await run(EDIT, verb);
   return { config: read(PATH), original: read(kept) };
 }
 
 test("the first edit saves the original file", async () => {
-  expect(await after("apply", OLD)).toEqual({ config: NEW, original: OLD });
+  expect(await runEditStep("apply", OLD)).toEqual({ config: NEW, original: OLD });
 });
 
 test("undo changes nothing if the run was killed before the original was saved", async () => {
-  expect(await after("undo", OLD)).toEqual({ config: OLD });
+  expect(await runEditStep("undo", OLD)).toEqual({ config: OLD });
 });
 
 test("a run that starts over keeps the existing original", async () => {
-  expect(await after("apply", NEW, OLD)).toEqual({ config: NEW, original: OLD });
+  expect(await runEditStep("apply", NEW, OLD)).toEqual({ config: NEW, original: OLD });
 });
 
 test("a file that already names the target is not saved as the original", async () => {
-  expect(await after("apply", NEW)).toEqual({ config: NEW, original: undefined });
+  expect(await runEditStep("apply", NEW)).toEqual({ config: NEW, original: undefined });
 });
 
 test("a node that was changed after the move is corrected, and the original is kept", async () => {
-  expect(await after("apply", configOf("10.9.9.9"), OLD)).toEqual({ config: NEW, original: OLD });
+  expect(await runEditStep("apply", buildConfig("10.9.9.9"), OLD)).toEqual({ config: NEW, original: OLD });
 });
 
 test("a file that has always named other servers is never edited", async () => {
-  await expect(after("apply", configOf("10.9.9.9"))).rejects.toThrow("expected every replica to work with");
+  await expect(runEditStep("apply", buildConfig("10.9.9.9"))).rejects.toThrow("expected every replica to work with");
 });
 
 test("undo restores a saved original, whether or not the edit was written", async () => {
-  expect(await after("undo", OLD, OLD)).toMatchObject({ config: OLD });
-  expect(await after("undo", NEW, OLD)).toMatchObject({ config: OLD });
+  expect(await runEditStep("undo", OLD, OLD)).toMatchObject({ config: OLD });
+  expect(await runEditStep("undo", NEW, OLD)).toMatchObject({ config: OLD });
 });
 
 describe("several ensembles", () => {
   const FILE = "/srv/ck/config.d/zookeeper.xml";
-  const naming = (main: string, second: string, cold: string) =>
-    xml(
-      ensemble("zookeeper", main),
-      `<auxiliary_zookeepers>${ensemble("second", second)}${ensemble("cold", cold)}</auxiliary_zookeepers>`,
+  const buildConfigWithAuxiliaries = (main: string, second: string, cold: string) =>
+    buildConfigXml(
+      buildEnsembleXml("zookeeper", main),
+      `<auxiliary_zookeepers>${buildEnsembleXml("second", second)}${buildEnsembleXml("cold", cold)}</auxiliary_zookeepers>`,
     );
-  const BEFORE = naming("10.0.0.11", "zk-old1", "10.9.9.9");
+  const BEFORE = buildConfigWithAuxiliaries("10.0.0.11", "zk-old1", "10.9.9.9");
 
   test("only the ensembles on the source are edited, and a rollback restores their original spelling", async () => {
-    const { read, run } = scene({ [FILE]: BEFORE });
+    const { read, run } = createScene({ [FILE]: BEFORE });
     await run(EDIT);
-    expect(read(FILE)).toBe(naming("10.0.0.21", "10.0.0.21", "10.9.9.9"));
+    expect(read(FILE)).toBe(buildConfigWithAuxiliaries("10.0.0.21", "10.0.0.21", "10.9.9.9"));
     await run(RESTORE);
     expect(read(FILE)).toBe(BEFORE);
   });
 
   test("an ensemble that the user has pointed to the target since is also rolled back", async () => {
-    const { host, read, run } = scene({ [FILE]: BEFORE });
+    const { host, read, run } = createScene({ [FILE]: BEFORE });
     await run(EDIT);
-    host.files.set(FILE, Buffer.from(naming("10.0.0.21", "10.8.8.8", "10.0.0.21")));
+    host.files.set(FILE, Buffer.from(buildConfigWithAuxiliaries("10.0.0.21", "10.8.8.8", "10.0.0.21")));
     await run(RESTORE);
-    expect(read(FILE)).toBe(naming("10.0.0.11", "10.8.8.8", "10.0.0.11"));
+    expect(read(FILE)).toBe(buildConfigWithAuxiliaries("10.0.0.11", "10.8.8.8", "10.0.0.11"));
   });
 
   test("a stopped server is edited at the locations that the preflight recorded", async () => {
-    const { server, read, run } = scene({ [FILE]: BEFORE });
+    const { server, read, run } = createScene({ [FILE]: BEFORE });
     server.running = false;
     await expect(run(EDIT)).rejects.toThrow("Start ClickHouse, or set configPath and element.");
     server.running = true;
     await run(tryEditStep(FORWARD, { name: "ck1" }, "first"));
     server.running = false;
     await run(EDIT);
-    expect(read(FILE)).toBe(naming("10.0.0.21", "10.0.0.21", "10.9.9.9"));
+    expect(read(FILE)).toBe(buildConfigWithAuxiliaries("10.0.0.21", "10.0.0.21", "10.9.9.9"));
   });
 });
 

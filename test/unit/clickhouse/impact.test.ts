@@ -1,7 +1,7 @@
 /** Tests the preview's description of the impact on writers. */
 import { formatImpact, type Impact } from "../../../core/consumers/clickhouse/impact";
 
-function impact(retries: number, more: Partial<Impact> = {}): Impact {
+function buildImpact(retries: number, more: Partial<Impact> = {}): Impact {
   const settings = new Map([
     ["insert_keeper_max_retries", retries],
     ["insert_keeper_retry_initial_backoff_ms", 100],
@@ -11,15 +11,15 @@ function impact(retries: number, more: Partial<Impact> = {}): Impact {
   return { settings, profiles: [], atRisk: new Map(), ...more };
 }
 
-const said = (...impacts: Impact[]) =>
-  formatImpact(new Map(impacts.map((one, at) => [`ck${at + 1}`, one])), false).join("\n");
+const formatImpacts = (...impacts: Impact[]) =>
+  formatImpact(new Map(impacts.map((serverImpact, index) => [`ck${index + 1}`, serverImpact])), false).join("\n");
 
 test.each([
   [20, "inserts wait and do not fail, for up to 143 s (async inserts: 120 s)"],
   [5, "inserts wait and do not fail, for up to 4 s, if"],
   [0, "inserts fail during the pause, since insert_keeper_max_retries is 0"],
 ])("reports the shortest wait if one server has %d retries", (retries, expected) => {
-  expect(said(impact(20), impact(retries))).toContain(expected);
+  expect(formatImpacts(buildImpact(20), buildImpact(retries))).toContain(expected);
 });
 
 test("a profile with fewer retries is named", () => {
@@ -27,15 +27,15 @@ test("a profile with fewer retries is named", () => {
     { name: "etl", retries: 6 },
     { name: "patient", retries: 50 },
   ];
-  expect(said(impact(20, { profiles }))).toContain("inserts with the settings of etl wait for up to 7 s");
-  expect(said(impact(20, { profiles }))).not.toContain("patient");
+  expect(formatImpacts(buildImpact(20, { profiles }))).toContain("inserts with the settings of etl wait for up to 7 s");
+  expect(formatImpacts(buildImpact(20, { profiles }))).not.toContain("patient");
 });
 
 test("says that no pause is needed only if every query log could be read", () => {
-  expect(said(impact(20), impact(20))).toContain("no writers.pause is needed");
-  const unknown = said(impact(20), impact(20, { atRisk: "no grant" }));
+  expect(formatImpacts(buildImpact(20), buildImpact(20))).toContain("no writers.pause is needed");
+  const unknown = formatImpacts(buildImpact(20), buildImpact(20, { atRisk: "no grant" }));
   expect(unknown).toContain("system.query_log cannot be read on ck2 (no grant)");
   expect(unknown).not.toContain("no writers.pause is needed");
-  const absent = said(impact(20), impact(20, { atRisk: "there is none" }));
+  const absent = formatImpacts(buildImpact(20), buildImpact(20, { atRisk: "there is none" }));
   expect(absent).toContain("no system.query_log on ck2. Stop them with writers.pause");
 });

@@ -2,17 +2,17 @@
 import { checkClickHouse } from "../../../core/consumers/clickhouse/check";
 import { observeClickHouse } from "../../../core/consumers/clickhouse/observe";
 import { formatProblem } from "../../../core/engine/errors";
-import { moving, NEVER_MOVED } from "../consumer-scene";
+import { fakeConsumerMove, NEVER_MOVED } from "../consumer-scene";
 import { FakeRuntime, type FakeHost } from "../runtime";
-import { args as clickhouseArgs, ensemble, play, xml, type FakeServer } from "./scene";
+import { buildClickHouseArgs as clickhouseArgs, buildEnsembleXml, fakeClickHouse, buildConfigXml, type FakeServer } from "./scene";
 
 const FILE = "/etc/clickhouse-server/config.d/zookeeper.xml";
 const OTHER = "/etc/clickhouse-server/config.d/other.xml";
 const METRIKA = "/etc/clickhouse-server/metrika.xml";
-const MAIN = ensemble("zookeeper", "10.0.0.11");
-const auxiliary = (host: string) =>
-  `<auxiliary_zookeepers>${ensemble("second", host)}</auxiliary_zookeepers>`;
-const owning = (host: FakeHost, address: string) =>
+const MAIN_XML = buildEnsembleXml("zookeeper", "10.0.0.11");
+const buildAuxiliaryXml = (host: string) =>
+  `<auxiliary_zookeepers>${buildEnsembleXml("second", host)}</auxiliary_zookeepers>`;
+const assignAddress = (host: FakeHost, address: string) =>
   host.files.set("/proc/net/fib_trie", Buffer.from(`|-- ${address}\n   /32 host LOCAL\n`));
 
 interface Case extends Partial<FakeServer> {
@@ -21,18 +21,18 @@ interface Case extends Partial<FakeServer> {
   readonly prepare?: (runtime: FakeRuntime) => void;
 }
 
-async function preview({ files = { [FILE]: xml(MAIN) }, args, prepare, ...server }: Case) {
+async function runPreview({ files = { [FILE]: buildConfigXml(MAIN_XML) }, args, prepare, ...server }: Case) {
   const runtime = new FakeRuntime(["ck1", "zk-old1"]);
-  play(runtime.host("ck1"), { loaded: MAIN, sessions: { default: "10.0.0.11" }, ...server }, files);
+  fakeClickHouse(runtime.host("ck1"), { loaded: MAIN_XML, sessions: { default: "10.0.0.11" }, ...server }, files);
   prepare?.(runtime);
   const consumer = clickhouseArgs({ hosts: { ck1: { connection: { host: "10.0.0.31" } } }, ...args });
   const facts = await observeClickHouse({
-    ...moving(consumer),
+    ...fakeConsumerMove(consumer),
     runtime,
     past: NEVER_MOVED,
     operation: "move",
   });
-  const refused = checkClickHouse({ ...moving(consumer), facts }, true).map(formatProblem);
+  const refused = checkClickHouse({ ...fakeConsumerMove(consumer), facts }, true).map(formatProblem);
   const [found] = facts.servers;
   const edited = found?.configuration?.edited.map(({ path, elements }) => `${path} ${elements.join(" ")}`);
   return { ...found, refused, edited };
@@ -47,14 +47,14 @@ test.each<[string, Case, string[]]>([
   ],
   [
     "an included element",
-    { files: { [METRIKA]: xml(ensemble("zookeeper-servers", "10.0.0.11")) } },
+    { files: { [METRIKA]: buildConfigXml(buildEnsembleXml("zookeeper-servers", "10.0.0.11")) } },
     [`${METRIKA} zookeeper-servers`],
   ],
   [
     "an auxiliary ensemble on the source, although only the main one is claimed",
     {
-      loaded: MAIN + auxiliary("10.0.0.11"),
-      files: { [FILE]: xml(MAIN), [OTHER]: xml(auxiliary("10.0.0.11")) },
+      loaded: MAIN_XML + buildAuxiliaryXml("10.0.0.11"),
+      files: { [FILE]: buildConfigXml(MAIN_XML), [OTHER]: buildConfigXml(buildAuxiliaryXml("10.0.0.11")) },
       args: { configPath: FILE, element: "zookeeper" },
     },
     [`${FILE} zookeeper`, `${OTHER} auxiliary_zookeepers/second`],
@@ -62,29 +62,29 @@ test.each<[string, Case, string[]]>([
   [
     "only an auxiliary ensemble on the source",
     {
-      loaded: ensemble("zookeeper", "10.9.9.9") + auxiliary("10.0.0.11"),
+      loaded: buildEnsembleXml("zookeeper", "10.9.9.9") + buildAuxiliaryXml("10.0.0.11"),
       sessions: { default: "10.9.9.9" },
-      files: { [FILE]: xml(ensemble("zookeeper", "10.9.9.9"), auxiliary("10.0.0.11")) },
+      files: { [FILE]: buildConfigXml(buildEnsembleXml("zookeeper", "10.9.9.9"), buildAuxiliaryXml("10.0.0.11")) },
     },
     [`${FILE} auxiliary_zookeepers/second`],
   ],
   [
     "localhost on a host of the source",
     {
-      loaded: ensemble("zookeeper", "localhost"),
+      loaded: buildEnsembleXml("zookeeper", "localhost"),
       sessions: { default: "localhost" },
-      files: { [FILE]: xml(ensemble("zookeeper", "localhost")) },
-      prepare: (runtime) => owning(runtime.host("ck1"), "10.0.0.11"),
+      files: { [FILE]: buildConfigXml(buildEnsembleXml("zookeeper", "localhost")) },
+      prepare: (runtime) => assignAddress(runtime.host("ck1"), "10.0.0.11"),
     },
     [`${FILE} zookeeper`],
   ],
   [
     "a YAML file that has only comments",
-    { files: { [FILE]: xml(MAIN), "/etc/empty.yaml": "# none\n" } },
+    { files: { [FILE]: buildConfigXml(MAIN_XML), "/etc/empty.yaml": "# none\n" } },
     [`${FILE} zookeeper`],
   ],
 ])("accepted: %s", async (_, given, edited) => {
-  expect(await preview(given)).toMatchObject({ refused: [], edited });
+  expect(await runPreview(given)).toMatchObject({ refused: [], edited });
 });
 
 const FROM_ENV = '<zookeeper><node><host from_env="ZK"/></node></zookeeper>';
@@ -108,9 +108,9 @@ test.each<[string, Case, string]>([
   [
     "another ensemble",
     {
-      loaded: ensemble("zookeeper", "10.9.9.9"),
+      loaded: buildEnsembleXml("zookeeper", "10.9.9.9"),
       sessions: {},
-      files: { [FILE]: xml(ensemble("zookeeper", "10.9.9.9")) },
+      files: { [FILE]: buildConfigXml(buildEnsembleXml("zookeeper", "10.9.9.9")) },
     },
     "ck1: found that it uses 10.9.9.9:2181, which is not a server of the source",
   ],
@@ -126,20 +126,20 @@ test.each<[string, Case, string]>([
   ],
   [
     "nodes from two files",
-    { loaded: ensemble("zookeeper", "10.0.0.11", "10.9.9.9") },
+    { loaded: buildEnsembleXml("zookeeper", "10.0.0.11", "10.9.9.9") },
     "it has loaded 10.9.9.9:2181 from another file",
   ],
   [
     "the same node from two files",
     {
-      loaded: ensemble("zookeeper", "10.0.0.11", "10.0.0.11"),
-      files: { [FILE]: xml(MAIN), [OTHER]: xml(MAIN) },
+      loaded: buildEnsembleXml("zookeeper", "10.0.0.11", "10.0.0.11"),
+      files: { [FILE]: buildConfigXml(MAIN_XML), [OTHER]: buildConfigXml(MAIN_XML) },
     },
     "it has loaded 10.0.0.11:2181 from another file",
   ],
   [
     "a host from the environment, beside a stale element",
-    { files: { [FILE]: xml(FROM_ENV, ensemble("zookeeper-servers", "10.0.0.11")) } },
+    { files: { [FILE]: buildConfigXml(FROM_ENV, buildEnsembleXml("zookeeper-servers", "10.0.0.11")) } },
     "from_env",
   ],
   [
@@ -150,14 +150,14 @@ test.each<[string, Case, string]>([
   [
     "an auxiliary ensemble on another address of the source",
     {
-      loaded: MAIN + auxiliary("192.0.2.11"),
-      prepare: (runtime) => owning(runtime.host("zk-old1"), "192.0.2.11"),
+      loaded: MAIN_XML + buildAuxiliaryXml("192.0.2.11"),
+      prepare: (runtime) => assignAddress(runtime.host("zk-old1"), "192.0.2.11"),
     },
     "auxiliary_zookeepers/second names the old servers too, by other addresses or ports: 192.0.2.11:2181",
   ],
   [
     "a loaded file that is broken by now",
-    { files: { [FILE]: xml(MAIN), [OTHER]: "<clickhouse>" } },
+    { files: { [FILE]: buildConfigXml(MAIN_XML), [OTHER]: "<clickhouse>" } },
     `ck1:${OTHER}: found`,
   ],
   [
@@ -173,12 +173,12 @@ test.each<[string, Case, string]>([
     "found no database default",
   ],
 ])("refused: %s", async (_, given, expected) => {
-  expect((await preview(given)).refused).toEqual([expect.stringContaining(expected)]);
+  expect((await runPreview(given)).refused).toEqual([expect.stringContaining(expected)]);
 });
 
 test("300 read-only tables are reported as one problem, with a fix", async () => {
-  const rows = Array.from({ length: 300 }, (_, at) => `db\tt${at}\t1\t0\t0\t0\t/t${at}\tck1\n`).join("");
-  const { refused } = await preview({
+  const rows = Array.from({ length: 300 }, (_, index) => `db\tt${index}\t1\t0\t0\t0\t/t${index}\tck1\n`).join("");
+  const { refused } = await runPreview({
     answer: (sql) => (sql.startsWith("SELECT database, table") ? rows : undefined),
   });
   expect(refused).toEqual([
@@ -187,9 +187,9 @@ test("300 read-only tables are reported as one problem, with a fix", async () =>
 });
 
 test("reports the running server's version, and falls back to the installed version", async () => {
-  const upgraded = (sql: string) => (sql === "SELECT version()" ? "24.8.4.1\n" : undefined);
-  expect(await preview({ answer: upgraded })).toMatchObject({ version: "24.8.4.1" });
-  expect(await preview({ running: false })).toMatchObject({ version: "25.8.2.1" });
+  const answerNewerVersion = (sql: string) => (sql === "SELECT version()" ? "24.8.4.1\n" : undefined);
+  expect(await runPreview({ answer: answerNewerVersion })).toMatchObject({ version: "24.8.4.1" });
+  expect(await runPreview({ running: false })).toMatchObject({ version: "25.8.2.1" });
 });
 
 test.each([
@@ -203,10 +203,10 @@ test.each([
 ])("a consumer's servers must have the same root: %j and %j", async (firstRoot, secondRoot, expected) => {
   const runtime = new FakeRuntime(["ck1", "ck2", "zk-old1"]);
   for (const [name, root] of Object.entries({ ck1: firstRoot, ck2: secondRoot })) {
-    const loaded = MAIN.replace("</zookeeper>", `${root}</zookeeper>`);
-    play(runtime.host(name), { loaded, sessions: { default: "10.0.0.11" } }, { [FILE]: xml(loaded) });
+    const loaded = MAIN_XML.replace("</zookeeper>", `${root}</zookeeper>`);
+    fakeClickHouse(runtime.host(name), { loaded, sessions: { default: "10.0.0.11" } }, { [FILE]: buildConfigXml(loaded) });
   }
-  const move = moving(clickhouseArgs());
+  const move = fakeConsumerMove(clickhouseArgs());
   const facts = await observeClickHouse({ ...move, runtime, past: NEVER_MOVED, operation: "move" });
   expect(checkClickHouse({ ...move, facts }, true).map(formatProblem)).toEqual(expected);
 });
@@ -215,8 +215,8 @@ test.each(["18.16.1", "25.8.2.1"])(
   "planning a repointing does not read the tables of %s",
   async (version) => {
     const runtime = new FakeRuntime(["ck1", "zk-old1"]);
-    const server = play(runtime.host("ck1"), { loaded: MAIN, version }, { [FILE]: xml(MAIN) });
-    const move = moving(clickhouseArgs({ hosts: { ck1: { connection: { host: "10.0.0.31" } } } }));
+    const server = fakeClickHouse(runtime.host("ck1"), { loaded: MAIN_XML, version }, { [FILE]: buildConfigXml(MAIN_XML) });
+    const move = fakeConsumerMove(clickhouseArgs({ hosts: { ck1: { connection: { host: "10.0.0.31" } } } }));
     const facts = await observeClickHouse({ ...move, runtime, past: NEVER_MOVED, operation: "repoint" });
     expect(checkClickHouse({ ...move, facts }, false)).toEqual([]);
     expect(server.asked.filter((sql) => sql.includes("system.replicas"))).toEqual([]);

@@ -2,19 +2,19 @@
 import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/observe";
 import { planFence, type Move } from "../../../core/consumers/clickhouse/plan";
 import { reconnect, reconnectStep } from "../../../core/consumers/clickhouse/steps/reconnect";
-import { stepsOf } from "../../../core/engine/step";
-import { ensembleAt, moving, NEVER_MOVED, runtimeOf } from "../consumer-scene";
-import { contextOf } from "../runtime";
-import { args, ensemble, FORWARD, play, RESTART, type FakeServer } from "./scene";
+import { listSteps } from "../../../core/engine/step";
+import { fakeSingleServerEnsemble, fakeConsumerMove, NEVER_MOVED, fakeConsumerRuntime } from "../consumer-scene";
+import { createTestContext } from "../runtime";
+import { buildClickHouseArgs, buildEnsembleXml, FORWARD, fakeClickHouse, RESTART, type FakeServer } from "./scene";
 
-const ON_TARGET = { loaded: ensemble("zookeeper", "10.0.0.21"), sessions: { default: "10.0.0.21" } };
-const ON_SOURCE = { loaded: ensemble("zookeeper", "10.0.0.11"), sessions: { default: "10.0.0.11" } };
+const ON_TARGET = { loaded: buildEnsembleXml("zookeeper", "10.0.0.21"), sessions: { default: "10.0.0.21" } };
+const ON_SOURCE = { loaded: buildEnsembleXml("zookeeper", "10.0.0.11"), sessions: { default: "10.0.0.11" } };
 
-function scene(given: Partial<FakeServer>, direction = FORWARD) {
-  const runtime = runtimeOf(direction, ["ck1"]);
+function createScene(given: Partial<FakeServer>, direction = FORWARD) {
+  const runtime = fakeConsumerRuntime(direction, ["ck1"]);
   const host = runtime.host("ck1");
-  const server = play(host, given);
-  const context = contextOf(reconnectStep(direction, { name: "ck1" }), runtime);
+  const server = fakeClickHouse(host, given);
+  const context = createTestContext(reconnectStep(direction, { name: "ck1" }), runtime);
   return {
     host,
     server,
@@ -24,7 +24,7 @@ function scene(given: Partial<FakeServer>, direction = FORWARD) {
 }
 
 /** Advances the clock by a minute on every reading, so that waits end immediately. */
-function hurried<T>(act: () => Promise<T>): Promise<T> {
+function withFastClock<T>(act: () => Promise<T>): Promise<T> {
   let now = 0;
   const clock = jest.spyOn(performance, "now").mockImplementation(() => (now += 60_000));
   return act().finally(() => clock.mockRestore());
@@ -43,7 +43,7 @@ test.each([
 });
 
 test("a loaded configuration does not count as reconnected until the sessions are on the target", async () => {
-  const { server, observe } = scene({ ...ON_SOURCE });
+  const { server, observe } = createScene({ ...ON_SOURCE });
   expect(await observe()).toEqual({ done: false, found: "it has loaded 10.0.0.11:2181 as zookeeper" });
   server.loaded = ON_TARGET.loaded;
   expect(await observe()).toEqual({ done: false, found: "connected to 10.0.0.11:2181" });
@@ -56,25 +56,25 @@ test("a loaded configuration does not count as reconnected until the sessions ar
 test("18.16 is verified by its host's sockets, with names resolved on that host", async () => {
   const direction = {
     ...FORWARD,
-    from: ensembleAt("source", "old.example"),
-    to: ensembleAt("target", "new.example"),
+    from: fakeSingleServerEnsemble("source", "old.example"),
+    to: fakeSingleServerEnsemble("target", "new.example"),
   };
   const resolves = { "old.example": ["10.0.0.11"], "new.example": ["fe80::21", "10.0.0.21"] };
-  const sees = (peers: string[]) =>
-    scene({ ...ON_TARGET, version: "18.16.1", resolves, peers }, direction).observe();
-  expect(await sees(["[::ffff:10.0.0.21]:2181"])).toEqual({
+  const observeWithPeers = (peers: string[]) =>
+    createScene({ ...ON_TARGET, version: "18.16.1", resolves, peers }, direction).observe();
+  expect(await observeWithPeers(["[::ffff:10.0.0.21]:2181"])).toEqual({
     done: true,
     found: "connected to new.example:2181",
   });
-  expect(await sees(["[fe80::21]:2181", "10.0.0.11:2181"])).toMatchObject({ done: false });
-  expect(await sees(["10.0.0.21:2182"])).toEqual({ done: false, found: "connected to no ZooKeeper server" });
+  expect(await observeWithPeers(["[fe80::21]:2181", "10.0.0.11:2181"])).toMatchObject({ done: false });
+  expect(await observeWithPeers(["10.0.0.21:2182"])).toEqual({ done: false, found: "connected to no ZooKeeper server" });
 });
 
 test.each([
   ["reloads while it runs", true],
   ["is restarted where the fence has stopped it", false],
 ])("a server of 25.8 %s", async (_, running) => {
-  const { host, server, apply } = scene({ ...ON_TARGET, running });
+  const { host, server, apply } = createScene({ ...ON_TARGET, running });
   await apply();
   expect(host.userCommands.includes(RESTART)).toBe(!running);
   expect(server.asked.includes("SYSTEM RELOAD CONFIG")).toBe(running);
@@ -82,7 +82,7 @@ test.each([
 
 test("a reload that fails is repeated, since the server would stay with the old addresses", async () => {
   let reloads = 0;
-  const { server, apply } = scene({ ...ON_SOURCE });
+  const { server, apply } = createScene({ ...ON_SOURCE });
   server.answer = (sql) => {
     if (sql !== "SYSTEM RELOAD CONFIG") return undefined;
     if (++reloads === 1) return new Error("Code: 999. All connection tries failed");
@@ -95,13 +95,13 @@ test("a reload that fails is repeated, since the server would stay with the old 
 
 test("a reload that never works is reported with the server's reason", async () => {
   const answer = (sql: string) => (sql.includes("RELOAD") ? new Error("Code: 347. drop.xml") : undefined);
-  await expect(hurried(scene({ ...ON_SOURCE, answer }).apply)).rejects.toThrow("Code: 347. drop.xml");
+  await expect(withFastClock(createScene({ ...ON_SOURCE, answer }).apply)).rejects.toThrow("Code: 347. drop.xml");
 });
 
 test("a server that does not come up after its restart is reported as not answering", async () => {
-  const { host, apply } = scene({ running: false, version: "18.16.1" });
+  const { host, apply } = createScene({ running: false, version: "18.16.1" });
   host.onUserCommand = () => "";
-  await expect(hurried(apply)).rejects.toThrow(
+  await expect(withFastClock(apply)).rejects.toThrow(
     /^ck1: ClickHouse does not answer\. Check its error log, and that "restart it" starts it\. .*nobody listens/,
   );
 });
@@ -126,6 +126,6 @@ test.each<[string, string, Partial<Move>, string[]]>([
     { name: "ck1", blockable: { uid: 101 } },
     { name: "ck2", blockable: { whyNot: "no firewall" } },
   ];
-  const stages = planFence({ ...moving(args({ fence })), facts: { servers }, ...how });
-  expect(stepsOf({ stages }).map(({ id }) => id)).toEqual(expected);
+  const stages = planFence({ ...fakeConsumerMove(buildClickHouseArgs({ fence })), facts: { servers }, ...how });
+  expect(listSteps({ stages }).map(({ id }) => id)).toEqual(expected);
 });

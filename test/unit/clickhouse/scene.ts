@@ -8,14 +8,14 @@ import { readInstalledVersion } from "../../../core/consumers/clickhouse/version
 import { DialFailed } from "../../../core/host/contract";
 import { findSupervisorScript } from "../../../core/zookeeper/discovery/supervisor";
 import { fakeEmptyFirewall } from "../firewall";
-import { moving } from "../consumer-scene";
+import { fakeConsumerMove } from "../consumer-scene";
 import { fakeNames, fakeSockets } from "../sockets";
 import type { FakeHost } from "../runtime";
 
 export const RESTART = "restart it";
 
 /** Arguments with two hosts and the given options, as a user writes them. */
-export function args(options: Record<string, unknown> = {}): ClickHouseArgs {
+export function buildClickHouseArgs(options: Record<string, unknown> = {}): ClickHouseArgs {
   const host = (name: string) => ({ connection: { host: name } });
   return clickhouseSchema.parse({
     kind: "clickhouse",
@@ -25,17 +25,17 @@ export function args(options: Record<string, unknown> = {}): ClickHouseArgs {
   });
 }
 
-export const FORWARD = moving(args());
-export const BACK = moving(args(), { to: "source" });
+export const FORWARD = fakeConsumerMove(buildClickHouseArgs());
+export const ROLLBACK = fakeConsumerMove(buildClickHouseArgs(), { to: "source" });
 
 const CONFIG_XML = "/etc/clickhouse-server/config.xml";
 
 /** Builds the element `<name>` with one node for each host. */
-export function ensemble(name: string, ...hosts: string[]): string {
+export function buildEnsembleXml(name: string, ...hosts: string[]): string {
   return `<${name}>${hosts.map((host) => `<node><host>${host}</host><port>2181</port></node>`).join("")}</${name}>`;
 }
 
-export const xml = (...elements: string[]) => `<clickhouse>${elements.join("")}</clickhouse>\n`;
+export const buildConfigXml = (...elements: string[]) => `<clickhouse>${elements.join("")}</clickhouse>\n`;
 
 /** The state of a fake server, which a test may change at any time. */
 export interface FakeServer {
@@ -58,7 +58,7 @@ export interface FakeServer {
  * Makes the host act as a ClickHouse server, which the command {@link RESTART} starts.
  * @param files the loaded configuration files, keyed by path
  */
-export function play(
+export function fakeClickHouse(
   host: FakeHost,
   given: Partial<FakeServer> = {},
   files: Record<string, string> = {},
@@ -72,17 +72,17 @@ export function play(
     asked: [],
     ...given,
   };
-  const all = { [CONFIG_XML]: xml(), ...files };
+  const all = { [CONFIG_XML]: buildConfigXml(), ...files };
   for (const [path, text] of Object.entries(all)) host.files.set(path, Buffer.from(text));
   const header = `<!-- Files used to generate this file:\n${Object.keys(all).join("\n")}      -->\n`;
   host.readFile = async (path) =>
     path === "/opt/ck/data/preprocessed_configs/config.xml" && server.loaded !== undefined
-      ? Buffer.from(header + xml(server.loaded))
+      ? Buffer.from(header + buildConfigXml(server.loaded))
       : host.files.get(path);
   host.dial = () =>
     server.running
       ? Promise.resolve(
-          speaking((sql) => (server.asked.push(sql), server.answer?.(sql) ?? usualAnswer(server, sql))),
+          createSqlHttpStream((sql) => (server.asked.push(sql), server.answer?.(sql) ?? getDefaultAnswer(server, sql))),
         )
       : Promise.reject(new DialFailed(host.name, "refused", { reason: "nobody listens", fix: "Start it." }));
   fakeEmptyFirewall(host);
@@ -102,7 +102,7 @@ export function play(
   return server;
 }
 
-function usualAnswer({ version, sessions }: FakeServer, sql: string): string | Error {
+function getDefaultAnswer({ version, sessions }: FakeServer, sql: string): string | Error {
   const isOld = version.startsWith("18.");
   if (sql === "SELECT version()") return `${version}\n`;
   if (/system\.(disks|zookeeper_connection)/.test(sql) && isOld)
@@ -114,7 +114,7 @@ function usualAnswer({ version, sessions }: FakeServer, sql: string): string | E
   return rows.map(([name, host]) => `${name}\t${host}\t2181\n`).join("");
 }
 
-function speaking(answer: (sql: string) => string | Error): Duplex {
+function createSqlHttpStream(answer: (sql: string) => string | Error): Duplex {
   let asked = "";
   return new Duplex({
     read() {},
@@ -124,8 +124,8 @@ function speaking(answer: (sql: string) => string | Error): Duplex {
       const [, length, sql] = /^content-length: (\d+)\r\n[^]*?\r\n\r\n([^]*)$/im.exec(asked) ?? [];
       if (sql !== undefined && Buffer.byteLength(sql) === Number(length)) {
         asked = "";
-        const said = answer(sql);
-        const [status, body] = said instanceof Error ? [500, said.message] : [200, said];
+        const response = answer(sql);
+        const [status, body] = response instanceof Error ? [500, response.message] : [200, response];
         this.push(
           `HTTP/1.1 ${status} -\r\ncontent-length: ${Buffer.byteLength(body)}\r\nconnection: close\r\n\r\n${body}`,
         );
@@ -136,7 +136,7 @@ function speaking(answer: (sql: string) => string | Error): Duplex {
 }
 
 /** Returns a connection that answers every HTTP request with the same body. */
-export function httpSaying(body: string): Duplex {
+export function createFixedHttpStream(body: string): Duplex {
   const head = `HTTP/1.1 200 OK\r\ncontent-length: ${Buffer.byteLength(body)}\r\nconnection: close\r\n\r\n`;
   return new Duplex({
     read() {},

@@ -3,21 +3,21 @@ import {
   checkNoneWasStarted,
   checkNoneWasStartedStep,
 } from "../../../core/consumers/clickhouse/steps/check-none-was-started";
-import { runtimeOf } from "../consumer-scene";
-import { contextOf } from "../runtime";
+import { fakeConsumerRuntime } from "../consumer-scene";
+import { createTestContext } from "../runtime";
 import { FORWARD } from "./scene";
 
 /** @param ranOn the observed connections of each server that had to be stopped again */
-function contextAfter(ranOn: Readonly<Record<string, string>>) {
+function createContext(ranOn: Readonly<Record<string, string>>) {
   const step = checkNoneWasStartedStep(FORWARD);
   const results = new Map(
     ["ck1", "ck2"].map((name) => [`clickhouse ${name} is down`, ranOn[name] ? { ranOn: ranOn[name] } : {}]),
   );
-  return { ...contextOf(step, runtimeOf(FORWARD, ["ck1"])), result: (id: string) => results.get(id)! };
+  return { ...createTestContext(step, fakeConsumerRuntime(FORWARD, ["ck1"])), result: (id: string) => results.get(id)! };
 }
 
 const apply = async (ranOn: Readonly<Record<string, string>>) =>
-  checkNoneWasStarted.handler.apply(contextAfter(ranOn));
+  checkNoneWasStarted.handler.apply(createContext(ranOn));
 
 test("passes if all servers stayed down, even when applied without observing first", async () => {
   await expect(apply({})).resolves.toBeUndefined();

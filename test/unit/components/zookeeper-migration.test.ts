@@ -4,18 +4,18 @@
  */
 import * as pulumi from "@pulumi/pulumi";
 import { ZooKeeperMigration, type ZooKeeperMigrationArgs } from "../../../components/zookeeper-migration";
-import { checkUnknown } from "../../../core/migration/preflight/check-consumers";
+import { checkConsumerDeclared } from "../../../core/migration/preflight/check-consumers";
 import { readArguments } from "../../../core/arguments/read";
 import { repointSchema } from "../../../core/migration/state/schema";
-import { argumentsOf } from "../../../core/resources/lifecycle";
-import { ensembleInput, existing } from "../zookeeper/samples";
+import { extractArguments } from "../../../core/resources/lifecycle";
+import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
-const made: pulumi.runtime.MockResourceArgs[] = [];
+const createdResources: pulumi.runtime.MockResourceArgs[] = [];
 
 beforeAll(() =>
   pulumi.runtime.setMocks({
     newResource(args) {
-      made.push(args);
+      createdResources.push(args);
       return { id: args.name, state: args.inputs };
     },
     call: () => ({}),
@@ -25,8 +25,8 @@ beforeAll(() =>
 test("two ClickHouse consumers: each is repointed by its name in the map, and the migration knows both", async () => {
   const hosts = (name: string) => ({ [name]: { connection: { host: name } } });
   const migration = new ZooKeeperMigration("zk", {
-    source: existing,
-    target: ensembleInput(),
+    source: EXISTING_ENSEMBLE,
+    target: buildEnsembleInput(),
     consumers: {
       events: { kind: "clickhouse", hosts: hosts("ck1") },
       billing: pulumi.output({ kind: "clickhouse" as const, hosts: hosts("ck2") }),
@@ -35,11 +35,11 @@ test("two ClickHouse consumers: each is repointed by its name in the map, and th
   await Promise.all(
     Object.values(migration.repoints).map(({ urn }) => new Promise((done) => void urn.apply(done))),
   );
-  const repointed = made
+  const repointed = createdResources
     .filter(({ type }) => type.endsWith(":ConsumerRepoint"))
-    .map(({ inputs }) => readArguments(repointSchema, argumentsOf(inputs as Record<string, unknown>)));
+    .map(({ inputs }) => readArguments(repointSchema, extractArguments(inputs as Record<string, unknown>)));
   expect(repointed).toHaveLength(2);
-  for (const read of repointed) expect("args" in read && checkUnknown(read.args)).toEqual([]);
+  for (const read of repointed) expect("args" in read && checkConsumerDeclared(read.args)).toEqual([]);
   expect(repointed.map((read) => "args" in read && read.args.consumer.name).sort()).toEqual([
     "billing",
     "events",

@@ -1,10 +1,10 @@
 /** Tests how a Kafka broker is recognised on a fake host, and when the next broker may be restarted. */
-import { readBroker, whyUnhealthy } from "../../../core/consumers/kafka/cluster";
+import { readBroker, explainUnhealthy } from "../../../core/consumers/kafka/cluster";
 import { recognizeConsumer } from "../../../core/consumers/drivers";
 import { FakeHost, FakeRuntime } from "../runtime";
 import { kafka } from "../../../core/consumers/kafka/driver";
-import { moving, NEVER_MOVED } from "../consumer-scene";
-import { hosts } from "../zookeeper/samples";
+import { fakeConsumerMove, NEVER_MOVED } from "../consumer-scene";
+import { buildHostArgs } from "../zookeeper/samples";
 import { findSupervisorScript } from "../../../core/zookeeper/discovery/supervisor";
 
 test("reads a broker's id from its file, or else from its data directory", async () => {
@@ -25,7 +25,7 @@ test.each([
   [{ underReplicated: ["orders-3", "orders-4"] }, "2 under-replicated partitions, for example orders-3"],
 ])("explains the health of a cluster with %j", (change, why) => {
   const cluster = { brokers: ["1", "2"], controller: "2", underReplicated: [], ...change };
-  expect(whyUnhealthy({ id: "1", chroot: "" }, cluster)).toBe(why);
+  expect(explainUnhealthy({ id: "1", chroot: "" }, cluster)).toBe(why);
 });
 
 test("init finds the file of a broker, unless its command line overrides the connect string", async () => {
@@ -70,12 +70,12 @@ describe("brokers with different chroots", () => {
   test("are refused as one consumer", async () => {
     const consumer = kafka.schema.parse({
       kind: "kafka",
-      hosts: hosts(["kafka1", "kafka2"], "10.0.0.31"),
+      hosts: buildHostArgs(["kafka1", "kafka2"], "10.0.0.31"),
       configPath: "/etc/k.properties",
       restart: "restart",
       stop: "stop",
     });
-    const move = moving(consumer);
+    const move = fakeConsumerMove(consumer);
     const facts = await kafka.observe({
       ...move,
       runtime: await prepareBrokers(),

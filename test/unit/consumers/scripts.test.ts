@@ -21,9 +21,9 @@ import { readHostNames } from "../../../core/consumers/pegasus/observe";
 import { runShell } from "../../../core/consumers/pegasus/shell";
 import { hasExited } from "../../../core/consumers/steps/old-sessions";
 import { renderCommand } from "../../../core/host/script";
-import { shellHost } from "../shell";
+import { createShellHost } from "../shell";
 
-const host = shellHost("app1", "systemctl() { return 3; }");
+const host = createShellHost("app1", "systemctl() { return 3; }");
 let directory: string;
 beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "consumer scripts-"))));
 afterEach(() => rmSync(directory, { recursive: true }));
@@ -41,7 +41,7 @@ test("tells a running process from one that has exited", async () => {
 
 describe("ClickHouse", () => {
   test("reads the version of the installed binary", async () => {
-    const installed = shellHost("ck1", `PATH="${directory}:$PATH"`);
+    const installed = createShellHost("ck1", `PATH="${directory}:$PATH"`);
     createFile("clickhouse-server", "#!/bin/sh\necho 'ClickHouse server version 25.8.2.1 (official build).'");
     expect(await installed.query(readInstalledVersion, {})).toBe("25.8.2.1");
     createFile("clickhouse-server", "#!/bin/sh\nexit 127");

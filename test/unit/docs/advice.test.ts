@@ -1,23 +1,23 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-const read = (path: string) => readFileSync(join(__dirname, "../../..", path), "utf8");
-const page = read("docs/advice.md");
+const readRepoFile = (path: string) => readFileSync(join(__dirname, "../../..", path), "utf8");
+const page = readRepoFile("docs/advice.md");
 
 test("every test that docs/advice.md names exists", () => {
   const links = [...page.matchAll(/\[([^\]]+)\]\(\.\.\/(test\/[^)]+)\)/g)];
-  const exists = (words = "", path = "") =>
-    [...read(path).matchAll(/(?:test\(|describe\(|\)\(|async )\s*"(.+)"/g)].some(([, name]) =>
+  const hasTest = (words = "", path = "") =>
+    [...readRepoFile(path).matchAll(/(?:test\(|describe\(|\)\(|async )\s*"(.+)"/g)].some(([, name]) =>
       name?.includes(words),
     );
   expect(links).not.toEqual([]);
-  expect(links.filter(([, words, path]) => !exists(words, path)).map(([link]) => link)).toEqual([]);
+  expect(links.filter(([, words, path]) => !hasTest(words, path)).map(([link]) => link)).toEqual([]);
 });
 
 test.each(["core/migration/operations/guard.ts", "core/migration/operations/repoint.ts"])(
   "every error of %s has a row in docs/advice.md",
   (path) => {
-    const errors = [...read(path).matchAll(/(?:super|new \w+)\(\s*"([a-z-]+)"/g)].map(([, name]) => name);
+    const errors = [...readRepoFile(path).matchAll(/(?:super|new \w+)\(\s*"([a-z-]+)"/g)].map(([, name]) => name);
     expect(errors).not.toEqual([]);
     expect(errors.filter((name) => !page.includes(`| \`${name}\``))).toEqual([]);
   },

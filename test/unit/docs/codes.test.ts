@@ -1,17 +1,17 @@
-import { codesIn, explainedCodes, findCodes } from "../../../scripts/reference/codes";
+import { extractCodes, readExplainedCodes, findCodes } from "../../../scripts/reference/codes";
 
 const defined = findCodes();
 
 test("every code is written in one place only", () => {
-  expect(defined.filter((one) => defined.some((other) => other !== one && other.code === one.code))).toEqual(
+  expect(defined.filter((definition) => defined.some((other) => other !== definition && other.code === definition.code))).toEqual(
     [],
   );
 });
 
 test("every code that heads an entry of docs/troubleshooting.md exists", () => {
-  const explained = [...explainedCodes().keys()];
+  const explained = [...readExplainedCodes().keys()];
   expect(explained).toContain("move-undone");
-  expect(explained.filter((code) => !defined.some((one) => one.code === code))).toEqual([]);
+  expect(explained.filter((code) => !defined.some((definition) => definition.code === code))).toEqual([]);
 });
 
 test("codes are found in each form in which they are written, and other words are not", () => {
@@ -22,5 +22,5 @@ test("codes are found in each form in which they are written, and other words ar
     const CODES: Record<Kind, ErrorCode> = { refused: "e-e" };
     new TextDecoder("utf-8");
     throw new MigrationError("f-f", "not-one");`;
-  expect(codesIn(source)).toEqual(["a-a", "b-b", "c-c", "d-d", "e-e", "f-f"]);
+  expect(extractCodes(source)).toEqual(["a-a", "b-b", "c-c", "d-d", "e-e", "f-f"]);
 });

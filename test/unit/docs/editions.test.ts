@@ -13,11 +13,11 @@ const editions = [
 
 describe.each(editions)("%s and %s", (english, chinese) => {
   test("have the same sections", () => {
-    expect(sectionsOf(chinese).map(outline)).toEqual(sectionsOf(english).map(outline));
+    expect(parseSections(chinese).map(toHeadingOutline)).toEqual(parseSections(english).map(toHeadingOutline));
   });
 
   test("name the same commands, keys and links", () => {
-    expect([...missing(english, chinese), ...missing(chinese, english)]).toEqual([]);
+    expect([...listMissingNames(english, chinese), ...listMissingNames(chinese, english)]).toEqual([]);
   });
 });
 
@@ -27,50 +27,50 @@ interface Section {
 }
 
 /** What the other edition names and this page does not, section by section. */
-function missing(page: string, other: string): string[] {
-  const sections = sectionsOf(page);
-  return sectionsOf(other).flatMap(({ named }, index) => {
+function listMissingNames(page: string, other: string): string[] {
+  const sections = parseSections(page);
+  return parseSections(other).flatMap(({ named }, index) => {
     const section = sections[index];
     return [...named]
-      .map(inOtherLanguage)
+      .map(toOtherEdition)
       .filter((name) => !section?.named.has(name))
       .map((name) => `${page}, "${section?.heading}" lacks: ${name}`);
   });
 }
 
 /** A page that has two editions is linked in the reader's language, and each edition links to the other. */
-function inOtherLanguage(name: string): string {
+function toOtherEdition(name: string): string {
   const [page = "", ...section] = name.split("#");
-  const pair = editions.find((pages) => pages.some((one) => page === linkTo(one)));
-  const other = pair?.find((one) => page !== linkTo(one));
-  return other ? [linkTo(other), ...section].join("#") : name;
+  const pair = editions.find((pages) => pages.some((edition) => page === normalizeLink(edition)));
+  const other = pair?.find((edition) => page !== normalizeLink(edition));
+  return other ? [normalizeLink(other), ...section].join("#") : name;
 }
 
 /** The level of the heading, and the names in it: an alert's section is found by its name. */
-function outline({ heading }: Section): string {
+function toHeadingOutline({ heading }: Section): string {
   return (heading.match(/^#+|\b[A-Z][a-z]+[A-Z]\w*/g) ?? []).join(" ");
 }
 
-const PARTS = /^```.*\n(?<block>[^]*?)^```|^(?<heading>#+ .+)|`(?<code>[^`]+)`|\]\((?<link>[^)]+)\)/gm;
+const MARKDOWN_PARTS_PATTERN = /^```.*\n(?<block>[^]*?)^```|^(?<heading>#+ .+)|`(?<code>[^`]+)`|\]\((?<link>[^)]+)\)/gm;
 
-function sectionsOf(page: string): Section[] {
+function parseSections(page: string): Section[] {
   const sections: Section[] = [];
-  for (const { groups = {} } of readFileSync(join(__dirname, "../../..", page), "utf8").matchAll(PARTS)) {
+  for (const { groups = {} } of readFileSync(join(__dirname, "../../..", page), "utf8").matchAll(MARKDOWN_PARTS_PATTERN)) {
     const { block, heading, code, link } = groups;
     if (heading) sections.push({ heading, named: new Set() });
     const named = sections.at(-1)?.named;
-    if (block) for (const line of block.trimEnd().split("\n")) named?.add(withoutComment(line));
+    if (block) for (const line of block.trimEnd().split("\n")) named?.add(stripShellComment(line));
     if (code) named?.add(code.replace(/\s+/g, " "));
-    if (link) named?.add(linkTo(link, page));
+    if (link) named?.add(normalizeLink(link, page));
   }
   return sections;
 }
 
-function withoutComment(command: string): string {
+function stripShellComment(command: string): string {
   return command.replace(/\s+#.*$/, "");
 }
 
 /** The target of a link, relative to the top of the repository. */
-function linkTo(target: string, page = ""): string {
+function normalizeLink(target: string, page = ""): string {
   return `link to ${new URL(target, `file:///${page}`).href.replace("file:///", "")}`;
 }

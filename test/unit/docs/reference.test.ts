@@ -2,10 +2,10 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ConsumerRepoint, Ensemble, Migration, ZooKeeperMonitoring } from "../../../providers/arguments";
-import { generate } from "../../../scripts/reference/generate";
+import { generateReferenceFiles } from "../../../scripts/reference/generate";
 import type { EnsembleInput, MigrationInput, MonitoringInput, RepointInput } from "../inputs";
 
-test.each(Object.entries(generate()))("%s is as `npm run reference` writes it", (file, text) => {
+test.each(Object.entries(generateReferenceFiles()))("%s is as `npm run reference` writes it", (file, text) => {
   expect(readFileSync(join(__dirname, "../../..", file), "utf8")).toBe(text);
 });
 

@@ -1,4 +1,4 @@
-import { allBut, readServers, setServers } from "../../../core/editors/connect-string/connect-string";
+import { findSpansOutsideSettings, readServers, setServers } from "../../../core/editors/connect-string/connect-string";
 import type { Format } from "../../../core/editors/connect-string/find-setting";
 import { applyEdits, maskSecrets } from "../../../core/editors/edit";
 
@@ -71,6 +71,6 @@ test.each<readonly [Format, string, string]>([
 
 test("all but the setting is masked, also on its own line", () => {
   const text = 'DB=hunter2\nOPTS="-Dauth=hunter2 -Dzk=a:1/x -Dkey=hunter2"\n';
-  const masked = maskSecrets(text, (all) => allBut(all, [{ format: "env", key: "zk" }]));
+  const masked = maskSecrets(text, (all) => findSpansOutsideSettings(all, [{ format: "env", key: "zk" }]));
   expect(masked).toEqual(["******", "****** -Dzk=a:1/x ******", ""]);
 });

@@ -1,8 +1,8 @@
 /** Tests applying edits, decoding bytes, and masking secrets in diffs. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { applyEdits, maskSecrets, unifiedDiff } from "../../../core/editors/edit";
-import { lineSecrets, xmlSecrets } from "../../../core/editors/secrets";
+import { applyEdits, maskSecrets, formatUnifiedDiff } from "../../../core/editors/edit";
+import { findLineSecrets, findXmlSecrets } from "../../../core/editors/secrets";
 import { decodeText, editBytes, encodeText } from "../../../core/editors/text";
 
 const metrika = readFileSync(join(__dirname, "samples/metrika.xml"), "utf8");
@@ -50,10 +50,10 @@ test("a file that is not UTF-8 refuses characters above U+00FF", () => {
 test("formats a diff like diff -u", () => {
   const before = "1\n2\n3\n4\n5\n6\n7\n8\n9\n10\n11\n12";
   expect(
-    unifiedDiff(
+    formatUnifiedDiff(
       "ck1:/etc/x",
       { before, after: before.replace("2\n", "two\n").replace("12", "twelve\n") },
-      lineSecrets,
+      findLineSecrets,
     ),
   ).toEqual(
     (
@@ -61,8 +61,8 @@ test("formats a diff like diff -u", () => {
       "@@ -9,4 +9,4 @@\n 9\n 10\n 11\n-12\n\\ No newline at end of file\n+twelve"
     ).split("\n"),
   );
-  expect(unifiedDiff("x", { before: "a", after: "a" }, lineSecrets)).toEqual([]);
-  expect(unifiedDiff("x", { before: "", after: "a\n" }, lineSecrets)).toEqual([
+  expect(formatUnifiedDiff("x", { before: "a", after: "a" }, findLineSecrets)).toEqual([]);
+  expect(formatUnifiedDiff("x", { before: "", after: "a\n" }, findLineSecrets)).toEqual([
     "--- x",
     "+++ x",
     "@@ -0,0 +1,1 @@",
@@ -72,7 +72,7 @@ test("formats a diff like diff -u", () => {
 
 test("an identity beside the changed line is masked on both sides, also when it changes", () => {
   const after = metrika.replace("ck:s3cret", "ck:n3w").replace("<root>/ck<", "<root>/new<");
-  const diff = unifiedDiff("m", { before: metrika, after }, xmlSecrets);
+  const diff = formatUnifiedDiff("m", { before: metrika, after }, findXmlSecrets);
   expect(diff).toContain("-        <root>/ck</root>");
   expect(diff).toContain("-        <identity>******</identity>");
   expect(diff).toContain("+        <identity>******</identity>");
@@ -88,7 +88,7 @@ test.each([
   ["<s3 secret_access_key='k' x='1'/>", "<s3 secret_access_key='******' x='1'/>"],
   ["<password/><host>z</host>", "<password/><host>z</host>"],
 ])("masks %j", (text, shown) => {
-  expect(maskSecrets(text, xmlSecrets).join("\n")).toBe(shown);
+  expect(maskSecrets(text, findXmlSecrets).join("\n")).toBe(shown);
 });
 
 test.each([
@@ -105,5 +105,5 @@ test.each([
   ["url = http://u:p@h:1/", "url = http://u:******@h:1/"],
   ["password=a\r\nb=c\r\n", "password=******\nb=c\n"],
 ])("masks %j", (text, shown) => {
-  expect(maskSecrets(text, lineSecrets).join("\n")).toBe(shown);
+  expect(maskSecrets(text, findLineSecrets).join("\n")).toBe(shown);
 });

@@ -6,7 +6,7 @@ import { maskSecrets } from "../../../core/editors/edit";
 import { EditError } from "../../../core/editors/errors";
 import { setIniValues } from "../../../core/editors/ini/set-ini-values";
 import { readProperties } from "../../../core/editors/properties/parse-properties";
-import { lineSecrets, xmlSecrets } from "../../../core/editors/secrets";
+import { findLineSecrets, findXmlSecrets } from "../../../core/editors/secrets";
 import { setZooKeeperNodes } from "../../../core/editors/xml/set-zookeeper-nodes";
 
 test("10 000 mangled files are each refused with a typed error or edited correctly", () => {
@@ -45,17 +45,17 @@ test("10 000 mangled files are each refused with a typed error or edited correct
       );
   const wanted = [{ host: "zk1", port: 2181 }];
   let edited = 0;
-  const survive = (act: () => readonly unknown[]) => {
-    if (unlessRefused(act)) edited++;
+  const tryEdit = (action: () => readonly unknown[]) => {
+    if (ignoreEditError(action)) edited++;
   };
   fc.assert(
-    fc.property(mangle(xml), (text) => survive(() => setZooKeeperNodes(text, "zookeeper-servers", wanted))),
+    fc.property(mangle(xml), (text) => tryEdit(() => setZooKeeperNodes(text, "zookeeper-servers", wanted))),
     { numRuns: 1000, seed: 371 },
   );
   fc.assert(
     fc.property(mangle(ini), (text) => {
-      survive(() => setIniValues(text, [{ section: "core", key: "tool", value: "x" }]).edits);
-      survive(() => [...readProperties(text)]);
+      tryEdit(() => setIniValues(text, [{ section: "core", key: "tool", value: "x" }]).edits);
+      tryEdit(() => [...readProperties(text)]);
     }),
     { numRuns: 4500, seed: 371 },
   );
@@ -85,19 +85,19 @@ test.each<[string, string]>([
 ])("200 KB of %s take less than two seconds of a processor", (_, text) => {
   // Measures processor time, so that other load on the machine does not count.
   const start = process.cpuUsage();
-  unlessRefused(() => setZooKeeperNodes(text, "zookeeper", [{ host: "b", port: 2181 }]));
-  unlessRefused(() => setIniValues(text, [{ section: "a", key: "k", value: "2" }]));
-  unlessRefused(() => readProperties(text));
-  maskSecrets(text, xmlSecrets);
-  maskSecrets(text, lineSecrets);
+  ignoreEditError(() => setZooKeeperNodes(text, "zookeeper", [{ host: "b", port: 2181 }]));
+  ignoreEditError(() => setIniValues(text, [{ section: "a", key: "k", value: "2" }]));
+  ignoreEditError(() => readProperties(text));
+  maskSecrets(text, findXmlSecrets);
+  maskSecrets(text, findLineSecrets);
   const { user, system } = process.cpuUsage(start);
   expect((user + system) / 1000).toBeLessThan(2000);
 });
 
 /** Returns undefined for a typed refusal without the sample's secret. Any other error fails the test. */
-function unlessRefused<T>(act: () => T): T | undefined {
+function ignoreEditError<T>(action: () => T): T | undefined {
   try {
-    return act();
+    return action();
   } catch (error) {
     if (error instanceof EditError && !error.message.includes("s3cret")) return undefined;
     throw error;

@@ -9,7 +9,7 @@ import { setIniValues } from "../../../core/editors/ini/set-ini-values";
 const shipped = readFileSync(join(__dirname, "recorded/pegasus-config.ini"), "utf8");
 const minimal = readFileSync(join(__dirname, "recorded/pegasus-config.min.ini"), "utf8");
 
-const set = (text: string, section: string, key: string, value: string) =>
+const setValue = (text: string, section: string, key: string, value: string) =>
   applyEdits(text, setIniValues(text, [{ section, key, value }]).edits);
 
 test("reads the shipped file as Pegasus does: every section, placeholders as they are", () => {
@@ -24,9 +24,9 @@ test.each([
   ["with carriage returns", shipped.replaceAll("\n", "\r\n")],
   ["without a last line feed", shipped.trimEnd()],
 ])("setting hosts_list and setting it back restores the file: %s", (_, text) => {
-  const moved = set(text, "zookeeper", "hosts_list", "zk1:2181,zk2:2181/chroot");
+  const moved = setValue(text, "zookeeper", "hosts_list", "zk1:2181,zk2:2181/chroot");
   expect(moved).toBe(text.replace("%{zk.server.list}", "zk1:2181,zk2:2181/chroot"));
-  expect(set(moved, "zookeeper", "hosts_list", "%{zk.server.list}")).toBe(text);
+  expect(setValue(moved, "zookeeper", "hosts_list", "%{zk.server.list}")).toBe(text);
   expect(
     setIniValues(moved, [{ section: "zookeeper", key: "hosts_list", value: "zk1:2181,zk2:2181/chroot" }])
       .edits,
@@ -76,7 +76,7 @@ test.each<[string, string, string, string, string, string]>([
     "[a]\n__proto__ = w\nk = 2\n",
   ],
 ])("sets a value in a file with %s", (_, before, section, key, value, after) => {
-  const edited = set(before, section, key, value);
+  const edited = setValue(before, section, key, value);
   expect(edited).toBe(after);
   expect(getIniValue(edited, section, key)).toBe(value);
 });
@@ -101,19 +101,19 @@ test.each([
 });
 
 test.each(["a\nb = 1", "a\r", " a", "a ", "%a%", "a\0", "\t"])("refuses the value %j", (value) => {
-  expect(() => set("[a]\nk = 1\n", "a", "k", value)).toThrow("[value-not-expressible]");
+  expect(() => setValue("[a]\nk = 1\n", "a", "k", value)).toThrow("[value-not-expressible]");
 });
 
 test.each(["a=b", "[a", "a#", " a", "", "a\nb"])("refuses the key %j", (key) => {
-  expect(() => set("[a]\nk = 1\n", "a", key, "1")).toThrow("[value-not-expressible]");
+  expect(() => setValue("[a]\nk = 1\n", "a", key, "1")).toThrow("[value-not-expressible]");
 });
 
 test.each(["a]", "a=", "", "a\n[b"])("refuses the section %j", (section) => {
-  expect(() => set("[a]\nk = 1\n", section, "k", "1")).toThrow("[value-not-expressible]");
+  expect(() => setValue("[a]\nk = 1\n", section, "k", "1")).toThrow("[value-not-expressible]");
 });
 
 test("refuses a missing section, and two values for one key", () => {
-  expect(() => set("[a]\nk = 1\n", "b", "k", "1")).toThrow("[section-not-found]");
+  expect(() => setValue("[a]\nk = 1\n", "b", "k", "1")).toThrow("[section-not-found]");
   const change = { section: "a", key: "k", value: "1" };
   expect(() => setIniValues("[a]\n", [change, change])).toThrow("[value-not-expressible]");
 });

@@ -11,12 +11,12 @@ import { decodeText, encodeText } from "../../../core/editors/text";
 import { readZooKeeperNodes } from "../../../core/editors/xml/read-zookeeper-nodes";
 import { setZooKeeperNodes } from "../../../core/editors/xml/set-zookeeper-nodes";
 
-const RUNS = { numRuns: 300, seed: 371 };
+const PROPERTY_OPTIONS = { numRuns: 300, seed: 371 };
 
 /** Returns undefined for a typed refusal. Any other error fails the test. */
-function unlessRefused<T>(act: () => T): T | undefined {
+function ignoreEditError<T>(action: () => T): T | undefined {
   try {
-    return act();
+    return action();
   } catch (error) {
     if (error instanceof EditError) return undefined;
     throw error;
@@ -56,9 +56,9 @@ const document = fc
   })
   .map(({ nodes, root, style, out, inner, tail, bom }) => {
     const region = nodes
-      .map(({ host, port, secure }, at) => {
-        const name = style === "numbered" ? `node${at + 1}` : "node";
-        const open = style === "index" ? `node index="${at + 1}"` : name;
+      .map(({ host, port, secure }, index) => {
+        const name = style === "numbered" ? `node${index + 1}` : "node";
+        const open = style === "index" ? `node index="${index + 1}"` : name;
         const tls = secure ? `${inner}<secure>1</secure>` : "";
         return `${out}<${open}>${inner}<host>${host}</host>${inner}<port>${port}</port>${tls}${inner}</${name}>`;
       })
@@ -76,17 +76,17 @@ test("setting XML nodes changes only their region, yields the wanted nodes, and 
       ({ text, before, after, nodes }, wanted) => {
         const moved = applyEdits(text, setZooKeeperNodes(text, "zk", wanted));
         expect(moved.startsWith(before.trimEnd()) && moved.endsWith(after.trimStart())).toBe(true);
-        const plain = (from: string) =>
+        const readNodes = (from: string) =>
           readZooKeeperNodes(from, "zk").nodes.map(({ index: _, ...rest }) => rest);
-        expect(plain(moved)).toEqual(wanted);
+        expect(readNodes(moved)).toEqual(wanted);
         const back = applyEdits(moved, setZooKeeperNodes(moved, "zk", nodes));
-        expect(plain(back)).toEqual(nodes);
-        const secureStays = nodes.every(({ secure }, at) => !secure || wanted[at]?.secure);
+        expect(readNodes(back)).toEqual(nodes);
+        const secureStays = nodes.every(({ secure }, index) => !secure || wanted[index]?.secure);
         if (wanted.length >= nodes.length && secureStays) expect(back).toBe(text);
         expect(setZooKeeperNodes(moved, "zk", wanted)).toEqual([]);
       },
     ),
-    RUNS,
+    PROPERTY_OPTIONS,
   );
 });
 
@@ -130,26 +130,26 @@ test("setting an ini key changes only that key's line, and can be reversed", () 
       fc.constantFrom("\n", "\r\n"),
     )
     .map(([names, lines, ending]) =>
-      names.flatMap((name, at) => [`[${name}]`, ...lines.slice(at * 3, at * 3 + 3)]).join(ending),
+      names.flatMap((name, index) => [`[${name}]`, ...lines.slice(index * 3, index * 3 + 3)]).join(ending),
     );
   let edited = 0;
   fc.assert(
     fc.property(file, word, word, iniValue, (text, name, key, value) => {
       const section = parseIni(text)[0]?.name ?? name;
-      const was = getIniValue(text, section, key);
-      const change = unlessRefused(() => setIniValues(text, [{ section, key, value }]));
+      const oldValue = getIniValue(text, section, key);
+      const change = ignoreEditError(() => setIniValues(text, [{ section, key, value }]));
       if (!change) return;
       edited++;
       const after = applyEdits(text, change.edits);
       expect(getIniValue(after, section, key)).toBe(value);
       const changed = after.split("\n").filter((candidate) => !text.split("\n").includes(candidate));
-      expect(changed.length).toBeLessThanOrEqual(text.endsWith("\n") || was !== undefined ? 1 : 2);
-      if (was !== undefined && was !== "")
-        expect(applyEdits(after, setIniValues(after, [{ section, key, value: was }]).edits)).toBe(text);
+      expect(changed.length).toBeLessThanOrEqual(text.endsWith("\n") || oldValue !== undefined ? 1 : 2);
+      if (oldValue !== undefined && oldValue !== "")
+        expect(applyEdits(after, setIniValues(after, [{ section, key, value: oldValue }]).edits)).toBe(text);
     }),
-    RUNS,
+    PROPERTY_OPTIONS,
   );
-  expect(edited).toBeGreaterThan(RUNS.numRuns / 2);
+  expect(edited).toBeGreaterThan(PROPERTY_OPTIONS.numRuns / 2);
 });
 
 test("bytes survive decoding and encoding, whatever they are", () => {
@@ -158,6 +158,6 @@ test("bytes survive decoding and encoding, whatever they are", () => {
       const bytes = Buffer.from(array);
       expect(encodeText(decodeText(bytes)).equals(bytes)).toBe(true);
     }),
-    RUNS,
+    PROPERTY_OPTIONS,
   );
 });

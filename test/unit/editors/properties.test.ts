@@ -14,7 +14,7 @@ tickTime=3000
     mntr
 `;
 
-const read = (text: string) => Object.fromEntries(readProperties(text));
+const readAsObject = (text: string) => Object.fromEntries(readProperties(text));
 
 test("reads entries in file order, and the last duplicate key wins", () => {
   expect([...readProperties(zooCfg)]).toEqual([
@@ -46,7 +46,7 @@ test.each<[string, Record<string, string>]>([
   ["# \\user\n__proto__=x", { ["__proto__"]: "x" }],
   ["", {}],
 ])("reads %j", (text, expected) => {
-  expect(read(text)).toEqual(expected);
+  expect(readAsObject(text)).toEqual(expected);
 });
 
 test("refuses a broken \\u, with its line", () => {

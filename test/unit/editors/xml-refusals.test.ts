@@ -8,8 +8,8 @@ import { readZooKeeperNodes } from "../../../core/editors/xml/read-zookeeper-nod
 import { setZooKeeperNodes } from "../../../core/editors/xml/set-zookeeper-nodes";
 
 const metrika = readFileSync(join(__dirname, "samples/metrika.xml"), "utf8");
-const fresh = ["172.26.53.28", "172.26.64.167", "172.26.64.168"].map((host) => ({ host, port: 2182 }));
-const wrap = (inner: string) => `<clickhouse><zookeeper>${inner}</zookeeper></clickhouse>`;
+const newNodes = ["172.26.53.28", "172.26.64.167", "172.26.64.168"].map((host) => ({ host, port: 2182 }));
+const wrapInEnsemble = (inner: string) => `<clickhouse><zookeeper>${inner}</zookeeper></clickhouse>`;
 
 test.each<[string, string, string]>([
   ["no element", "<a/>", "element-not-found"],
@@ -21,7 +21,7 @@ test.each<[string, string, string]>([
     "element-found-twice",
   ],
   ["twice below", `<a><b><zookeeper/></b><c><zookeeper/></c></a>`, "element-found-twice"],
-  ["no nodes", wrap("<root>/x</root>"), "element-without-nodes"],
+  ["no nodes", wrapInEnsemble("<root>/x</root>"), "element-without-nodes"],
   ["incl", `<a><zookeeper incl="x"/></a>`, "nodes-elsewhere"],
   [
     "incl on a parent",
@@ -29,15 +29,15 @@ test.each<[string, string, string]>([
     "nodes-elsewhere",
   ],
   ["from_zk", `<a><zookeeper from_zk="/x"/></a>`, "nodes-elsewhere"],
-  ["from_env host", wrap(`<node><host from_env="ZK"/></node>`), "nodes-elsewhere"],
-  ["include element", wrap(`<include from_zk="/x"/><node><host>a</host></node>`), "nodes-elsewhere"],
-  ["no host", wrap("<node><port>1</port></node>"), "node-malformed"],
-  ["two hosts", wrap("<node><host>a</host><host>b</host></node>"), "node-malformed"],
-  ["empty host", wrap("<node><host> </host></node>"), "node-malformed"],
-  ["port of words", wrap("<node><host>a</host><port>zk</port></node>"), "node-malformed"],
-  ["port 0", wrap("<node><host>a</host><port>0</port></node>"), "node-malformed"],
-  ["an element in host", wrap("<node><host><b/></host></node>"), "node-malformed"],
-  ["an unknown entity", wrap("<node><host>&zk;</host></node>"), "node-malformed"],
+  ["from_env host", wrapInEnsemble(`<node><host from_env="ZK"/></node>`), "nodes-elsewhere"],
+  ["include element", wrapInEnsemble(`<include from_zk="/x"/><node><host>a</host></node>`), "nodes-elsewhere"],
+  ["no host", wrapInEnsemble("<node><port>1</port></node>"), "node-malformed"],
+  ["two hosts", wrapInEnsemble("<node><host>a</host><host>b</host></node>"), "node-malformed"],
+  ["empty host", wrapInEnsemble("<node><host> </host></node>"), "node-malformed"],
+  ["port of words", wrapInEnsemble("<node><host>a</host><port>zk</port></node>"), "node-malformed"],
+  ["port 0", wrapInEnsemble("<node><host>a</host><port>0</port></node>"), "node-malformed"],
+  ["an element in host", wrapInEnsemble("<node><host><b/></host></node>"), "node-malformed"],
+  ["an unknown entity", wrapInEnsemble("<node><host>&zk;</host></node>"), "node-malformed"],
   ["empty", "", "xml-malformed"],
   ["unclosed", "<a><zookeeper>", "xml-malformed"],
   ["crossed", "<a><b></a></b>", "xml-malformed"],
@@ -57,7 +57,7 @@ test.each<[string, string, string]>([
 });
 
 test("refuses a file that only the cross-check parser cannot read", () => {
-  const text = wrap("<node><host>a</host></node><root>&zk;</root>");
+  const text = wrapInEnsemble("<node><host>a</host></node><root>&zk;</root>");
   expect(() => setZooKeeperNodes(text, "zookeeper", [{ host: "b", port: 2181 }])).toThrow(
     "[edit-not-verified]",
   );
@@ -93,8 +93,8 @@ test.each<[string, string]>([
 });
 
 test("the cross-check detects an edit in the wrong place", () => {
-  const edited = applyEdits(metrika, setZooKeeperNodes(metrika, "zookeeper-servers", fresh));
-  expect(() => crossCheckNodes({ before: metrika, after: edited }, "zookeeper-servers", fresh)).not.toThrow();
+  const edited = applyEdits(metrika, setZooKeeperNodes(metrika, "zookeeper-servers", newNodes));
+  expect(() => crossCheckNodes({ before: metrika, after: edited }, "zookeeper-servers", newNodes)).not.toThrow();
   const wrong = [
     edited.replace("<root>/ck<", "<root>/other<"),
     edited.replace('index="2"', 'index="9"'),
@@ -105,7 +105,7 @@ test("the cross-check detects an edit in the wrong place", () => {
     edited.replace("<yandex>", "<clickhouse>").replace("</yandex>", "</clickhouse>"),
   ];
   for (const text of wrong)
-    expect(() => crossCheckNodes({ before: metrika, after: text }, "zookeeper-servers", fresh)).toThrow(
+    expect(() => crossCheckNodes({ before: metrika, after: text }, "zookeeper-servers", newNodes)).toThrow(
       "[edit-not-verified]",
     );
 });
@@ -116,7 +116,7 @@ test("a password that breaks the XML is not quoted in the error", () => {
     const text = metrika.replace("ck:s3cret", password);
     const refusal = (() => {
       try {
-        return setZooKeeperNodes(text, "zookeeper-servers", fresh);
+        return setZooKeeperNodes(text, "zookeeper-servers", newNodes);
       } catch (error) {
         return error;
       }

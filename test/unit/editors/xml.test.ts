@@ -8,18 +8,18 @@ import { setZooKeeperNodes } from "../../../core/editors/xml/set-zookeeper-nodes
 
 const sample = readFileSync(join(__dirname, "samples/metrika.xml"));
 const metrika = decodeText(sample).text;
-const old = readZooKeeperNodes(metrika, "zookeeper-servers").nodes;
-const fresh = ["172.26.53.28", "172.26.64.167", "172.26.64.168"].map((host) => ({ host, port: 2182 }));
-const five = [...fresh, { host: "zk4", port: 2181 }, { host: "zk5", port: 2181 }];
+const oldNodes = readZooKeeperNodes(metrika, "zookeeper-servers").nodes;
+const newNodes = ["172.26.53.28", "172.26.64.167", "172.26.64.168"].map((host) => ({ host, port: 2182 }));
+const five = [...newNodes, { host: "zk4", port: 2181 }, { host: "zk5", port: 2181 }];
 
-const set = (
+const setNodes = (
   text: string,
   element: string,
   nodes: readonly { host: string; port: number; secure?: boolean }[],
 ) => applyEdits(text, setZooKeeperNodes(text, element, nodes));
-const hosts = (text: string, element: string) =>
+const readHosts = (text: string, element: string) =>
   readZooKeeperNodes(text, element).nodes.map(({ host }) => host);
-const wrap = (inner: string) => `<clickhouse><zookeeper>${inner}</zookeeper></clickhouse>`;
+const wrapInEnsemble = (inner: string) => `<clickhouse><zookeeper>${inner}</zookeeper></clickhouse>`;
 
 test("reads nodes in order, and the settings beside them without the identity", () => {
   expect(readZooKeeperNodes(metrika, "zookeeper-servers")).toEqual({
@@ -41,7 +41,7 @@ test("replacing three nodes changes only their hosts and ports, not the same hos
     .replace("172.26.25.111", "172.26.64.168")
     .replaceAll("            <port>2181</port>", "            <port>2182</port>")
     .replace("\t    <port>2181</port>", "\t    <port>2182</port>");
-  expect(set(metrika, "zookeeper-servers", fresh)).toBe(expected);
+  expect(setNodes(metrika, "zookeeper-servers", newNodes)).toBe(expected);
 });
 
 test.each([
@@ -52,44 +52,44 @@ test.each([
   ["bytes that are not UTF-8", Buffer.concat([sample, Buffer.from("<!-- \xd6\xd0\xce\xc4 -->", "latin1")])],
   ["both", Buffer.concat([Buffer.from([0xef, 0xbb, 0xbf]), sample, Buffer.from("<!-- \xd6 -->", "latin1")])],
 ])("repointing and reverting a file with %s restores its bytes", (_, bytes) => {
-  const to = (nodes: readonly { host: string; port: number }[]) => (from: Buffer) =>
+  const repointTo = (nodes: readonly { host: string; port: number }[]) => (from: Buffer) =>
     editBytes(from, (text) => setZooKeeperNodes(text, "zookeeper-servers", nodes));
-  const moved = to(fresh)(bytes);
+  const moved = repointTo(newNodes)(bytes);
   expect(moved.equals(bytes)).toBe(false);
-  expect(to(old)(moved).equals(bytes)).toBe(true);
-  expect(to(fresh)(to(old)(moved)).equals(moved)).toBe(true);
-  expect(to(old)(bytes)).toBe(bytes);
+  expect(repointTo(oldNodes)(moved).equals(bytes)).toBe(true);
+  expect(repointTo(newNodes)(repointTo(oldNodes)(moved)).equals(moved)).toBe(true);
+  expect(repointTo(oldNodes)(bytes)).toBe(bytes);
 });
 
 test("growing from three nodes to five copies the last node, and shrinking again restores the bytes", () => {
-  const grown = set(metrika, "zookeeper-servers", five);
+  const grown = setNodes(metrika, "zookeeper-servers", five);
   expect(grown).toContain(
     '        <node index="4">\n            <host> zk4 </host>\n            <port>2181</port>\n        </node>\n' +
       '        <node index="5">\n            <host> zk5 </host>\n            <port>2181</port>\n        </node>\n' +
       "        <session_timeout_ms>",
   );
-  expect(set(grown, "zookeeper-servers", old)).toBe(metrika);
+  expect(setNodes(grown, "zookeeper-servers", oldNodes)).toBe(metrika);
 });
 
 test("shrinking and growing again keeps comments and yields the same nodes", () => {
-  const grown = set(metrika, "zookeeper-servers", five);
-  const shrunk = set(set(grown, "zookeeper-servers", [fresh[0]!]), "zookeeper-servers", five);
-  expect(hosts(shrunk, "zookeeper-servers")).toEqual(five.map(({ host }) => host));
+  const grown = setNodes(metrika, "zookeeper-servers", five);
+  const shrunk = setNodes(setNodes(grown, "zookeeper-servers", [newNodes[0]!]), "zookeeper-servers", five);
+  expect(readHosts(shrunk, "zookeeper-servers")).toEqual(five.map(({ host }) => host));
   expect(shrunk).toContain("<!-- 第三个节点 -->");
   expect(shrunk).toContain("<!-- 机架 A -->");
 });
 
 test("an added node copies neither comments nor server-specific settings", () => {
-  const text = wrap(
+  const text = wrapInEnsemble(
     "\n  <node><host>a</host> <!-- rack 1 -->\n  <availability_zone>z1</availability_zone></node>\n",
   );
   expect(
-    set(text, "zookeeper", [
+    setNodes(text, "zookeeper", [
       { host: "a", port: 2181 },
       { host: "b", port: 2191 },
     ]),
   ).toBe(
-    wrap(
+    wrapInEnsemble(
       "\n  <node><host>a</host> <!-- rack 1 -->\n  <availability_zone>z1</availability_zone></node>" +
         "\n  <node><host>b</host><port>2191</port></node>\n",
     ),
@@ -98,13 +98,13 @@ test("an added node copies neither comments nor server-specific settings", () =>
 
 test("a name at the root wins over the same name below; a path reaches the other", () => {
   const text = metrika.replaceAll("cold-zookeeper-servers", "zookeeper");
-  expect(hosts(text, "zookeeper")).toEqual(["172.26.25.109"]);
-  expect(hosts(text, "auxiliary_zookeepers/zookeeper")).toEqual(["aux1"]);
-  expect(hosts(metrika, "zookeeper2")).toEqual(["aux2", "aux3"]);
+  expect(readHosts(text, "zookeeper")).toEqual(["172.26.25.109"]);
+  expect(readHosts(text, "auxiliary_zookeepers/zookeeper")).toEqual(["aux1"]);
+  expect(readHosts(metrika, "zookeeper2")).toEqual(["aux2", "aux3"]);
 });
 
 test("numbered node elements and secure are kept for added nodes", () => {
-  const grown = set(metrika, "auxiliary_zookeepers/zookeeper2", [
+  const grown = setNodes(metrika, "auxiliary_zookeepers/zookeeper2", [
     { host: "aux2", port: 2281 },
     { host: "aux3", port: 2281 },
     { host: "x", port: 2281 },
@@ -113,36 +113,36 @@ test("numbered node elements and secure are kept for added nodes", () => {
 });
 
 test("an added node gets the next index, whatever other attributes hold", () => {
-  const node = (index: number, host: string) =>
+  const renderNode = (index: number, host: string) =>
     `<node note=' index="7">' myindex="1" index = '${index}'><host>${host}</host></node>`;
   const wanted = ["a", "b"].map((host) => ({ host, port: 2181 }));
-  expect(set(wrap(node(9, "a")), "zookeeper", wanted)).toBe(wrap(node(9, "a") + node(10, "b")));
+  expect(setNodes(wrapInEnsemble(renderNode(9, "a")), "zookeeper", wanted)).toBe(wrapInEnsemble(renderNode(9, "a") + renderNode(10, "b")));
 });
 
 test("secure is added on request, and removing it restores the bytes", () => {
-  const secured = set(
+  const secured = setNodes(
     metrika,
     "zookeeper-servers",
-    old.map((oldNode) => ({ ...oldNode, secure: true })),
+    oldNodes.map((oldNode) => ({ ...oldNode, secure: true })),
   );
   expect(secured).toContain("<port>2181</port>\n\t    <secure>1</secure>\n\t</node>");
   expect(readZooKeeperNodes(secured, "zookeeper-servers").nodes.every(({ secure }) => secure)).toBe(true);
-  expect(set(secured, "zookeeper-servers", old)).toBe(metrika);
+  expect(setNodes(secured, "zookeeper-servers", oldNodes)).toBe(metrika);
 });
 
 test("CDATA stays CDATA, references are read, an attribute may hold anything", () => {
   const text = `<clickhouse><a b="<node" /></clickhouse>`;
   expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow("[xml-malformed]");
   const cdata = `<clickhouse><a b="zookeeper>"/><zookeeper replace="1"><node><host><![CDATA[a]]></host></node></zookeeper></clickhouse>`;
-  expect(set(cdata, "zookeeper", [{ host: "b", port: 2181 }])).toBe(cdata.replace("[a]", "[b]"));
-  expect(hosts(wrap("<node><host>zk&#45;&#x31;</host></node>"), "zookeeper")).toEqual(["zk-1"]);
+  expect(setNodes(cdata, "zookeeper", [{ host: "b", port: 2181 }])).toBe(cdata.replace("[a]", "[b]"));
+  expect(readHosts(wrapInEnsemble("<node><host>zk&#45;&#x31;</host></node>"), "zookeeper")).toEqual(["zk-1"]);
 });
 
 test.each(["</host><host>evil", "<!--", "a&b", "]]>", '"><incl', "&lt;", "a;b`$(reboot)`"])(
   "a host name %s stays data",
   (host) => {
-    const text = set(metrika, "zookeeper-servers", [{ host, port: 2181 }]);
-    expect(hosts(text, "zookeeper-servers")).toEqual([host]);
+    const text = setNodes(metrika, "zookeeper-servers", [{ host, port: 2181 }]);
+    expect(readHosts(text, "zookeeper-servers")).toEqual([host]);
   },
 );
 
@@ -166,17 +166,17 @@ test("the recorded config.xml is refused with the name of the element that holds
     '<zookeeper incl="zookeeper-servers" optional="true" />',
     "<zookeeper><node><host>a</host></node></zookeeper>",
   );
-  const moved = set(filled, "zookeeper", [{ host: "b", port: 2181 }]);
+  const moved = setNodes(filled, "zookeeper", [{ host: "b", port: 2181 }]);
   expect(moved).toBe(filled.replace("<host>a</host></node>", "<host>b</host></node>"));
-  expect(set(moved, "zookeeper", [{ host: "a", port: 2181 }])).toBe(filled);
+  expect(setNodes(moved, "zookeeper", [{ host: "a", port: 2181 }])).toBe(filled);
 });
 
 test("skips a document type with brackets in quotes and comments", () => {
-  const text = `<?xml version="1.0"?>\n<!DOCTYPE clickhouse [<!-- [x], > --><!ELEMENT a (#PCDATA)>]>\n${wrap("<node><host>a</host></node>")}`;
-  expect(set(text, "zookeeper", [{ host: "b", port: 2181 }])).toBe(text.replace("<host>a", "<host>b"));
+  const text = `<?xml version="1.0"?>\n<!DOCTYPE clickhouse [<!-- [x], > --><!ELEMENT a (#PCDATA)>]>\n${wrapInEnsemble("<node><host>a</host></node>")}`;
+  expect(setNodes(text, "zookeeper", [{ host: "b", port: 2181 }])).toBe(text.replace("<host>a", "<host>b"));
 });
 
 test("refuses a document type with ]> in a comment, which the library ends too early", () => {
-  const text = `<!DOCTYPE clickhouse [<!-- ]> -->]>${wrap("<node><host>a</host></node>")}`;
+  const text = `<!DOCTYPE clickhouse [<!-- ]> -->]>${wrapInEnsemble("<node><host>a</host></node>")}`;
   expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow("[xml-malformed]");
 });

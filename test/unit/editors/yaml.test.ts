@@ -17,19 +17,19 @@ logger:
   level: warning
 `;
 
-const node = (host: string, port = 2181) => ({ host, port });
-const set = (text: string, wanted: readonly { host: string; port: number }[], element = "zookeeper") =>
+const buildNode = (host: string, port = 2181) => ({ host, port });
+const setNodes = (text: string, wanted: readonly { host: string; port: number }[], element = "zookeeper") =>
   applyEdits(text, setYamlNodes(text, element, wanted));
 
 test("only the characters of hosts and ports change; the old nodes give the old text back", () => {
-  const moved = set(BLOCK, [node("10.0.1.1"), node("zk-new2", 2182)]);
+  const moved = setNodes(BLOCK, [buildNode("10.0.1.1"), buildNode("zk-new2", 2182)]);
   expect(moved).toBe(
     BLOCK.replace("10.0.0.1", "10.0.1.1")
       .replace("10.0.0.2", "zk-new2")
       .replace('"\n      port: 2181', '"\n      port: 2182'),
   );
-  expect(set(moved, [node("10.0.0.1"), node("10.0.0.2")])).toBe(BLOCK);
-  expect(setYamlNodes(BLOCK, "zookeeper", [node("10.0.0.1"), node("10.0.0.2")])).toEqual([]);
+  expect(setNodes(moved, [buildNode("10.0.0.1"), buildNode("10.0.0.2")])).toBe(BLOCK);
+  expect(setYamlNodes(BLOCK, "zookeeper", [buildNode("10.0.0.1"), buildNode("10.0.0.2")])).toEqual([]);
 });
 
 test.each([
@@ -39,21 +39,21 @@ test.each([
   ["a file without a last line feed", "zookeeper:\n  node:\n    - host: a\n      port: 2181"],
   ["line feeds of Windows", "zookeeper:\r\n  node:\r\n    - host: a\r\n      port: 2181\r\nnext: 1\r\n"],
 ])("nodes can be added to and removed from %s", (_, text) => {
-  for (const wanted of [[node("n1"), node("n2", 2182), node("n3"), node("n4")], [node("n1")]])
-    expect(findYamlEnsemble(set(text, wanted), "zookeeper")).toMatchObject(wanted);
+  for (const wanted of [[buildNode("n1"), buildNode("n2", 2182), buildNode("n3"), buildNode("n4")], [buildNode("n1")]])
+    expect(findYamlEnsemble(setNodes(text, wanted), "zookeeper")).toMatchObject(wanted);
 });
 
 test("a second ensemble is named by its path", () => {
   const text =
     "auxiliary_zookeepers:\n  cold:\n    node: [{host: a, port: 1}]\nzookeeper:\n  node: [{host: a, port: 1}]\n";
-  expect(set(text, [node("b", 2)], "auxiliary_zookeepers/cold")).toBe(
+  expect(setNodes(text, [buildNode("b", 2)], "auxiliary_zookeepers/cold")).toBe(
     text.replace("host: a, port: 1", "host: b, port: 2"),
   );
 });
 
 test("an address that YAML would read as something else is quoted", () => {
   const text = "zookeeper:\n  node:\n    - host: a\n      port: 2181\n";
-  expect(set(text, [node("fe80::1")])).toContain('host: "fe80::1"');
+  expect(setNodes(text, [buildNode("fe80::1")])).toContain('host: "fe80::1"');
 });
 
 test.each([
@@ -65,5 +65,5 @@ test.each([
   ["zookeeper:\n  node: [{port: 1}]\n", /a node without host/],
   ["zookeeper:\n  node: {host: a, port: 1}\n", /2 servers for 1 nodes that are not a list/],
 ])("%j is refused", (text, message) => {
-  expect(() => setYamlNodes(text, "zookeeper", [node("n1"), node("n2")])).toThrow(message);
+  expect(() => setYamlNodes(text, "zookeeper", [buildNode("n1"), buildNode("n2")])).toThrow(message);
 });

@@ -1,8 +1,8 @@
-import { defineProblem, formatSome, MigrationError, Refusal } from "../../../core/engine/errors";
+import { defineProblem, formatTruncatedList, MigrationError, Refusal } from "../../../core/engine/errors";
 import { StepFailed } from "../../../core/engine/execute";
 import type { Step } from "../../../core/engine/step";
 
-const noJava = defineProblem("java-missing", (where: string) => ({
+const javaMissingProblem = defineProblem("java-missing", (where: string) => ({
   where,
   found: "no java",
   expected: "Java 8",
@@ -10,7 +10,7 @@ const noJava = defineProblem("java-missing", (where: string) => ({
 }));
 
 test("each problem of a refusal ends with its code, once", () => {
-  const refusal = new Refusal([noJava("zk1"), { ...noJava("zk2"), code: "java-too-old" }]);
+  const refusal = new Refusal([javaMissingProblem("zk1"), { ...javaMissingProblem("zk2"), code: "java-too-old" }]);
   expect(refusal).toMatchObject({
     code: "java-too-old",
     message:
@@ -21,10 +21,10 @@ test("each problem of a refusal ends with its code, once", () => {
 
 test("a failed step adds its host, description and id, and keeps the code and problems of the cause", () => {
   const step = { id: "start zk1", host: "zk1", description: "start" } as Step;
-  expect(new StepFailed(step, new Refusal([noJava("zk1")]))).toMatchObject({
+  expect(new StepFailed(step, new Refusal([javaMissingProblem("zk1")]))).toMatchObject({
     code: "java-missing",
     step: "start zk1",
-    problems: [noJava("zk1")],
+    problems: [javaMissingProblem("zk1")],
     message: "zk1: start: zk1: found no java; expected Java 8. Install it. [java-missing]",
   });
 });
@@ -38,5 +38,5 @@ test.each([
 });
 
 test("a long list is truncated", () => {
-  expect([2, 3].map((limit) => formatSome(["a", "b", "c"], limit))).toEqual(["a, b and 1 more", "a, b, c"]);
+  expect([2, 3].map((limit) => formatTruncatedList(["a", "b", "c"], limit))).toEqual(["a, b and 1 more", "a, b, c"]);
 });

@@ -1,48 +1,48 @@
 /** Tests plan execution: the order of actions, what a resumed run trusts, and that a kill at any moment is harmless. */
 import { MigrationError } from "../../../core/engine/errors";
 import { execute, StepFailed } from "../../../core/engine/execute";
-import { another, begin, handlers, MemoryStore, planOf, Settings, step } from "./scene";
+import { resumeExecution, beginExecution, fakeHandlers, MemoryStore, buildTestPlan, FakeRuntime, fakeStep } from "./scene";
 
-const THREE = planOf([step("a")], [step("b1"), step("b2")], [step("c")]);
+const THREE_STAGE_PLAN = buildTestPlan([fakeStep("a")], [fakeStep("b1"), fakeStep("b2")], [fakeStep("c")]);
 
 test("each step is journaled, observed, applied and observed again", async () => {
-  const [runtime, store] = [new Settings(), new MemoryStore()];
-  const execution = await begin(planOf([step("a")]), runtime, store);
+  const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
+  const execution = await beginExecution(buildTestPlan([fakeStep("a")]), runtime, store);
   const results = await execute(execution);
-  expect(runtime.notes).toEqual(["observe a", "apply a", "observe a"]);
+  expect(runtime.calls).toEqual(["observe a", "apply a", "observe a"]);
   expect(store.entries.map((entry) => entry.event)).toEqual(["begin", "intent", "done", "end"]);
   expect(store.entries.map((entry) => entry.seq)).toEqual([0, 1, 2, 3]);
   expect(results.get("a")).toEqual({ made: "a" });
-  expect(execution.said).toEqual([expect.stringMatching(/^zk1 {2}set a {2}\d+\.\d s$/)]);
+  expect(execution.output).toEqual([expect.stringMatching(/^zk1 {2}set a {2}\d+\.\d s$/)]);
   expect(store.runs[0]).toMatchObject({ outcome: "done", owner: "ana" });
 });
 
 test("a stage's intents are journaled before its steps run, and stages do not overlap", async () => {
-  const [runtime, store] = [new Settings(), new MemoryStore()];
-  await execute(await begin(THREE, runtime, store));
+  const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
+  await execute(await beginExecution(THREE_STAGE_PLAN, runtime, store));
   const steps = store.entries.map((entry) =>
     "step" in entry ? `${entry.event} ${entry.step}` : entry.event,
   );
   expect(steps.slice(0, 5)).toEqual(["begin", "intent a", "done a", "intent b1", "intent b2"]);
   expect(steps.slice(5, 7).sort()).toEqual(["done b1", "done b2"]);
   expect(steps.slice(7)).toEqual(["intent c", "done c", "end"]);
-  expect(runtime.only("apply").at(-1)).toBe("c");
+  expect(runtime.listCalls("apply").at(-1)).toBe("c");
 });
 
 test("a step that is already done is not applied, and takes its result from the observation", async () => {
-  const [runtime, store] = [new Settings(), new MemoryStore()];
+  const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
   runtime.values.set("a", "set");
-  const execution = await begin(planOf([step("a")]), runtime, store);
+  const execution = await beginExecution(buildTestPlan([fakeStep("a")]), runtime, store);
   const results = await execute(execution);
-  expect(runtime.notes).toEqual(["observe a"]);
+  expect(runtime.calls).toEqual(["observe a"]);
   expect(results.get("a")).toEqual({ from: "observe" });
-  expect(execution.said).toEqual(["zk1  set a  already done"]);
+  expect(execution.output).toEqual(["zk1  set a  already done"]);
 });
 
 test("a failure waits for the other steps of its stage, stops later stages, and is journaled", async () => {
-  const [runtime, store] = [new Settings(), new MemoryStore()];
+  const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
   runtime.failing.add("apply b1");
-  await expect(execute(await begin(THREE, runtime, store))).rejects.toThrow("apply b1 failed");
+  await expect(execute(await beginExecution(THREE_STAGE_PLAN, runtime, store))).rejects.toThrow("apply b1 failed");
   expect(runtime.values.get("b2")).toBe("set");
   expect(runtime.values.has("c")).toBe(false);
   expect(store.entries).toContainEqual(
@@ -53,8 +53,8 @@ test("a failure waits for the other steps of its stage, stops later stages, and 
 });
 
 test("a step without effect fails with its observation, and a step's error keeps its host and cause", async () => {
-  const idle = { ...handlers, set: { ...handlers["set"]!, apply: async () => undefined } };
-  const execution = await begin(planOf([step("a")]), new Settings(), new MemoryStore());
+  const idle = { ...fakeHandlers, set: { ...fakeHandlers["set"]!, apply: async () => undefined } };
+  const execution = await beginExecution(buildTestPlan([fakeStep("a")]), new FakeRuntime(), new MemoryStore());
   const error = await execute({ ...execution, handlers: idle }).catch((reason: unknown) => reason);
   expect(error).toBeInstanceOf(StepFailed);
   expect((error as StepFailed).message).toBe(
@@ -62,8 +62,8 @@ test("a step without effect fails with its observation, and a step's error keeps
   );
 
   const cause = new MigrationError("fake-failure", "the disk is full");
-  const refusing = { ...handlers, set: { ...handlers["set"]!, apply: () => Promise.reject(cause) } };
-  const again = await begin(planOf([step("a")]), new Settings(), new MemoryStore());
+  const refusing = { ...fakeHandlers, set: { ...fakeHandlers["set"]!, apply: () => Promise.reject(cause) } };
+  const again = await beginExecution(buildTestPlan([fakeStep("a")]), new FakeRuntime(), new MemoryStore());
   await expect(execute({ ...again, handlers: refusing })).rejects.toMatchObject({
     message: "zk1: set a: the disk is full [fake-failure]",
     cause,
@@ -72,98 +72,98 @@ test("a step without effect fails with its observation, and a step's error keeps
 
 test("a step can read an earlier step's result, and a missing result or handler throws", async () => {
   const reading = {
-    ...handlers,
+    ...fakeHandlers,
     read: {
-      ...handlers["set"]!,
+      ...fakeHandlers["set"]!,
       apply: async ({ result }: { result(id: string): unknown }) => ({ got: result("a") }),
     },
-  } as typeof handlers;
-  const plan = planOf([step("a")], [step("b", { kind: "read" })]);
-  const runtime = new Settings();
+  } as typeof fakeHandlers;
+  const plan = buildTestPlan([fakeStep("a")], [fakeStep("b", { kind: "read" })]);
+  const runtime = new FakeRuntime();
   runtime.values.set("b", "other");
-  const execution = await begin(plan, runtime, new MemoryStore());
+  const execution = await beginExecution(plan, runtime, new MemoryStore());
   await expect(execute({ ...execution, handlers: reading })).rejects.toThrow("other [step-without-effect]");
-  const lonely = await begin(planOf([step("b", { kind: "read" })]), new Settings(), new MemoryStore());
+  const lonely = await beginExecution(buildTestPlan([fakeStep("b", { kind: "read" })]), new FakeRuntime(), new MemoryStore());
   await expect(execute({ ...lonely, handlers: reading })).rejects.toThrow('step "b" needs the result of "a"');
-  const unknown = await begin(planOf([step("x", { kind: "nobody's" })]), new Settings(), new MemoryStore());
+  const unknown = await beginExecution(buildTestPlan([fakeStep("x", { kind: "nobody's" })]), new FakeRuntime(), new MemoryStore());
   await expect(execute(unknown)).rejects.toThrow('no handler for steps of kind "nobody\'s"');
 });
 
 describe("resuming after a kill", () => {
   // Appends of the plan below: begin; intent a; done a, intents b1 b2; done b1 b2, intent c; done c, end.
-  const whole = 5;
+  const appendCount = 5;
 
-  test.each(Array.from({ length: whole }, (_, index) => index))(
+  test.each(Array.from({ length: appendCount }, (_, index) => index))(
     "after a kill before append %i, resuming completes the plan without repeating finished steps",
     async (left) => {
-      const [runtime, store] = [new Settings(), new MemoryStore()];
-      const execution = await begin(THREE, runtime, store);
-      store.left = left;
+      const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
+      const execution = await beginExecution(THREE_STAGE_PLAN, runtime, store);
+      store.appendsLeft = left;
       const killed = await execute(execution).then(
         () => false,
         () => true,
       );
-      expect(killed).toBe(left < whole - 1);
-      store.left = Infinity;
+      expect(killed).toBe(left < appendCount - 1);
+      store.appendsLeft = Infinity;
       const done = new Set(store.runs[0]!.results.keys());
-      runtime.notes.length = 0;
-      await execute(another(runtime, store));
+      runtime.calls.length = 0;
+      await execute(resumeExecution(runtime, store));
       expect([...runtime.values.keys()].sort()).toEqual(["a", "b1", "b2", "c"]);
-      expect(runtime.only("apply").filter((id) => done.has(id))).toEqual([]);
+      expect(runtime.listCalls("apply").filter((id) => done.has(id))).toEqual([]);
       expect(store.runs[0]).toMatchObject({ outcome: "done", restarted: false });
       expect([...store.runs[0]!.results.keys()].sort()).toEqual(["a", "b1", "b2", "c"]);
     },
   );
 
-  const LASTING = planOf([step("stop", { lasting: true })], [step("copy")], [step("start")]);
+  const LASTING_PLAN = buildTestPlan([fakeStep("stop", { lasting: true })], [fakeStep("copy")], [fakeStep("start")]);
 
-  async function stoppedAfterCopy() {
-    const [runtime, store] = [new Settings(), new MemoryStore()];
+  async function interruptAfterCopy() {
+    const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
     runtime.failing.add("apply start");
-    await expect(execute(await begin(LASTING, runtime, store))).rejects.toThrow("apply start failed");
+    await expect(execute(await beginExecution(LASTING_PLAN, runtime, store))).rejects.toThrow("apply start failed");
     runtime.failing.clear();
-    runtime.notes.length = 0;
+    runtime.calls.length = 0;
     return { runtime, store };
   }
 
   test("a lasting step that is still in effect is observed but not applied again", async () => {
-    const { runtime, store } = await stoppedAfterCopy();
-    await execute(another(runtime, store));
-    expect(runtime.only("apply")).toEqual(["start"]);
+    const { runtime, store } = await interruptAfterCopy();
+    await execute(resumeExecution(runtime, store));
+    expect(runtime.listCalls("apply")).toEqual(["start"]);
   });
 
   test("the run refuses to start over while a host is unreachable, changes nothing, and explains what to do", async () => {
-    const [runtime, store] = [new Settings(), new MemoryStore()];
-    const stops = [step("stop", { lasting: true }), step("stop zk2", { host: "zk2", lasting: true })];
-    const plan = planOf(stops, [step("copy")], [step("start")]);
+    const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
+    const stops = [fakeStep("stop", { lasting: true }), fakeStep("stop zk2", { host: "zk2", lasting: true })];
+    const plan = buildTestPlan(stops, [fakeStep("copy")], [fakeStep("start")]);
     runtime.failing.add("apply start");
-    await expect(execute(await begin(plan, runtime, store))).rejects.toThrow("apply start failed");
+    await expect(execute(await beginExecution(plan, runtime, store))).rejects.toThrow("apply start failed");
     runtime.failing.clear();
     runtime.values.delete("stop");
-    runtime.notes.length = 0;
-    const set = handlers["set"]!;
+    runtime.calls.length = 0;
+    const set = fakeHandlers["set"]!;
     runtime.unreachable.add("zk2");
     const again = {
-      ...another(runtime, store),
+      ...resumeExecution(runtime, store),
       handlers: { set: { ...set, canResumeWithoutHost: async () => true } },
     };
-    await expect(execute(another(runtime, store))).rejects.toThrow("zk2: no route");
+    await expect(execute(resumeExecution(runtime, store))).rejects.toThrow("zk2: no route");
     await expect(execute(again)).rejects.toThrow(
       'zk1: "set stop" is no longer in effect: nothing. The run would have to start over, but cannot reach zk2. ' +
         "Bring the host back and run the same command again. Or run pulumi up with the other side active: that keeps " +
         "what was written there.",
     );
-    expect(runtime.only("apply")).toEqual([]);
+    expect(runtime.listCalls("apply")).toEqual([]);
     expect(store.runs[0]?.restarted).toBe(false);
   });
 
   test("when a lasting step was reverted, the run starts over and applies every step again", async () => {
-    const { runtime, store } = await stoppedAfterCopy();
+    const { runtime, store } = await interruptAfterCopy();
     runtime.values.delete("stop");
-    const execution = another(runtime, store);
+    const execution = resumeExecution(runtime, store);
     await execute(execution);
-    expect(execution.said[0]).toBe('zk1: "set stop" is no longer in effect: nothing; starting over');
-    expect(runtime.only("apply")).toEqual(["stop", "copy", "start"]);
+    expect(execution.output[0]).toBe('zk1: "set stop" is no longer in effect: nothing; starting over');
+    expect(runtime.listCalls("apply")).toEqual(["stop", "copy", "start"]);
     expect(store.runs[0]).toMatchObject({ outcome: "done", restarted: true });
   });
 
@@ -173,15 +173,15 @@ describe("resuming after a kill", () => {
   ])(
     "a step that holds until a later step is rechecked only until that step begins (resumed %s it began)",
     async (_, failing, applied) => {
-      const plan = planOf([step("stop", { holdsUntil: "start" })], [step("copy")], [step("start")]);
-      const [runtime, store] = [new Settings(), new MemoryStore()];
+      const plan = buildTestPlan([fakeStep("stop", { holdsUntil: "start" })], [fakeStep("copy")], [fakeStep("start")]);
+      const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
       runtime.failing.add(failing);
-      await expect(execute(await begin(plan, runtime, store))).rejects.toThrow(`${failing} failed`);
+      await expect(execute(await beginExecution(plan, runtime, store))).rejects.toThrow(`${failing} failed`);
       runtime.failing.clear();
-      runtime.notes.length = 0;
+      runtime.calls.length = 0;
       runtime.values.delete("stop");
-      await execute(another(runtime, store));
-      expect(runtime.only("apply")).toEqual(applied);
+      await execute(resumeExecution(runtime, store));
+      expect(runtime.listCalls("apply")).toEqual(applied);
     },
   );
 
@@ -191,43 +191,43 @@ describe("resuming after a kill", () => {
   ])(
     "if a server that was started earlier %s, the run resumes from the right step",
     async (_, gone, applied) => {
-      const plan = planOf(
-        [step("copy")],
-        [step("start", { startsAgain: true })],
-        [step("observe")],
-        [step("ask")],
+      const plan = buildTestPlan(
+        [fakeStep("copy")],
+        [fakeStep("start", { startsAgain: true })],
+        [fakeStep("observe")],
+        [fakeStep("ask")],
       );
-      const [runtime, store] = [new Settings(), new MemoryStore()];
+      const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
       runtime.failing.add("apply ask");
-      await expect(execute(await begin(plan, runtime, store))).rejects.toThrow("apply ask failed");
+      await expect(execute(await beginExecution(plan, runtime, store))).rejects.toThrow("apply ask failed");
       runtime.failing.clear();
-      runtime.notes.length = 0;
+      runtime.calls.length = 0;
       runtime.values.delete(gone);
-      await execute(another(runtime, store));
-      expect(runtime.only("apply")).toEqual(applied);
+      await execute(resumeExecution(runtime, store));
+      expect(runtime.listCalls("apply")).toEqual(applied);
       expect(store.runs[0]).toMatchObject({ outcome: "done", restarted: false });
     },
   );
 
   test("a run that is killed again after starting over still distrusts the first attempt", async () => {
-    const { runtime, store } = await stoppedAfterCopy();
+    const { runtime, store } = await interruptAfterCopy();
     runtime.values.delete("stop");
-    store.left = 3; // restarted; intent stop; done stop, intent copy
-    await expect(execute(another(runtime, store))).rejects.toThrow("killed");
-    store.left = Infinity;
-    runtime.notes.length = 0;
-    await execute(another(runtime, store));
-    expect(runtime.only("apply")).toEqual(["copy", "start"]);
+    store.appendsLeft = 3; // restarted; intent stop; done stop, intent copy
+    await expect(execute(resumeExecution(runtime, store))).rejects.toThrow("killed");
+    store.appendsLeft = Infinity;
+    runtime.calls.length = 0;
+    await execute(resumeExecution(runtime, store));
+    expect(runtime.listCalls("apply")).toEqual(["copy", "start"]);
   });
 });
 
 test("a run that stops before a phase is unfinished, and another process continues there", async () => {
-  const [runtime, store] = [new Settings(), new MemoryStore()];
-  const { stages, ...rest } = planOf([step("a")]);
-  const plan = { ...rest, stages: [...stages, { phase: "fence" as const, steps: [step("b")] }] };
-  await execute({ ...(await begin(plan, runtime, store)), before: "fence" });
-  expect([runtime.only("apply"), store.runs[0]?.outcome]).toEqual([["a"], undefined]);
+  const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
+  const { stages, ...rest } = buildTestPlan([fakeStep("a")]);
+  const plan = { ...rest, stages: [...stages, { phase: "fence" as const, steps: [fakeStep("b")] }] };
+  await execute({ ...(await beginExecution(plan, runtime, store)), before: "fence" });
+  expect([runtime.listCalls("apply"), store.runs[0]?.outcome]).toEqual([["a"], undefined]);
   expect([...(store.runs[0]?.results.keys() ?? [])]).toEqual(["a"]);
-  await execute(another(runtime, store));
-  expect([runtime.only("apply"), store.runs[0]?.outcome]).toEqual([["a", "b"], "done"]);
+  await execute(resumeExecution(runtime, store));
+  expect([runtime.listCalls("apply"), store.runs[0]?.outcome]).toEqual([["a", "b"], "done"]);
 });

@@ -1,26 +1,26 @@
 /** Reads runs from journal entries of several hosts, in any order. Some runs started over or were undone. */
-import type { Entry, Event } from "../../../core/engine/journal";
-import { FORMAT } from "../../../core/engine/stored-plan";
-import { runsOf } from "../../../core/engine/journal";
-import { planOf, step } from "./scene";
+import type { Entry, JournalEvent } from "../../../core/engine/journal";
+import { JOURNAL_FORMAT } from "../../../core/engine/stored-plan";
+import { reconstructRuns } from "../../../core/engine/journal";
+import { buildTestPlan, fakeStep } from "./scene";
 
-const PLAN = planOf([step("a")], [step("b")]);
+const PLAN = buildTestPlan([fakeStep("a")], [fakeStep("b")]);
 
-function entries(run: string, events: readonly Event[], begun = "2026-01-02T03:04:05.000Z"): Entry[] {
+function toEntries(run: string, events: readonly JournalEvent[], begun = "2026-01-02T03:04:05.000Z"): Entry[] {
   return events.map((event, seq) => ({ ...event, run, seq, at: begun }));
 }
 
-const begin: Event = { event: "begin", format: FORMAT, owner: "ana", plan: PLAN };
-const intent = (step: string): Event => ({ event: "intent", step });
-const done = (step: string): Event => ({ event: "done", step, found: "so", result: { made: step } });
-const undoing = (step: string): Event => ({ event: "undoing", step });
-const undone = (step: string): Event => ({ event: "undone", step });
-const finished: Event = { event: "end", outcome: "done" };
+const begin: JournalEvent = { event: "begin", format: JOURNAL_FORMAT, owner: "ana", plan: PLAN };
+const intentEvent = (step: string): JournalEvent => ({ event: "intent", step });
+const doneEvent = (step: string): JournalEvent => ({ event: "done", step, found: "so", result: { made: step } });
+const undoingEvent = (step: string): JournalEvent => ({ event: "undoing", step });
+const undoneEvent = (step: string): JournalEvent => ({ event: "undone", step });
+const finished: JournalEvent = { event: "end", outcome: "done" };
 
 test("runs are returned oldest first, whatever the order of the entries", () => {
-  const late = entries("late", [begin, intent("a")], "2026-01-02T04:00:00.000Z");
-  const early = entries("early", [begin, intent("a"), done("a"), intent("b"), done("b"), finished]);
-  const runs = runsOf([...late, ...early].reverse());
+  const late = toEntries("late", [begin, intentEvent("a")], "2026-01-02T04:00:00.000Z");
+  const early = toEntries("early", [begin, intentEvent("a"), doneEvent("a"), intentEvent("b"), doneEvent("b"), finished]);
+  const runs = reconstructRuns([...late, ...early].reverse());
   expect(runs.map(({ id, outcome }) => [id, outcome])).toEqual([
     ["early", "done"],
     ["late", undefined],
@@ -35,50 +35,50 @@ test("runs are returned oldest first, whatever the order of the entries", () => 
 });
 
 test("runs are ordered by number rather than by time, because an operator's clock may be wrong", () => {
-  const numbered = (number: number): Event => ({
+  const createBeginEvent = (number: number): JournalEvent => ({
     event: "begin",
-    format: FORMAT,
+    format: JOURNAL_FORMAT,
     owner: "ana",
     plan: PLAN,
     number,
   });
-  const runs = runsOf([
-    ...entries("third", [numbered(2)], "2026-01-02T01:00:00.000Z"),
-    ...entries("second", [numbered(1)], "2026-01-02T09:00:00.000Z"),
-    ...entries("without a number", [begin], "2026-01-02T05:00:00.000Z"),
+  const runs = reconstructRuns([
+    ...toEntries("third", [createBeginEvent(2)], "2026-01-02T01:00:00.000Z"),
+    ...toEntries("second", [createBeginEvent(1)], "2026-01-02T09:00:00.000Z"),
+    ...toEntries("without a number", [begin], "2026-01-02T05:00:00.000Z"),
   ]);
   expect(runs.map(({ id }) => id)).toEqual(["without a number", "second", "third"]);
 });
 
 test("a run without a begin entry is ignored, because nothing happens before that entry is written", () => {
-  expect(runsOf(entries("x", [begin, intent("a")]).slice(1))).toEqual([]);
+  expect(reconstructRuns(toEntries("x", [begin, intentEvent("a")]).slice(1))).toEqual([]);
 });
 
 test("a run without an end is unfinished", () => {
-  const [run] = runsOf(entries("x", [begin, intent("a"), done("a"), intent("b")]));
+  const [run] = reconstructRuns(toEntries("x", [begin, intentEvent("a"), doneEvent("a"), intentEvent("b")]));
   expect(run).toMatchObject({ outcome: undefined, restarted: false });
   expect(run?.begunSteps.map(({ id }) => id)).toEqual(["a", "b"]);
   expect([...run!.results.keys()]).toEqual(["a"]);
 });
 
 test("a partly undone run is unfinished and has no results", () => {
-  const forward = [begin, intent("a"), done("a"), intent("b"), done("b"), finished];
-  const [run] = runsOf(entries("x", [...forward, undoing("b"), undone("b"), undoing("a")]));
+  const forward = [begin, intentEvent("a"), doneEvent("a"), intentEvent("b"), doneEvent("b"), finished];
+  const [run] = reconstructRuns(toEntries("x", [...forward, undoingEvent("b"), undoneEvent("b"), undoingEvent("a")]));
   expect(run).toMatchObject({ outcome: undefined, restarted: true });
   expect(run?.begunSteps.map(({ id }) => id)).toEqual(["a"]);
   expect(run?.results.size).toBe(0);
 });
 
 test("a fully undone run has no begun steps", () => {
-  const all = [begin, intent("a"), done("a"), undoing("a"), undone("a")];
-  const [run] = runsOf(entries("x", [...all, { event: "end", outcome: "undone" }]));
+  const all = [begin, intentEvent("a"), doneEvent("a"), undoingEvent("a"), undoneEvent("a")];
+  const [run] = reconstructRuns(toEntries("x", [...all, { event: "end", outcome: "undone" }]));
   expect(run).toMatchObject({ outcome: "undone", begunSteps: [] });
 });
 
 test("a step begun again counts from its latest beginning, without its old result", () => {
-  const restarted: Event = { event: "restarted", because: "a server was started" };
-  const [run] = runsOf(
-    entries("x", [begin, intent("a"), done("a"), intent("b"), done("b"), restarted, intent("a"), done("a")]),
+  const restarted: JournalEvent = { event: "restarted", because: "a server was started" };
+  const [run] = reconstructRuns(
+    toEntries("x", [begin, intentEvent("a"), doneEvent("a"), intentEvent("b"), doneEvent("b"), restarted, intentEvent("a"), doneEvent("a")]),
   );
   expect(run?.begunSteps.map(({ id }) => id)).toEqual(["b", "a"]);
   expect([...run!.results.keys()]).toEqual(["a"]);

@@ -1,26 +1,26 @@
 /** Stages with a quorum: which failures are deferred, and what the journal says afterwards. */
 import { execute } from "../../../core/engine/execute";
 import { BEST_EFFORT, type Plan, type StageQuorum } from "../../../core/engine/step";
-import { another, begin, MemoryStore, planOf, Settings, step } from "./scene";
+import { resumeExecution, beginExecution, MemoryStore, buildTestPlan, FakeRuntime, fakeStep } from "./scene";
 
 const HOSTS = ["zk1", "zk2", "zk3"];
 const MAJORITY: StageQuorum = { hosts: HOSTS, needs: 2 };
 
 function buildPlan(...stages: readonly [verb: string, quorum?: StageQuorum, hosts?: string[]][]): Plan {
   return {
-    ...planOf(),
+    ...buildTestPlan(),
     stages: stages.map(([verb, quorum, hosts = HOSTS]) => ({
       phase: "cutover",
-      steps: hosts.map((host) => step(`${verb} ${host}`, { host })),
+      steps: hosts.map((host) => fakeStep(`${verb} ${host}`, { host })),
       quorum,
     })),
   };
 }
 
 async function prepareRun(plan: Plan, unreachable: readonly string[]) {
-  const [runtime, store] = [new Settings(), new MemoryStore()];
+  const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
   for (const host of unreachable) runtime.unreachable.add(host);
-  return { runtime, store, execution: await begin(plan, runtime, store) };
+  return { runtime, store, execution: await beginExecution(plan, runtime, store) };
 }
 
 test("a step on an unreachable host is deferred, never done, if the stage reaches its quorum", async () => {
@@ -32,7 +32,7 @@ test("a step on an unreachable host is deferred, never done, if the stage reache
   expect(run.outcome).toBe("done");
   expect([...run.results.keys()]).toEqual(["open zk1", "open zk2"]);
   expect([...run.deferred]).toEqual(["open zk3"]);
-  expect(execution.said).toContain('zk3  deferred "set open zk3": no route');
+  expect(execution.output).toContain('zk3  deferred "set open zk3": no route');
 });
 
 test("a stage that misses its quorum fails, names the hosts, and defers nothing", async () => {
@@ -71,10 +71,10 @@ test("a host's later steps are deferred too, even in a resumed run, so that they
   await expect(execute(execution)).rejects.toThrow("apply check zk1 failed");
   runtime.failing.clear();
   runtime.unreachable.clear();
-  runtime.notes.length = 0;
+  runtime.calls.length = 0;
 
-  await execute(another(runtime, store));
+  await execute(resumeExecution(runtime, store));
 
-  expect(runtime.only("apply")).toEqual(["check zk1", "keep zk1", "keep zk2"]);
+  expect(runtime.listCalls("apply")).toEqual(["check zk1", "keep zk1", "keep zk2"]);
   expect([...store.runs[0]!.deferred]).toEqual(["forward zk3", "keep zk3"]);
 });

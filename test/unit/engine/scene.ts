@@ -5,21 +5,21 @@
 import { HostUnreachable } from "../../../core/engine/errors";
 import type { Execution } from "../../../core/engine/execution";
 import type { Entry, JournalStore, Run } from "../../../core/engine/journal";
-import { Journal, runsOf } from "../../../core/engine/journal";
-import { moveTo } from "../../../core/engine/operation";
+import { Journal, reconstructRuns } from "../../../core/engine/journal";
+import { createMoveOperation } from "../../../core/engine/operation";
 import type { Handlers, Plan, Stage, Step } from "../../../core/engine/step";
-import { stepsOf } from "../../../core/engine/step";
-import type { Describe, StoredPlan } from "../../../core/engine/stored-plan";
-import { fromStored, toStored } from "../../../core/engine/stored-plan";
+import { listSteps } from "../../../core/engine/step";
+import type { StepDescriber, StoredPlan } from "../../../core/engine/stored-plan";
+import { fromStoredPlan, toStoredPlan } from "../../../core/engine/stored-plan";
 
 export class MemoryStore implements JournalStore {
   readonly entries: Entry[] = [];
   /** The number of appends that still succeed. All later ones fail, as in a killed process. */
-  left = Infinity;
+  appendsLeft = Infinity;
 
   async append(entries: readonly Entry[]): Promise<void> {
-    if (this.left <= 0) throw new Error("killed");
-    this.left--;
+    if (this.appendsLeft <= 0) throw new Error("killed");
+    this.appendsLeft--;
     this.entries.push(...entries);
   }
 
@@ -28,20 +28,20 @@ export class MemoryStore implements JournalStore {
   }
 
   get runs(): Run[] {
-    return runsOf(this.entries, ({ id }) => ({ description: `set ${id}`, undo: `unset ${id}` }));
+    return reconstructRuns(this.entries, ({ id }) => ({ description: `set ${id}`, undo: `unset ${id}` }));
   }
 }
 
 /** Stores a value for each step, and records every handler call: `observe a`, `apply a`, `undo a`. */
-export class Settings {
+export class FakeRuntime {
   readonly values = new Map<string, string>();
-  readonly notes: string[] = [];
+  readonly calls: string[] = [];
   /** The calls that should fail, such as `apply a` or `undo a`. */
   readonly failing = new Set<string>();
 
   readonly unreachable = new Set<string>();
 
-  reach(host: string): void {
+  requireReachable(host: string): void {
     if (this.unreachable.has(host))
       throw new HostUnreachable(host, {
         code: "ssh-unreachable",
@@ -50,21 +50,21 @@ export class Settings {
       });
   }
 
-  note(what: "observe" | "apply" | "undo", stepId: string): void {
-    this.notes.push(`${what} ${stepId}`);
+  recordCall(what: "observe" | "apply" | "undo", stepId: string): void {
+    this.calls.push(`${what} ${stepId}`);
     if (this.failing.has(`${what} ${stepId}`)) throw new Error(`${what} ${stepId} failed`);
   }
 
-  only(what: "observe" | "apply" | "undo"): string[] {
-    return this.notes.filter((call) => call.startsWith(what)).map((call) => call.slice(what.length + 1));
+  listCalls(what: "observe" | "apply" | "undo"): string[] {
+    return this.calls.filter((call) => call.startsWith(what)).map((call) => call.slice(what.length + 1));
   }
 }
 
-export const handlers: Handlers<Settings> = {
+export const fakeHandlers: Handlers<FakeRuntime> = {
   set: {
     async observe({ step: { id, host }, runtime, applied }) {
-      runtime.reach(host);
-      runtime.note("observe", id);
+      runtime.requireReachable(host);
+      runtime.recordCall("observe", id);
       const value = runtime.values.get(id);
       return {
         done: value === "set",
@@ -73,34 +73,34 @@ export const handlers: Handlers<Settings> = {
       };
     },
     async apply({ step: { id }, runtime }) {
-      runtime.note("apply", id);
+      runtime.recordCall("apply", id);
       runtime.values.set(id, "set");
       return { made: id };
     },
     async undo({ step: { id }, runtime }) {
-      runtime.note("undo", id);
+      runtime.recordCall("undo", id);
       runtime.values.delete(id);
     },
   },
 };
 
-export function step(id: string, more: Partial<Step> = {}): Step {
-  return { id, host: "zk1", kind: "set", params: {}, description: `set ${id}`, undo: `unset ${id}`, ...more };
+export function fakeStep(id: string, overrides: Partial<Step> = {}): Step {
+  return { id, host: "zk1", kind: "set", params: {}, description: `set ${id}`, undo: `unset ${id}`, ...overrides };
 }
 
-export function planOf(...stages: readonly (readonly Step[])[]): Plan {
+export function buildTestPlan(...stages: readonly (readonly Step[])[]): Plan {
   return {
     title: "test",
-    operation: moveTo("target"),
+    operation: createMoveOperation("target"),
     stages: stages.map((steps): Stage => ({ phase: "prepare", steps })),
   };
 }
 
 /** Builds a run in which no step has begun, unless `overrides` says otherwise. */
-export function runWith(told: Partial<Run> = {}): Run {
+export function buildFakeRun(overrides: Partial<Run> = {}): Run {
   return {
     id: "run-1",
-    plan: planOf(),
+    plan: buildTestPlan(),
     owner: "ana",
     begun: "2026-01-02T03:04:05Z",
     entries: [],
@@ -111,44 +111,44 @@ export function runWith(told: Partial<Run> = {}): Run {
     found: new Map(),
     restarted: false,
     isUndoing: false,
-    ...told,
+    ...overrides,
   };
 }
 
 /** The run as a later process reads it from the journal. */
-export function reread(run: Run, describe: Describe): Run {
-  const plan = fromStored(JSON.parse(JSON.stringify(toStored(run.plan))) as StoredPlan, describe);
+export function rereadFromJournal(run: Run, describe: StepDescriber): Run {
+  const plan = fromStoredPlan(JSON.parse(JSON.stringify(toStoredPlan(run.plan))) as StoredPlan, describe);
   const begun = new Set(run.begunSteps.map(({ id }) => id));
-  return { ...run, plan, begunSteps: stepsOf(plan).filter(({ id }) => begun.has(id)) };
+  return { ...run, plan, begunSteps: listSteps(plan).filter(({ id }) => begun.has(id)) };
 }
 
-export const clock = () => new Date("2026-01-02T03:04:05Z");
+export const fixedClock = () => new Date("2026-01-02T03:04:05Z");
 
-export async function begin(
+export async function beginExecution(
   plan: Plan,
-  runtime: Settings,
+  runtime: FakeRuntime,
   store: MemoryStore,
-): Promise<Execution<Settings> & { said: string[] }> {
+): Promise<Execution<FakeRuntime> & { output: string[] }> {
   const said: string[] = [];
-  const journal = await Journal.begin(store, { run: "run-1", owner: "ana", plan }, clock);
-  return { plan, runtime, handlers, journal, said, progress: { say: (line) => said.push(line) } };
+  const journal = await Journal.begin(store, { run: "run-1", owner: "ana", plan }, fixedClock);
+  return { plan, runtime, handlers: fakeHandlers, journal, output: said, progress: { log: (line) => said.push(line) } };
 }
 
 /** Prepares to resume the journaled run, as a new process would. */
-export function another(
-  runtime: Settings,
+export function resumeExecution(
+  runtime: FakeRuntime,
   store: MemoryStore,
-): Execution<Settings> & { said: string[]; earlier: Run } {
+): Execution<FakeRuntime> & { output: string[]; earlier: Run } {
   const earlier = store.runs[0]!;
   const said: string[] = [];
-  const journal = Journal.resume(store, earlier, clock);
+  const journal = Journal.resume(store, earlier, fixedClock);
   return {
     plan: earlier.plan,
     runtime,
-    handlers,
+    handlers: fakeHandlers,
     journal,
     earlier,
-    said,
-    progress: { say: (line) => said.push(line) },
+    output: said,
+    progress: { log: (line) => said.push(line) },
   };
 }

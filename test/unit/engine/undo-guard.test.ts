@@ -1,95 +1,95 @@
 /** Tests guard steps, whose undo decides whether the rest of the run may be undone. */
 import { MigrationError } from "../../../core/engine/errors";
-import { execute, isPastReturn } from "../../../core/engine/execute";
+import { execute, isPastPointOfNoReturn } from "../../../core/engine/execute";
 import { CannotUndo, undoRun } from "../../../core/engine/undo";
 import { describeUndo } from "../../../core/engine/plan-text";
 import type { Handlers } from "../../../core/engine/step";
-import { another, begin, handlers, MemoryStore, planOf, Settings, step } from "./scene";
+import { resumeExecution, beginExecution, fakeHandlers, MemoryStore, buildTestPlan, FakeRuntime, fakeStep } from "./scene";
 
-const plan = planOf(
-  [step("a", { lasting: true })],
-  [step("guard", { kind: "guard", guardsUndo: true })],
-  [step("b")],
+const plan = buildTestPlan(
+  [fakeStep("a", { lasting: true })],
+  [fakeStep("guard", { kind: "guard", guardsUndo: true })],
+  [fakeStep("b")],
 );
-let runtime: Settings;
+let runtime: FakeRuntime;
 let store: MemoryStore;
-let verdict: Error | undefined;
+let guardError: Error | undefined;
 
-const guarded: Handlers<Settings> = {
-  ...handlers,
+const guardedHandlers: Handlers<FakeRuntime> = {
+  ...fakeHandlers,
   guard: {
-    ...handlers["set"]!,
+    ...fakeHandlers["set"]!,
     async undo() {
-      runtime.note("undo", "guard");
-      if (verdict) throw verdict;
+      runtime.recordCall("undo", "guard");
+      if (guardError) throw guardError;
     },
   },
 };
-const next = (more = {}) => ({ ...another(runtime, store), handlers: guarded, ...more });
-const undo = (more = {}) => undoRun(store.runs[0]!, next(more));
+const resumeWithGuard = (overrides = {}) => ({ ...resumeExecution(runtime, store), handlers: guardedHandlers, ...overrides });
+const undoGuardedRun = (overrides = {}) => undoRun(store.runs[0]!, resumeWithGuard(overrides));
 
-async function run(): Promise<void> {
-  await execute({ ...(await begin(plan, runtime, store)), handlers: guarded });
+async function executeGuardedPlan(): Promise<void> {
+  await execute({ ...(await beginExecution(plan, runtime, store)), handlers: guardedHandlers });
 }
 
 beforeEach(() => {
-  [runtime, store, verdict] = [new Settings(), new MemoryStore(), undefined];
+  [runtime, store, guardError] = [new FakeRuntime(), new MemoryStore(), undefined];
 });
 
 test("a guard is undone first, as the preview shows", async () => {
-  await run();
+  await executeGuardedPlan();
   expect(describeUndo(store.runs[0]!).map((line) => line.split(" ").at(-1))).toEqual(["guard", "b", "a"]);
-  await undo();
-  expect(runtime.only("undo")).toEqual(["guard", "b", "a"]);
+  await undoGuardedRun();
+  expect(runtime.listCalls("undo")).toEqual(["guard", "b", "a"]);
 });
 
 test("a guard that detects data loss leaves the run unchanged and past its point of no return", async () => {
-  await run();
+  await executeGuardedPlan();
   const { results } = store.runs[0]!;
-  verdict = new MigrationError("fake-failure", "cannot tell");
-  await expect(undo()).rejects.toThrow("cannot tell");
+  guardError = new MigrationError("fake-failure", "cannot tell");
+  await expect(undoGuardedRun()).rejects.toThrow("cannot tell");
   expect(store.runs[0]).toMatchObject({ isUndoing: true, kept: false });
 
-  verdict = new CannotUndo("fake-failure", "written");
-  await expect(undo()).rejects.toThrow("written");
+  guardError = new CannotUndo("fake-failure", "written");
+  await expect(undoGuardedRun()).rejects.toThrow("written");
 
-  expect(runtime.only("undo")).toEqual(["guard", "guard"]);
+  expect(runtime.listCalls("undo")).toEqual(["guard", "guard"]);
   expect(store.runs[0]).toMatchObject({ outcome: "done", isUndoing: false, restarted: false, results });
-  expect(isPastReturn(store.runs[0]!)).toBe(true);
+  expect(isPastPointOfNoReturn(store.runs[0]!)).toBe(true);
 });
 
 test("a guard that objects after another guard has passed leaves both guards unchanged", async () => {
-  const twoGuards = planOf(
-    [step("first guard", { guardsUndo: true })],
+  const twoGuards = buildTestPlan(
+    [fakeStep("first guard", { guardsUndo: true })],
     ...plan.stages.map(({ steps }) => steps),
   );
-  await execute({ ...(await begin(twoGuards, runtime, store)), handlers: guarded });
+  await execute({ ...(await beginExecution(twoGuards, runtime, store)), handlers: guardedHandlers });
   const { results } = store.runs[0]!;
-  verdict = new CannotUndo("fake-failure", "written");
+  guardError = new CannotUndo("fake-failure", "written");
 
-  await expect(undo()).rejects.toThrow("written");
+  await expect(undoGuardedRun()).rejects.toThrow("written");
 
   expect(store.runs[0]).toMatchObject({ isUndoing: false, kept: true, results });
 });
 
 test("a guard prevents a run from starting over, and the run then resumes where it stopped", async () => {
   runtime.failing.add("apply b");
-  await expect(run()).rejects.toThrow();
+  await expect(executeGuardedPlan()).rejects.toThrow();
   runtime.failing.clear();
   runtime.values.delete("a");
-  verdict = new CannotUndo("fake-failure", "written");
+  guardError = new CannotUndo("fake-failure", "written");
 
-  await expect(execute(next())).rejects.toThrow("written");
-  await execute(next());
+  await expect(execute(resumeWithGuard())).rejects.toThrow("written");
+  await execute(resumeWithGuard());
 
-  expect(runtime.only("apply")).toEqual(["a", "guard", "b", "b"]);
+  expect(runtime.listCalls("apply")).toEqual(["a", "guard", "b", "b"]);
 });
 
 test("a guard is overridden if data loss is accepted, and its objection is logged", async () => {
-  await run();
-  verdict = new CannotUndo("fake-failure", "written");
-  const execution = next({ acceptDataLoss: true });
+  await executeGuardedPlan();
+  guardError = new CannotUndo("fake-failure", "written");
+  const execution = resumeWithGuard({ acceptDataLoss: true });
   await undoRun(store.runs[0]!, execution);
   expect(store.runs[0]?.outcome).toBe("undone");
-  expect(execution.said.join("\n")).toMatch(/acceptDataLoss.*written/);
+  expect(execution.output.join("\n")).toMatch(/acceptDataLoss.*written/);
 });

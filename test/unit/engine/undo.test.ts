@@ -1,39 +1,39 @@
 /** Tests undoing a run from its journal: in reverse order, continuing past failures, and repeatable until complete. */
 import fc from "fast-check";
-import { HostUnreachable, isTakenOut, UnknownHost, MigrationError } from "../../../core/engine/errors";
-import { execute, isPastReturn } from "../../../core/engine/execute";
+import { HostUnreachable, isRemovedHostError, UnknownHost, MigrationError } from "../../../core/engine/errors";
+import { execute, isPastPointOfNoReturn } from "../../../core/engine/execute";
 import { undoRun, UndoFailed } from "../../../core/engine/undo";
-import { another, begin, MemoryStore, planOf, Settings, step } from "./scene";
+import { resumeExecution, beginExecution, MemoryStore, buildTestPlan, FakeRuntime, fakeStep } from "./scene";
 
-const PLAN = planOf([step("a")], [step("b1"), step("b2")], [step("kept", { undo: undefined })], [step("c")]);
+const PLAN = buildTestPlan([fakeStep("a")], [fakeStep("b1"), fakeStep("b2")], [fakeStep("kept", { undo: undefined })], [fakeStep("c")]);
 
-async function done() {
-  const [runtime, store] = [new Settings(), new MemoryStore()];
-  await execute(await begin(PLAN, runtime, store));
+async function executeToCompletion() {
+  const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
+  await execute(await beginExecution(PLAN, runtime, store));
   return { runtime, store };
 }
 
 test("undoes the begun steps in reverse order, and skips steps without an undo", async () => {
-  const { runtime, store } = await done();
-  const execution = another(runtime, store);
+  const { runtime, store } = await executeToCompletion();
+  const execution = resumeExecution(runtime, store);
   await undoRun(execution.earlier, execution);
-  expect(runtime.only("undo")).toEqual(["c", "b1", "b2", "a"]);
+  expect(runtime.listCalls("undo")).toEqual(["c", "b1", "b2", "a"]);
   expect([...runtime.values.keys()]).toEqual(["kept"]);
   expect(store.runs[0]).toMatchObject({ outcome: "undone" });
-  expect(execution.said[0]).toMatch(/^zk1 {2}unset c {2}\d/);
+  expect(execution.output[0]).toMatch(/^zk1 {2}unset c {2}\d/);
 });
 
 test("concurrent steps are undone concurrently, because servers that need a quorum would wait forever", async () => {
-  const { runtime, store } = await done();
-  const { earlier, ...execution } = another(runtime, store);
+  const { runtime, store } = await executeToCompletion();
+  const { earlier, ...execution } = resumeExecution(runtime, store);
   const set = execution.handlers["set"]!;
   const arrived: string[] = [];
-  let all = () => {};
-  const together = new Promise<void>((resolve) => (all = resolve));
+  let releaseAll = () => {};
+  const together = new Promise<void>((resolve) => (releaseAll = resolve));
   const undo: typeof set.undo = async (context) => {
     await set.undo?.(context);
     if (!context.step.id.startsWith("b")) return;
-    if (arrived.push(context.step.id) === 2) all();
+    if (arrived.push(context.step.id) === 2) releaseAll();
     await together;
   };
   await undoRun(earlier, { ...execution, handlers: { set: { ...set, undo } } });
@@ -42,38 +42,38 @@ test("concurrent steps are undone concurrently, because servers that need a quor
 });
 
 test("a step that was only intended is undone too: it may have been half done", async () => {
-  const [runtime, store] = [new Settings(), new MemoryStore()];
+  const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
   runtime.failing.add("apply b1");
-  await expect(execute(await begin(PLAN, runtime, store))).rejects.toThrow();
-  const execution = another(runtime, store);
+  await expect(execute(await beginExecution(PLAN, runtime, store))).rejects.toThrow();
+  const execution = resumeExecution(runtime, store);
   await undoRun(execution.earlier, execution);
-  expect(runtime.only("undo")).toEqual(["b1", "b2", "a"]);
+  expect(runtime.listCalls("undo")).toEqual(["b1", "b2", "a"]);
 });
 
 test("continues after a failure, reports every failure, and undoes the rest on the next attempt", async () => {
-  const { runtime, store } = await done();
+  const { runtime, store } = await executeToCompletion();
   runtime.failing.add("undo b2").add("undo a");
-  const execution = another(runtime, store);
+  const execution = resumeExecution(runtime, store);
   const error = await undoRun(execution.earlier, execution).catch((reason: unknown) => reason);
   expect(error).toBeInstanceOf(UndoFailed);
   expect((error as UndoFailed).message).toBe(
     "unset b2: undo b2 failed\nunset a: undo a failed [undo-failed]",
   );
-  expect(runtime.only("undo")).toEqual(["c", "b1", "b2", "a"]);
+  expect(runtime.listCalls("undo")).toEqual(["c", "b1", "b2", "a"]);
   expect(store.runs[0]?.outcome).toBeUndefined();
 
   runtime.failing.clear();
-  runtime.notes.length = 0;
-  const again = another(runtime, store);
+  runtime.calls.length = 0;
+  const again = resumeExecution(runtime, store);
   await undoRun(again.earlier, again);
-  expect(runtime.only("undo").filter((id) => id !== "kept")).toEqual(["b2", "a"]);
+  expect(runtime.listCalls("undo").filter((id) => id !== "kept")).toEqual(["b2", "a"]);
   expect(store.runs[0]?.outcome).toBe("undone");
 });
 
 describe("an undo that fails because its host is permanently gone", () => {
-  const failing = async (id: string, error: Error) => {
-    const { runtime, store } = await done();
-    const { earlier, ...execution } = another(runtime, store);
+  const prepareFailingUndo = async (id: string, error: Error) => {
+    const { runtime, store } = await executeToCompletion();
+    const { earlier, ...execution } = resumeExecution(runtime, store);
     const set = execution.handlers["set"]!;
     const undo: typeof set.undo = async (context) => {
       if (context.step.id === id) throw error;
@@ -81,11 +81,11 @@ describe("an undo that fails because its host is permanently gone", () => {
     };
     const undoWith = (canSkipUndo: typeof set.canSkipUndo) =>
       undoRun(earlier, { ...execution, handlers: { set: { ...set, undo, canSkipUndo } } });
-    return { runtime, store, undoWith, said: execution.said };
+    return { runtime, store, undoWith, output: execution.output };
   };
 
   test("is skipped if the handler allows it, after all other steps are undone, and the run ends", async () => {
-    const { runtime, store, undoWith, said } = await failing(
+    const { runtime, store, undoWith, output: said } = await prepareFailingUndo(
       "b2",
       new MigrationError("fake-failure", "zk1: no route"),
     );
@@ -100,7 +100,7 @@ describe("an undo that fails because its host is permanently gone", () => {
   });
 
   test("fails the undo if the handler does not allow skipping, and names both options", async () => {
-    const { store, undoWith } = await failing(
+    const { store, undoWith } = await prepareFailingUndo(
       "b2",
       new HostUnreachable("zk1", { code: "ssh-unreachable", reason: "no route", fix: "Start it." }),
     );
@@ -112,7 +112,7 @@ describe("an undo that fails because its host is permanently gone", () => {
   });
 
   test("fails with the original reason if the check for skipping fails too", async () => {
-    const { store, undoWith } = await failing("b2", new MigrationError("fake-failure", "zk1: no route"));
+    const { store, undoWith } = await prepareFailingUndo("b2", new MigrationError("fake-failure", "zk1: no route"));
     const asked = undoWith(async () => {
       throw new MigrationError("fake-failure", "zk9: no way to ask");
     });
@@ -126,22 +126,22 @@ describe("an undo that fails because its host is permanently gone", () => {
   });
 
   test("fails on an undeclared host, unless the handler allows skipping", async () => {
-    const gone = await failing("b2", new UnknownHost("zk1", ["zk2"]));
+    const gone = await prepareFailingUndo("b2", new UnknownHost("zk1", ["zk2"]));
     await expect(gone.undoWith(undefined)).rejects.toThrow("zk1: found no host of that name");
-    const taken = await failing("b2", new UnknownHost("zk1", ["zk2"]));
-    await taken.undoWith(async ({ step: { host } }, failure) => isTakenOut(failure, host));
+    const taken = await prepareFailingUndo("b2", new UnknownHost("zk1", ["zk2"]));
+    await taken.undoWith(async ({ step: { host } }, failure) => isRemovedHostError(failure, host));
     expect(taken.store.runs[0]).toMatchObject({ outcome: "undone" });
-    const other = await failing("b2", new UnknownHost("zk7", ["zk1"]));
-    const ofAnother = other.undoWith(async ({ step: { host } }, failure) => isTakenOut(failure, host));
+    const other = await prepareFailingUndo("b2", new UnknownHost("zk7", ["zk1"]));
+    const ofAnother = other.undoWith(async ({ step: { host } }, failure) => isRemovedHostError(failure, host));
     await expect(ofAnother).rejects.toThrow("zk7: found no host of that name");
   });
 });
 
 test("an interrupted undo sees the same step results when it is repeated", async () => {
-  const { runtime, store } = await done();
+  const { runtime, store } = await executeToCompletion();
   const seen: unknown[] = [];
   const undoOnce = async () => {
-    const { earlier, ...execution } = another(runtime, store);
+    const { earlier, ...execution } = resumeExecution(runtime, store);
     const set = execution.handlers["set"]!;
     const undo: typeof set.undo = async (context) => {
       if (context.step.id === "b1") seen.push(context.result("a"));
@@ -157,27 +157,27 @@ test("an interrupted undo sees the same step results when it is repeated", async
 });
 
 test("resuming a partly undone run applies every step again", async () => {
-  const { runtime, store } = await done();
-  store.left = 3; // undoing c, undone c, undoing b1 and b2
-  const execution = another(runtime, store);
+  const { runtime, store } = await executeToCompletion();
+  store.appendsLeft = 3; // undoing c, undone c, undoing b1 and b2
+  const execution = resumeExecution(runtime, store);
   await expect(undoRun(execution.earlier, execution)).rejects.toThrow("killed");
-  store.left = Infinity;
+  store.appendsLeft = Infinity;
   expect(store.runs[0]?.outcome).toBeUndefined();
-  await execute(another(runtime, store));
+  await execute(resumeExecution(runtime, store));
   expect([...runtime.values.keys()].sort()).toEqual(["a", "b1", "b2", "c", "kept"]);
   expect(store.runs[0]?.outcome).toBe("done");
 });
 
 test("a run is past the point of no return once that step's intent is journaled", async () => {
-  const plan = planOf([step("a")], [step("b", { pointOfNoReturn: true })]);
-  const [runtime, store] = [new Settings(), new MemoryStore()];
+  const plan = buildTestPlan([fakeStep("a")], [fakeStep("b", { pointOfNoReturn: true })]);
+  const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
   runtime.failing.add("apply a");
-  await expect(execute(await begin(plan, runtime, store))).rejects.toThrow();
-  expect(isPastReturn(store.runs[0]!)).toBe(false);
+  await expect(execute(await beginExecution(plan, runtime, store))).rejects.toThrow();
+  expect(isPastPointOfNoReturn(store.runs[0]!)).toBe(false);
   runtime.failing.clear();
   runtime.failing.add("apply b");
-  await expect(execute(another(runtime, store))).rejects.toThrow();
-  expect(isPastReturn(store.runs[0]!)).toBe(true);
+  await expect(execute(resumeExecution(runtime, store))).rejects.toThrow();
+  expect(isPastPointOfNoReturn(store.runs[0]!)).toBe(true);
 });
 
 test("any plan killed at any point can be resumed to completion or undone completely", async () => {
@@ -187,19 +187,19 @@ test("any plan killed at any point can be resumed to completion or undone comple
   });
   await fc.assert(
     fc.asyncProperty(stages, fc.nat(20), fc.nat(20), fc.boolean(), async (shape, first, second, back) => {
-      const plan = planOf(
+      const plan = buildTestPlan(
         ...shape.map((steps, stage) =>
-          steps.map((lasting, index) => step(`${stage}.${index}`, lasting ? { lasting: true } : {})),
+          steps.map((lasting, index) => fakeStep(`${stage}.${index}`, lasting ? { lasting: true } : {})),
         ),
       );
-      const [runtime, store] = [new Settings(), new MemoryStore()];
-      const execution = await begin(plan, runtime, store);
-      store.left = first;
+      const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
+      const execution = await beginExecution(plan, runtime, store);
+      store.appendsLeft = first;
       await execute(execution).catch(() => undefined);
-      store.left = second;
-      if (store.runs[0]?.outcome === undefined) await execute(another(runtime, store)).catch(() => undefined);
-      store.left = Infinity;
-      const last = another(runtime, store);
+      store.appendsLeft = second;
+      if (store.runs[0]?.outcome === undefined) await execute(resumeExecution(runtime, store)).catch(() => undefined);
+      store.appendsLeft = Infinity;
+      const last = resumeExecution(runtime, store);
       await (back ? undoRun(last.earlier, last) : execute(last));
       expect(runtime.values.size).toBe(back ? 0 : shape.flat().length);
       expect(store.runs[0]?.outcome).toBe(back ? "undone" : "done");

@@ -7,19 +7,19 @@ const HOUR_MS = 3_600_000;
 afterEach(() => jest.useRealTimers());
 
 test("a wait is not cut short when the clock jumps ahead", async () => {
-  let looks = 0;
+  let polls = 0;
   const observe = async () => {
-    setOperatorClock(HOUR_MS * looks++);
-    return { done: looks === 4, found: `look ${looks}` };
+    setOperatorClock(HOUR_MS * polls++);
+    return { done: polls === 4, found: `look ${polls}` };
   };
   expect(await waitFor(observe, { timeoutMs: 60_000, everyMs: 1 })).toEqual({ done: true, found: "look 4" });
 });
 
 test("a wait is not extended when the clock jumps back", async () => {
-  let looks = 0;
+  let polls = 0;
   const observe = async () => {
-    setOperatorClock(-HOUR_MS * looks++);
-    return { done: false, found: looks > 1 ? "some looks" : "one look" };
+    setOperatorClock(-HOUR_MS * polls++);
+    return { done: false, found: polls > 1 ? "some looks" : "one look" };
   };
   expect(await waitFor(observe, { timeoutMs: 50, everyMs: 1 })).toEqual({ done: false, found: "some looks" });
 });

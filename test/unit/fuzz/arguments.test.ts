@@ -5,15 +5,15 @@ import fc from "fast-check";
 import { readArguments } from "../../../core/arguments/read";
 import { migrationSchema, repointSchema } from "../../../core/migration/state/schema";
 import { ensembleSchema } from "../../../core/zookeeper/config/args";
-import { ensembleInput, existing, hosts } from "../zookeeper/samples";
-import { SCRAPS, survives } from "./fuzz";
+import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
+import { HOSTILE_FRAGMENTS, expectNoCrash } from "./fuzz";
 
 const migration = {
-  source: existing,
-  target: ensembleInput(),
+  source: EXISTING_ENSEMBLE,
+  target: buildEnsembleInput(),
   strategy: { kind: "tree", roots: ["/pegasus"] },
   consumers: {
-    ck: { kind: "clickhouse", hosts: hosts(["ck1"], "10.0.0.31"), query: { port: 8123 } },
+    ck: { kind: "clickhouse", hosts: buildHostArgs(["ck1"], "10.0.0.31"), query: { port: 8123 } },
   },
 };
 
@@ -21,13 +21,13 @@ type Json = unknown;
 
 /** Anything that YAML can hold, where a value was expected. */
 const anything: fc.Arbitrary<Json> = fc.oneof(
-  fc.constantFrom<Json[]>(null, true, -1, 0, 1e309, 70_000, "", "target", [], {}, ...SCRAPS),
+  fc.constantFrom<Json[]>(null, true, -1, 0, 1e309, 70_000, "", "target", [], {}, ...HOSTILE_FRAGMENTS),
   fc.jsonValue({ maxDepth: 2 }),
   fc.string({ unit: "binary" }),
 );
 
 /** The sample with some of its values replaced, removed, or put under another name. */
-const spoilt = (sample: Json) =>
+const mutatedArguments = (sample: Json) =>
   fc
     .array(
       fc.record({
@@ -41,9 +41,9 @@ const spoilt = (sample: Json) =>
       }),
       { minLength: 1, maxLength: 4 },
     )
-    .map((changes) => changes.reduce((now, change) => spoil(now, change), structuredClone(sample)));
+    .map((changes) => changes.reduce((now, change) => applyMutation(now, change), structuredClone(sample)));
 
-function spoil(
+function applyMutation(
   root: Json,
   { at, how, value, name }: { at: number; how: string; value: Json; name: string },
 ): Json {
@@ -59,23 +59,23 @@ function spoil(
   const place = places[at % places.length];
   if (!place) return value;
   const { holder, key } = place;
-  if (how === "replace") put(holder, key, value);
-  if (how === "rename" || how === "add") put(holder, name, holder[key]);
+  if (how === "replace") setOwnProperty(holder, key, value);
+  if (how === "rename" || how === "add") setOwnProperty(holder, name, holder[key]);
   if (how === "remove" || how === "rename") delete holder[key];
   return root;
 }
 
 /** Sets a key as a YAML parser does: `__proto__` is a key like any other. */
-function put(holder: Record<string, Json>, key: string, value: Json): void {
+function setOwnProperty(holder: Record<string, Json>, key: string, value: Json): void {
   Object.defineProperty(holder, key, { value, enumerable: true, configurable: true, writable: true });
 }
 
 test.each([
-  ["an ensemble", ensembleSchema, ensembleInput()],
+  ["an ensemble", ensembleSchema, buildEnsembleInput()],
   ["a migration", migrationSchema, migration],
   ["a consumer", repointSchema, { consumer: { name: "ck", ...migration.consumers.ck }, migration }],
 ] as const)("mutated arguments of %s are accepted or yield readable problems", (_, schema, sample) =>
-  survives(fc.oneof({ weight: 9, arbitrary: spoilt(sample) }, anything), (value) => {
+  expectNoCrash(fc.oneof({ weight: 9, arbitrary: mutatedArguments(sample) }, anything), (value) => {
     const read = readArguments(schema, value);
     if ("args" in read) return;
     expect(read.problems.length).toBeGreaterThan(0);

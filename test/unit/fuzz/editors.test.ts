@@ -4,40 +4,40 @@ import { join } from "node:path";
 import { applyEdits, maskSecrets } from "../../../core/editors/edit";
 import { setIniValues } from "../../../core/editors/ini/set-ini-values";
 import { readProperties } from "../../../core/editors/properties/parse-properties";
-import { lineSecrets, xmlSecrets } from "../../../core/editors/secrets";
+import { findLineSecrets, findXmlSecrets } from "../../../core/editors/secrets";
 import { readZooKeeperNodes } from "../../../core/editors/xml/read-zookeeper-nodes";
 import { setZooKeeperNodes } from "../../../core/editors/xml/set-zookeeper-nodes";
 import { setYamlNodes } from "../../../core/editors/yaml/set-zookeeper-nodes";
-import { mangled, survives } from "./fuzz";
+import { mangleText, expectNoCrash } from "./fuzz";
 
-const read = (path: string) => readFileSync(join(__dirname, "..", path), "utf8");
-const XML = [read("editors/samples/metrika.xml")];
+const readFixture = (path: string) => readFileSync(join(__dirname, "..", path), "utf8");
+const XML = [readFixture("editors/samples/metrika.xml")];
 const YAML = [
   "zookeeper:\n  node:\n    # first\n    - host: 10.0.0.1\n      port: 2181\n    - {host: 'zk2', port: 2181}\n  identity: a:b\n",
 ];
-const INI = [read("editors/recorded/pegasus-config.min.ini").slice(0, 2_500)];
-const CFG = [read("zookeeper/golden/zoo.cfg"), read("zookeeper/golden/log4j.properties")];
+const INI = [readFixture("editors/recorded/pegasus-config.min.ini").slice(0, 2_500)];
+const CFG = [readFixture("zookeeper/golden/zoo.cfg"), readFixture("zookeeper/golden/log4j.properties")];
 
 test("a mangled metrika.xml is edited or refused", () =>
-  survives(mangled(XML), (text) => {
-    maskSecrets(text, xmlSecrets);
+  expectNoCrash(mangleText(XML), (text) => {
+    maskSecrets(text, findXmlSecrets);
     readZooKeeperNodes(text, "zookeeper-servers");
     applyEdits(text, setZooKeeperNodes(text, "zookeeper-servers", [{ host: "zk1", port: 2181 }]));
   }));
 
 test("a mangled zookeeper.yaml is edited or refused", () =>
-  survives(mangled(YAML), (text) => {
-    maskSecrets(text, lineSecrets);
+  expectNoCrash(mangleText(YAML), (text) => {
+    maskSecrets(text, findLineSecrets);
     applyEdits(text, setYamlNodes(text, "zookeeper", [{ host: "zk1", port: 2181 }]));
   }));
 
 test("a mangled config.ini is edited or refused", () =>
-  survives(mangled(INI), (text) => {
-    maskSecrets(text, lineSecrets);
+  expectNoCrash(mangleText(INI), (text) => {
+    maskSecrets(text, findLineSecrets);
     applyEdits(text, setIniValues(text, [{ section: "core", key: "tool", value: "x" }]).edits);
   }));
 
 test("a mangled zoo.cfg or log4j.properties is parsed or refused", () =>
-  survives(mangled(CFG), (text) => {
+  expectNoCrash(mangleText(CFG), (text) => {
     readProperties(text);
   }));

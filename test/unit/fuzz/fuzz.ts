@@ -10,29 +10,29 @@ import { EditError } from "../../../core/editors/errors";
 const RUNS = Number(process.env["PULUMI_ZOOKEEPER_FUZZ_RUNS"] ?? "60");
 const SEED = Number(process.env["PULUMI_ZOOKEEPER_FUZZ_SEED"] ?? "371");
 /** The time limit of one case on a busy machine. Code that hangs, or grows faster than its input, takes longer. */
-const CASE_WITHIN_MS = 20_000;
+const CASE_TIMEOUT_MS = 20_000;
 
-jest.setTimeout(CASE_WITHIN_MS + RUNS * 100);
+jest.setTimeout(CASE_TIMEOUT_MS + RUNS * 100);
 
 /** Calls `action` with many generated inputs, and fails if it times out or throws anything but a user-facing error. */
-export async function survives<T>(input: fc.Arbitrary<T>, act: (input: T) => unknown): Promise<void> {
+export async function expectNoCrash<T>(input: fc.Arbitrary<T>, action: (input: T) => unknown): Promise<void> {
   let cases = 0;
   await fc.assert(
     fc.asyncProperty(input, async (value) => {
       cases++;
       try {
-        await act(value);
+        await action(value);
       } catch (error) {
         if (!(error instanceof MigrationError || error instanceof EditError)) throw error;
       }
     }),
-    { numRuns: RUNS, seed: SEED, plugins: [fc.timeout(CASE_WITHIN_MS)] },
+    { numRuns: RUNS, seed: SEED, plugins: [fc.timeout(CASE_TIMEOUT_MS)] },
   );
   expect(cases).toBeGreaterThanOrEqual(RUNS);
 }
 
 /** Pieces that mean something to the shell, to a parser, or to anyone who prints a table. */
-export const SCRAPS = [
+export const HOSTILE_FRAGMENTS = [
   ..."\0 \n \r \t \x1b[31m | || & ; $(touch /pwned) `touch /pwned` ' \" \\ < > { } [ ] ( ) = # % ^ ~ * ? - --".split(
     " ",
   ),
@@ -43,11 +43,11 @@ export const SCRAPS = [
 ];
 
 /** A real text with pieces cut out, doubled and inserted. Each corpus consists of recordings of real servers. */
-export function mangled(corpus: readonly string[]): fc.Arbitrary<string> {
+export function mangleText(corpus: readonly string[]): fc.Arbitrary<string> {
   const cut = fc.record({
     at: fc.double({ min: 0, max: 1, noNaN: true }),
     length: fc.nat(40),
-    put: fc.oneof(fc.constantFrom(...SCRAPS, ""), fc.string({ maxLength: 12, unit: "binary" })),
+    put: fc.oneof(fc.constantFrom(...HOSTILE_FRAGMENTS, ""), fc.string({ maxLength: 12, unit: "binary" })),
     double: fc.boolean(),
   });
   return fc
@@ -62,7 +62,7 @@ export function mangled(corpus: readonly string[]): fc.Arbitrary<string> {
 }
 
 /** Generates binary recordings in which bytes are overwritten, inserted or removed, or the end is truncated. */
-export function mangledBytes(corpus: readonly Buffer[]): fc.Arbitrary<Buffer> {
+export function mangleBytes(corpus: readonly Buffer[]): fc.Arbitrary<Buffer> {
   const hit = fc.record({
     at: fc.double({ min: 0, max: 1, noNaN: true }),
     bytes: fc.oneof(

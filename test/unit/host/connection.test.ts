@@ -3,11 +3,11 @@ import type { remote } from "@pulumi/command/types/input";
 import type { Unwrap } from "@pulumi/pulumi";
 import type { Connection } from "../../../core/host/contract";
 
-type Theirs = Unwrap<remote.ConnectionArgs>;
-type NamesOf<T> = Required<{ [Name in keyof T]: true }>;
+type CommandConnection = Unwrap<remote.ConnectionArgs>;
+type FieldNames<T> = Required<{ [Name in keyof T]: true }>;
 
 /** This compiles only if `Connection` has every field of @pulumi/command's connection. The type check is the test. */
-const known: NamesOf<Omit<Connection, "insecureIgnoreHostKey" | "privateKeyFile">> = {
+const known: FieldNames<Omit<Connection, "insecureIgnoreHostKey" | "privateKeyFile">> = {
   host: true,
   port: true,
   user: true,
@@ -19,11 +19,11 @@ const known: NamesOf<Omit<Connection, "insecureIgnoreHostKey" | "privateKeyFile"
   perDialTimeout: true,
   hostKey: true,
   proxy: true,
-} satisfies NamesOf<Theirs>;
+} satisfies FieldNames<CommandConnection>;
 
-const theirs: Theirs = { host: "10.0.0.1", port: 22, user: "root", proxy: { host: "jump" } };
+const commandConnection: CommandConnection = { host: "10.0.0.1", port: 22, user: "root", proxy: { host: "jump" } };
 
 test("a connection of @pulumi/command is a valid Connection", () => {
-  const ours: Connection = theirs;
+  const ours: Connection = commandConnection;
   expect(Object.keys(ours).filter((name) => !(name in known))).toEqual([]);
 });

@@ -2,7 +2,7 @@
 import { Duplex } from "node:stream";
 import { HostUnreachable } from "../../../core/engine/errors";
 import { parseCons, parseMntr, parseSrvr } from "../../../core/zookeeper/protocol/four-letter-words";
-import { ask, judge } from "../../../core/zookeeper/protocol/four-letter-words/ask";
+import { sendFourLetterWord, classifyAnswer } from "../../../core/zookeeper/protocol/four-letter-words/ask";
 import * as recorded from "./fourlw-recorded";
 
 describe("classifying a response", () => {
@@ -13,7 +13,7 @@ describe("classifying a response", () => {
     ["imok", "answered"],
     ["zk_version\t3.7.1\nzk_x\tis not executed because it is not in the whitelist.\n", "answered"],
   ])("%j is %s", (text, kind) => {
-    expect(judge(text).kind).toBe(kind);
+    expect(classifyAnswer(text).kind).toBe(kind);
   });
 });
 
@@ -140,14 +140,14 @@ describe("cons", () => {
 
 describe("a connection that ends before there was an answer", () => {
   /** @param error the error with which the forwarded connection fails when the word is sent */
-  const asked = (error: Error) => {
+  const queryFailingSocket = (error: Error) => {
     const socket = new Duplex({ read: () => undefined, write: (_chunk, _encoding, sent) => sent(error) });
     const host = { name: "zk1", address: "10.0.0.1", dial: async () => socket };
-    return ask({ host, port: 2181 }, "srvr");
+    return sendFourLetterWord({ host, port: 2181 }, "srvr");
   };
 
   test("a server that is shutting down is reported as silent", async () => {
-    await expect(asked(new Error("closed by the other side"))).resolves.toEqual({ kind: "silent" });
+    await expect(queryFailingSocket(new Error("closed by the other side"))).resolves.toEqual({ kind: "silent" });
   });
 
   test("a lost SSH connection is reported as such", async () => {
@@ -156,6 +156,6 @@ describe("a connection that ends before there was an answer", () => {
       reason: "the connection is gone",
       fix: "Look.",
     });
-    await expect(asked(lost)).rejects.toBe(lost);
+    await expect(queryFailingSocket(lost)).rejects.toBe(lost);
   });
 });

@@ -8,7 +8,7 @@ const [BEGIN, END] = [`\x01${MARK}\x01`, `\x02${MARK}\x02`].map((mark) => Buffer
   Buffer,
 ];
 
-function read(bytes: Buffer, cuts: readonly number[]) {
+function feedInChunks(bytes: Buffer, cuts: readonly number[]) {
   const chunks: Buffer[] = [];
   const stream = new MarkedStream(MARK, (chunk) => chunks.push(Buffer.from(chunk)));
   const ends = [...new Set(cuts.map((cut) => cut % (bytes.length + 1)))].sort((a, b) => a - b);
@@ -17,7 +17,7 @@ function read(bytes: Buffer, cuts: readonly number[]) {
 }
 
 /** Generates bytes that often resemble marks. */
-const anything = fc
+const markLikeBytes = fc
   .array(
     fc.constantFrom(...["\x01", "\x02", "\0", "ü", "\n", MARK, `\x02${MARK}`, `\x02${MARK.slice(0, 5)}`]),
   )
@@ -27,10 +27,10 @@ const cuts = fc.array(fc.nat(), { maxLength: 8 });
 
 test("drops the text before the begin mark and after the end mark", () => {
   fc.assert(
-    fc.property(anything, anything, anything, cuts, (before, output, after, at) => {
+    fc.property(markLikeBytes, markLikeBytes, markLikeBytes, cuts, (before, output, after, offsets) => {
       fc.pre(!Buffer.concat([before, BEGIN]).subarray(0, -1).includes(BEGIN));
       fc.pre(Buffer.concat([output, END]).indexOf(END) === output.length);
-      const seen = read(Buffer.concat([before, BEGIN, output, END, after]), at);
+      const seen = feedInChunks(Buffer.concat([before, BEGIN, output, END, after]), offsets);
       expect(seen.output()).toEqual(output);
       expect(seen.stream).toMatchObject({ begun: true, ended: true });
     }),
@@ -39,8 +39,8 @@ test("drops the text before the begin mark and after the end mark", () => {
 
 test("keeps all output of a killed command, which prints no end mark", () => {
   fc.assert(
-    fc.property(anything, cuts, (output, at) => {
-      const seen = read(Buffer.concat([BEGIN, output]), at);
+    fc.property(markLikeBytes, cuts, (output, offsets) => {
+      const seen = feedInChunks(Buffer.concat([BEGIN, output]), offsets);
       seen.stream.finish();
       expect(seen.output()).toEqual(output);
     }),
@@ -48,9 +48,9 @@ test("keeps all output of a killed command, which prints no end mark", () => {
 });
 
 test("without a begin mark, keeps the printed text as the reason why the command did not start", () => {
-  const { stream, output } = read(Buffer.from("sudo: a password is required\n"), [3, 9]);
+  const { stream, output } = feedInChunks(Buffer.from("sudo: a password is required\n"), [3, 9]);
   stream.finish();
   expect(output()).toHaveLength(0);
   expect(stream).toMatchObject({ begun: false, ended: false });
-  expect(stream.noise()).toBe("sudo: a password is required\n");
+  expect(stream.getNoise()).toBe("sudo: a password is required\n");
 });

@@ -1,14 +1,14 @@
 /** Shell quoting. A real shell checks random text, and the difficult cases are compared with their exact result. */
 import { execFileSync } from "node:child_process";
 import fc from "fast-check";
-import { frame } from "../../../core/host/ssh/frame";
-import { commandLine, quote, quoteCommand, abbreviateCommand } from "../../../core/host/quote";
+import { frameCommand } from "../../../core/host/ssh/frame";
+import { buildCommandLine, quote, quoteCommand, abbreviateCommand } from "../../../core/host/quote";
 
 test("a shell gives any argument back unchanged", () => {
   const argument = fc.string({ unit: "binary" }).filter((text) => !text.includes("\0") && isWellFormed(text));
   fc.assert(
     fc.property(fc.array(argument, { minLength: 20, maxLength: 60 }), (args) => {
-      const line = commandLine(["printf", "%s\\0", ...args], false);
+      const line = buildCommandLine(["printf", "%s\\0", ...args], false);
       const printed = execFileSync("sh", ["-c", line]).toString("utf8");
       expect(printed.split("\0").slice(0, -1)).toEqual(args);
     }),
@@ -26,19 +26,19 @@ test.each([
 });
 
 test("programs print English messages in any locale", () => {
-  const spoken = { ...process.env, LANG: "C.UTF-8", LANGUAGE: "zh_CN" };
-  const line = commandLine(["sh", "-c", 'printf "$LANGUAGE"'], false);
-  expect(execFileSync("sh", ["-c", line], { env: spoken }).toString()).toBe("en");
+  const chineseEnv = { ...process.env, LANG: "C.UTF-8", LANGUAGE: "zh_CN" };
+  const line = buildCommandLine(["sh", "-c", 'printf "$LANGUAGE"'], false);
+  expect(execFileSync("sh", ["-c", line], { env: chineseEnv }).toString()).toBe("en");
 });
 
 test("sudo never prompts, and never treats an argument as its own option", () => {
-  expect(commandLine(["cat", "--", "-x"], true)).toBe("LANGUAGE=en exec sudo -n -- 'cat' '--' '-x'");
+  expect(buildCommandLine(["cat", "--", "-x"], true)).toBe("LANGUAGE=en exec sudo -n -- 'cat' '--' '-x'");
 });
 
 test("throws for a NUL character and for an invalid program name", () => {
   expect(() => quote("a\0b")).toThrow(TypeError);
-  expect(() => frame([])).toThrow(TypeError);
-  expect(() => frame(["-c"])).toThrow(TypeError);
+  expect(() => frameCommand([])).toThrow(TypeError);
+  expect(() => frameCommand(["-c"])).toThrow(TypeError);
 });
 
 test("a command that will be executed is never shortened", () => {

@@ -3,19 +3,19 @@ import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Server, type Socket } from "node:net";
 import { userInfo } from "node:os";
 import { resolveNames } from "../../../core/host/addresses";
-import { programsConnectedTo } from "../../../core/host/programs";
+import { findConnectedPrograms } from "../../../core/host/programs";
 import {
-  connectionsOf,
-  connectionsOfProcesses,
+  listTcpConnections,
+  listProcessConnections,
   isListening,
-  listenersOn,
-  listenersOnPorts,
+  findListeners,
+  findPortListeners,
   readSocketsScript,
   type TcpConnection,
 } from "../../../core/host/sockets";
-import { shellHost } from "../shell";
+import { createShellHost } from "../shell";
 
-const host = shellHost("zk1");
+const host = createShellHost("zk1");
 
 const open: (Server | Socket)[] = [];
 afterEach(() => {
@@ -42,28 +42,28 @@ async function dial(port: number, address: string): Promise<Socket> {
 test.each(["127.0.0.1", "::"])("finds the process that listens on %s", async (address) => {
   const port = await listen(address);
   expect(await isListening({ host, port })).toBe(true);
-  const [listener, ...others] = await listenersOn({ host, port });
+  const [listener, ...others] = await findListeners({ host, port });
   expect(listener?.pid).toBe(process.pid);
   expect(listener?.args.length).toBeGreaterThan(0);
   expect(others).toEqual([]);
 });
 
 test("finds the listeners of several ports", async () => {
-  const [one, none, other] = [await listen("127.0.0.1"), await listen("127.0.0.1"), await listen("::")];
+  const [first, unusedPort, second] = [await listen("127.0.0.1"), await listen("127.0.0.1"), await listen("::")];
   const unused = open[1] as Server;
   unused.close();
   await once(unused, "close");
-  const found = await listenersOnPorts(host, [one, none, other]);
+  const found = await findPortListeners(host, [first, unusedPort, second]);
   expect(found.map(({ port, pid }) => [port, pid])).toEqual([
-    [one, process.pid],
-    [other, process.pid],
+    [first, process.pid],
+    [second, process.pid],
   ]);
 });
 
 test("does not mistake an outgoing connection's local port for a listener", async () => {
   const { localPort = 0 } = await dial(await listen("127.0.0.1"), "127.0.0.1");
   expect(await isListening({ host, port: localPort })).toBe(false);
-  expect(await listenersOn({ host, port: localPort })).toEqual([]);
+  expect(await findListeners({ host, port: localPort })).toEqual([]);
 });
 
 test("reports an IPv4 client of an IPv6 listener by its IPv4 address", async () => {
@@ -74,9 +74,9 @@ test("reports an IPv4 client of an IPv6 listener by its IPv4 address", async () 
   const uid = process.getuid?.();
   // Other programs on this machine may connect from a port with the server's number.
   const isOurs = ({ own, peer }: TcpConnection) => [own.port, peer.port].includes(localPort ?? 0);
-  expect((await connectionsOf(host, { own: port })).filter(isOurs)).toEqual([{ own, peer, uid }]);
-  expect((await connectionsOf(host, { peer: port })).filter(isOurs)).toEqual([{ own: peer, peer: own, uid }]);
-  expect(await connectionsOf(host)).toContainEqual({ own, peer, uid });
+  expect((await listTcpConnections(host, { own: port })).filter(isOurs)).toEqual([{ own, peer, uid }]);
+  expect((await listTcpConnections(host, { peer: port })).filter(isOurs)).toEqual([{ own: peer, peer: own, uid }]);
+  expect(await listTcpConnections(host)).toContainEqual({ own, peer, uid });
 });
 
 test("parses addresses in the kernel's format", () => {
@@ -95,7 +95,7 @@ test("parses addresses in the kernel's format", () => {
 test("one query returns the connections to several ports", async () => {
   const ports = [await listen("127.0.0.1"), await listen("127.0.0.1"), await listen("127.0.0.1")];
   for (const port of ports) await dial(port, "127.0.0.1");
-  const connections = await connectionsOf(host, { own: ports.slice(0, 2) });
+  const connections = await listTcpConnections(host, { own: ports.slice(0, 2) });
   expect(new Set(connections.map(({ own }) => own.port))).toEqual(new Set(ports.slice(0, 2)));
 });
 
@@ -103,7 +103,7 @@ test("connections are matched with the processes that hold them", async () => {
   const port = await listen("127.0.0.1");
   const { localPort } = await dial(port, "127.0.0.1");
   const connection = { own: { address: "127.0.0.1", port: localPort }, peer: { address: "127.0.0.1", port } };
-  expect(await programsConnectedTo(host, [port])).toEqual([
+  expect(await findConnectedPrograms(host, [port])).toEqual([
     {
       pid: process.pid,
       name: expect.any(String),
@@ -113,10 +113,10 @@ test("connections are matched with the processes that hold them", async () => {
       connections: [connection],
     },
   ]);
-  expect(await connectionsOfProcesses(host, [process.pid])).toContainEqual(
+  expect(await listProcessConnections(host, [process.pid])).toContainEqual(
     expect.objectContaining(connection),
   );
-  expect(await connectionsOfProcesses(host, [process.ppid])).not.toContainEqual(
+  expect(await listProcessConnections(host, [process.ppid])).not.toContainEqual(
     expect.objectContaining(connection),
   );
 });
@@ -132,7 +132,7 @@ test.each([
   ["the listening process is not visible", "find() { :; }"],
 ])("throws instead of returning an empty result if %s", async (_, broken) => {
   const port = await listen("127.0.0.1");
-  const limited = shellHost("zk1", broken);
-  await expect(listenersOn({ host: limited, port })).rejects.toThrow("exit code 1");
-  if (broken.startsWith("awk")) await expect(connectionsOf(limited)).rejects.toThrow("exit code 1");
+  const limited = createShellHost("zk1", broken);
+  await expect(findListeners({ host: limited, port })).rejects.toThrow("exit code 1");
+  if (broken.startsWith("awk")) await expect(listTcpConnections(limited)).rejects.toThrow("exit code 1");
 });

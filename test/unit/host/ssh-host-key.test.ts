@@ -1,9 +1,9 @@
 /** Host keys: which texts we accept, and what the user reads when the key is missing or does not match. */
 import {
   checkHostKey,
-  checkMismatch,
-  fingerprint,
-  hostKeyAlgorithms,
+  hostKeyMismatchProblem,
+  formatFingerprint,
+  listHostKeyAlgorithms,
   parseHostKey,
 } from "../../../core/host/ssh/host-key";
 
@@ -15,7 +15,7 @@ test("parses a key in known_hosts format, with or without a comment", () => {
   for (const text of [KEY, `${KEY} root@zk1`, `  ${KEY}\n`]) {
     const key = parseHostKey(text);
     expect(key?.type).toBe("ssh-ed25519");
-    expect(fingerprint(key?.blob ?? Buffer.alloc(0))).toBe(FINGERPRINT);
+    expect(formatFingerprint(key?.blob ?? Buffer.alloc(0))).toBe(FINGERPRINT);
   }
 });
 
@@ -39,7 +39,7 @@ test("accepts a valid key, and a missing key with insecureIgnoreHostKey", () => 
 });
 
 test("a mismatch shows both fingerprints", () => {
-  const problem = checkMismatch(
+  const problem = hostKeyMismatchProblem(
     { host: "10.0.0.1", hostKey: KEY },
     "x",
     Buffer.from("\0\0\0\x07ssh-rsa…", "utf8"),
@@ -49,9 +49,9 @@ test("a mismatch shows both fingerprints", () => {
 });
 
 test("offers the expected key's algorithm first, and the SHA-2 algorithms for an RSA key", () => {
-  expect(hostKeyAlgorithms(KEY)[0]).toBe("ssh-ed25519");
+  expect(listHostKeyAlgorithms(KEY)[0]).toBe("ssh-ed25519");
   const blob = Buffer.concat([Buffer.from([0, 0, 0, 7]), Buffer.from("ssh-rsa"), Buffer.alloc(20)]);
-  const algorithms = hostKeyAlgorithms(`ssh-rsa ${blob.toString("base64")}`);
+  const algorithms = listHostKeyAlgorithms(`ssh-rsa ${blob.toString("base64")}`);
   expect(algorithms.slice(0, 3)).toEqual(["rsa-sha2-512", "rsa-sha2-256", "ssh-rsa"]);
   expect(algorithms).toHaveLength(7);
 });

@@ -10,7 +10,7 @@ import {
   AclReader,
   readAcl,
   readBriefStat,
-  readResults,
+  readMultiResults,
   readStat,
   writeAcl,
   writeOperation,
@@ -50,7 +50,7 @@ describe("jute", () => {
       fc.property(fc.array(fc.uint8Array({ maxLength: 50 }), { minLength: 1 }), (contents) => {
         const buffers = contents.map((bytes) => Buffer.from(bytes));
         const to = new JuteWriter(1);
-        buffers.forEach((bytes, index) => (index === 0 ? to : to.another()).buffer(bytes));
+        buffers.forEach((bytes, index) => (index === 0 ? to : to.startNextPacket()).buffer(bytes));
         expect(to.frame()).toEqual(
           Buffer.concat(buffers.map((bytes) => new JuteWriter().buffer(bytes).frame())),
         );
@@ -67,12 +67,12 @@ describe("jute", () => {
     fc.assert(
       fc.property(fc.array(fc.array(acl, { maxLength: 3 })), (acls) => {
         const to = new JuteWriter();
-        for (const each of acls) writeAcl(to, each);
+        for (const item of acls) writeAcl(to, item);
         const bytes = to.frame().subarray(4);
-        const [one, other] = [new JuteReader(bytes), new JuteReader(bytes)];
+        const [firstReader, secondReader] = [new JuteReader(bytes), new JuteReader(bytes)];
         const reader = new AclReader();
-        expect(acls.map(() => reader.read(one))).toEqual(acls.map(() => readAcl(other)));
-        expect(one.atEnd).toBe(true);
+        expect(acls.map(() => reader.read(firstReader))).toEqual(acls.map(() => readAcl(secondReader)));
+        expect(firstReader.atEnd).toBe(true);
       }),
     );
   });
@@ -80,9 +80,9 @@ describe("jute", () => {
   test("a brief stat agrees with the full stat", () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 68, maxLength: 68 }), (bytes) => {
-        const [one, other] = [new JuteReader(Buffer.from(bytes)), new JuteReader(Buffer.from(bytes))];
-        expect(readStat(one)).toMatchObject(readBriefStat(other));
-        expect([one.atEnd, other.atEnd]).toEqual([true, true]);
+        const [firstReader, secondReader] = [new JuteReader(Buffer.from(bytes)), new JuteReader(Buffer.from(bytes))];
+        expect(readStat(firstReader)).toMatchObject(readBriefStat(secondReader));
+        expect([firstReader.atEnd, secondReader.atEnd]).toEqual([true, true]);
       }),
     );
   });
@@ -117,7 +117,7 @@ describe("jute", () => {
   test("more answers than operations are an error", () => {
     const answers = new JuteWriter().int(2).boolean(false).int(0).int(2).boolean(false).int(0).frame();
     const operations = [{ kind: "delete", path: "/a" }] as const;
-    expect(() => readResults(new JuteReader(answers.subarray(4)), operations)).toThrow(RangeError);
+    expect(() => readMultiResults(new JuteReader(answers.subarray(4)), operations)).toThrow(RangeError);
   });
 });
 
@@ -131,10 +131,10 @@ describe("framer", () => {
         );
         const framer = new Framer(1000);
         const found: Buffer[] = [];
-        for (let at = 0; at < stream.length; at += step)
-          found.push(...framer.push(stream.subarray(at, at + step)));
-        expect(found.map((each) => each.toString("hex"))).toEqual(
-          contents.map((each) => Buffer.from(each).toString("hex")),
+        for (let offset = 0; offset < stream.length; offset += step)
+          found.push(...framer.push(stream.subarray(offset, offset + step)));
+        expect(found.map((item) => item.toString("hex"))).toEqual(
+          contents.map((item) => Buffer.from(item).toString("hex")),
         );
       }),
     );
@@ -147,31 +147,31 @@ describe("framer", () => {
 });
 
 describe("session", () => {
-  async function open(options: { requestTimeoutMs?: number; maxInFlight?: number } = {}, timeout?: number) {
+  async function openSession(options: { requestTimeoutMs?: number; maxInFlight?: number } = {}, timeout?: number) {
     const server = new FakeServer(timeout);
     const client = new ZooKeeperClient(await ZooKeeperSession.open(server, "zk1", options));
     return { server, client };
   }
-  const settled = (work: Promise<unknown>) => work.catch((error: Error) => error);
+  const catchError = (work: Promise<unknown>) => work.catch((error: Error) => error);
 
   test("a reply out of order closes the connection and fails all pending requests", async () => {
-    const { server, client } = await open();
-    const both = [settled(client.sync("/a")), settled(client.sync("/b"))];
+    const { server, client } = await openSession();
+    const both = [catchError(client.sync("/a")), catchError(client.sync("/b"))];
     server.reply(2);
-    for (const each of await Promise.all(both)) expect(each).toBeInstanceOf(ConnectionLost);
+    for (const item of await Promise.all(both)) expect(item).toBeInstanceOf(ConnectionLost);
     expect(server.destroyed).toBe(true);
   });
 
   test("a malformed packet closes the connection", async () => {
-    const { server, client } = await open();
-    const pending = settled(client.sync("/"));
+    const { server, client } = await openSession();
+    const pending = catchError(client.sync("/"));
     server.push(Buffer.from("0000000101", "hex"));
     expect(await pending).toBeInstanceOf(ConnectionLost);
   });
 
   test("a late reply is not matched with the next request", async () => {
-    const { server, client } = await open({ requestTimeoutMs: 40 });
-    expect(await settled(client.exists("/slow"))).toBeInstanceOf(RequestTimedOut);
+    const { server, client } = await openSession({ requestTimeoutMs: 40 });
+    expect(await catchError(client.exists("/slow"))).toBeInstanceOf(RequestTimedOut);
     const next = client.getChildren("/next").catch((error: Error) => error);
     server.reply(1, -101);
     server.reply(2, -102);
@@ -180,9 +180,9 @@ describe("session", () => {
   });
 
   test("sends at most maxInFlight requests at once, and an invalid queued request fails alone", async () => {
-    const { server, client } = await open({ maxInFlight: 1 });
+    const { server, client } = await openSession({ maxInFlight: 1 });
     const first = client.sync("/1");
-    const bad = settled(client.sync("relative"));
+    const bad = catchError(client.sync("relative"));
     const third = client.sync("/3");
     await new Promise(setImmediate);
     expect(server.requests).toHaveLength(2); // the handshake and the first
@@ -197,17 +197,17 @@ describe("session", () => {
   });
 
   test("sends a ping, and drops the connection after two thirds of the session timeout in silence", async () => {
-    const { server, client } = await open({}, 900);
-    expect(await settled(client.sync("/"))).toMatchObject({
+    const { server, client } = await openSession({}, 900);
+    expect(await catchError(client.sync("/"))).toMatchObject({
       reason: expect.stringContaining("nothing was heard"),
     });
-    expect(server.requests.some((each) => each.readInt32BE(0) === -2)).toBe(true);
+    expect(server.requests.some((item) => item.readInt32BE(0) === -2)).toBe(true);
   });
 
   test("close overtakes queued requests, which are rejected", async () => {
-    const { server, client } = await open({ maxInFlight: 1 });
-    const sent = settled(client.sync("/sent"));
-    const waiting = settled(client.sync("/waiting"));
+    const { server, client } = await openSession({ maxInFlight: 1 });
+    const sent = catchError(client.sync("/sent"));
+    const waiting = catchError(client.sync("/waiting"));
     const closing = client.close();
     await new Promise(setImmediate);
     expect(server.requests.at(-1)?.readInt32BE(4)).toBe(-11);

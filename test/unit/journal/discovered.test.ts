@@ -4,17 +4,17 @@ import { readDiscovered, writeDiscovered } from "../../../core/journal/discovere
 import { FakeHost } from "../runtime";
 
 const schema = z.object({ dataDir: z.string().startsWith("/") });
-const group = (name: string) => [1, 2, 3].map((at) => new FakeHost(`${name}${at}`));
+const createHosts = (name: string) => [1, 2, 3].map((id) => new FakeHost(`${name}${id}`));
 
 test("resolves once a majority of one ensemble agrees, without waiting for the other hosts", async () => {
-  const [old, fresh] = [group("old"), group("new")];
+  const [old, fresh] = [createHosts("old"), createHosts("new")];
   await writeDiscovered([...old, ...fresh], "m", { dataDir: "/data" });
   for (const host of [old[0]!, ...fresh]) host.readFile = () => new Promise(() => undefined);
   expect(await readDiscovered([old, fresh], "m", schema)).toEqual({ dataDir: "/data" });
 });
 
 test("a single host is outvoted, unless the other hosts are down", async () => {
-  const hosts = group("old");
+  const hosts = createHosts("old");
   await writeDiscovered(hosts.slice(0, 1), "m", { dataDir: "/forged" });
   expect(await readDiscovered([hosts], "m", schema)).toBeUndefined();
   for (const host of hosts.slice(1)) host.down = "off";
@@ -22,7 +22,7 @@ test("a single host is outvoted, unless the other hosts are down", async () => {
 });
 
 test("ignores a file that does not match the schema", async () => {
-  const hosts = group("old");
+  const hosts = createHosts("old");
   await writeDiscovered(hosts, "m", { dataDir: "--force" });
   expect(await readDiscovered([hosts], "m", schema)).toBeUndefined();
 });

@@ -1,18 +1,18 @@
 /** A file that is a mount point is written in place; an interrupted write loses nothing. */
-import { folderOf } from "../../../core/journal/folder";
-import { checkMountPoint, copyInPlace } from "../../../core/journal/in-place";
-import { readEdited, replaceContent } from "../../../core/journal/originals";
+import { getMigrationDirectory } from "../../../core/journal/folder";
+import { checkMountPointScript, copyInPlaceScript } from "../../../core/journal/in-place";
+import { readEditedFile, replaceContent } from "../../../core/journal/originals";
 import { FakeRuntime } from "../runtime";
 
 const PATH = "/etc/clickhouse-server/metrika.xml";
 
 /** @param mounted whether the file is a mount point; `dd` copies as it does on a host */
-function hostWith(content: string, mounted: boolean) {
+function createEditedFile(content: string, mounted: boolean) {
   const runtime = new FakeRuntime(["ck1"]);
   const host = runtime.host("ck1");
   host.files.set(PATH, Buffer.from(content));
-  host.on(checkMountPoint, () => mounted);
-  host.on(copyInPlace, ({ path, savedContent }) => {
+  host.on(checkMountPointScript, () => mounted);
+  host.on(copyInPlaceScript, ({ path, savedContent }) => {
     host.files.set(path, host.files.get(savedContent) ?? Buffer.alloc(0));
     host.files.delete(savedContent);
   });
@@ -20,7 +20,7 @@ function hostWith(content: string, mounted: boolean) {
 }
 
 test("does not write a file that already has the content", async () => {
-  const file = hostWith("as it was", true);
+  const file = createEditedFile("as it was", true);
   const { host } = file;
   host.writeFile = () => Promise.reject(new Error("Read-only file system"));
   await replaceContent(file, Buffer.from("as it was"));
@@ -28,7 +28,7 @@ test("does not write a file that already has the content", async () => {
 });
 
 test.each([true, false])("writes in place only if the file is a mount point (%s)", async (mounted) => {
-  const file = hostWith("old", mounted);
+  const file = createEditedFile("old", mounted);
   const { host } = file;
   const written: string[] = [];
   const write = host.writeFile.bind(host);
@@ -43,10 +43,10 @@ test.each([true, false])("writes in place only if the file is a mount point (%s)
 });
 
 test("after an interrupted write, reads return the new content and the next write completes the file", async () => {
-  const file = hostWith("ne", true);
+  const file = createEditedFile("ne", true);
   const { host, migration } = file;
-  host.files.set(`${folderOf(migration)}/in-place${PATH}`, Buffer.from("new"));
-  expect((await readEdited(file, "a file")).toString()).toBe("new");
+  host.files.set(`${getMigrationDirectory(migration)}/in-place${PATH}`, Buffer.from("new"));
+  expect((await readEditedFile(file, "a file")).toString()).toBe("new");
   await replaceContent(file, Buffer.from("new"));
   expect(host.files.get(PATH)?.toString()).toBe("new");
   expect([...host.files.keys()]).toEqual([PATH]);

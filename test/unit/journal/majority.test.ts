@@ -1,47 +1,47 @@
 /** The journal and the lock on several hosts, some of which are down. Every operation needs a majority of the hosts. */
 import type { Entry } from "../../../core/engine/journal";
-import { FORMAT } from "../../../core/engine/stored-plan";
+import { JOURNAL_FORMAT } from "../../../core/engine/stored-plan";
 import { lockHosts } from "../../../core/journal/lock";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
 import { withSession } from "../../../core/migration/session/session";
-import { planOf } from "../engine/scene";
+import { buildTestPlan } from "../engine/scene";
 import { FakeHost, FakeRuntime } from "../runtime";
 
 const PATH = "/var/lib/pulumi-zookeeper/migration-1/journal.jsonl";
 
-function journalHosts(count: number): FakeHost[] {
+function createHosts(count: number): FakeHost[] {
   return Array.from({ length: count }, (_, index) => new FakeHost(`zk${index + 1}`));
 }
 
-const entry = (seq: number): Entry => ({
+const createEntry = (seq: number): Entry => ({
   event: "intent",
   step: "a",
   run: "r",
   seq,
   at: "2026-01-02T03:04:05Z",
 });
-const seqs = (entries: readonly Entry[]) => entries.map(({ seq }) => seq).sort();
+const listSequenceNumbers = (entries: readonly Entry[]) => entries.map(({ seq }) => seq).sort();
 
 test("reads both a killed writer's entry and its successor's entry with the same sequence number", async () => {
-  const hosts = journalHosts(3);
+  const hosts = createHosts(3);
   const journal = new RemoteJournal("migration-1", hosts);
-  await journal.append([entry(0)]);
-  await new RemoteJournal("migration-1", [hosts[2]!]).append([{ ...entry(1), at: "2026-01-02T03:04:06Z" }]);
+  await journal.append([createEntry(0)]);
+  await new RemoteJournal("migration-1", [hosts[2]!]).append([{ ...createEntry(1), at: "2026-01-02T03:04:06Z" }]);
   hosts[2]!.down = "no route";
-  await journal.append([entry(1)]);
+  await journal.append([createEntry(1)]);
   hosts[2]!.down = undefined;
-  expect(seqs(await journal.read())).toEqual([0, 1, 1]);
+  expect(listSequenceNumbers(await journal.read())).toEqual([0, 1, 1]);
 });
 
 test("entries written while one host was down can be read while another host is down", async () => {
-  const hosts = journalHosts(3);
+  const hosts = createHosts(3);
   const journal = new RemoteJournal("migration-1", hosts);
-  await journal.append([entry(0)]);
+  await journal.append([createEntry(0)]);
   hosts[2]!.down = "no route";
-  await journal.append([entry(1), entry(2)]);
+  await journal.append([createEntry(1), createEntry(2)]);
   hosts[2]!.down = undefined;
   hosts[0]!.down = "no route";
-  expect(seqs(await journal.read())).toEqual([0, 1, 2]);
+  expect(listSequenceNumbers(await journal.read())).toEqual([0, 1, 2]);
 });
 
 describe("an entry that a killed writer left on one host, once read under the lock", () => {
@@ -49,26 +49,26 @@ describe("an entry that a killed writer left on one host, once read under the lo
   const begin: Entry = {
     ...place,
     event: "begin",
-    format: FORMAT,
+    format: JOURNAL_FORMAT,
     seq: 0,
     owner: "ana",
-    plan: planOf(),
+    plan: buildTestPlan(),
     number: 0,
   };
   const end: Entry = { ...place, event: "end", seq: 1, outcome: "done" };
 
-  async function killedAtItsEnd() {
-    const hosts = journalHosts(5);
+  async function createHostsWithPartialEnd() {
+    const hosts = createHosts(5);
     await new RemoteJournal("migration-1", hosts).append([begin]);
     await new RemoteJournal("migration-1", [hosts[0]!]).append([end]);
     return hosts;
   }
 
-  async function outcome(hosts: readonly FakeHost[]) {
+  async function readOutcome(hosts: readonly FakeHost[]) {
     const runtime = new FakeRuntime([]);
     for (const host of hosts) runtime.hosts.set(host.name, host);
     const names = hosts.map(({ name }) => name);
-    const caller = { say: () => undefined };
+    const caller = { log: () => undefined };
     return withSession({ opened: runtime, journalHosts: names, caller }, (session) => session.runs()).then(
       (runs) => runs[0]?.outcome,
       (error: Error) => error.message,
@@ -76,72 +76,72 @@ describe("an entry that a killed writer left on one host, once read under the lo
   }
 
   test("is still read when that host is down", async () => {
-    const hosts = await killedAtItsEnd();
-    expect(await outcome(hosts)).toBe("done");
+    const hosts = await createHostsWithPartialEnd();
+    expect(await readOutcome(hosts)).toBe("done");
     hosts[0]!.down = "no route";
-    expect(await outcome(hosts)).toBe("done");
+    expect(await readOutcome(hosts)).toBe("done");
   });
 
   test("is copied to each host once, including a host that comes back later", async () => {
-    const hosts = await killedAtItsEnd();
+    const hosts = await createHostsWithPartialEnd();
     hosts[4]!.down = "no route";
-    await outcome(hosts);
+    await readOutcome(hosts);
     hosts[4]!.down = undefined;
-    const ends = () => hosts.map(({ files }) => String(files.get(PATH)).split('"end"').length - 1);
-    expect(ends()).toEqual([1, 1, 1, 1, 0]);
-    expect(await outcome(hosts)).toBe("done");
-    expect(await outcome(hosts)).toBe("done");
-    expect(ends()).toEqual([1, 1, 1, 1, 1]);
+    const countEndEntries = () => hosts.map(({ files }) => String(files.get(PATH)).split('"end"').length - 1);
+    expect(countEndEntries()).toEqual([1, 1, 1, 1, 0]);
+    expect(await readOutcome(hosts)).toBe("done");
+    expect(await readOutcome(hosts)).toBe("done");
+    expect(countEndEntries()).toEqual([1, 1, 1, 1, 1]);
   });
 
   test("is not copied to a host with a full disk, and the read fails if a majority is full", async () => {
-    const hosts = await killedAtItsEnd();
+    const hosts = await createHostsWithPartialEnd();
     hosts[1]!.full = true;
-    expect(await outcome(hosts)).toBe("done");
-    const others = await killedAtItsEnd();
+    expect(await readOutcome(hosts)).toBe("done");
+    const others = await createHostsWithPartialEnd();
     for (const host of others) host.full = true;
-    expect(await outcome(others)).toContain("cannot write the journal on a majority");
+    expect(await readOutcome(others)).toContain("cannot write the journal on a majority");
   });
 });
 
 test("a host that was unreachable during the read does not count towards the write quorum", async () => {
-  const hosts = journalHosts(3);
+  const hosts = createHosts(3);
   const journal = new RemoteJournal("migration-1", hosts);
-  await new RemoteJournal("migration-1", hosts.slice(1, 2)).append([entry(0)]);
+  await new RemoteJournal("migration-1", hosts.slice(1, 2)).append([createEntry(0)]);
   hosts[0]!.down = "no route";
-  const { missed } = await journal.readCounted();
+  const { missed } = await journal.readWithMissingLines();
   hosts[0]!.down = undefined;
   hosts[2]!.down = "no route";
-  await expect(journal.spread(missed)).rejects.toThrow(
+  await expect(journal.writeMissingLines(missed)).rejects.toThrow(
     /^cannot write the journal on a majority of zk1, zk2, zk3: zk1/,
   );
 });
 
 test("half of the hosts is not a majority for reads or writes", async () => {
-  const hosts = journalHosts(4);
+  const hosts = createHosts(4);
   const journal = new RemoteJournal("migration-1", hosts);
   hosts[0]!.down = hosts[1]!.down = "no route";
-  await expect(journal.append([entry(0)])).rejects.toThrow(
+  await expect(journal.append([createEntry(0)])).rejects.toThrow(
     /^cannot write the journal on a majority of zk1, zk2, zk3, zk4: zk1: no route/,
   );
   await expect(journal.read()).rejects.toThrow(/^cannot read the journal on a majority/);
 });
 
 test("ignores a truncated line, and still reads the next line", async () => {
-  const [host] = journalHosts(1);
+  const [host] = createHosts(1);
   const journal = new RemoteJournal("migration-1", [host!]);
-  await journal.append([entry(0), entry(1)]);
+  await journal.append([createEntry(0), createEntry(1)]);
   host!.files.set(PATH, host!.files.get(PATH)!.subarray(0, -20));
-  await journal.append([entry(2)]);
-  expect(seqs(await journal.read())).toEqual([0, 2]);
+  await journal.append([createEntry(2)]);
+  expect(listSequenceNumbers(await journal.read())).toEqual([0, 2]);
 });
 
 test("a journal that was never written has no entries", async () => {
-  expect(await new RemoteJournal("migration-1", journalHosts(3)).read()).toEqual([]);
+  expect(await new RemoteJournal("migration-1", createHosts(3)).read()).toEqual([]);
 });
 
 test("acquires the lock on a majority, and releases it on every host", async () => {
-  const hosts = journalHosts(3);
+  const hosts = createHosts(3);
   hosts[1]!.down = "no route";
   const lock = await lockHosts(hosts, "ana");
   expect(lock.lost.aborted).toBe(false);
@@ -150,7 +150,7 @@ test("acquires the lock on a majority, and releases it on every host", async () 
 });
 
 test("the source's hosts alone can hold the lock, until one of them loses it", async () => {
-  const hosts = journalHosts(4);
+  const hosts = createHosts(4);
   hosts[2]!.down = hosts[3]!.down = "no route";
   const lock = await lockHosts(hosts, "ana");
   expect(lock.lost.aborted).toBe(false);
@@ -159,7 +159,7 @@ test("the source's hosts alone can hold the lock, until one of them loses it", a
 });
 
 test("acquires the lock although another operator holds it on a minority", async () => {
-  const hosts = journalHosts(3);
+  const hosts = createHosts(3);
   hosts[2]!.holds = "held by bob@ops2, pid 7";
   const lock = await lockHosts(hosts, "ana");
   expect(lock.lost.aborted).toBe(false);
@@ -168,7 +168,7 @@ test("acquires the lock although another operator holds it on a minority", async
 });
 
 test("refuses a lock that another operator holds, names the owner, and releases every host", async () => {
-  const hosts = journalHosts(3);
+  const hosts = createHosts(3);
   hosts[1]!.holds = hosts[2]!.holds = "held by bob@ops2, pid 7";
   await expect(lockHosts(hosts, "ana")).rejects.toThrow(
     /^zk2: another run is in progress: bob@ops2, pid 7\./,
@@ -177,7 +177,7 @@ test("refuses a lock that another operator holds, names the owner, and releases 
 });
 
 test("refuses the lock without a quorum, and releases every host", async () => {
-  const hosts = journalHosts(4);
+  const hosts = createHosts(4);
   hosts[0]!.down = hosts[1]!.down = "no route";
   await expect(lockHosts(hosts, "ana")).rejects.toThrow(
     /^cannot lock a majority of zk1, zk2, zk3, zk4: .*no route/,
@@ -186,7 +186,7 @@ test("refuses the lock without a quorum, and releases every host", async () => {
 });
 
 test("a lock that was lost on a majority stops its run", async () => {
-  const hosts = journalHosts(3);
+  const hosts = createHosts(3);
   const lock = await lockHosts(hosts, "ana");
   hosts[0]!.lost.abort();
   expect(lock.lost.aborted).toBe(false);

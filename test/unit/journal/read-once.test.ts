@@ -1,8 +1,8 @@
 /** A run reads its journal from the hosts once, and again only after a failed write. */
 import type { Entry, JournalStore } from "../../../core/engine/journal";
-import { readOnce } from "../../../core/journal/read-once";
+import { cacheJournal } from "../../../core/journal/read-once";
 
-const entry = (seq: number): Entry => ({
+const createEntry = (seq: number): Entry => ({
   run: "run-1",
   at: "2026-12-22T15:00:00.000Z",
   seq,
@@ -11,8 +11,8 @@ const entry = (seq: number): Entry => ({
 });
 
 /** Keeps its entries in memory, and counts how often it is read. */
-class Disk implements JournalStore {
-  entries: readonly Entry[] = [entry(0)];
+class FakeStore implements JournalStore {
+  entries: readonly Entry[] = [createEntry(0)];
   reads = 0;
   isFull = false;
 
@@ -28,29 +28,29 @@ class Disk implements JournalStore {
 }
 
 test("reads the hosts once, and serves later appends from memory", async () => {
-  const disk = new Disk();
-  const journal = readOnce(disk);
-  await journal.append([entry(1)]);
+  const disk = new FakeStore();
+  const journal = cacheJournal(disk);
+  await journal.append([createEntry(1)]);
   await journal.read();
-  await journal.append([entry(2)]);
-  expect(await journal.read()).toEqual([entry(0), entry(1), entry(2)]);
+  await journal.append([createEntry(2)]);
+  expect(await journal.read()).toEqual([createEntry(0), createEntry(1), createEntry(2)]);
   expect(disk.reads).toBe(1);
 });
 
 test("reads the hosts again after a failed write, which some of them may have stored", async () => {
-  const disk = new Disk();
-  const journal = readOnce(disk);
+  const disk = new FakeStore();
+  const journal = cacheJournal(disk);
   await journal.read();
   disk.isFull = true;
-  await expect(journal.append([entry(1)])).rejects.toThrow("no space left");
-  expect(await journal.read()).toEqual([entry(0), entry(1)]);
+  await expect(journal.append([createEntry(1)])).rejects.toThrow("no space left");
+  expect(await journal.read()).toEqual([createEntry(0), createEntry(1)]);
   expect(disk.reads).toBe(2);
 });
 
 test("does not cache a failed read", async () => {
-  const disk = new Disk();
-  const journal = readOnce(disk);
+  const disk = new FakeStore();
+  const journal = cacheJournal(disk);
   jest.spyOn(disk, "read").mockRejectedValueOnce(new Error("no majority"));
   await expect(journal.read()).rejects.toThrow("no majority");
-  expect(await journal.read()).toEqual([entry(0)]);
+  expect(await journal.read()).toEqual([createEntry(0)]);
 });

@@ -11,13 +11,13 @@ import {
   recordUnexpectedStart,
   settleUnexpectedStarts,
 } from "../../../core/journal/unexpected-starts";
-import { args } from "../clickhouse/scene";
-import { moving, runtimeOf } from "../consumer-scene";
+import { buildClickHouseArgs } from "../clickhouse/scene";
+import { fakeConsumerMove, fakeConsumerRuntime } from "../consumer-scene";
 import { fakeSockets } from "../sockets";
-import { contextOf, FakeRuntime } from "../runtime";
+import { createTestContext, FakeRuntime } from "../runtime";
 
 const SERVER = { host: "ck1", consumer: "ck", since: "move-1" };
-const MOVE = moving(args({ name: SERVER.consumer, stop: "stop it" }));
+const MOVE = fakeConsumerMove(buildClickHouseArgs({ name: SERVER.consumer, stop: "stop it" }));
 const STEP = ensureServerIsDownStep(MOVE, { name: "ck1" }, SERVER.since);
 
 test("keeps each ensemble that the server used until its writes there are settled", async () => {
@@ -45,7 +45,7 @@ test("ignores a record from an earlier move", async () => {
 });
 
 test("still reports the ensemble if the connection was lost while the server was being stopped", async () => {
-  const runtime = runtimeOf(MOVE, ["ck1"]);
+  const runtime = fakeConsumerRuntime(MOVE, ["ck1"]);
   const host = runtime.host("ck1");
   let runs = true;
   host.onUserCommand = (command) => {
@@ -55,8 +55,8 @@ test("still reports the ensemble if the connection was lost while the server was
   };
   fakeSockets(host, () => ({ listener: runs ? 7 : undefined, peers: ["10.0.0.11:2181"] }));
   const down = ensureServerIsDown.handler;
-  await expect(down.apply(contextOf(STEP, runtime))).rejects.toThrow("the connection is gone");
-  expect(await down.observe(contextOf(STEP, runtime))).toMatchObject({
+  await expect(down.apply(createTestContext(STEP, runtime))).rejects.toThrow("the connection is gone");
+  expect(await down.observe(createTestContext(STEP, runtime))).toMatchObject({
     done: true,
     result: { ranOn: "connected to 10.0.0.11:2181" },
   });

@@ -3,19 +3,19 @@
  * and no data moves, so these tests show that the advice works and leaves the consumer on the requested side. They do
  * not show that no write is lost.
  */
-import { fake, NEW, runs } from "./fake-migration";
-import { NeedsDecision } from "../../../core/engine/advice";
+import { fake, NEW, setServerState } from "./fake-migration";
+import { DecisionRequiredError } from "../../../core/engine/advice";
 import { HostUnreachable, Refusal, MigrationError } from "../../../core/engine/errors";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { Lifecycle, Properties } from "../../../core/resources/lifecycle";
-import { migration } from "../../../core/resources/migration";
-import { repoint } from "../../../core/resources/repoint";
+import { migrationLifecycle } from "../../../core/resources/migration";
+import { repointLifecycle } from "../../../core/resources/repoint";
 import { handlers } from "../../../core/migration/session/handlers";
 import { setProgressSink } from "../../../core/migration/session/progress";
 import { FakeHost } from "../runtime";
-import { answering } from "../zookeeper/answering";
-import { ensembleInput, existing } from "../zookeeper/samples";
-import { play, playing, toy } from "./toy-consumer";
+import { createFakeServerSocket } from "../zookeeper/answering";
+import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
+import { play, buildToyStage, toy } from "./toy-consumer";
 import { fakeIdleHost } from "../sockets";
 
 // The toy consumer replaces Pegasus in the list of consumer kinds.
@@ -34,20 +34,20 @@ beforeEach(() => {
   [state, failing] = [{ on: "source", isPaused: false }, {}];
   setProgressSink(() => undefined);
   fake.runtime.hosts.set("toy1", fakeIdleHost(new FakeHost("toy1")));
-  runs(NEW, "serving");
+  setServerState(NEW, "serving");
   // The consumer's host can reach every server.
-  fake.runtime.host("toy1").dial = async () => answering("follower");
+  fake.runtime.host("toy1").dial = async () => createFakeServerSocket("follower");
   // The consumer used the target before being repointed, so a rollback is planned rather than a plain undo.
   jest
-    .spyOn(toy, "mayHaveWritten")
+    .spyOn(toy, "hasPossibleWrites")
     .mockImplementation(async ({ to, past }) => to.side === "target" && past.worked.on === "source");
-  jest.spyOn(toy, "planFence").mockImplementation((move) => [playing(move, "fence", ["pause", "resume"])]);
+  jest.spyOn(toy, "planFence").mockImplementation((move) => [buildToyStage(move, "fence", ["pause", "resume"])]);
   jest
     .spyOn(toy, "planRepoint")
     .mockImplementation((move) => [
-      playing(move, "repoint", [move.to.side]),
-      playing(move, "release", ["resume"]),
-      playing(move, "repoint", ["restart"]),
+      buildToyStage(move, "repoint", [move.to.side]),
+      buildToyStage(move, "release", ["resume"]),
+      buildToyStage(move, "repoint", ["restart"]),
     ]);
   jest.replaceProperty(handlers, play.kind, {
     ...play.handler,
@@ -66,8 +66,8 @@ beforeEach(() => {
 });
 afterEach(() => jest.restoreAllMocks());
 
-function argumentsFor(active: ActiveSide, more: object = {}): Properties {
-  const sides = { source: existing, target: ensembleInput() };
+function buildArguments(active: ActiveSide, more: object = {}): Properties {
+  const sides = { source: EXISTING_ENSEMBLE, target: buildEnsembleInput() };
   return {
     ...sides,
     reports: fake.folder,
@@ -79,7 +79,7 @@ function argumentsFor(active: ActiveSide, more: object = {}): Properties {
 }
 
 /** @returns the error message, or an empty string on success */
-async function apply(...resources: (readonly [Lifecycle, Properties])[]): Promise<string> {
+async function applyResources(...resources: (readonly [Lifecycle, Properties])[]): Promise<string> {
   for (const [resource, args] of resources)
     expect((await resource.check({}, args)).failures ?? []).toEqual([]);
   try {
@@ -90,15 +90,15 @@ async function apply(...resources: (readonly [Lifecycle, Properties])[]): Promis
   }
 }
 
-function up(active: ActiveSide, more?: object): Promise<string> {
-  const args = argumentsFor(active, more);
-  return apply([migration, args], [repoint, { consumer, migration: args }]);
+function runUp(active: ActiveSide, more?: object): Promise<string> {
+  const args = buildArguments(active, more);
+  return applyResources([migrationLifecycle, args], [repointLifecycle, { consumer, migration: args }]);
 }
 
 /** Fixes the cause, and runs `pulumi up`. */
-async function follow(active: ActiveSide, more?: object): Promise<void> {
+async function fixAndExpectSuccess(active: ActiveSide, more?: object): Promise<void> {
   failing = {};
-  expect(await up(active, more)).toBe("");
+  expect(await runUp(active, more)).toBe("");
   expect(state).toEqual({ on: active, isPaused: false });
 }
 
@@ -106,87 +106,87 @@ const SIDES = ["source", "target"] as const;
 const ROLL_BACK = { onFailure: "rollBack" };
 
 test("a consumer is repointed before its data is there: up moves first", async () => {
-  expect(await apply([repoint, { consumer, migration: argumentsFor("target") }])).toContain("Run pulumi up");
-  await follow("target");
+  expect(await applyResources([repointLifecycle, { consumer, migration: buildArguments("target") }])).toContain("Run pulumi up");
+  await fixAndExpectSuccess("target");
 });
 
 test("a repointing fails after the writers were resumed: the same command finishes it", async () => {
   failing = { restart: BROKEN };
-  expect(await up("target")).toMatch(
+  expect(await runUp("target")).toMatch(
     /writers are running.*same command again. \[consumer-not-restarted\]\nWrites are not paused.$/,
   );
-  await follow("target");
+  await fixAndExpectSuccess("target");
 });
 
 test("after an automatic rollback, up moves again", async () => {
   failing = { target: BROKEN };
-  expect(await up("target", ROLL_BACK)).toMatch(/Rolled back.*run pulumi up again/);
-  await follow("target", ROLL_BACK);
+  expect(await runUp("target", ROLL_BACK)).toMatch(/Rolled back.*run pulumi up again/);
+  await fixAndExpectSuccess("target", ROLL_BACK);
 });
 
 test("a step that needs a decision is the only one to give advice", async () => {
-  failing = { target: new NeedsDecision("fake-failure", "Only rolling back keeps it.") };
-  expect(await up("target")).toMatch(
+  failing = { target: new DecisionRequiredError("fake-failure", "Only rolling back keeps it.") };
+  expect(await runUp("target")).toMatch(
     /keeps it. \[fake-failure\]\ntoy stays fenced. \[consumer-stays-fenced\]\nWRITES ARE PAUSED: [^\n]*$/,
   );
-  await follow("source");
+  await fixAndExpectSuccess("source");
 });
 
 describe.each(SIDES)("up with active: %s", (side) => {
   test("after an automatic rollback that failed too", async () => {
     const pauseFailsNow = () => ((failing["pause"] = BROKEN), BROKEN);
     Object.defineProperty(failing, "target", { get: pauseFailsNow });
-    const failed = await up("target", ROLL_BACK);
+    const failed = await runUp("target", ROLL_BACK);
     expect(failed).toMatch(/failed too.*Continue to source: pulumi config set active source/s);
     expect(failed).not.toContain("Repeating the command resumes the rollback");
-    await follow(side, ROLL_BACK);
+    await fixAndExpectSuccess(side, ROLL_BACK);
   });
 
   test("after a repointing to the source that failed", async () => {
-    await follow("target");
+    await fixAndExpectSuccess("target");
     failing = { source: BROKEN };
-    expect(await up("source")).toMatch(/Continue rolling back.*To cancel it: set active: target/);
-    await follow(side);
+    expect(await runUp("source")).toMatch(/Continue rolling back.*To cancel it: set active: target/);
+    await fixAndExpectSuccess(side);
   });
 
   test("after a rollback that stopped past its fence", async () => {
-    await follow("target");
+    await fixAndExpectSuccess("target");
     failing = { pause: BROKEN };
-    expect(await up("source")).toContain("Repeating the command resumes the rollback");
-    await follow(side);
+    expect(await runUp("source")).toContain("Repeating the command resumes the rollback");
+    await fixAndExpectSuccess(side);
   });
 
   test("after a move that was undone, while an earlier rollback still fences the consumer", async () => {
-    await follow("target");
+    await fixAndExpectSuccess("target");
     failing = { source: BROKEN };
-    await up("source");
+    await runUp("source");
     failing = { pause: BROKEN };
-    expect(await up("target")).toContain("toy fenced by a rollback that did not end");
-    await follow(side);
+    expect(await runUp("target")).toContain("toy fenced by a rollback that did not end");
+    await fixAndExpectSuccess(side);
   });
 
   test("after a rollback that was refused, while the move forward still fences the consumer", async () => {
     failing = { target: BROKEN };
-    await up("target");
-    failing = { pause: refusal() };
-    expect(await up("source")).toContain("Still fenced since the move forward: toy");
-    await follow(side);
+    await runUp("target");
+    failing = { pause: createRefusal() };
+    expect(await runUp("source")).toContain("Still fenced since the move forward: toy");
+    await fixAndExpectSuccess(side);
   });
 
   test.each(SIDES)("after a move to the %s that could not be undone", async (to) => {
-    if (to === "source") await follow("target");
+    if (to === "source") await fixAndExpectSuccess("target");
     failing = {
-      pause: refusal(),
+      pause: createRefusal(),
       undo: new HostUnreachable("toy1", { code: "ssh-unreachable", reason: "no answer", fix: "Start it." }),
     };
-    expect(await up(to)).toMatch(
+    expect(await runUp(to)).toMatch(
       new RegExp(`Bring the host back.*the same command continues to the ${to}`, "s"),
     );
-    await follow(side);
+    await fixAndExpectSuccess(side);
   });
 });
 
-function refusal(): Refusal {
+function createRefusal(): Refusal {
   return new Refusal([
     { code: "fake-failure", where: "toy1", found: "a player", expected: "none", fix: "End it." },
   ]);

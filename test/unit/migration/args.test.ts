@@ -1,22 +1,22 @@
 /** Tests the messages for invalid arguments, which must give the location, the value found and the fix. */
-import { namesOf } from "../../../core/arguments/hosts";
+import { listHostNames } from "../../../core/arguments/hosts";
 import { formatProblem } from "../../../core/engine/errors";
 import { readArguments } from "../../../core/arguments/read";
-import { gatherHosts, migrationId } from "../../../core/migration/state/args";
+import { mergeHostMaps, getMigrationId } from "../../../core/migration/state/args";
 import { migrationSchema } from "../../../core/migration/state/schema";
-import { ensembleSchema, serverIds } from "../../../core/zookeeper/config/args";
-import { ensemble, ensembleInput, existing, hosts, NEW_HOSTS } from "../zookeeper/samples";
+import { ensembleSchema, assignServerIds } from "../../../core/zookeeper/config/args";
+import { buildEnsembleArgs, buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs, NEW_HOSTS } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 
-const migration = { source: existing, target: ensembleInput() };
+const migration = { source: EXISTING_ENSEMBLE, target: buildEnsembleInput() };
 
-function problems(value: unknown, schema: Parameters<typeof readArguments>[0] = ensembleSchema): string[] {
+function listProblems(value: unknown, schema: Parameters<typeof readArguments>[0] = ensembleSchema): string[] {
   const read = readArguments(schema, value);
   return "problems" in read ? read.problems.map(formatProblem) : [];
 }
 
 test("the published procedure's arguments are the defaults", () => {
-  expect(ensemble()).toMatchObject({
+  expect(buildEnsembleArgs()).toMatchObject({
     version: "3.7.1",
     clientPort: 2181,
     peerPort: 3181,
@@ -28,7 +28,7 @@ test("the published procedure's arguments are the defaults", () => {
     jvm: { initialHeap: "4096m", maxHeap: "5120m", flags: [] },
     runAs: "zookeeper",
   });
-  expect(problems(migration, migrationSchema)).toEqual([]);
+  expect(listProblems(migration, migrationSchema)).toEqual([]);
 });
 
 test.each([
@@ -58,32 +58,32 @@ test.each([
   [{ zooCfg: { "server.4": "a:1:2" } }, /^zooCfg\.server\.4: .*expected hosts alone/],
   [{ runAs: "zoo keeper" }, /^runAs: .*a user name/],
 ])("%j", (change, message) => {
-  expect(problems({ ...ensembleInput(), ...change })).toEqual([expect.stringMatching(message)]);
+  expect(listProblems({ ...buildEnsembleInput(), ...change })).toEqual([expect.stringMatching(message)]);
 });
 
 test("a state with a directory inside the release directory can still be read, so that it can be destroyed", () => {
   const logDir = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/logs";
-  expect(problems(ensembleInput({ logDir }))).toEqual([]);
+  expect(listProblems(buildEnsembleInput({ logDir }))).toEqual([]);
 });
 
 test("a server at a loopback address, as in the published procedure's typo, is refused", () => {
   const typo = { ...NEW_HOSTS, "zk-new3": { connection: { host: "127.26.64.168" } } };
-  expect(problems(ensembleInput({ hosts: typo }))).toEqual([
+  expect(listProblems(buildEnsembleInput({ hosts: typo }))).toEqual([
     expect.stringMatching(/^hosts\.zk-new3: found the address 127\.26\.64\.168, .*typo/),
   ]);
-  expect(problems(ensembleInput({ hosts: { zk1: { connection: { host: "127.0.0.1" } } } }))).toEqual([]);
+  expect(listProblems(buildEnsembleInput({ hosts: { zk1: { connection: { host: "127.0.0.1" } } } }))).toEqual([]);
 });
 
 test("two servers with the same address are reported once", () => {
   const twins = { ...NEW_HOSTS, "zk-new2": { connection: { host: "10.0.0.21" } } };
-  expect(problems(ensembleInput({ hosts: twins }))).toEqual([
+  expect(listProblems(buildEnsembleInput({ hosts: twins }))).toEqual([
     expect.stringMatching(/^hosts\.zk-new2: found 10\.0\.0\.21, which is the address of zk-new1 too/),
   ]);
 });
 
 test("all mistakes are reported together, including those nested in a migration", () => {
-  const all = problems(
-    { ...migration, target: ensembleInput({ clientPort: 0, runAs: "?" }), actve: "target" },
+  const all = listProblems(
+    { ...migration, target: buildEnsembleInput({ clientPort: 0, runAs: "?" }), actve: "target" },
     migrationSchema,
   );
   expect(all).toHaveLength(3);
@@ -91,17 +91,17 @@ test("all mistakes are reported together, including those nested in a migration"
 });
 
 test("a source is validated as managed if it has a distribution, and as existing otherwise", () => {
-  const { start: _start, ...without } = existing;
+  const { start: _start, ...without } = EXISTING_ENSEMBLE;
   expect(() => parseMigration({ ...migration, source: without })).toThrow(/^source\.start: /);
-  const managed = { ...migration, source: ensembleInput({ hosts: hosts(["a"], "10.0.0.1"), clientPort: 0 }) };
-  expect(problems(managed, migrationSchema)).toEqual([expect.stringMatching(/^source\.clientPort: /)]);
+  const managed = { ...migration, source: buildEnsembleInput({ hosts: buildHostArgs(["a"], "10.0.0.1"), clientPort: 0 }) };
+  expect(listProblems(managed, migrationSchema)).toEqual([expect.stringMatching(/^source\.clientPort: /)]);
 });
 
 test("one name for two machines is a problem; one machine under one name is not", () => {
-  const { problems: found } = gatherHosts([
-    hosts(["ck1"], "10.0.0.1"),
-    hosts(["ck1"], "10.0.0.1"),
-    hosts(["ck1"], "10.0.0.2"),
+  const { problems: found } = mergeHostMaps([
+    buildHostArgs(["ck1"], "10.0.0.1"),
+    buildHostArgs(["ck1"], "10.0.0.1"),
+    buildHostArgs(["ck1"], "10.0.0.2"),
   ]);
   expect(found.map(formatProblem)).toEqual([
     "hosts.ck1: found two hosts of that name: 10.0.0.1 and 10.0.0.2; expected one name for one machine, " +
@@ -110,23 +110,23 @@ test("one name for two machines is a problem; one machine under one name is not"
 });
 
 test("consumers are a list, or a map by name", () => {
-  const consumer = { kind: "clickhouse", hosts: hosts(["ck1"], "10.0.0.31") };
+  const consumer = { kind: "clickhouse", hosts: buildHostArgs(["ck1"], "10.0.0.31") };
   const listed = migrationSchema.parse({ ...migration, consumers: [{ ...consumer, name: "ck" }] });
   expect(migrationSchema.parse({ ...migration, consumers: { ck: consumer } })).toEqual(listed);
 });
 
 test("numbers and booleans in zooCfg are converted to strings", () => {
   const zooCfg = { extendedTypesEnabled: true, "autopurge.snapRetainCount": 3 };
-  expect(ensemble({ zooCfg }).zooCfg).toEqual({
+  expect(buildEnsembleArgs({ zooCfg }).zooCfg).toEqual({
     extendedTypesEnabled: "true",
     "autopurge.snapRetainCount": "3",
   });
 });
 
 test("ids follow the natural order of names, whatever the order of the map", () => {
-  const many = hosts(["zk10", "zk2", "zk1"], "10.0.0.1");
-  expect(namesOf(many)).toEqual(["zk1", "zk2", "zk10"]);
-  expect([...serverIds({ hosts: many, myIds: { zk1: 7 } })]).toEqual([
+  const many = buildHostArgs(["zk10", "zk2", "zk1"], "10.0.0.1");
+  expect(listHostNames(many)).toEqual(["zk1", "zk2", "zk10"]);
+  expect([...assignServerIds({ hosts: many, myIds: { zk1: 7 } })]).toEqual([
     ["zk1", 7],
     ["zk2", 2],
     ["zk10", 3],
@@ -134,11 +134,11 @@ test("ids follow the natural order of names, whatever the order of the map", () 
 });
 
 test("a migration's id depends only on its two ensembles", () => {
-  const id = migrationId(migrationSchema.parse(migration));
+  const id = getMigrationId(migrationSchema.parse(migration));
   expect(id).toMatch(/^migration-[0-9a-f]{12}$/);
   const other = { ...migration, active: "source", fence: "consumersOnly", acceptDataLoss: true };
-  expect(migrationId(migrationSchema.parse(other))).toBe(id);
+  expect(getMigrationId(migrationSchema.parse(other))).toBe(id);
   expect(
-    migrationId(migrationSchema.parse({ ...migration, source: { ...existing, clientPort: 1 } })),
+    getMigrationId(migrationSchema.parse({ ...migration, source: { ...EXISTING_ENSEMBLE, clientPort: 1 } })),
   ).not.toBe(id);
 });

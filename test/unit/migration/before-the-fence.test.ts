@@ -6,11 +6,11 @@ import { readFileSync } from "node:fs";
 import { blockServer } from "../../../core/consumers/clickhouse/steps/block-server";
 import { consumerSchema } from "../../../core/consumers/drivers";
 import type { Operation } from "../../../core/engine/operation";
-import { stepsOf, type Phase } from "../../../core/engine/step";
-import { isAllowed, handlers } from "../../../core/migration/session/handlers";
+import { listSteps, type Phase } from "../../../core/engine/step";
+import { isStepKindAllowed, handlers } from "../../../core/migration/session/handlers";
 import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { sessionIds, sessionIdsOnUndo } from "../../../core/zookeeper/steps/service/session-ids";
-import { ensembleInput, existing } from "../zookeeper/samples";
+import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 import { tryReload } from "../../../core/consumers/clickhouse/steps/try-reload";
 import { tryLogin } from "../../../core/zookeeper/steps/install/try-login";
@@ -22,7 +22,7 @@ const ROWS = readFileSync("docs/cutover.md", "utf8")
     return kind === undefined ? [] : [{ kind, texts }];
   });
 
-const BEHIND: readonly Phase[] = ["fence", "copy", "cutover", "start", "repoint", "release"];
+const PAUSE_PHASES: readonly Phase[] = ["fence", "copy", "cutover", "start", "repoint", "release"];
 
 const connection = { host: "10.0.0.30" };
 const other = { connection: { host: "10.0.0.31" } };
@@ -66,7 +66,7 @@ const CASES = [
 ];
 
 const PLANS = CASES.flatMap((testCase) => {
-  const args = parseMigration({ source: existing, target: ensembleInput(), ...testCase });
+  const args = parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), ...testCase });
   const operations = (["target", "source"] as const).flatMap((to): Operation[] => [
     { kind: "move", to },
     ...args.consumers.map(({ name }) => ({ kind: "repoint" as const, consumer: name, to })),
@@ -74,16 +74,16 @@ const PLANS = CASES.flatMap((testCase) => {
   return operations.map((operation) => ({ operation, ...planOperationOffline(args, operation) }));
 });
 
-function kindsBehindTheFence(): Set<string> {
+function listStepKindsInPause(): Set<string> {
   const stages = PLANS.flatMap((plan) => plan.stages);
-  const behind = stages.filter(({ phase }) => BEHIND.includes(phase));
+  const behind = stages.filter(({ phase }) => PAUSE_PHASES.includes(phase));
   // These steps are planned only for some versions, which an offline plan does not know.
   const others = [sessionIds, sessionIdsOnUndo, blockServer];
   return new Set([...behind.flatMap(({ steps }) => steps), ...others].map(({ kind }) => kind));
 }
 
 test("the table in docs/cutover.md has a complete row for every step kind in the pause", () => {
-  expect(ROWS.map(({ kind }) => kind).sort()).toEqual([...kindsBehindTheFence()].sort());
+  expect(ROWS.map(({ kind }) => kind).sort()).toEqual([...listStepKindsInPause()].sort());
   expect(ROWS.flatMap(({ texts }) => texts).filter((text) => text === "")).toEqual([]);
 });
 
@@ -95,7 +95,7 @@ test("every kind of consumer is among the cases", () => {
 
 test("handlers.ts allows every step for the operation that plans it", () => {
   const refused = PLANS.flatMap(({ operation, ...plan }) =>
-    stepsOf(plan).flatMap(({ kind }) => (isAllowed(operation, kind) ? [] : `${kind} in ${operation.kind}`)),
+    listSteps(plan).flatMap(({ kind }) => (isStepKindAllowed(operation, kind) ? [] : `${kind} in ${operation.kind}`)),
   );
   expect(refused).toEqual([]);
 });
@@ -104,7 +104,7 @@ test("every check before the pause says whether the preview runs it", () => {
   const moves = PLANS.filter(({ operation }) => operation.kind === "move");
   const beforePause = moves.flatMap(({ stages }) => {
     const pause = stages.findIndex(({ phase }) => phase === "fence");
-    return stepsOf({ stages: pause === -1 ? stages : stages.slice(0, pause) });
+    return listSteps({ stages: pause === -1 ? stages : stages.slice(0, pause) });
   });
   const checks = beforePause.filter(
     ({ role, guardsUndo }) => (role === "check" || role === "verify") && !guardsUndo,

@@ -6,40 +6,40 @@ import { formatProblem } from "../../../core/engine/errors";
 import { checkCommands } from "../../../core/migration/preflight/check-commands";
 import type { UserCommand } from "../../../core/host/contract";
 import { FakeRuntime } from "../runtime";
-import { shellHost } from "../shell";
-import { ensembleInput, existing } from "../zookeeper/samples";
+import { createShellHost } from "../shell";
+import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 
 let bin: string;
 beforeAll(() => {
   bin = mkdtempSync(join(tmpdir(), "programs-"));
-  program(
+  writeStubProgram(
     "systemctl",
     '[ "$2" != old ] || { echo "Failed to connect to bus: Host is down" >&2; exit 1; }\n' +
       '[ "$2" = zookeeper ] || { echo "No files found for $2.service." >&2; exit 1; }',
   );
-  program("sudo", '[ "$3" = systemctl ] || { echo "sudo: a password is required" >&2; exit 1; }');
-  program("zkServer.sh", "echo it was run >&2; exit 1");
+  writeStubProgram("sudo", '[ "$3" = systemctl ] || { echo "sudo: a password is required" >&2; exit 1; }');
+  writeStubProgram("zkServer.sh", "echo it was run >&2; exit 1");
 });
 afterAll(() => rmSync(bin, { recursive: true }));
 
-function program(name: string, text: string): void {
+function writeStubProgram(name: string, text: string): void {
   writeFileSync(join(bin, name), `#!/bin/sh\n${text}\n`);
   chmodSync(join(bin, name), 0o755);
 }
 
-async function problems(commands: { start?: string; stop?: string; verify?: UserCommand }) {
+async function listProblems(commands: { start?: string; stop?: string; verify?: UserCommand }) {
   const { verify, ...source } = commands;
   const consumer = { kind: "clickhouse", hosts: { ck1: { connection: { host: "10.0.0.31" } } } };
   const args = parseMigration({
-    source: { ...existing, ...source },
-    target: ensembleInput(),
+    source: { ...EXISTING_ENSEMBLE, ...source },
+    target: buildEnsembleInput(),
     consumers: verify ? [{ ...consumer, stop: "true", restart: "true" }] : [],
     verify: verify ? { clickhouse: [verify] } : {},
   });
   const runtime = new FakeRuntime([]);
-  for (const name of [...Object.keys(existing.hosts), "ck1"])
-    runtime.hosts.set(name, shellHost(name, `PATH=${bin}:$PATH`));
+  for (const name of [...Object.keys(EXISTING_ENSEMBLE.hosts), "ck1"])
+    runtime.hosts.set(name, createShellHost(name, `PATH=${bin}:$PATH`));
   return (await checkCommands(runtime, args)).map(formatProblem);
 }
 
@@ -51,7 +51,7 @@ test.each([
   "cd /nowhere && bin/nothing",
   "nothing || true",
 ])("%s is accepted, because it can run or cannot be checked", async (stop) => {
-  await expect(problems({ stop })).resolves.toEqual([]);
+  await expect(listProblems({ stop })).resolves.toEqual([]);
 });
 
 test.each([
@@ -63,14 +63,14 @@ test.each([
   ["systemctl stop old", "systemd is not running"],
   ["sudo service zookeeper stop", "sudo: a password is required"],
 ])("%s: %s", async (stop, why) => {
-  await expect(problems({ stop })).resolves.toEqual([
+  await expect(listProblems({ stop })).resolves.toEqual([
     `source.stop: found ${why} on zk-old1, zk-old2, zk-old3; expected that \`${stop}\` can run there. ` +
       "Correct the command, or install what it needs. [command-cannot-run]",
   ]);
 });
 
 test("a verify command is checked on the machine where it will run", async () => {
-  await expect(problems({ verify: { run: "chek" } })).resolves.toEqual([
+  await expect(listProblems({ verify: { run: "chek" } })).resolves.toEqual([
     expect.stringContaining("verify.clickhouse: found no program chek on this machine"),
   ]);
 });

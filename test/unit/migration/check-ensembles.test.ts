@@ -1,6 +1,6 @@
 /** What the arguments claim about both ensembles is compared with what the servers show. The hosts are fakes. */
-import { findUnsafeLinks } from "../../../core/host/safe-paths";
-import { fake, migration, moved, NEW, OLD, preview, runs } from "./fake-migration";
+import { findUnsafeLinksScript } from "../../../core/host/safe-paths";
+import { fake, buildMigrationArgs, buildHistoryAfterMove, NEW, OLD, runPreview, setServerState } from "./fake-migration";
 import { Readable } from "node:stream";
 import { planRollback } from "../../../core/migration/plan/rollback";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
@@ -9,76 +9,76 @@ import { inspectProcessScript, type ProcessView } from "../../../core/zookeeper/
 import { findSupervisorScript } from "../../../core/zookeeper/discovery/supervisor";
 import { listStoredFilesScript } from "../../../core/zookeeper/observation/observe";
 import { createServerSockets, fakeServerProcess, fakeSockets, type Sockets } from "../sockets";
-import { answering, type State } from "../zookeeper/answering";
-import { recorded } from "../zookeeper/protocol/recorded";
-import { existing, hosts } from "../zookeeper/samples";
+import { createFakeServerSocket, type FakeServerState } from "../zookeeper/answering";
+import { readRecordedFile } from "../zookeeper/protocol/recorded";
+import { EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
 import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
 import { readUnitScript } from "../../../core/migration/preflight/data-directories";
 import { toDataFiles } from "../data-files";
 
-const FIVE = [1, 2, 3, 4, 5].map((id) => `server.${id}=10.0.0.1${id}:2888:3888`).join("\n");
-const withSource = (names: string[]) =>
-  migration({ source: { ...existing, hosts: hosts(names, "10.0.0.11") } });
+const FIVE_MEMBERS = [1, 2, 3, 4, 5].map((id) => `server.${id}=10.0.0.1${id}:2888:3888`).join("\n");
+const buildMigrationFrom = (names: string[]) =>
+  buildMigrationArgs({ source: { ...EXISTING_ENSEMBLE, hosts: buildHostArgs(names, "10.0.0.11") } });
 
-function edit(names: string[], change: (text: string) => string): void {
+function editConfig(names: string[], change: (text: string) => string): void {
   for (const { files } of names.map((name) => fake.runtime.host(name)))
     files.set("/etc/zoo.cfg", Buffer.from(change(String(files.get("/etc/zoo.cfg")))));
 }
 
-function answers(name: string, state: State, words: Record<string, string> = {}): void {
-  fake.runtime.host(name).dial = async () => answering(state, undefined, words);
+function setAnswers(name: string, state: FakeServerState, words: Record<string, string> = {}): void {
+  fake.runtime.host(name).dial = async () => createFakeServerSocket(state, undefined, words);
 }
 
 describe("members", () => {
   test("a source with servers that are not in source.hosts is refused", async () => {
-    runs(OLD, "serving", { cfg: FIVE });
-    expect(await preview(withSource(["zk-old1", "zk-old2"]))).not.toBe("accepted");
+    setServerState(OLD, "serving", { cfg: FIVE_MEMBERS });
+    expect(await runPreview(buildMigrationFrom(["zk-old1", "zk-old2"]))).not.toBe("accepted");
   });
 
   test("each undeclared member is reported once", async () => {
-    expect((await preview(withSource(["zk-old1"]))).match(/server\.\d/g)).toEqual(["server.2", "server.3"]);
+    expect((await runPreview(buildMigrationFrom(["zk-old1"]))).match(/server\.\d/g)).toEqual(["server.2", "server.3"]);
   });
 
   test("an observer that only one configuration file lists is refused", async () => {
-    edit(["zk-old3"], (text) => `${text}\nserver.9=10.0.0.19:2888:3888:observer`);
-    expect(await preview(migration())).toContain("server.9=10.0.0.19:2888:3888:observer, a member that");
+    editConfig(["zk-old3"], (text) => `${text}\nserver.9=10.0.0.19:2888:3888:observer`);
+    expect(await runPreview(buildMigrationArgs())).toContain("server.9=10.0.0.19:2888:3888:observer, a member that");
   });
 
   test("a stopped host with the id of a member at another address is refused", async () => {
-    runs(["zk-old3"], "stopped");
-    edit(OLD, (text) => text.replace("10.0.0.13", "10.0.0.19"));
-    expect(await preview(migration())).toContain("server.3=10.0.0.19");
+    setServerState(["zk-old3"], "stopped");
+    editConfig(OLD, (text) => text.replace("10.0.0.13", "10.0.0.19"));
+    expect(await runPreview(buildMigrationArgs())).toContain("server.3=10.0.0.19");
   });
 
   test("a server of another ensemble with the same id is refused", async () => {
-    edit(["zk-old3"], (text) => text.replace("10.0.0.11", "10.0.9.11"));
-    expect(await preview(migration())).toContain("server.1=10.0.9.11");
+    editConfig(["zk-old3"], (text) => text.replace("10.0.0.11", "10.0.9.11"));
+    expect(await runPreview(buildMigrationArgs())).toContain("server.1=10.0.9.11");
   });
 
   test("servers that reach each other at other addresses than the declared ones are accepted", async () => {
     OLD.forEach((name, index) =>
-      edit([name], (text) =>
+      editConfig([name], (text) =>
         text.replace(`10.0.0.1${index + 1}`, "0.0.0.0").replaceAll("=10.0.0.", "=10.9.9."),
       ),
     );
-    expect(await preview(migration())).toBe("accepted");
+    expect(await runPreview(buildMigrationArgs())).toBe("accepted");
   });
 
   test("a declared host that is not a member is refused", async () => {
-    edit(OLD, (text) => text.replace(/server\.3.*/, ""));
-    expect(await preview(migration())).toContain("no line for zk-old3");
+    editConfig(OLD, (text) => text.replace(/server\.3.*/, ""));
+    expect(await runPreview(buildMigrationArgs())).toContain("no line for zk-old3");
   });
 
   describe("that were removed from the configuration files after the start", () => {
-    const two = () => withSource(["zk-old1", "zk-old2"]);
-    beforeEach(() => edit(OLD, (text) => text.replace(/server\.3.*/, "")));
+    const buildTwoHostMigration = () => buildMigrationFrom(["zk-old1", "zk-old2"]);
+    beforeEach(() => editConfig(OLD, (text) => text.replace(/server\.3.*/, "")));
 
     test("are found in the leader's connections", async () => {
       fakeSockets(fake.runtime.host("zk-old1"), {
         ...createServerSockets(),
         connections: ["12", "13"].map((host) => ["10.0.0.11:2888", `10.0.0.${host}:4000`]),
       });
-      expect(await preview(two())).toContain("followed from 10.0.0.13,");
+      expect(await runPreview(buildTwoHostMigration())).toContain("followed from 10.0.0.13,");
     });
 
     test.each([
@@ -86,23 +86,23 @@ describe("members", () => {
       ["mntr", "zk_quorum_size\t3\n", "3 members in its answer to mntr"],
       ["mntr", "zk_followers\t2\n", "3 members in its answer to mntr"],
     ])("are found in the answer to %s", async (word, text, found) => {
-      answers("zk-old1", "leader", { [word]: text });
-      expect(await preview(two())).toContain(found);
+      setAnswers("zk-old1", "leader", { [word]: text });
+      expect(await runPreview(buildTwoHostMigration())).toContain(found);
     });
   });
 
   test("an observer does not count for the quorum", async () => {
-    edit(OLD, (text) => text.replace(/server\.3.*/, "$&:observer"));
-    answers("zk-old3", "observer");
-    answers("zk-old2", "no quorum");
-    expect(await preview(migration())).toContain("no quorum");
+    editConfig(OLD, (text) => text.replace(/server\.3.*/, "$&:observer"));
+    setAnswers("zk-old3", "observer");
+    setAnswers("zk-old2", "no quorum");
+    expect(await runPreview(buildMigrationArgs())).toContain("no quorum");
   });
 
   test("a rollback is refused if the target has got another member", async () => {
-    runs(OLD, "stopped");
-    runs(NEW, "serving", { cfg: "server.4=10.0.0.24:2888:3888" });
-    const args = migration();
-    await expect(planRollback({ runtime: fake.runtime, args, history: moved(args) })).rejects.toThrow(
+    setServerState(OLD, "stopped");
+    setServerState(NEW, "serving", { cfg: "server.4=10.0.0.24:2888:3888" });
+    const args = buildMigrationArgs();
+    await expect(planRollback({ runtime: fake.runtime, args, history: buildHistoryAfterMove(args) })).rejects.toThrow(
       "server.4=10.0.0.24:2888:3888, a member that is not in target.hosts",
     );
   });
@@ -112,28 +112,28 @@ describe("the configuration", () => {
   test.each(["/etc/zoo.cfg", "/opt/kafka/config/zookeeper.properties"])(
     "a wrong dataDir is refused if the server runs on %s",
     async (file) => {
-      runs(OLD, "serving", { file, cfg: "dataDir=/elsewhere" });
-      expect(await preview(migration())).toContain("/elsewhere");
+      setServerState(OLD, "serving", { file, cfg: "dataDir=/elsewhere" });
+      expect(await runPreview(buildMigrationArgs())).toContain("/elsewhere");
     },
   );
 
   test("a dataLogDir that the arguments omit is refused", async () => {
-    runs(OLD, "serving", { file: "/etc/zookeeper.properties", cfg: "dataLogDir=/logs" });
-    expect(await preview(migration())).toContain("dataLogDir=/logs");
+    setServerState(OLD, "serving", { file: "/etc/zookeeper.properties", cfg: "dataLogDir=/logs" });
+    expect(await runPreview(buildMigrationArgs())).toContain("dataLogDir=/logs");
   });
 
   test("a missing configuration file is refused", async () => {
     fake.runtime.host("zk-old2").files.delete("/etc/zoo.cfg");
-    expect(await preview(migration())).toContain("cannot be read, /etc/zoo.cfg");
+    expect(await runPreview(buildMigrationArgs())).toContain("cannot be read, /etc/zoo.cfg");
   });
 
   test("a server that listens on a single address cannot replicate", async () => {
     fake.runtime.host("zk-old2").dial = async (_, address) =>
-      answering(address === RESERVED_ADDRESS ? "stopped" : "follower");
-    expect(await preview(migration({ strategy: "live" }))).toContain(
+      createFakeServerSocket(address === RESERVED_ADDRESS ? "stopped" : "follower");
+    expect(await runPreview(buildMigrationArgs({ strategy: "live" }))).toContain(
       `does not answer at ${RESERVED_ADDRESS}`,
     );
-    expect(await preview(migration({ strategy: "snapshot" }))).toBe("accepted");
+    expect(await runPreview(buildMigrationArgs({ strategy: "snapshot" }))).toBe("accepted");
   });
 });
 
@@ -149,18 +149,18 @@ test.each<[string, Sockets, ProcessView, string]>([
 ])("a server that answers is refused if %s", async (_, sockets, view, found) => {
   fakeSockets(fake.runtime.host("zk-old2"), sockets);
   fakeServerProcess(fake.runtime.host("zk-old2"), view);
-  expect(await preview(migration())).toContain(found);
+  expect(await runPreview(buildMigrationArgs())).toContain(found);
 });
 
 describe("the target", () => {
   test("a target that has clients is not overwritten", async () => {
-    runs(NEW, "serving", { client: true });
-    expect(await preview(migration())).not.toBe("accepted");
+    setServerState(NEW, "serving", { client: true });
+    expect(await runPreview(buildMigrationArgs())).not.toBe("accepted");
   });
 
   test("that serves, is empty and has no clients is accepted", async () => {
-    runs(NEW, "serving");
-    expect(await preview(migration())).toBe("accepted");
+    setServerState(NEW, "serving");
+    expect(await runPreview(buildMigrationArgs())).toBe("accepted");
   });
 
   test("that is stopped is refused if its files have znodes", async () => {
@@ -169,9 +169,9 @@ describe("the target", () => {
       .on(listStoredFilesScript, () => ({ snapshots: [], logs: [{ name: "log.1", bytes: 100 }] }));
     fake.runtime.host("zk-new2").on(listFilesScript, () => toDataFiles({ "log.1": 100 }));
     Object.assign(fake.runtime.host("zk-new2"), {
-      readStream: async () => Readable.from([recorded("3.7.1", "log.1")]),
+      readStream: async () => Readable.from([readRecordedFile("3.7.1", "log.1")]),
     });
-    expect(await preview(migration())).toMatch(/did not put there: \/\w+.*kind: tree/);
+    expect(await runPreview(buildMigrationArgs())).toMatch(/did not put there: \/\w+.*kind: tree/);
   });
 });
 
@@ -179,17 +179,17 @@ describe("leaderServes=no", () => {
   test.each(["live", "snapshot"])(
     "is named with the restart that it needs, for strategy %s",
     async (strategy) => {
-      runs(OLD, "serving", { cfg: "leaderServes=no" });
-      answers("zk-old1", "no quorum");
-      const refusal = await preview(migration({ strategy }));
+      setServerState(OLD, "serving", { cfg: "leaderServes=no" });
+      setAnswers("zk-old1", "no quorum");
+      const refusal = await runPreview(buildMigrationArgs({ strategy }));
       expect(refusal).toMatch(/Set leaderServes=yes.*restart these servers one at a time/);
       expect(refusal).not.toContain("Fix that ensemble first");
     },
   );
 
   test("is refused on a follower too, which could be elected during the move", async () => {
-    edit(["zk-old3"], (text) => `${text}\nleaderServes=no`);
-    expect(await preview(migration())).toContain("leader-does-not-serve");
+    editConfig(["zk-old3"], (text) => `${text}\nleaderServes=no`);
+    expect(await runPreview(buildMigrationArgs())).toContain("leader-does-not-serve");
   });
 });
 
@@ -197,8 +197,8 @@ describe("a data directory", () => {
   const VOLUME = `/var/lib/docker/volumes/${"a1".repeat(32)}/_data`;
 
   /** @param lines what the host prints about the directory and about the server's unit */
-  function previewWithDataIn(dataDir: string, ...lines: string[]): Promise<string> {
-    edit(OLD, (text) => text.replace(existing.dataDir, dataDir));
+  function previewWithDataDir(dataDir: string, ...lines: string[]): Promise<string> {
+    editConfig(OLD, (text) => text.replace(EXISTING_ENSEMBLE.dataDir, dataDir));
     for (const name of OLD) {
       fake.runtime.host(name).files.set(`${dataDir}/myid`, Buffer.from(name.slice(-1)));
       const parse = <Result>(script: Script<never, Result>) =>
@@ -213,7 +213,7 @@ describe("a data directory", () => {
         .on(findSupervisorScript, () => parse(findSupervisorScript))
         .on(readUnitScript, () => parse(readUnitScript));
     }
-    return preview(migration({ source: { ...existing, dataDir } }));
+    return runPreview(buildMigrationArgs({ source: { ...EXISTING_ENSEMBLE, dataDir } }));
   }
 
   test.each([
@@ -226,7 +226,7 @@ describe("a data directory", () => {
     ["anonymous volume", VOLUME, []],
     ["ExecStopPost", "/data", ["ExecStopPost={ path=/bin/sh ; argv[]=/bin/sh -c rm -rf /data/* ; pid=0 }"]],
   ])("that does not outlive the server is refused: %s, %s", async (reason, dataDir, lines) => {
-    const refusal = await previewWithDataIn(dataDir, ...lines);
+    const refusal = await previewWithDataDir(dataDir, ...lines);
     expect(refusal).toContain(reason);
     expect(refusal).toContain(`cp -a /proc/7/root${dataDir}/. NEW_DIR`);
   });
@@ -238,26 +238,26 @@ describe("a data directory", () => {
     [VOLUME, ["kind=docker", "unit=zk", "restarts=no"]],
     ["/data", ["ExecStartPre={ path=/bin/rm ; argv[]=/bin/rm -f /data/zookeeper_server.pid ; pid=0 }"]],
   ])("that outlives it is accepted: %s", async (dataDir, lines) => {
-    expect(await previewWithDataIn(dataDir, ...lines)).toBe("accepted");
+    expect(await previewWithDataDir(dataDir, ...lines)).toBe("accepted");
   });
 
   test("that also holds the logs is reported once for each server", async () => {
-    edit(OLD, (text) => `${text}\ndataLogDir=/run/user/1000/zk`);
-    const refusal = await previewWithDataIn("/run/user/1000/zk");
+    editConfig(OLD, (text) => `${text}\ndataLogDir=/run/user/1000/zk`);
+    const refusal = await previewWithDataDir("/run/user/1000/zk");
     expect(refusal.match(/set data.*? to NEW_DIR/g)).toEqual(
       OLD.map(() => "set dataDir and dataLogDir to NEW_DIR"),
     );
   });
 
   test("that disappears is the only problem shown, because others advise a restart", async () => {
-    runs(OLD, "serving", { cfg: "leaderServes=no" });
-    const refusal = await previewWithDataIn("/run/user/1000/zk");
+    setServerState(OLD, "serving", { cfg: "leaderServes=no" });
+    const refusal = await previewWithDataDir("/run/user/1000/zk");
     expect(refusal).toContain("data-directory-transient");
     expect(refusal).not.toContain("leaderServes");
   });
 
   test("behind a link that root would not follow is refused before the pause", async () => {
-    for (const name of OLD) fake.runtime.host(name).on(findUnsafeLinks, () => ["/data is a link"]);
-    expect(await previewWithDataIn("/data")).toContain("link-not-trusted");
+    for (const name of OLD) fake.runtime.host(name).on(findUnsafeLinksScript, () => ["/data is a link"]);
+    expect(await previewWithDataDir("/data")).toContain("link-not-trusted");
   });
 });

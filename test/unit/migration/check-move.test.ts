@@ -1,19 +1,19 @@
 /** Tests the problems of a whole-ensemble move that follow from versions and settings alone. */
-import { checkHeap, checkNewer, checkSessions } from "../../../core/migration/preflight/check-move";
+import { checkHeap, checkTargetVersion, checkSessionIds } from "../../../core/migration/preflight/check-move";
 import { formatProblem } from "../../../core/engine/errors";
 import type { Client } from "../../../core/zookeeper/observation/clients";
-import { ensembleOf } from "../../../core/zookeeper/server/ensemble-of";
-import { configOf, ensemble, existing, serving } from "../zookeeper/samples";
+import { toEnsemble } from "../../../core/zookeeper/server/ensemble-of";
+import { buildRunningConfig, buildEnsembleArgs, EXISTING_ENSEMBLE, buildServingFacts } from "../zookeeper/samples";
 import { parseExisting } from "../inputs";
-import { checkForeign, checkSecure } from "../../../core/migration/preflight/clients";
+import { checkForeignClients, checkSecureSetting } from "../../../core/migration/preflight/clients";
 
-const source = ensembleOf("source", parseExisting(existing));
-const extended = { target: ensemble({ zooCfg: { extendedTypesEnabled: "true" } }) };
+const source = toEnsemble("source", parseExisting(EXISTING_ENSEMBLE));
+const extended = { target: buildEnsembleArgs({ zooCfg: { extendedTypesEnabled: "true" } }) };
 
-const end = (address: string) => ({ address, port: 2181 });
+const toSocketEnd = (address: string) => ({ address, port: 2181 });
 
-function facts(version: string, config: Record<string, string> = {}) {
-  const leader = serving(source, "zk-old1", "leader", { config: configOf(config) });
+function buildFacts(version: string, config: Record<string, string> = {}) {
+  const leader = buildServingFacts(source, "zk-old1", "leader", { config: buildRunningConfig(config) });
   return { servers: [leader], leader: leader.server, version };
 }
 
@@ -21,13 +21,13 @@ test.each([
   ["3.4.5", {}, /runs 3\.4\.5: the ids of its sessions begin with 0xff/],
   ["3.4.14", { "server.255": "zk-old1:2888:3888" }, /a server of the id 255/],
 ])("extendedTypesEnabled is refused where sessions look like TTLs: %s %j", (version, config, found) => {
-  expect(checkSessions(extended, facts(version, config))).toEqual([
+  expect(checkSessionIds(extended, buildFacts(version, config))).toEqual([
     expect.objectContaining({
       where: "target.zooCfg.extendedTypesEnabled",
       found: expect.stringMatching(found),
     }),
   ]);
-  expect(checkSessions({ target: ensemble() }, facts(version, config))).toEqual([]);
+  expect(checkSessionIds({ target: buildEnsembleArgs() }, buildFacts(version, config))).toEqual([]);
 });
 
 test.each([
@@ -36,7 +36,7 @@ test.each([
   ["3.9.0-beta", "3.9.0", false],
   ["3.10.0", "3.9.4", true],
 ])("a source of %s and a target of %s: too new is %s", (source, version, tooNew) => {
-  expect(checkNewer({ target: ensemble({ version }) }, { version: source })).toHaveLength(tooNew ? 1 : 0);
+  expect(checkTargetVersion({ target: buildEnsembleArgs({ version }) }, { version: source })).toHaveLength(tooNew ? 1 : 0);
 });
 
 test.each([
@@ -48,14 +48,14 @@ test.each([
     /to the target, and no consumer that it belongs to; .* the target will be stopped/,
   ],
   ["target", "consumersOnly", /to the target, .* end it, or set acceptForeignClients: true/],
-] as const)("a client of the %s that is no consumer, with the fence %s", (left, fence, said) => {
+] as const)("a client of the %s that is no consumer, with the fence %s", (left, fence, expected) => {
   const foreign = {
-    foreign: [{ server: "zk-old1", own: end("10.0.0.11"), peer: end("10.0.0.60") }],
+    foreign: [{ server: "zk-old1", own: toSocketEnd("10.0.0.11"), peer: toSocketEnd("10.0.0.60") }],
     unnamed: new Map(),
   };
-  const problems = checkForeign({ acceptForeignClients: false, fence }, foreign, left).map(formatProblem);
-  expect(problems).toEqual(said ? [expect.stringMatching(said)] : []);
-  expect(checkForeign({ acceptForeignClients: true, fence }, foreign, left)).toEqual([]);
+  const problems = checkForeignClients({ acceptForeignClients: false, fence }, foreign, left).map(formatProblem);
+  expect(problems).toEqual(expected ? [expect.stringMatching(expected)] : []);
+  expect(checkForeignClients({ acceptForeignClients: true, fence }, foreign, left)).toEqual([]);
 });
 
 describe("secure is compared with the port that a consumer is connected to", () => {
@@ -71,21 +71,21 @@ describe("secure is compared with the port that a consumer is connected to", () 
     [both, 2281, [false, true], undefined],
     [tlsOnly, 2281, [false], undefined],
     [{ clientPort: 2181 }, 2181, [false], undefined],
-  ])("source %j, port %d, secure %j", (ports, port, claims, said) => {
+  ])("source %j, port %d, secure %j", (ports, port, claims, expected) => {
     const consumers = claims.map((secure) => ({ kind: "generic", name: "app", secure }));
     const own = { address: "192.0.2.1", port };
-    const ofConsumers = [{ server: "zk-old1", own, peer: end("192.0.2.60"), program, consumers }];
-    const problems = checkSecure(ports, { ofConsumers }).map(formatProblem);
-    expect(problems).toEqual(said ? [expect.stringMatching(said)] : []);
+    const ofConsumers = [{ server: "zk-old1", own, peer: toSocketEnd("192.0.2.60"), program, consumers }];
+    const problems = checkSecureSetting(ports, { ofConsumers }).map(formatProblem);
+    expect(problems).toEqual(expected ? [expect.stringMatching(expected)] : []);
   });
 });
 
 test("extendedTypesEnabled is accepted with any other source", () => {
-  expect(checkSessions(extended, facts("3.4.6", { "server.1": "zk-old1:2888:3888" }))).toEqual([]);
+  expect(checkSessionIds(extended, buildFacts("3.4.6", { "server.1": "zk-old1:2888:3888" }))).toEqual([]);
 });
 
 test("the heap must hold the znodes and their data", () => {
-  const target = ensemble({ jvm: { initialHeap: "1g", maxHeap: "1g" } });
+  const target = buildEnsembleArgs({ jvm: { initialHeap: "1g", maxHeap: "1g" } });
   expect(checkHeap(target, { znodes: 1_000_000, bytes: 100e6 })).toEqual([]);
   expect(checkHeap(target, { znodes: 5_000_000, bytes: 0 })).toMatchObject([{ where: "target.jvm.maxHeap" }]);
   expect(checkHeap(target, { znodes: 2_000, bytes: 2e9 })).toHaveLength(1);

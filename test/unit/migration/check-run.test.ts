@@ -3,56 +3,56 @@
  * port or path.
  */
 import type { Run } from "../../../core/engine/journal";
-import { withSteps } from "../../../core/engine/journal";
+import { mapRunSteps } from "../../../core/engine/journal";
 import type { Operation, Repointing } from "../../../core/engine/operation";
-import { moveTo } from "../../../core/engine/operation";
-import { stepsOf, type JsonObject, type Step } from "../../../core/engine/step";
-import { FORMAT, toStored } from "../../../core/engine/stored-plan";
-import { withChoices } from "../../../core/migration/plan/choices";
-import { checkResume, checkUndo, describeWith, isTrusted } from "../../../core/migration/session/check-run";
+import { createMoveOperation } from "../../../core/engine/operation";
+import { listSteps, type JsonObject, type Step } from "../../../core/engine/step";
+import { JOURNAL_FORMAT, toStoredPlan } from "../../../core/engine/stored-plan";
+import { attachChoices } from "../../../core/migration/plan/choices";
+import { checkResume, checkUndo, createStepDescriber, isTrustedEntry } from "../../../core/migration/session/check-run";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { withConsumers } from "../../../core/migration/plan/consumer-stages";
+import { addConsumerFence } from "../../../core/migration/plan/consumer-stages";
 import { planOperationOffline } from "../../../core/migration/plan/offline";
-import { sidesOf } from "../../../core/migration/state/sides";
+import { getMoveEnsembles } from "../../../core/migration/state/sides";
 import { STRATEGIES } from "../../../core/migration/plan/strategies";
-import { reread, runWith } from "../engine/scene";
-import { ensembleInput, existing, hosts } from "../zookeeper/samples";
-import { askedRoute } from "../../../core/migration/state/route";
+import { rereadFromJournal, buildFakeRun } from "../engine/scene";
+import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
+import { getRequestedRoute } from "../../../core/migration/state/route";
 import { parseMigration } from "../inputs";
 
 const writers = { pause: ["stop-jobs"], resume: ["start-jobs"] };
 const ck = {
   kind: "clickhouse",
   name: "ck",
-  hosts: hosts(["ck1", "ck2"], "10.0.0.31"),
+  hosts: buildHostArgs(["ck1", "ck2"], "10.0.0.31"),
   fence: "stopped",
   writers,
 };
 const pg = {
-  ...{ kind: "pegasus", name: "pg", metas: hosts(["meta1"], "10.0.0.41"), configPath: "/pegasus/config.ini" },
+  ...{ kind: "pegasus", name: "pg", metas: buildHostArgs(["meta1"], "10.0.0.41"), configPath: "/pegasus/config.ini" },
   ...{ method: "recover", start: "start-meta", stop: "stop-meta", shell: "run.sh shell" },
 };
-const asked = (change: object = {}): MigrationArgs =>
-  parseMigration({ source: existing, target: ensembleInput(), consumers: [ck, pg], ...change });
+const buildArgs = (change: object = {}): MigrationArgs =>
+  parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), consumers: [ck, pg], ...change });
 
-const FORWARD = moveTo("target");
+const FORWARD = createMoveOperation("target");
 const OPERATIONS = (["target", "source"] as const).flatMap((to): Operation[] => [
-  moveTo(to),
+  createMoveOperation(to),
   { kind: "repoint", consumer: "ck", to },
   { kind: "repoint", consumer: "pg", to },
 ]);
 
 /** Builds a run in which every step has begun and none has finished. */
-function begun(args: MigrationArgs, operation: Operation = FORWARD): Run {
-  const plan = withChoices({ ...planOperationOffline(args, operation), title: "", operation }, args);
-  return runWith({ plan, begunSteps: stepsOf(plan) });
+function buildBegunRun(args: MigrationArgs, operation: Operation = FORWARD): Run {
+  const plan = attachChoices({ ...planOperationOffline(args, operation), title: "", operation }, args);
+  return buildFakeRun({ plan, begunSteps: listSteps(plan) });
 }
 
 /** Returns the refusal messages for resuming and for undoing the run with these arguments, each empty if accepted. */
-function refusals(run: Run, args: MigrationArgs): string[] {
+function listRefusals(run: Run, args: MigrationArgs): string[] {
   return [checkResume, checkUndo].map((check) => {
     try {
-      check(reread(run, describeWith(args)), args);
+      check(rereadFromJournal(run, createStepDescriber(args)), args);
       return "";
     } catch (error) {
       return (error as Error).message;
@@ -60,8 +60,8 @@ function refusals(run: Run, args: MigrationArgs): string[] {
   });
 }
 
-const changed = (run: Run, kind: string, params: JsonObject, more: Partial<Step> = {}) =>
-  withSteps(run, (step) =>
+const changeStepParams = (run: Run, kind: string, params: JsonObject, more: Partial<Step> = {}) =>
+  mapRunSteps(run, (step) =>
     step.kind === kind ? { ...step, params: { ...step.params, ...params }, ...more } : step,
   );
 
@@ -72,16 +72,16 @@ test.each([
   { strategy: { kind: "none" }, consumers: [pg] },
 ])("every run of $strategy is resumed and undone, and is undone after a change of the strategy", (change) => {
   for (const operation of OPERATIONS) {
-    const run = begun(asked(change), operation);
-    expect(refusals(run, asked(change))).toEqual(["", ""]);
+    const run = buildBegunRun(buildArgs(change), operation);
+    expect(listRefusals(run, buildArgs(change))).toEqual(["", ""]);
     for (const strategy of ["live", "snapshot", { kind: "none" }])
-      expect(refusals(run, asked({ strategy }))[1]).toBe("");
+      expect(listRefusals(run, buildArgs({ strategy }))[1]).toBe("");
   }
 });
 
 test("a run with steps and values that depend on observed facts is resumed and undone", () => {
-  const args = asked();
-  const { from, to } = sidesOf(args, "source");
+  const args = buildArgs();
+  const { from, to } = getMoveEnsembles(args, "source");
   const clients = {
     addresses: ["fe80::1"],
     consumerHosts: [],
@@ -92,16 +92,16 @@ test("a run with steps and values that depend on observed facts is resumed and u
   };
   const move = {
     args: { ...args, acceptForeignClients: true },
-    route: askedRoute(args, "source"),
+    route: getRequestedRoute(args, "source"),
     from,
     to: to.with({ version: "3.4.5", juteMaxBuffer: 7 }),
     clients,
   };
-  const plan = STRATEGIES[move.route.strategy].offline(withConsumers(move, []));
-  expect(stepsOf(plan).map(({ kind }) => kind)).toContain("zk.sessionIds");
-  expect(refusals(runWith({ plan, begunSteps: stepsOf(plan) }), args)).toEqual(["", ""]);
+  const plan = STRATEGIES[move.route.strategy].offline(addConsumerFence(move, []));
+  expect(listSteps(plan).map(({ kind }) => kind)).toContain("zk.sessionIds");
+  expect(listRefusals(buildFakeRun({ plan, begunSteps: listSteps(plan) }), args)).toEqual(["", ""]);
   const found = { earlier: { root: "/pegasus/a b", level: "steady", nodes: [], apps: [] } };
-  expect(refusals(changed(begun(args), "pg.record", found), args)).toEqual(["", ""]);
+  expect(listRefusals(changeStepParams(buildBegunRun(args), "pg.record", found), args)).toEqual(["", ""]);
 });
 
 const REPOINT_CK: Repointing = { kind: "repoint", consumer: "ck", to: "target" };
@@ -113,7 +113,7 @@ test.each<[kind: string, params: JsonObject, operation?: Operation]>([
   ["zk.cleanStaging", { staging: "/" }],
   ["zk.cleanStaging", { staging: "/opt/zookeeper/data" }],
   ["zk.cleanStaging", { staging: ["etc"] }],
-  ["zk.backUpData", { dataDir: existing.dataDir }],
+  ["zk.backUpData", { dataDir: EXISTING_ENSEMBLE.dataDir }],
   ["zk.distribute", { dataDir: ".ssh" }],
   ["zk.closePort", { port: 22 }],
   ["zk.stop", { clientPort: 22 }],
@@ -130,17 +130,17 @@ test.each<[kind: string, params: JsonObject, operation?: Operation]>([
   ],
   ["pg.recover", { flags: "\ndrop orders" }, { ...REPOINT_CK, consumer: "pg" }],
 ])("%s with %j is refused", (...[kind, params, operation]) => {
-  const run = changed(begun(asked(), operation), kind, params, { undo: "nothing" });
-  expect(refusals(run, asked())).toEqual(Array(2).fill(expect.stringContaining("None of it was run")));
+  const run = changeStepParams(buildBegunRun(buildArgs(), operation), kind, params, { undo: "nothing" });
+  expect(listRefusals(run, buildArgs())).toEqual(Array(2).fill(expect.stringContaining("None of it was run")));
 });
 
 test.each<[kind: string, params: JsonObject, host: string]>([
   ["zk.start", { start: "reboot", stop: "reboot" }, "zk-new1"],
-  ["zk.start", { start: existing.start }, "ck1"],
+  ["zk.start", { start: EXISTING_ENSEMBLE.start }, "ck1"],
   ["ck.stop", { restart: "reboot" }, "ck1"],
   ["pg.setBlind", { shell: { run: "reboot", metas: [] } }, "ops"],
   ["user.command", { command: { run: "stop-jobs", on: "zk-new1" }, undo: [] }, "ops"],
-  ["zk.cleanSource", { dataDir: existing.dataDir }, "zk-old1"],
+  ["zk.cleanSource", { dataDir: EXISTING_ENSEMBLE.dataDir }, "zk-old1"],
   ["zk.cleanSource", { side: "source" }, "zk-old1"],
   ["zk.remove", { paths: [] }, "zk-new1"],
   ["zk.start", { side: "source" }, "ck1"],
@@ -148,22 +148,22 @@ test.each<[kind: string, params: JsonObject, host: string]>([
 ])("a move with a forged step %s is refused: %j on %s", (kind, params, host) => {
   const steps = [{ id: "x", host, kind, params, description: "", undo: "" }];
   const plan = { title: "", operation: FORWARD, stages: [{ phase: "prepare" as const, steps }] };
-  expect(refusals(runWith({ plan, begunSteps: steps }), asked())).not.toContain("");
+  expect(listRefusals(buildFakeRun({ plan, begunSteps: steps }), buildArgs())).not.toContain("");
   expect(
-    isTrusted(
-      { event: "begin", format: FORMAT, run: "r", seq: 0, at: "", owner: "", plan: toStored(plan) },
+    isTrustedEntry(
+      { event: "begin", format: JOURNAL_FORMAT, run: "r", seq: 0, at: "", owner: "", plan: toStoredPlan(plan) },
       [],
-      asked(),
+      buildArgs(),
     ),
   ).toBe(false);
 });
 
 test("a repointing cannot have a step that stops a server of an ensemble", () => {
-  const stop = begun(asked()).begunSteps.filter(({ kind, undo }) => kind === "zk.stop" && undo);
-  const read = (operation: Operation) =>
-    runWith({ plan: { title: "", operation, stages: [{ phase: "fence", steps: stop }] }, begunSteps: stop });
-  expect(refusals(read(FORWARD), asked())).toEqual(["", ""]);
-  expect(refusals(read(REPOINT_CK), asked())).toEqual(
+  const stop = buildBegunRun(buildArgs()).begunSteps.filter(({ kind, undo }) => kind === "zk.stop" && undo);
+  const buildRun = (operation: Operation) =>
+    buildFakeRun({ plan: { title: "", operation, stages: [{ phase: "fence", steps: stop }] }, begunSteps: stop });
+  expect(listRefusals(buildRun(FORWARD), buildArgs())).toEqual(["", ""]);
+  expect(listRefusals(buildRun(REPOINT_CK), buildArgs())).toEqual(
     Array(2).fill(expect.stringContaining("[journal-not-trusted]")),
   );
 });
@@ -177,13 +177,13 @@ test.each<[string, JsonObject, boolean]>([
   ["tail", { lastZxid: "1", zxid: "1", end: { log: "../log.1", bytes: 1 } }, false],
   ["no step of the plan", {}, false],
 ])("for %s, the result %j is accepted: %s", (id, result, isAccepted) => {
-  const run = { ...begun(asked()), found: new Map([[id, result]]) };
-  expect(refusals(run, asked()).map((said) => said === "")).toEqual([isAccepted, isAccepted]);
+  const run = { ...buildBegunRun(buildArgs()), found: new Map([[id, result]]) };
+  expect(listRefusals(run, buildArgs()).map((message) => message === "")).toEqual([isAccepted, isAccepted]);
 });
 
 test("no journal has a command, and no step's params have a path or a port", () => {
   const kafka = {
-    ...{ kind: "generic", name: "kafka", hosts: hosts(["k1"], "10.0.0.51"), restart: "OWN-COMMAND" },
+    ...{ kind: "generic", name: "kafka", hosts: buildHostArgs(["k1"], "10.0.0.51"), restart: "OWN-COMMAND" },
     ...{ stop: "OWN-COMMAND", health: "OWN-COMMAND" },
     files: [{ path: "/OWN-PATH/server.properties", key: "zookeeper.connect" }],
   };
@@ -199,60 +199,60 @@ test("no journal has a command, and no step's params have a path or a port", () 
     { strategy: { kind: "none" }, consumers: [meta] },
   ];
   for (const choice of choices) {
-    const args = asked({
+    const args = buildArgs({
       ...choice,
-      source: { ...existing, ...commands, dataDir: "/OWN-PATH/old", clientPort: 32181 },
-      target: ensembleInput({ installDir: "/OWN-PATH/new", dataDir: "/OWN-PATH/data", clientPort: 32181 }),
+      source: { ...EXISTING_ENSEMBLE, ...commands, dataDir: "/OWN-PATH/old", clientPort: 32181 },
+      target: buildEnsembleInput({ installDir: "/OWN-PATH/new", dataDir: "/OWN-PATH/data", clientPort: 32181 }),
       verify: { pg: ["OWN-COMMAND"] },
     });
     for (const operation of [...OPERATIONS, { ...REPOINT_CK, consumer: "kafka" }]) {
-      const plan = toStored(begun(args, operation).plan);
+      const plan = toStoredPlan(buildBegunRun(args, operation).plan);
       expect(JSON.stringify(plan)).not.toContain("OWN-COMMAND");
       // Some step ids contain a path, which is safe because an id is only used as a lookup key.
-      expect(JSON.stringify(stepsOf(plan).map(({ params }) => params))).not.toMatch(/OWN-PATH|32181/);
+      expect(JSON.stringify(listSteps(plan).map(({ params }) => params))).not.toMatch(/OWN-PATH|32181/);
     }
   }
 });
 
 describe("after the user has changed", () => {
-  const run = begun(asked());
+  const run = buildBegunRun(buildArgs());
 
   test("every command, the run is resumed and undone", () => {
     const consumers = [
       { ...ck, restart: "a", stop: "b", writers: { pause: ["c"], resume: [] } },
       { ...pg, start: "d", stop: "e", shell: { run: "f" } },
     ];
-    const now = asked({ source: { ...existing, start: "g", stop: "h" }, consumers });
-    expect(refusals(run, now)[1]).toBe("");
-    expect(refusals(run, asked({ source: { ...existing, start: "g" } }))).toEqual(["", ""]);
+    const now = buildArgs({ source: { ...EXISTING_ENSEMBLE, start: "g", stop: "h" }, consumers });
+    expect(listRefusals(run, now)[1]).toBe("");
+    expect(listRefusals(run, buildArgs({ source: { ...EXISTING_ENSEMBLE, start: "g" } }))).toEqual(["", ""]);
   });
 
   test("a directory, the refusal names the value to restore", () => {
-    const now = asked({ source: { ...existing, dataDir: "/elsewhere" } });
-    for (const refusal of refusals(run, now)) {
-      expect(refusal).toContain(`source.dataDir: found "/elsewhere"; expected "${existing.dataDir}"`);
+    const now = buildArgs({ source: { ...EXISTING_ENSEMBLE, dataDir: "/elsewhere" } });
+    for (const refusal of listRefusals(run, now)) {
+      expect(refusal).toContain(`source.dataDir: found "/elsewhere"; expected "${EXISTING_ENSEMBLE.dataDir}"`);
       expect(refusal).toContain("[run-place-changed]");
     }
   });
 
   test("a consumer's file path, the move is undone, but not the repointing that edited the old file", () => {
-    const now = asked({ consumers: [ck, { ...pg, configPath: "/other.ini" }] });
-    expect(refusals(run, now)[1]).toBe("");
-    expect(refusals(begun(asked(), { ...REPOINT_CK, consumer: "pg" }), now)[1]).toContain(
+    const now = buildArgs({ consumers: [ck, { ...pg, configPath: "/other.ini" }] });
+    expect(listRefusals(run, now)[1]).toBe("");
+    expect(listRefusals(buildBegunRun(buildArgs(), { ...REPOINT_CK, consumer: "pg" }), now)[1]).toContain(
       `consumers.pg.configPath: found "/other.ini"; expected "${pg.configPath}"`,
     );
   });
 
   test("the hosts of a consumer, the run is undone", () => {
-    const fewer = { ...ck, hosts: hosts(["ck2"], "10.0.0.32") };
-    expect(refusals(run, asked({ consumers: [fewer, pg] }))[1]).toBe("");
+    const fewer = { ...ck, hosts: buildHostArgs(["ck2"], "10.0.0.32") };
+    expect(listRefusals(run, buildArgs({ consumers: [fewer, pg] }))[1]).toBe("");
   });
 
   test("the consumers, its writers must be resumed first; then the run is undone without its hosts", () => {
-    const without = asked({ consumers: [pg] });
-    expect(refusals(run, without)[1]).toContain('{"consumer":"ck","list":"pause"');
+    const without = buildArgs({ consumers: [pg] });
+    expect(listRefusals(run, without)[1]).toContain('{"consumer":"ck","list":"pause"');
     const resumed = { ...run, begunSteps: run.begunSteps.filter(({ kind }) => kind !== "user.command") };
-    const { run: left, skipped } = checkUndo(reread(resumed, describeWith(without)), without);
+    const { run: left, skipped } = checkUndo(rereadFromJournal(resumed, createStepDescriber(without)), without);
     expect(skipped.map(({ id }) => id)).toEqual(["stop ck ck1", "stop ck ck2"]);
     expect(left.begunSteps.filter(({ kind, undo }) => kind === "ck.stop" && undo !== undefined)).toEqual([]);
   });

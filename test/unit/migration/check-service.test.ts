@@ -2,11 +2,11 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { known } from "../../../core/engine/fact";
+import { knownFact } from "../../../core/engine/fact";
 import { checkServiceCommands } from "../../../core/migration/preflight/check-service";
 import { fakeEnsemble } from "../runtime";
-import { shellHost } from "../shell";
-import { configOf, serving } from "../zookeeper/samples";
+import { createShellHost } from "../shell";
+import { buildRunningConfig, buildServingFacts } from "../zookeeper/samples";
 
 let folder: string;
 beforeEach(() => (folder = mkdtempSync(join(tmpdir(), "check-service-"))));
@@ -14,11 +14,11 @@ afterEach(() => rmSync(folder, { recursive: true }));
 
 async function checkStartCommand(start: string): Promise<string[]> {
   writeFileSync(join(folder, "zoo.cfg"), "dataDir=/data\n");
-  const host = shellHost("zk1");
-  const ensemble = fakeEnsemble("source", ["zk1"], { start }).on({ host: () => host, hostNames: ["zk1"] });
-  const server = serving(ensemble, "zk1", "leader", {
-    process: known({ pid: process.pid, args: ["java"] }),
-    config: configOf({}, join(folder, "zoo.cfg")),
+  const host = createShellHost("zk1");
+  const ensemble = fakeEnsemble("source", ["zk1"], { start }).withHosts({ host: () => host, hostNames: ["zk1"] });
+  const server = buildServingFacts(ensemble, "zk1", "leader", {
+    process: knownFact({ pid: process.pid, args: ["java"] }),
+    config: buildRunningConfig({}, join(folder, "zoo.cfg")),
   });
   return (await checkServiceCommands(ensemble, { servers: [server] })).map(({ found }) => found);
 }

@@ -1,14 +1,14 @@
 /** Tests argument changes after a run was planned. A resumed run adopts some changes, and others require a new plan. */
 import type { Run } from "../../../core/engine/journal";
 import type { Operation } from "../../../core/engine/operation";
-import { moveTo } from "../../../core/engine/operation";
-import { stepsOf } from "../../../core/engine/step";
-import { describeWith } from "../../../core/migration/session/check-run";
-import { withChoices } from "../../../core/migration/plan/choices";
+import { createMoveOperation } from "../../../core/engine/operation";
+import { listSteps } from "../../../core/engine/step";
+import { createStepDescriber } from "../../../core/migration/session/check-run";
+import { attachChoices } from "../../../core/migration/plan/choices";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { planOf, reread, runWith } from "../engine/scene";
-import { ensembleInput, existing } from "../zookeeper/samples";
+import { buildTestPlan, rereadFromJournal, buildFakeRun } from "../engine/scene";
+import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 
 const connection = { host: "10.0.0.30" };
@@ -22,17 +22,17 @@ const clickhouse = {
 type Change = { readonly source?: object; readonly consumer?: object; readonly migration?: object };
 const args = ({ source, consumer, migration }: Change = {}): MigrationArgs =>
   parseMigration({
-    source: { ...existing, ...source },
-    target: ensembleInput(),
+    source: { ...EXISTING_ENSEMBLE, ...source },
+    target: buildEnsembleInput(),
     consumers: [{ ...clickhouse, ...consumer }],
     fence: "consumersOnly",
     ...migration,
   });
 
-const fingerprintOf = (args: MigrationArgs, operation: Operation) =>
-  withChoices({ ...planOf(), operation }, args).choices;
+const getFingerprint = (args: MigrationArgs, operation: Operation) =>
+  attachChoices({ ...buildTestPlan(), operation }, args).choices;
 
-const BACK = moveTo("source");
+const BACK = createMoveOperation("source");
 const REPOINT: Operation = { kind: "repoint", consumer: "ck", to: "target" };
 
 test.each<[string, Change]>([
@@ -42,7 +42,7 @@ test.each<[string, Change]>([
   ["a host's login", { consumer: { hosts: { ck1: { connection: { ...connection, user: "ops" } } } } }],
   ["the side that is wanted", { migration: { active: "source" } }],
 ])("an unfinished move is resumed after a change of %s", (_what, change) => {
-  expect(fingerprintOf(args(change), BACK)).toBe(fingerprintOf(args(), BACK));
+  expect(getFingerprint(args(change), BACK)).toBe(getFingerprint(args(), BACK));
 });
 
 test.each<[string, Change]>([
@@ -56,36 +56,36 @@ test.each<[string, Change]>([
     "the hosts of a consumer",
     { consumer: { hosts: { ck1: { connection }, ck2: { connection: { host: "10.0.0.31" } } } } },
   ],
-  ["the target's version", { migration: { target: ensembleInput({ version: "3.8.6" }) } }],
+  ["the target's version", { migration: { target: buildEnsembleInput({ version: "3.8.6" }) } }],
   ["what may be lost", { migration: { acceptDataLoss: true } }],
 ])("an unfinished move is replanned after a change of %s", (_what, change) => {
-  expect(fingerprintOf(args(change), BACK)).not.toBe(fingerprintOf(args(), BACK));
+  expect(getFingerprint(args(change), BACK)).not.toBe(getFingerprint(args(), BACK));
 });
 
 test("a repointing is replanned after a change of its file or its verify commands", () => {
-  const before = fingerprintOf(args(), REPOINT);
-  expect(fingerprintOf(args({ consumer: { restart: "other" } }), REPOINT)).toBe(before);
-  expect(fingerprintOf(args({ consumer: { configPath: "/etc/other.xml" } }), REPOINT)).not.toBe(before);
-  expect(fingerprintOf(args({ migration: { verify: { ck: ["true"] } } }), REPOINT)).not.toBe(before);
+  const before = getFingerprint(args(), REPOINT);
+  expect(getFingerprint(args({ consumer: { restart: "other" } }), REPOINT)).toBe(before);
+  expect(getFingerprint(args({ consumer: { configPath: "/etc/other.xml" } }), REPOINT)).not.toBe(before);
+  expect(getFingerprint(args({ migration: { verify: { ck: ["true"] } } }), REPOINT)).not.toBe(before);
 });
 
 test("remaining steps and undos use the current commands, while stored params stay unchanged", () => {
-  const { plan, begunSteps } = reread(
-    begun(args()),
-    describeWith(
+  const { plan, begunSteps } = rereadFromJournal(
+    buildBegunRun(args()),
+    createStepDescriber(
       args({
         source: { start: "service zookeeper start", dataDir: "/elsewhere" },
         consumer: { restart: "fixed", writers: { pause: ["stop-jobs"], resume: ["fixed-resume"] } },
       }),
     ),
   );
-  const step = (id: string) => stepsOf(plan).find((candidate) => candidate.id === id);
-  expect(step("start zk-old1")?.params).toEqual({ side: "source", follows: false });
-  expect(step("pause writers of ck 1")).toMatchObject({
+  const findStep = (id: string) => listSteps(plan).find((candidate) => candidate.id === id);
+  expect(findStep("start zk-old1")?.params).toEqual({ side: "source", isReplicating: false });
+  expect(findStep("pause writers of ck 1")).toMatchObject({
     undo: "fixed-resume",
     params: { consumer: "ck", list: "pause", index: 0 },
   });
-  expect(begunSteps).toEqual(stepsOf(plan));
+  expect(begunSteps).toEqual(listSteps(plan));
   expect(plan.stages.every(({ steps }) => steps.every((stageStep) => begunSteps.includes(stageStep)))).toBe(
     true,
   );
@@ -100,18 +100,18 @@ const pegasus = {
 };
 
 test("changing Pegasus's shell command needs no new plan, and no step stores the command", () => {
-  const asking = (shell: string) => args({ migration: { consumers: [{ ...pegasus, shell }] } });
-  expect(fingerprintOf(asking("fixed.sh shell"), BACK)).toBe(fingerprintOf(asking("run.sh shell"), BACK));
-  expect(JSON.stringify(begun(asking("run.sh shell")).plan)).not.toContain("run.sh");
+  const buildArgsWithShell = (shell: string) => args({ migration: { consumers: [{ ...pegasus, shell }] } });
+  expect(getFingerprint(buildArgsWithShell("fixed.sh shell"), BACK)).toBe(getFingerprint(buildArgsWithShell("run.sh shell"), BACK));
+  expect(JSON.stringify(buildBegunRun(buildArgsWithShell("run.sh shell")).plan)).not.toContain("run.sh");
 });
 
 test("the fingerprint covers a Pegasus cluster without reading its files", () => {
-  const by = (method: string) => args({ migration: { consumers: [{ ...pegasus, method }] } });
-  expect(fingerprintOf(by("copy"), BACK)).toBe(fingerprintOf(by("copy"), BACK));
-  expect(fingerprintOf(by("copy"), BACK)).not.toBe(fingerprintOf(by("recover"), BACK));
+  const buildArgsWithMethod = (method: string) => args({ migration: { consumers: [{ ...pegasus, method }] } });
+  expect(getFingerprint(buildArgsWithMethod("copy"), BACK)).toBe(getFingerprint(buildArgsWithMethod("copy"), BACK));
+  expect(getFingerprint(buildArgsWithMethod("copy"), BACK)).not.toBe(getFingerprint(buildArgsWithMethod("recover"), BACK));
 });
 
-function begun(asked: MigrationArgs): Run {
+function buildBegunRun(asked: MigrationArgs): Run {
   const plan = planMoveOffline(asked, "source");
-  return runWith({ plan, begunSteps: stepsOf(plan) });
+  return buildFakeRun({ plan, begunSteps: listSteps(plan) });
 }

@@ -1,9 +1,9 @@
 /** Tests how the preflight separates the consumers' connections from those of other clients. */
-import { CLICKHOUSE, fake, migration, NEW, OLD, runs } from "./fake-migration";
+import { CLICKHOUSE, fake, buildMigrationArgs, NEW, OLD, setServerState } from "./fake-migration";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { readSocketsScript } from "../../../core/host/sockets";
-import { argumentsOf } from "../../../core/migration/state/args";
-import { checkForeign, sortClients } from "../../../core/migration/preflight/clients";
+import { toStepArguments } from "../../../core/migration/state/args";
+import { checkForeignClients, classifyClients } from "../../../core/migration/preflight/clients";
 import { formatClient } from "../../../core/zookeeper/observation/clients";
 import { observeEnsemble } from "../../../core/zookeeper/observation/observe";
 import { FakeHost } from "../runtime";
@@ -27,15 +27,15 @@ function setProcesses(name: string, ...processes: FakeProcess[]): void {
   fakeSockets(fake.runtime.host(name), { processes });
 }
 
-async function sort(options: object, side: ActiveSide = "source") {
-  const args = migration(options);
-  const runtime = fake.runtime.having(argumentsOf(args));
+async function classify(options: object, side: ActiveSide = "source") {
+  const args = buildMigrationArgs(options);
+  const runtime = fake.runtime.withArguments(toStepArguments(args));
   const ensemble = runtime.ensemble(side);
-  const clients = await sortClients({ runtime, args }, ensemble, await observeEnsemble(ensemble));
+  const clients = await classifyClients({ runtime, args }, ensemble, await observeEnsemble(ensemble));
   return {
     ofConsumers: clients.ofConsumers.map(({ peer }) => peer.port),
     foreign: clients.foreign.map(formatClient),
-    refusals: checkForeign(args, clients, side).map(({ code }) => code),
+    refusals: checkForeignClients(args, clients, side).map(({ code }) => code),
   };
 }
 
@@ -44,7 +44,7 @@ beforeEach(() => fake.runtime.host("ck1").files.set("/proc/net/fib_trie", format
 test("a connection from a consumer's host without a known process is foreign, and is refused", async () => {
   setConnections("zk-old1", "10.0.0.11:2181", () => ["10.0.0.31:40001", "10.0.0.31:40002"]);
   setProcesses("ck1", CLICKHOUSE_PROCESS);
-  expect(await sort({ consumers: [CLICKHOUSE] })).toEqual({
+  expect(await classify({ consumers: [CLICKHOUSE] })).toEqual({
     ofConsumers: [40001],
     foreign: ["10.0.0.31"],
     refusals: ["foreign-clients"],
@@ -55,14 +55,14 @@ test("a connection that closes before its host's processes are listed is not rep
   const isListed = () =>
     fake.runtime
       .host("ck1")
-      .callsTo(readSocketsScript)
+      .getCalls(readSocketsScript)
       .some(({ owners }) => owners === "all");
   setConnections("zk-old1", "10.0.0.11:2181", () => [
     "10.0.0.31:40001",
     ...(isListed() ? [] : ["10.0.0.31:40002"]),
   ]);
   setProcesses("ck1", CLICKHOUSE_PROCESS);
-  expect(await sort({ consumers: [CLICKHOUSE] })).toEqual({
+  expect(await classify({ consumers: [CLICKHOUSE] })).toEqual({
     ofConsumers: [40001],
     foreign: [],
     refusals: [],
@@ -72,7 +72,7 @@ test("a connection that closes before its host's processes are listed is not rep
 test("a consumer in a container is recognised behind the NAT of a host that is declared by its name", async () => {
   setConnections("zk-old1", "10.0.0.11:2181", () => ["10.0.0.31:40001"]);
   setProcesses("ck1", { ...CLICKHOUSE_PROCESS, sockets: [["172.17.0.2:40001", "10.0.0.11:2181"]] });
-  expect(await sort({ consumers: [CLICKHOUSE] })).toEqual({
+  expect(await classify({ consumers: [CLICKHOUSE] })).toEqual({
     ofConsumers: [40001],
     foreign: [],
     refusals: [],
@@ -85,17 +85,17 @@ test.each([
 ] as const)(
   "a connection to the %s from a consumer's unreachable host is nobody's, and blocks only a move forward",
   async (side, server, own, refusals) => {
-    runs(NEW, "serving");
+    setServerState(NEW, "serving");
     fake.runtime.hosts.set("ck1", Object.assign(new FakeHost("ck1", "10.0.0.31"), { down: "no route" }));
     setConnections(server, own, () => ["10.0.0.31:40001"]);
-    expect(await sort({ consumers: [CLICKHOUSE] }, side)).toEqual({ ofConsumers: [], foreign: [], refusals });
+    expect(await classify({ consumers: [CLICKHOUSE] }, side)).toEqual({ ofConsumers: [], foreign: [], refusals });
   },
 );
 
 describe("after a move", () => {
   beforeEach(() => {
-    runs(OLD, "stopped");
-    runs(NEW, "serving");
+    setServerState(OLD, "stopped");
+    setServerState(NEW, "serving");
   });
 
   test("a client on an old host is foreign if it dials the target, and not if it is forwarded", async () => {
@@ -105,7 +105,7 @@ describe("after a move", () => {
       { pid: 70, command: "direct", sockets: [["10.0.0.11:40001", "10.0.0.21:2181"]] },
       { pid: 80, command: "forwarded", sockets: [["10.0.0.11:40002", "10.0.0.11:2181"]] },
     );
-    const { foreign } = await sort({ forwardClientPort: true }, "target");
+    const { foreign } = await classify({ forwardClientPort: true }, "target");
     expect(foreign).toEqual(["direct of the user app on zk-old1"]);
   });
 });

@@ -1,88 +1,88 @@
 /** A secret argument must not appear in the journal, the progress output or errors. */
-import { caller, CLICKHOUSE, fake, migration, NEW, OLD } from "./fake-migration";
+import { caller, CLICKHOUSE, fake, buildMigrationArgs, NEW, OLD } from "./fake-migration";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { inspect } from "node:util";
 import { commandSteps } from "../../../core/consumers/steps/command";
-import { moveTo } from "../../../core/engine/operation";
-import { stepsOf, type Plan, type Step } from "../../../core/engine/step";
-import { folderOf } from "../../../core/journal/folder";
-import { migrationId, type MigrationArgs } from "../../../core/migration/state/args";
+import { createMoveOperation } from "../../../core/engine/operation";
+import { listSteps, type Plan, type Step } from "../../../core/engine/step";
+import { getMigrationDirectory } from "../../../core/journal/folder";
+import { getMigrationId, type MigrationArgs } from "../../../core/migration/state/args";
 import { moveData } from "../../../core/migration/operations/move";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { logged } from "../../../core/migration/review/progress-log";
+import { addProgressLog } from "../../../core/migration/review/progress-log";
 import { withMigrationSession } from "../../../core/migration/session/open";
 import type { UserCommand } from "../../../core/host/contract";
 import { ensembleSchema } from "../../../core/zookeeper/config/args";
-import { ensembleInput, existing } from "../zookeeper/samples";
+import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { collectMigrationSecrets } from "../../../core/migration/session/secrets";
-import { conceal } from "../../../core/report/conceal";
+import { concealSecrets } from "../../../core/report/conceal";
 
-const withPassword = (password: string, more: object = {}) =>
-  migration({ consumers: [{ ...CLICKHOUSE, query: { password }, ...more }] });
-const planOf = (steps: readonly Step[]): Plan => ({
+const buildArgsWithPassword = (password: string, more: object = {}) =>
+  buildMigrationArgs({ consumers: [{ ...CLICKHOUSE, query: { password }, ...more }] });
+const buildPlan = (steps: readonly Step[]): Plan => ({
   title: "t",
-  operation: moveTo("target"),
+  operation: createMoveOperation("target"),
   stages: [{ phase: "prepare", steps }],
 });
 
-function verifying(password: string, verify: readonly UserCommand[]) {
-  const args = migration({
+function buildVerifyRun(password: string, verify: readonly UserCommand[]) {
+  const args = buildMigrationArgs({
     consumers: [{ ...CLICKHOUSE, query: { password } }],
     verify: { ck: verify },
   });
-  return { args, plan: planOf(commandSteps({ consumer: args.consumers[0]!, verify }, "verify")) };
+  return { args, plan: buildPlan(commandSteps({ consumer: args.consumers[0]!, verify }, "verify")) };
 }
 
-function journalsWith(args: MigrationArgs, text: string): string[] {
-  const journal = `${folderOf(migrationId(args))}/journal.jsonl`;
+function findJournalsContaining(args: MigrationArgs, text: string): string[] {
+  const journal = `${getMigrationDirectory(getMigrationId(args))}/journal.jsonl`;
   return [...OLD, ...NEW].filter((name) => fake.runtime.host(name).files.get(journal)?.includes(text));
 }
 
 test("a failed command that prints a secret leaves it in no journal and no log", async () => {
   writeFileSync(join(fake.folder, "client.xml"), "<password>hunter2</password>");
-  const { args, plan } = verifying("hunter2", [{ run: `cat ${fake.folder}/client.xml; false` }]);
-  const progress = logged(caller, fake.folder);
+  const { args, plan } = buildVerifyRun("hunter2", [{ run: `cat ${fake.folder}/client.xml; false` }]);
+  const progress = addProgressLog(caller, fake.folder);
   // `withMoveRecovery` logs the error's message in the same way.
   await withMigrationSession(args, progress, (session) => session.run(plan)).catch((error: Error) =>
-    progress.say(error.message),
+    progress.log(error.message),
   );
-  const journals = journalsWith(args, "hunter2");
+  const journals = findJournalsContaining(args, "hunter2");
   const log = readFileSync(join(fake.folder, "progress.log"), "utf8").includes("hunter2");
   expect({ journals, log }).toEqual({ journals: [], log: false });
 });
 
 test("a secret appears in no matched text, quoted output, progress line or error cause", async () => {
   const run = `echo 'hunter"2'`;
-  const { args, plan } = verifying('hunter"2', [
+  const { args, plan } = buildVerifyRun('hunter"2', [
     { run, expect: "h.*" },
     { run, expect: "other" },
   ]);
-  const said: string[] = [];
-  const error: unknown = await withMigrationSession(args, { say: (line) => said.push(line) }, (session) =>
+  const lines: string[] = [];
+  const error: unknown = await withMigrationSession(args, { log: (line) => lines.push(line) }, (session) =>
     session.run(plan),
   ).catch((failure: unknown) => failure);
-  expect(said.join()).toContain("echo '•••'");
+  expect(lines.join()).toContain("echo '•••'");
   expect(inspect(error)).toContain("matches /other/");
-  expect([...said, (error as Error).stack, inspect((error as Error).cause)].join()).not.toContain("hunter");
-  expect(journalsWith(args, "hunter")).toEqual([]);
+  expect([...lines, (error as Error).stack, inspect((error as Error).cause)].join()).not.toContain("hunter");
+  expect(findJournalsContaining(args, "hunter")).toEqual([]);
 });
 
 test("a run is undone from its journal, though its commands and paths have the password in them", async () => {
   const proof = join(fake.folder, "zookeeper");
-  const args = withPassword("zookeeper", { writers: { pause: ["false"], resume: [`touch ${proof}`] } });
+  const args = buildArgsWithPassword("zookeeper", { writers: { pause: ["false"], resume: [`touch ${proof}`] } });
   const move = planMoveOffline(args, "target");
-  const pause = stepsOf(move).filter(({ kind }) => kind === "user.command");
-  const plan = { ...move, stages: [...planOf(pause).stages, ...move.stages.slice(0, 3)] };
+  const pause = listSteps(move).filter(({ kind }) => kind === "user.command");
+  const plan = { ...move, stages: [...buildPlan(pause).stages, ...move.stages.slice(0, 3)] };
   await expect(withMigrationSession(args, caller, (session) => session.run(plan))).rejects.toThrow("false");
-  expect(journalsWith(args, proof)).toEqual([]);
+  expect(findJournalsContaining(args, proof)).toEqual([]);
   await moveData(args, "source", caller);
   expect(existsSync(proof)).toBe(true);
 });
 
 test("a secret is found in an item of jvm.flags that has two flags", () => {
   const flags = ["-Da=b -Dzookeeper.ssl.keyStore.password=hunter2"];
-  expect(ensembleSchema.safeParse(ensembleInput({ jvm: { flags } })).success).toBe(false);
+  expect(ensembleSchema.safeParse(buildEnsembleInput({ jvm: { flags } })).success).toBe(false);
 });
 
 describe("the content of files", () => {
@@ -99,8 +99,8 @@ describe("the content of files", () => {
     ["localPath", writeLocal],
   ])("is concealed when it is given as %s, also if only a password is printed", (_, giveContent) => {
     const files = { jaas: { path: "/etc/zk/jaas.conf", ...giveContent() } };
-    const secrets = collectMigrationSecrets(migration({ target: ensembleInput({ files }) }));
-    expect(conceal([JAAS, "the password is hunter2", "/etc/zk/jaas.conf"], secrets)).toEqual([
+    const secrets = collectMigrationSecrets(buildMigrationArgs({ target: buildEnsembleInput({ files }) }));
+    expect(concealSecrets([JAAS, "the password is hunter2", "/etc/zk/jaas.conf"], secrets)).toEqual([
       "•••",
       "the password is •••",
       "/etc/zk/jaas.conf",
@@ -110,9 +110,9 @@ describe("the content of files", () => {
 
 test("the secrets of both ensembles and the consumers are all collected", () => {
   const login = (host: string, password: string) => ({ connection: { host, password } });
-  const args = migration({
-    source: { ...existing, hosts: { "zk-old1": login("10.0.0.11", "secret-1") } },
-    target: ensembleInput({ secretSettings: { "ssl.keyStore.password": "secret-2" } }),
+  const args = buildMigrationArgs({
+    source: { ...EXISTING_ENSEMBLE, hosts: { "zk-old1": login("10.0.0.11", "secret-1") } },
+    target: buildEnsembleInput({ secretSettings: { "ssl.keyStore.password": "secret-2" } }),
     consumers: [
       { ...CLICKHOUSE, hosts: { ck1: login("10.0.0.31", "secret-3") }, query: { password: "secret-4" } },
     ],
@@ -121,7 +121,7 @@ test("the secrets of both ensembles and the consumers are all collected", () => 
 });
 
 test("a failed command shows the end of both streams", async () => {
-  const { args, plan } = verifying("hunter22", [{ run: "echo no route to db; seq 20 >&2; exit 3" }]);
+  const { args, plan } = buildVerifyRun("hunter22", [{ run: "echo no route to db; seq 20 >&2; exit 3" }]);
   await expect(withMigrationSession(args, caller, (session) => session.run(plan))).rejects.toThrow(
     /exit code 3: no route to db\n15\n/,
   );

@@ -1,40 +1,40 @@
 /** Tests drift detection for a repointed consumer's file that is modified, unchanged or unreachable. */
-import { argumentsOf } from "../../../core/migration/state/args";
+import { toStepArguments } from "../../../core/migration/state/args";
 import type { Operation } from "../../../core/engine/operation";
-import { folderOf } from "../../../core/journal/folder";
-import { readDrift } from "../../../core/migration/operations/consumer-drift";
+import { getMigrationDirectory } from "../../../core/journal/folder";
+import { readConsumerDrift } from "../../../core/migration/operations/consumer-drift";
 import { readHistory } from "../../../core/migration/state/history";
-import { planOf, runWith } from "../engine/scene";
+import { buildTestPlan, buildFakeRun } from "../engine/scene";
 import { FakeRuntime } from "../runtime";
-import { ensembleInput, existing, hosts } from "../zookeeper/samples";
+import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 
 const PATH = "/etc/clickhouse-server/metrika.xml";
 const migration = parseMigration({
-  source: existing,
-  target: ensembleInput(),
-  consumers: { ck: { kind: "clickhouse", hosts: hosts(["ck1", "ck2"], "10.0.0.31"), configPath: PATH } },
+  source: EXISTING_ENSEMBLE,
+  target: buildEnsembleInput(),
+  consumers: { ck: { kind: "clickhouse", hosts: buildHostArgs(["ck1", "ck2"], "10.0.0.31"), configPath: PATH } },
 });
 
-function driftOn(runtime: FakeRuntime, ...runs: Operation[]) {
+function readDriftAfterRuns(runtime: FakeRuntime, ...runs: Operation[]) {
   const [consumer] = migration.consumers;
   if (!consumer) throw new Error("no consumer");
   const history = readHistory(
-    runs.map((operation) => runWith({ plan: { ...planOf(), operation }, outcome: "done" })),
+    runs.map((operation) => buildFakeRun({ plan: { ...buildTestPlan(), operation }, outcome: "done" })),
   );
-  return readDrift(runtime.having(argumentsOf(migration)), { consumer, migration, to: "target" }, history);
+  return readConsumerDrift(runtime.withArguments(toStepArguments(migration)), { consumer, migration, to: "target" }, history);
 }
 
 const REPOINTED: Operation = { kind: "repoint", consumer: "ck", to: "target" };
 
 test("an unreachable host is reported, and not treated as unchanged", async () => {
   const runtime = new FakeRuntime(["ck1", "ck2"]);
-  runtime.host("ck1").files.set(PATH, Buffer.from(naming("10.9.9.9")));
+  runtime.host("ck1").files.set(PATH, Buffer.from(buildConfigXml("10.9.9.9")));
   runtime
     .host("ck1")
-    .files.set(`${folderOf(runtime.migration)}/originals${PATH}`, Buffer.from(naming("10.0.0.11")));
+    .files.set(`${getMigrationDirectory(runtime.migration)}/originals${PATH}`, Buffer.from(buildConfigXml("10.0.0.11")));
   runtime.host("ck2").down = "no route to it";
-  expect(await driftOn(runtime, REPOINTED)).toEqual({
+  expect(await readDriftAfterRuns(runtime, REPOINTED)).toEqual({
     changed: [
       expect.stringContaining(`ck1:${PATH} was changed since it was repointed: it names 10.9.9.9:2181`),
     ],
@@ -44,9 +44,9 @@ test("an unreachable host is reported, and not treated as unchanged", async () =
 });
 
 test("a consumer that was never repointed has no drift", async () => {
-  expect(await driftOn(new FakeRuntime([]))).toEqual({ changed: [], hosts: [], unseen: [] });
+  expect(await readDriftAfterRuns(new FakeRuntime([]))).toEqual({ changed: [], hosts: [], unseen: [] });
 });
 
-function naming(address: string): string {
+function buildConfigXml(address: string): string {
   return `<yandex><zookeeper-servers><node index="1"><host>${address}</host><port>2181</port></node></zookeeper-servers></yandex>`;
 }

@@ -1,40 +1,40 @@
 /** Tests when the values saved before a move are reused, and when the running servers are queried again. */
-import { caller, fake, migration, NEW, OLD, runs } from "./fake-migration";
-import { moveTo } from "../../../core/engine/operation";
+import { caller, fake, buildMigrationArgs, NEW, OLD, setServerState } from "./fake-migration";
+import { createMoveOperation } from "../../../core/engine/operation";
 import { writeDiscovered } from "../../../core/journal/discovered";
-import { migrationId } from "../../../core/migration/state/args";
+import { getMigrationId } from "../../../core/migration/state/args";
 import { migrationSchema } from "../../../core/migration/state/schema";
 import { discoverMigration, dropCachedDiscovery } from "../../../core/migration/session/discover";
 import { withMigrationSession } from "../../../core/migration/session/open";
-import { ensembleInput, existing } from "../zookeeper/samples";
+import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
 const EARLIER_DATA_DIR = "/full-disk";
 const written = migrationSchema.parse({
-  source: { ...existing, dataDir: undefined },
-  target: ensembleInput(),
+  source: { ...EXISTING_ENSEMBLE, dataDir: undefined },
+  target: buildEnsembleInput(),
 });
 const discoverDataDir = async () => (await discoverMigration(written)).source.dataDir;
 
 beforeEach(async () => {
-  dropCachedDiscovery(migrationId(written));
-  runs(OLD, "serving", { cfg: "clientPort=2181" });
+  dropCachedDiscovery(getMigrationId(written));
+  setServerState(OLD, "serving", { cfg: "clientPort=2181" });
   const hosts = OLD.map((name) => fake.runtime.host(name));
   for (const host of hosts) host.run = async () => ({ code: 0, stdout: "", stderr: "" });
-  await writeDiscovered(hosts, migrationId(written), { source: { dataDir: EARLIER_DATA_DIR }, target: {} });
+  await writeDiscovered(hosts, getMigrationId(written), { source: { dataDir: EARLIER_DATA_DIR }, target: {} });
 });
 
 test("while the source is active, its servers are discovered as they run now", async () => {
-  expect(await discoverDataDir()).toBe(existing.dataDir);
+  expect(await discoverDataDir()).toBe(EXISTING_ENSEMBLE.dataDir);
 });
 
 test("the earlier values stand in for a source that is active but stopped", async () => {
-  runs(OLD, "stopped");
+  setServerState(OLD, "stopped");
   expect(await discoverDataDir()).toBe(EARLIER_DATA_DIR);
 });
 
 test("once the target is active, the earlier values count even if the source runs again", async () => {
-  const plan = { title: "move", operation: moveTo("target"), stages: [] };
-  await withMigrationSession(migration(), caller, (session) => session.run(plan));
+  const plan = { title: "move", operation: createMoveOperation("target"), stages: [] };
+  await withMigrationSession(buildMigrationArgs(), caller, (session) => session.run(plan));
   expect(await discoverDataDir()).toBe(EARLIER_DATA_DIR);
 });
 

@@ -5,7 +5,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { stepsOf, type Step } from "../../../core/engine/step";
+import { listSteps, type Step } from "../../../core/engine/step";
 import { readHistory } from "../../../core/migration/state/history";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
@@ -17,23 +17,23 @@ import { findManagementSignsScript } from "../../../core/migration/preflight/man
 import { listScheduledJobsScript } from "../../../core/migration/preflight/scheduled-jobs";
 import { inspectInstallationScript } from "../../../core/migration/session/discover";
 import { handlers } from "../../../core/migration/session/handlers";
-import { argumentsOf } from "../../../core/migration/state/args";
+import { toStepArguments } from "../../../core/migration/state/args";
 import { inspectJavaScript } from "../../../core/zookeeper/steps/install/java";
 import { inspectHostScript } from "../../../core/zookeeper/steps/install/preflight";
-import { runWith } from "../engine/scene";
+import { buildFakeRun } from "../engine/scene";
 import { fakeEmptyFirewall } from "../firewall";
-import { shellHost } from "../shell";
-import { contextOf, FakeRuntime, type FakeHost } from "../runtime";
-import { answering, type State } from "../zookeeper/answering";
-import { ensemble, ensembleInput, existing, hosts } from "../zookeeper/samples";
+import { createShellHost } from "../shell";
+import { createTestContext, FakeRuntime, type FakeHost } from "../runtime";
+import { createFakeServerSocket, type FakeServerState } from "../zookeeper/answering";
+import { buildEnsembleArgs, buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 import { createServerSockets, fakeServerProcess, fakeSockets, formatOwnAddress } from "../sockets";
 import { fakeDataDirectory } from "../data-files";
 
 export const OLD = ["zk-old1", "zk-old2", "zk-old3"];
 export const NEW = ["zk-new1", "zk-new2", "zk-new3"];
-export const CLICKHOUSE = { kind: "clickhouse", name: "ck", hosts: hosts(["ck1"], "10.0.0.31") };
-export const caller = { say: () => undefined };
+export const CLICKHOUSE = { kind: "clickhouse", name: "ck", hosts: buildHostArgs(["ck1"], "10.0.0.31") };
+export const caller = { log: () => undefined };
 
 /** Reset before each test. The source serves, and the target is stopped. */
 export const fake = {
@@ -53,19 +53,19 @@ jest.mock("../../../core/migration/preflight/check-commands", () => ({
 }));
 jest.mock("../../../core/zookeeper/server/data/judge-files", () => ({
   ...jest.requireActual<object>("../../../core/zookeeper/server/data/judge-files"),
-  judgeFiles: async () => ({ kind: "usable", lastZxid: 9n }),
+  checkFilesUsable: async () => ({ kind: "usable", lastZxid: 9n }),
 }));
 jest.mock("../../../core/zookeeper/server/data/changes-after", () => ({
-  changesAfter: async () => fake.writtenSince,
+  listChangesAfter: async () => fake.writtenSince,
 }));
 
 beforeEach(() => {
   fake.folder = mkdtempSync(join(tmpdir(), "fake-migration-"));
-  fake.runtime = new FakeRuntime([...OLD, ...NEW, "ck1"]).having(argumentsOf(migration()));
+  fake.runtime = new FakeRuntime([...OLD, ...NEW, "ck1"]).withArguments(toStepArguments(buildMigrationArgs()));
   fake.writtenSince = [];
   for (const host of fake.runtime.hosts.values()) fakePreflight(fakeDataDirectory(fakeEmptyFirewall(host)));
-  runs(OLD, "serving");
-  runs(NEW, "stopped");
+  setServerState(OLD, "serving");
+  setServerState(NEW, "stopped");
 });
 afterEach(() => rmSync(fake.folder, { recursive: true }));
 
@@ -84,10 +84,10 @@ function fakePreflight(host: FakeHost): void {
     .on(listScheduledJobsScript, () => ({ realPaths: [], commands: [], tmpfilesRules: [] }));
 }
 
-export function migration(change: object = {}): MigrationArgs {
+export function buildMigrationArgs(change: object = {}): MigrationArgs {
   return parseMigration({
-    source: existing,
-    target: ensembleInput(),
+    source: EXISTING_ENSEMBLE,
+    target: buildEnsembleInput(),
     reports: fake.folder,
     ...change,
   });
@@ -97,17 +97,17 @@ export function migration(change: object = {}): MigrationArgs {
  * Makes the fake servers serve or stop. The first server is the leader, and the optional client is at 10.0.0.99.
  * @param options.cfg extra lines for zoo.cfg, which already has the data directory and the three members
  */
-export function runs(
+export function setServerState(
   names: string[],
   how: "serving" | "stopped",
   { client = false, file = "/etc/zoo.cfg", cfg = "" } = {},
 ): void {
   names.forEach((name, index) => {
     const host = fake.runtime.host(name);
-    const state: State = how === "stopped" ? "stopped" : index === 0 ? "leader" : "follower";
-    const [{ dataDir }, tens] = OLD.includes(name) ? [existing, 1] : [ensemble(), 2];
+    const state: FakeServerState = how === "stopped" ? "stopped" : index === 0 ? "leader" : "follower";
+    const [{ dataDir }, tens] = OLD.includes(name) ? [EXISTING_ENSEMBLE, 1] : [buildEnsembleArgs(), 2];
     const members = [1, 2, 3].map((id) => `server.${id}=10.0.0.${tens}${id}:2888:3888`);
-    host.dial = async () => answering(state);
+    host.dial = async () => createFakeServerSocket(state);
     host.files.set(file, Buffer.from([`dataDir=${dataDir}`, ...members, cfg].join("\n")));
     host.files.set(`${dataDir}/myid`, Buffer.from(name.slice(-1)));
     host.files.set("/proc/net/fib_trie", formatOwnAddress(`10.0.0.${tens}${name.slice(-1)}`));
@@ -118,7 +118,7 @@ export function runs(
 }
 
 /** Runs the preview, and returns its problems as text, or `accepted`. */
-export async function preview(args: MigrationArgs): Promise<string> {
+export async function runPreview(args: MigrationArgs): Promise<string> {
   const shown = await previewMigration(args, caller).catch((error: Error) => {
     if (error.name === "Refusal") return { problems: [error.message] };
     throw error;
@@ -127,13 +127,13 @@ export async function preview(args: MigrationArgs): Promise<string> {
 }
 
 /** The history after a move to the target. */
-export function moved(args: MigrationArgs, results = new Map()) {
+export function buildHistoryAfterMove(args: MigrationArgs, results = new Map()) {
   const plan = planMoveOffline(args, "target");
-  return readHistory([runWith({ plan, outcome: "done", begunSteps: stepsOf(plan), results })]);
+  return readHistory([buildFakeRun({ plan, outcome: "done", begunSteps: listSteps(plan), results })]);
 }
 
 /** Creates a real data directory with a `myid` file and an empty `version-2`. */
-export function dataFolder(): string {
+export function createDataDirectory(): string {
   const dataDir = join(fake.folder, "data");
   mkdirSync(join(dataDir, "version-2"), { recursive: true });
   writeFileSync(join(dataDir, "myid"), "1");
@@ -141,9 +141,9 @@ export function dataFolder(): string {
 }
 
 /** Lets the step's host run its scripts in a real shell. */
-export function onShell(step: Step, state: State = "stopped") {
-  const host = shellHost(step.host);
-  host.dial = async () => answering(state);
+export function runStepInShell(step: Step, state: FakeServerState = "stopped") {
+  const host = createShellHost(step.host);
+  host.dial = async () => createFakeServerSocket(state);
   fake.runtime.hosts.set(step.host, host);
-  return { host, handler: handlers[step.kind]!, context: contextOf(step, fake.runtime) };
+  return { host, handler: handlers[step.kind]!, context: createTestContext(step, fake.runtime) };
 }

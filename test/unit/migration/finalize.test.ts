@@ -1,41 +1,41 @@
 /** Tests what finalizing does to the old servers, with fake hosts and real directories. */
-import { dataFolder, fake, migration, moved, OLD, onShell } from "./fake-migration";
+import { createDataDirectory, fake, buildMigrationArgs, buildHistoryAfterMove, OLD, runStepInShell } from "./fake-migration";
 import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { moveTo } from "../../../core/engine/operation";
-import { stepsOf } from "../../../core/engine/step";
+import { createMoveOperation } from "../../../core/engine/operation";
+import { listSteps } from "../../../core/engine/step";
 import { listForwardedClientsScript } from "../../../core/host/firewall/forwarding";
-import { isAllowed } from "../../../core/migration/session/handlers";
+import { isStepKindAllowed } from "../../../core/migration/session/handlers";
 import { readHistory } from "../../../core/migration/state/history";
-import { next } from "../../../core/migration/state/next";
-import { goalOf } from "../../../core/migration/session/goal";
+import { decideNextActions } from "../../../core/migration/state/next";
+import { toGoal } from "../../../core/migration/session/goal";
 import { cleanSourceStep, listSourceDataScript } from "../../../core/zookeeper/steps/finalize/clean-source";
 import { checkFinalize, planFinalize, reviewFinalize } from "../../../core/migration/plan/finalize";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
 import { isDisabled, disableServer } from "../../../core/zookeeper/server/disable";
-import { ensembleOf } from "../../../core/zookeeper/server/ensemble-of";
-import { runWith } from "../engine/scene";
-import { existing } from "../zookeeper/samples";
+import { toEnsemble } from "../../../core/zookeeper/server/ensemble-of";
+import { buildFakeRun } from "../engine/scene";
+import { EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
 const CLEANING = { finalized: true, cleanUpSource: true };
-function cleaning(dataDir: string) {
-  const source = ensembleOf("source", { ...existing, dataDir, clientPort: 1 });
-  fake.runtime.having({ ensemble: () => source });
-  return onShell(cleanSourceStep(source.server("zk-old1")));
+function prepareCleanUpStep(dataDir: string) {
+  const source = toEnsemble("source", { ...EXISTING_ENSEMBLE, dataDir, clientPort: 1 });
+  fake.runtime.withArguments({ ensemble: () => source });
+  return runStepInShell(cleanSourceStep(source.server("zk-old1")));
 }
 
 test("finalizing undoes a standby, and disables the old servers unless the move left them running", () => {
-  const args = migration({ finalized: true });
+  const args = buildMigrationArgs({ finalized: true });
   const plan = {
     ...planMoveOffline(args, "source"),
-    operation: { ...moveTo("source"), standby: true as const },
+    operation: { ...createMoveOperation("source"), standby: true as const },
   };
-  const history = readHistory([...moved(args).runs, runWith({ id: "run-2", plan })]);
-  expect(next(history, goalOf(args)).map(({ kind }) => kind)).toEqual(["undo", "finalize"]);
-  const kinds = (after = history) => stepsOf(planFinalize(args, after)).map(({ kind }) => kind);
-  expect(kinds()).toContain("zk.disableSource");
-  expect(kinds(moved(migration({ fence: "consumersOnly" })))).not.toContain("zk.disableSource");
+  const history = readHistory([...buildHistoryAfterMove(args).runs, buildFakeRun({ id: "run-2", plan })]);
+  expect(decideNextActions(history, toGoal(args)).map(({ kind }) => kind)).toEqual(["undo", "finalize"]);
+  const listStepKinds = (after = history) => listSteps(planFinalize(args, after)).map(({ kind }) => kind);
+  expect(listStepKinds()).toContain("zk.disableSource");
+  expect(listStepKinds(buildHistoryAfterMove(buildMigrationArgs({ fence: "consumersOnly" })))).not.toContain("zk.disableSource");
   const onSource = planFinalize(args).stages.filter(({ steps }) =>
     steps.some(({ host }) => OLD.includes(host)),
   );
@@ -43,16 +43,16 @@ test("finalizing undoes a standby, and disables the old servers unless the move 
 });
 
 test("cleanUpSource is refused where the source serves others, also if the arguments no longer say so", async () => {
-  expect(() => migration({ ...CLEANING, fence: "consumersOnly" })).toThrow("would be deleted");
-  const history = moved(migration({ fence: "consumersOnly" }));
-  const [problem] = await checkFinalize({ runtime: fake.runtime, args: migration(CLEANING), history });
+  expect(() => buildMigrationArgs({ ...CLEANING, fence: "consumersOnly" })).toThrow("would be deleted");
+  const history = buildHistoryAfterMove(buildMigrationArgs({ fence: "consumersOnly" }));
+  const [problem] = await checkFinalize({ runtime: fake.runtime, args: buildMigrationArgs(CLEANING), history });
   expect(problem?.found).toContain("left running for other clients");
   expect(problem?.fix).toContain("Keep the old data");
 });
 
 test("cleanUpSource is refused where the source has taken writes, whatever is accepted", async () => {
-  const args = migration({ ...CLEANING, acceptDataLoss: true });
-  const check = () => checkFinalize({ runtime: fake.runtime, args, history: moved(args) });
+  const args = buildMigrationArgs({ ...CLEANING, acceptDataLoss: true });
+  const check = () => checkFinalize({ runtime: fake.runtime, args, history: buildHistoryAfterMove(args) });
   expect(await check()).toEqual([]);
   fake.writtenSince = ["create /others"];
   expect(await check()).toMatchObject([{ found: expect.stringContaining("create /others") }]);
@@ -61,7 +61,7 @@ test("cleanUpSource is refused where the source has taken writes, whatever is ac
 describe("with forwardClientPort", () => {
   /** @param expires what is left of the week for which zk-old2 remembers the address of a client */
   function checkWithClient(expires: string) {
-    const args = migration({ finalized: true, forwardClientPort: true });
+    const args = buildMigrationArgs({ finalized: true, forwardClientPort: true });
     fake.runtime.host("zk-old2").on(listForwardedClientsScript, () =>
       listForwardedClientsScript.parse({
         code: 0,
@@ -69,7 +69,7 @@ describe("with forwardClientPort", () => {
         stderr: "",
       }),
     );
-    return checkFinalize({ runtime: fake.runtime, args, history: moved(args) });
+    return checkFinalize({ runtime: fake.runtime, args, history: buildHistoryAfterMove(args) });
   }
 
   test("finalizing is refused while a client still uses an old address", async () => {
@@ -84,29 +84,29 @@ describe("with forwardClientPort", () => {
 });
 
 test("cleanUpSource follows a dataDir that is a link", async () => {
-  const [dataDir, link] = [dataFolder(), join(fake.folder, "link")];
+  const [dataDir, link] = [createDataDirectory(), join(fake.folder, "link")];
   symlinkSync(dataDir, link);
   writeFileSync(join(dataDir, "version-2", "snapshot.1"), "");
-  const { handler, context } = cleaning(link);
+  const { handler, context } = prepareCleanUpStep(link);
   expect(await handler.observe(context)).toMatchObject({ done: false });
   await handler.apply(context);
   expect(readdirSync(dataDir)).toEqual(["myid"]);
 });
 
 test("cleanUpSource deletes what the preview lists, and leaves the operator's own backups", async () => {
-  const dataDir = dataFolder();
+  const dataDir = createDataDirectory();
   const aside = "version-2.aside-20260102T030405678Z-a1b2c3";
   const ours = ["version-2", aside, `${aside}.1`];
   const theirDirs = ["version-2.bak", `${aside}.copy`];
   const theirFiles = ["version-2.before-the-move.tar.gz", `${aside}.tar.gz`];
   for (const name of [...ours, ...theirDirs]) mkdirSync(join(dataDir, name, "content"), { recursive: true });
   for (const name of theirFiles) writeFileSync(join(dataDir, name), "");
-  const { handler, context } = cleaning(dataDir);
+  const { handler, context } = prepareCleanUpStep(dataDir);
   fake.runtime.host("zk-old2").on(listSourceDataScript, () => []);
   fake.runtime.host("zk-old3").down = "retired";
 
-  const args = migration(CLEANING);
-  const { summary } = await reviewFinalize({ runtime: fake.runtime, args, history: moved(args) });
+  const args = buildMigrationArgs(CLEANING);
+  const { summary } = await reviewFinalize({ runtime: fake.runtime, args, history: buildHistoryAfterMove(args) });
   expect(summary.filter(([label]) => label === "Deletes").map(([, text]) => text)).toEqual([
     `zk-old1: ${ours.map((name) => join(dataDir, name)).join(", ")}`,
     "zk-old2: nothing",
@@ -119,10 +119,10 @@ test("cleanUpSource deletes what the preview lists, and leaves the operator's ow
 });
 
 test("a standalone server still cannot start after cleanUpSource", async () => {
-  const dataDir = dataFolder();
+  const dataDir = createDataDirectory();
   writeFileSync(join(dataDir, "version-2", "snapshot.1"), "");
   const server = { dataDir, dataLogDir: dataDir, alone: true };
-  const { host, handler, context } = cleaning(dataDir);
+  const { host, handler, context } = prepareCleanUpStep(dataDir);
   await disableServer(host, server);
   await handler.apply(context);
   expect(await isDisabled(host, server)).toBe(true);
@@ -131,6 +131,6 @@ test("a standalone server still cannot start after cleanUpSource", async () => {
 });
 
 test("every step kind of the plan is allowed in a finalize operation", () => {
-  const plan = planFinalize(migration({ cleanUpSource: true }));
-  expect(stepsOf(plan).filter(({ kind }) => !isAllowed(plan.operation, kind))).toEqual([]);
+  const plan = planFinalize(buildMigrationArgs({ cleanUpSource: true }));
+  expect(listSteps(plan).filter(({ kind }) => !isStepKindAllowed(plan.operation, kind))).toEqual([]);
 });

@@ -1,47 +1,47 @@
 /**
  * Root on one old host forges journal entries. The forged steps must not run, and must not be copied to other hosts.
  */
-import { caller, CLICKHOUSE, fake, migration, NEW, OLD, preview } from "./fake-migration";
+import { caller, CLICKHOUSE, fake, buildMigrationArgs, NEW, OLD, runPreview } from "./fake-migration";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { moveTo } from "../../../core/engine/operation";
-import { stepsOf } from "../../../core/engine/step";
-import { FORMAT, toStored, type StoredPlan } from "../../../core/engine/stored-plan";
-import { folderOf } from "../../../core/journal/folder";
-import { withChoices } from "../../../core/migration/plan/choices";
-import { migrationId, type MigrationArgs } from "../../../core/migration/state/args";
+import { createMoveOperation } from "../../../core/engine/operation";
+import { listSteps } from "../../../core/engine/step";
+import { JOURNAL_FORMAT, toStoredPlan, type StoredPlan } from "../../../core/engine/stored-plan";
+import { getMigrationDirectory } from "../../../core/journal/folder";
+import { attachChoices } from "../../../core/migration/plan/choices";
+import { getMigrationId, type MigrationArgs } from "../../../core/migration/state/args";
 import { moveData } from "../../../core/migration/operations/move";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/migration/operations/preview";
-import { sidesOf, withTraitsThen } from "../../../core/migration/state/sides";
-import { migrationsOn, readJournalsScript } from "../../../core/migration/preflight/found-migrations";
+import { getMoveEnsembles, applyRecordedTraits } from "../../../core/migration/state/sides";
+import { findMigrationsOnHosts, readJournalsScript } from "../../../core/migration/preflight/found-migrations";
 import { withMigrationSession } from "../../../core/migration/session/open";
 import { stage } from "../../../core/zookeeper/steps/seed/stage";
-import { runWith } from "../engine/scene";
+import { buildFakeRun } from "../engine/scene";
 import { FakeHost } from "../runtime";
-import { ensembleInput } from "../zookeeper/samples";
+import { buildEnsembleInput } from "../zookeeper/samples";
 
-const journalOf = (args: MigrationArgs) => `${folderOf(migrationId(args))}/journal.jsonl`;
-const holders = (args: MigrationArgs, text: string) =>
-  [...OLD, ...NEW].filter((name) => fake.runtime.host(name).files.get(journalOf(args))?.includes(text));
+const getJournalPath = (args: MigrationArgs) => `${getMigrationDirectory(getMigrationId(args))}/journal.jsonl`;
+const findHostsWithText = (args: MigrationArgs, text: string) =>
+  [...OLD, ...NEW].filter((name) => fake.runtime.host(name).files.get(getJournalPath(args))?.includes(text));
 const readLocked = (args: MigrationArgs) => withMigrationSession(args, caller, (session) => session.runs());
 
-function write(args: MigrationArgs, lines: readonly unknown[], hosts = ["zk-old3"]): void {
+function writeJournal(args: MigrationArgs, lines: readonly unknown[], hosts = ["zk-old3"]): void {
   const text = lines.map((line) => JSON.stringify(line)).join("\n");
-  for (const name of hosts) fake.runtime.host(name).files.set(journalOf(args), Buffer.from(text));
+  for (const name of hosts) fake.runtime.host(name).files.set(getJournalPath(args), Buffer.from(text));
 }
 
 /** Builds the journal entries of a move that was interrupted during the given step. */
-function interrupted(step: object, { run = "r", ...more }: Partial<StoredPlan> & { run?: string } = {}) {
+function buildInterruptedMove(step: object, { run = "r", ...more }: Partial<StoredPlan> & { run?: string } = {}) {
   const steps = [{ id: "x", description: "x", undo: "clean up", hasUndo: true, ...step }];
-  const plan = { title: "move", operation: moveTo("target"), stages: [{ phase: "prepare", steps }], ...more };
+  const plan = { title: "move", operation: createMoveOperation("target"), stages: [{ phase: "prepare", steps }], ...more };
   return [
     {
       run,
       seq: 0,
       at: "2026-01-01T00:00:00Z",
       event: "begin",
-      format: FORMAT,
+      format: JOURNAL_FORMAT,
       owner: "ana",
       number: 99,
       plan,
@@ -50,7 +50,7 @@ function interrupted(step: object, { run = "r", ...more }: Partial<StoredPlan> &
   ];
 }
 
-function touching(proof: string) {
+function buildTouchStep(proof: string) {
   const touch = { run: `touch ${proof}` };
   return { host: "ops", kind: "user.command", params: { command: touch, undo: [touch] } };
 }
@@ -58,43 +58,43 @@ function touching(proof: string) {
 test.each([[["zk-old3"]], [OLD]])(
   "two lines in the journal of %j run no command on the operator's machine",
   async (hosts) => {
-    const args = migration({ active: "source" });
+    const args = buildMigrationArgs({ active: "source" });
     const proof = join(fake.folder, "ran");
-    write(args, interrupted(touching(proof)), hosts);
+    writeJournal(args, buildInterruptedMove(buildTouchStep(proof)), hosts);
     await expect(moveData(args, "source", caller)).rejects.toThrow("None of it was run");
-    const copiedTo = holders(args, "touch").filter((name) => !hosts.includes(name));
+    const copiedTo = findHostsWithText(args, "touch").filter((name) => !hosts.includes(name));
     expect({ ran: existsSync(proof), copiedTo }).toEqual({ ran: false, copiedTo: [] });
   },
 );
 
 describe.each([
   [1, undefined],
-  [FORMAT - 1, FORMAT - 1],
-  [FORMAT + 1, FORMAT + 1],
+  [JOURNAL_FORMAT - 1, JOURNAL_FORMAT - 1],
+  [JOURNAL_FORMAT + 1, JOURNAL_FORMAT + 1],
 ])("a journal in format %d", (shown, format) => {
-  const begin = { ...interrupted({})[0], format, plan: "of another shape" };
+  const begin = { ...buildInterruptedMove({})[0], format, plan: "of another shape" };
 
   test.each(["source", "target"] as const)(
     "is refused with active: %s, even on one host, and not copied",
     async (active) => {
-      const args = migration({ active });
-      write(args, [begin]);
+      const args = buildMigrationArgs({ active });
+      writeJournal(args, [begin]);
       const refusal = {
         code: "stored-format-unsupported",
         message: expect.stringMatching(
-          `journal format ${shown},.*move ${folderOf(migrationId(args))} out of`,
+          `journal format ${shown},.*move ${getMigrationDirectory(getMigrationId(args))} out of`,
         ),
       };
       await expect(previewMigration(args, caller)).rejects.toMatchObject(refusal);
       await expect(moveData(args, active, caller)).rejects.toMatchObject(refusal);
-      expect(holders(args, "another shape")).toEqual(["zk-old3"]);
+      expect(findHostsWithText(args, "another shape")).toEqual(["zk-old3"]);
     },
   );
 
   test("of another migration on the same hosts is refused with its own directory, until that is moved away", async () => {
-    const folder = folderOf("migration-earlier");
+    const folder = getMigrationDirectory("migration-earlier");
     const host = fake.runtime.host("zk-new1");
-    const findMigrations = () => migrationsOn(fake.runtime, ["zk-new1"]);
+    const findMigrations = () => findMigrationsOnHosts(fake.runtime, ["zk-new1"]);
     host.on(readJournalsScript, () => [{ folder, text: `\n${JSON.stringify(begin)}\n` }]);
     await expect(findMigrations()).rejects.toThrow(`move ${folder} out of`);
     host.on(readJournalsScript, () => []);
@@ -103,15 +103,15 @@ describe.each([
 });
 
 test("a forged run is not resumed, though it has the fingerprint of the arguments", async () => {
-  const args = migration();
+  const args = buildMigrationArgs();
   const proof = join(fake.folder, "ran");
-  write(
+  writeJournal(
     args,
-    interrupted(touching(proof), {
-      choices: withChoices(planMoveOffline(args, "target"), args).choices,
+    buildInterruptedMove(buildTouchStep(proof), {
+      choices: attachChoices(planMoveOffline(args, "target"), args).choices,
     }),
   );
-  expect(await preview(args)).toContain(`touch ${proof}`);
+  expect(await runPreview(args)).toContain(`touch ${proof}`);
   await expect(moveData(args, "target", caller)).rejects.toThrow("None of it was run");
   expect(existsSync(proof)).toBe(false);
 });
@@ -119,11 +119,11 @@ test("a forged run is not resumed, though it has the fingerprint of the argument
 test("the command from the arguments is shown and run, whatever the journal claims", async () => {
   const [forged, own] = [join(fake.folder, "forged"), join(fake.folder, "own")];
   const writers = { pause: ["true"], resume: [`touch ${own}`] };
-  const args = migration({ active: "source", consumers: [{ ...CLICKHOUSE, writers }] });
-  write(
+  const args = buildMigrationArgs({ active: "source", consumers: [{ ...CLICKHOUSE, writers }] });
+  writeJournal(
     args,
-    interrupted({
-      ...touching(forged),
+    buildInterruptedMove({
+      ...buildTouchStep(forged),
       params: { consumer: "ck", list: "pause", index: 0 },
       undo: `touch ${forged}`,
     }),
@@ -136,72 +136,72 @@ test("the command from the arguments is shown and run, whatever the journal clai
 });
 
 test("the preview refuses a forged step, and shows its command instead of its description", async () => {
-  const args = migration({ active: "source" });
-  write(args, interrupted(touching("/pwned")));
-  const shown = await preview(args);
+  const args = buildMigrationArgs({ active: "source" });
+  writeJournal(args, buildInterruptedMove(buildTouchStep("/pwned")));
+  const shown = await runPreview(args);
   expect(shown).toContain("touch /pwned");
   expect(shown).not.toContain("clean up");
 });
 
 test("a forged description of a genuine step is replaced with the real description", async () => {
-  const args = migration({ active: "source" });
-  const start = stepsOf(planMoveOffline(args, "target")).find(({ kind }) => kind === "zk.start");
-  write(args, interrupted({ ...start, undo: "look\u001b[8m" }));
+  const args = buildMigrationArgs({ active: "source" });
+  const start = listSteps(planMoveOffline(args, "target")).find(({ kind }) => kind === "zk.start");
+  writeJournal(args, buildInterruptedMove({ ...start, undo: "look\u001b[8m" }));
   expect(await previewMigration(args, caller)).toMatchObject({
     plan: { steps: ["01 zk-new1  stop"] },
   });
 });
 
 test("lines that are not entries count as not written, and are not copied", async () => {
-  const args = migration();
-  const climbing = interrupted(
+  const args = buildMigrationArgs();
+  const climbing = buildInterruptedMove(
     { host: "zk-new1", kind: "zk.backUpData", params: {} },
     { run: "x/../../../etc" },
   );
-  write(args, [null, 7, {}, { ...climbing[0], run: "r", plan: { stages: 1 } }, ...climbing]);
+  writeJournal(args, [null, 7, {}, { ...climbing[0], run: "r", plan: { stages: 1 } }, ...climbing]);
   expect(await readLocked(args)).toEqual([]);
-  expect(holders(args, "null")).toEqual(["zk-old3"]);
+  expect(findHostsWithText(args, "null")).toEqual(["zk-old3"]);
 });
 
 test("the user's own run is copied to hosts that lack it, but not a forged result in it", async () => {
-  const args = migration();
-  const lines = interrupted({}, toStored(planMoveOffline(args, "target")));
+  const args = buildMigrationArgs();
+  const lines = buildInterruptedMove({}, toStoredPlan(planMoveOffline(args, "target")));
   const result = { path: "/etc/shadow" };
-  write(args, [...lines, { ...lines[1], seq: 2, event: "done", step: "compact", found: "", result }]);
+  writeJournal(args, [...lines, { ...lines[1], seq: 2, event: "done", step: "compact", found: "", result }]);
   await readLocked(args);
-  expect(holders(args, '"begin"')).toEqual([...OLD, ...NEW]);
-  expect(holders(args, "shadow")).toEqual(["zk-old3"]);
+  expect(findHostsWithText(args, '"begin"')).toEqual([...OLD, ...NEW]);
+  expect(findHostsWithText(args, "shadow")).toEqual(["zk-old3"]);
 });
 
 test("a run that has ended on a quorum is copied, though a consumer was removed since", async () => {
-  const args = migration();
-  const before = migration({ consumers: [CLICKHOUSE] });
-  const lines = interrupted({}, toStored(planMoveOffline(before, "target")));
-  write(args, [...lines, { ...lines[1], seq: 2, event: "end", outcome: "undone" }], OLD);
+  const args = buildMigrationArgs();
+  const before = buildMigrationArgs({ consumers: [CLICKHOUSE] });
+  const lines = buildInterruptedMove({}, toStoredPlan(planMoveOffline(before, "target")));
+  writeJournal(args, [...lines, { ...lines[1], seq: 2, event: "end", outcome: "undone" }], OLD);
   await readLocked(args);
-  expect(holders(args, '"begin"')).toEqual([...OLD, ...NEW]);
+  expect(findHostsWithText(args, '"begin"')).toEqual([...OLD, ...NEW]);
 });
 
 test("forged traits of a stopped source add no command or directory to the rollback's plan", () => {
-  const source = sidesOf(migration(), "target").from;
+  const source = getMoveEnsembles(buildMigrationArgs(), "target").from;
   const limits = { version: "3.4.14", juteMaxBuffer: 5, extendedTypes: false };
   const args = {
-    ...stage.paramsIn(planMoveOffline(migration(), "target")),
+    ...stage.findParams(planMoveOffline(buildMigrationArgs(), "target")),
     fromTraits: { ...limits, start: "touch /pwned", dataDir: "/etc" },
   };
   const steps = [{ id: "stage", host: "zk-new1", kind: "zk.stage", description: "", params: args }];
-  const forward = runWith({
-    plan: { title: "", operation: moveTo("target"), stages: [{ phase: "prepare", steps }] },
+  const forward = buildFakeRun({
+    plan: { title: "", operation: createMoveOperation("target"), stages: [{ phase: "prepare", steps }] },
   });
-  expect(withTraitsThen(source, { servers: [] }, forward)).toEqual(source.with(limits));
+  expect(applyRecordedTraits(source, { servers: [] }, forward)).toEqual(source.with(limits));
 });
 
 test("the three old hosts are enough for the lock and the journal if five new ones are gone", async () => {
-  const target = ensembleInput();
+  const target = buildEnsembleInput();
   const more = ["zk-new4", "zk-new5"].map(
     (name, index) => [name, { connection: { host: `10.0.0.2${index + 4}` } }] as const,
   );
-  const args = migration({
+  const args = buildMigrationArgs({
     target: { ...target, hosts: { ...target.hosts, ...Object.fromEntries(more) } },
   });
   for (const name of Object.keys(args.target.hosts))

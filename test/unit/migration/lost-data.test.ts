@@ -6,12 +6,12 @@ import type { Plan } from "../../../core/engine/step";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
 import { findLostData } from "../../../core/migration/operations/lost-data";
 import { readJournalsScript } from "../../../core/migration/preflight/found-migrations";
-import { argumentsOfInstall } from "../../../core/zookeeper/steps/definition/arguments";
+import { buildInstallArguments } from "../../../core/zookeeper/steps/definition/arguments";
 import type { MemberData } from "../../../core/zookeeper/server/member-data";
 import { startStep } from "../../../core/zookeeper/steps/service/start";
 import type { EnsembleInput } from "../inputs";
 import { FakeRuntime } from "../runtime";
-import { ensemble } from "../zookeeper/samples";
+import { buildEnsembleArgs } from "../zookeeper/samples";
 
 const NAMES = ["zk-new1", "zk-new2", "zk-new3"];
 const STOPPED = { hasLog: false, isRunning: false };
@@ -36,20 +36,20 @@ interface Situation {
   readonly input?: Partial<EnsembleInput>;
 }
 
-async function inspect(
+async function inspectMembers(
   members: readonly (keyof typeof DATA)[],
   { journal = [], wasInstalled, input }: Situation = {},
 ) {
-  const runtime = new FakeRuntime(NAMES).having(argumentsOfInstall(ensemble(input)));
+  const runtime = new FakeRuntime(NAMES).withArguments(buildInstallArguments(buildEnsembleArgs(input)));
   for (const host of runtime.hosts.values()) host.on(readJournalsScript, () => []);
   const store = new RemoteJournal(runtime.migration, [...runtime.hosts.values()]);
-  for (const [number, event] of journal.entries()) await record(runtime, store, event, number);
+  for (const [number, event] of journal.entries()) await recordRun(runtime, store, event, number);
   const data = members.map((kind, index) => ({ name: NAMES[index]!, ...DATA[kind] }));
   const { findings, problems } = await findLostData(runtime, data, { wasInstalled });
   return { findings, codes: problems.map(({ code }) => code) };
 }
 
-async function record(
+async function recordRun(
   runtime: FakeRuntime,
   store: JournalStore,
   event: Event,
@@ -73,7 +73,7 @@ async function record(
   await journal.write(event === "interrupted" ? [] : [{ event: "end", outcome: "done" }]);
 }
 
-test.each<[string, Parameters<typeof inspect>]>([
+test.each<[string, Parameters<typeof inspectMembers>]>([
   ["a first installation", [["none", "none", "none"]]],
   ["a first installation that was interrupted", [["unused", "none", "none"], { journal: ["interrupted"] }]],
   [
@@ -90,14 +90,14 @@ test.each<[string, Parameters<typeof inspect>]>([
   ],
   ["members that all have their data", [["full", "full", "full"]]],
 ])("nothing is reported for %s", async (_, given) => {
-  expect(await inspect(...given)).toEqual({ findings: [], codes: [] });
+  expect(await inspectMembers(...given)).toEqual({ findings: [], codes: [] });
 });
 
 test("one member without data is named, and needs no consent", async () => {
-  expect(await inspect(["full", "none", "full"])).toEqual({ findings: ["zk-new2: has no data"], codes: [] });
+  expect(await inspectMembers(["full", "none", "full"])).toEqual({ findings: ["zk-new2: has no data"], codes: [] });
 });
 
-test.each<[string, Parameters<typeof inspect>]>([
+test.each<[string, Parameters<typeof inspectMembers>]>([
   ["two wiped members", [["none", "none", "full"]]],
   ["two members without their logs", [["snapshot", "snapshot", "full"]]],
   ["a wiped member and an unreachable one", [["none", "full"]]],
@@ -108,8 +108,8 @@ test.each<[string, Parameters<typeof inspect>]>([
   ],
   ["all hosts rebuilt", [["none", "none", "none"], { wasInstalled: true }]],
 ])("consent is needed for %s", async (_, [members, situation]) => {
-  expect((await inspect(members, situation)).codes).toEqual(["empty-majority"]);
-  const accepted = await inspect(members, { ...situation, input: { acceptEmptyMajority: true } });
+  expect((await inspectMembers(members, situation)).codes).toEqual(["empty-majority"]);
+  const accepted = await inspectMembers(members, { ...situation, input: { acceptEmptyMajority: true } });
   expect(accepted).toEqual({
     findings: expect.arrayContaining([expect.stringMatching(/^zk-new1: has /)]),
     codes: [],
@@ -117,6 +117,6 @@ test.each<[string, Parameters<typeof inspect>]>([
 });
 
 test("the member with the data is not started into a quorum that has formed without it", async () => {
-  const { codes } = await inspect(["serves an empty tree", "serves an empty tree", "full"]);
+  const { codes } = await inspectMembers(["serves an empty tree", "serves an empty tree", "full"]);
   expect(codes).toEqual(["member-ahead-of-leader"]);
 });

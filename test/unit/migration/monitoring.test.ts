@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse } from "yaml";
-import { monitoring } from "../../../core/resources/monitoring";
+import { monitoringLifecycle } from "../../../core/resources/monitoring";
 
 const connection = { host: "10.0.0.1", insecureIgnoreHostKey: true };
 const migration = {
@@ -23,8 +23,8 @@ let files: string;
 beforeEach(() => (files = mkdtempSync(join(tmpdir(), "monitoring-"))));
 afterEach(() => rmSync(files, { recursive: true }));
 
-async function rolesAfter(change: Record<string, unknown>, more: Record<string, unknown> = {}) {
-  await monitoring.create({ migration: { ...migration, ...change }, files, ...more });
+async function createAndReadRoles(change: Record<string, unknown>, more: Record<string, unknown> = {}) {
+  await monitoringLifecycle.create({ migration: { ...migration, ...change }, files, ...more });
   const groups = parse(readFileSync(join(files, "targets/zookeeper-hosts.yml"), "utf8")) as {
     labels: { host: string; role: string };
   }[];
@@ -37,18 +37,18 @@ test.each([
   [{ active: "target", fence: "consumersOnly" }, ["old1 serving", "new1 serving"]],
   [{ active: "target", finalized: true }, ["new1 serving"]],
 ])("each host's monitoring role follows from the active side: %j", async (change, roles) => {
-  expect(await rolesAfter(change)).toEqual(roles);
+  expect(await createAndReadRoles(change)).toEqual(roles);
 });
 
 test("the on-call person appears in the labels of every alert", async () => {
-  await rolesAfter({});
+  await createAndReadRoles({});
   const rules = readFileSync(join(files, "rules/zookeeper.yml"), "utf8");
   const alerts = rules.match(/- alert:/g)?.length;
   expect(rules.match(/on_call: "?Li Wei"?$/gm)).toHaveLength(alerts!);
 });
 
 test("the preview lists the generated files and the unmonitored ensembles", async () => {
-  const { inputs, failures } = await monitoring.check({}, { migration, files });
+  const { inputs, failures } = await monitoringLifecycle.check({}, { migration, files });
   expect(failures).toEqual([]);
   expect(inputs["plan"]).toMatchObject({
     files: expect.arrayContaining(["rules/zookeeper.yml", "grafana/zookeeper.json"]),
@@ -58,9 +58,9 @@ test("the preview lists the generated files and the unmonitored ensembles", asyn
 
 test("arguments that would make a rule silently wrong are refused", async () => {
   const same = { source: { ensemble: "zk" }, target: { ensemble: "zk" } };
-  const { failures } = await monitoring.check({}, { migration, files, ...same });
+  const { failures } = await monitoringLifecycle.check({}, { migration, files, ...same });
   expect(failures).toMatchObject([{ reason: expect.stringContaining("zk on both sides") }]);
-  const two = await monitoring.check(
+  const two = await monitoringLifecycle.check(
     {},
     { migration, files, host: { a: { connection }, b: { connection } } },
   );

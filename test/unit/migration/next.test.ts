@@ -4,55 +4,55 @@
  */
 import type { Outcome, Run } from "../../../core/engine/journal";
 import type { ActiveSide, Operation } from "../../../core/engine/operation";
-import { moveTo } from "../../../core/engine/operation";
+import { createMoveOperation } from "../../../core/engine/operation";
 import type { Step } from "../../../core/engine/step";
 import { readHistory } from "../../../core/migration/state/history";
 import type { Action, Goal } from "../../../core/migration/state/next";
-import { howToMove, isSettled, next, nextOfConsumer } from "../../../core/migration/state/next";
-import { planOf, runWith, step } from "../engine/scene";
+import { chooseMoveMethod, isSettled, decideNextActions, decideRepointAction } from "../../../core/migration/state/next";
+import { buildTestPlan, buildFakeRun, fakeStep } from "../engine/scene";
 
-interface Told {
+interface RunSpec {
   readonly operation: Operation;
   readonly outcome?: Outcome;
   readonly isUndoing?: boolean;
   readonly begun?: readonly Step[];
 }
 
-const STOPPED = step("stop zk-old1", { kind: "zk.stop" });
-const FOLDERS = step("back up zk-new1", { kind: "zk.backUpData" });
-const RESTARTED = step("restart ck", { pointOfNoReturn: true });
+const STOPPED = fakeStep("stop zk-old1", { kind: "zk.stop" });
+const FOLDERS = fakeStep("back up zk-new1", { kind: "zk.backUpData" });
+const RESTARTED = fakeStep("restart ck", { pointOfNoReturn: true });
 
-const there: Told = { operation: moveTo("target"), outcome: "done" };
-const back: Told = { operation: moveTo("source"), outcome: "done" };
-const halfThere: Told = { operation: moveTo("target"), begun: [STOPPED] };
-const halfBack: Told = { operation: moveTo("source"), begun: [STOPPED] };
-const prepared: Told = { operation: { ...moveTo("source"), standby: true }, begun: [FOLDERS] };
-const repointed = (to: ActiveSide): Told => ({
+const migrated: RunSpec = { operation: createMoveOperation("target"), outcome: "done" };
+const back: RunSpec = { operation: createMoveOperation("source"), outcome: "done" };
+const halfMigrated: RunSpec = { operation: createMoveOperation("target"), begun: [STOPPED] };
+const halfBack: RunSpec = { operation: createMoveOperation("source"), begun: [STOPPED] };
+const prepared: RunSpec = { operation: { ...createMoveOperation("source"), standby: true }, begun: [FOLDERS] };
+const buildRepointSpec = (to: ActiveSide): RunSpec => ({
   operation: { kind: "repoint", consumer: "ck", to },
   outcome: "done",
 });
-const closed: Told = { operation: { kind: "finalize" }, outcome: "done" };
+const closed: RunSpec = { operation: { kind: "finalize" }, outcome: "done" };
 
-const STATES: Readonly<Record<string, readonly Told[]>> = {
+const STATES: Readonly<Record<string, readonly RunSpec[]>> = {
   "nothing was moved yet": [],
-  "half way to the target": [halfThere],
-  "half undone from there": [{ ...halfThere, isUndoing: true }],
-  "undone but for folders out of reach": [{ ...halfThere, isUndoing: true, begun: [FOLDERS] }],
-  undone: [{ ...halfThere, outcome: "undone", begun: [] }],
-  "on the target, ck still fenced": [there],
+  "half way to the target": [halfMigrated],
+  "half undone from there": [{ ...halfMigrated, isUndoing: true }],
+  "undone but for folders out of reach": [{ ...halfMigrated, isUndoing: true, begun: [FOLDERS] }],
+  undone: [{ ...halfMigrated, outcome: "undone", begun: [] }],
+  "on the target, ck still fenced": [migrated],
   "on the target, ck half repointed": [
-    there,
-    { ...repointed("target"), outcome: undefined, begun: [RESTARTED] },
+    migrated,
+    { ...buildRepointSpec("target"), outcome: undefined, begun: [RESTARTED] },
   ],
-  "on the target": [there, repointed("target")],
-  "on the target, the rollback prepared": [there, repointed("target"), prepared],
-  "half way to the source": [there, repointed("target"), halfBack],
-  "on the source again, ck still fenced": [there, repointed("target"), back],
-  "on the source again": [there, repointed("target"), back, repointed("source")],
-  finalized: [there, repointed("target"), closed],
+  "on the target": [migrated, buildRepointSpec("target")],
+  "on the target, the rollback prepared": [migrated, buildRepointSpec("target"), prepared],
+  "half way to the source": [migrated, buildRepointSpec("target"), halfBack],
+  "on the source again, ck still fenced": [migrated, buildRepointSpec("target"), back],
+  "on the source again": [migrated, buildRepointSpec("target"), back, buildRepointSpec("source")],
+  finalized: [migrated, buildRepointSpec("target"), closed],
 };
 
-const WISHES: Readonly<Record<string, Partial<Goal>>> = {
+const GOALS: Readonly<Record<string, Partial<Goal>>> = {
   target: { active: "target" },
   source: { active: "source" },
   "target, other arguments": { active: "target", isStillWanted: () => false },
@@ -62,9 +62,9 @@ const WISHES: Readonly<Record<string, Partial<Goal>>> = {
 };
 
 test("the actions for every state and every goal", () => {
-  const rows = Object.entries(STATES).flatMap(([state, told]) => [
+  const rows = Object.entries(STATES).flatMap(([state, specs]) => [
     `${state}:`,
-    ...Object.entries(WISHES).map(([name, goal]) => `  ${name.padEnd(24)} ${decide(told, goal)}`),
+    ...Object.entries(GOALS).map(([name, goal]) => `  ${name.padEnd(24)} ${describeDecision(specs, goal)}`),
   ]);
   expect(`\n${rows.join("\n")}\n`).toMatchInlineSnapshot(`
    "
@@ -165,11 +165,11 @@ test("the actions for every state and every goal", () => {
 
 test("a rollback is a plain undo only if the journal and the hosts agree that the target is unused", async () => {
   const rows: string[] = [];
-  for (const [state, told] of Object.entries(STATES)) {
+  for (const [state, specs] of Object.entries(STATES)) {
     for (const to of ["target", "source"] as const) {
       for (const isUnused of [true, false]) {
         const observe = jest.fn(async () => isUnused);
-        const how = await howToMove(readHistory(runsOf(told)), to, observe);
+        const how = await chooseMoveMethod(readHistory(buildRuns(specs)), to, observe);
         const description = how.kind === "plan" ? "plan" : `undo ${how.run.id}`;
         if (observe.mock.calls.length === 0) expect(description).toBe("plan");
         else rows.push(`${state}; to the ${to}; ${isUnused ? "unused" : "used"}: ${description}`);
@@ -183,9 +183,9 @@ test("a rollback is a plain undo only if the journal and the hosts agree that th
 });
 
 test("a consumer is repointed after the move, and its repointing is resumed unless the arguments have changed", () => {
-  const states = Object.entries(STATES).map(([state, told]) => {
+  const states = Object.entries(STATES).map(([state, specs]) => {
     const act = (to: ActiveSide, isStillWanted = true) =>
-      nextOfConsumer(readHistory(runsOf(told)), { consumer: "ck", to }, () => isStillWanted).kind;
+      decideRepointAction(readHistory(buildRuns(specs)), { consumer: "ck", to }, () => isStillWanted).kind;
     return `${state}: ${act("target")}, ${act("source")}; with other arguments ${act("target", false)}`;
   });
   expect(`\n${states.join("\n")}\n`).toMatchInlineSnapshot(`
@@ -208,16 +208,16 @@ test("a consumer is repointed after the move, and its repointing is resumed unle
 });
 
 test("a migration is settled even if clean-up on unreachable hosts remains", () => {
-  const rest = readHistory(runsOf(STATES["undone but for folders out of reach"] ?? []));
-  const acts = (active: ActiveSide) => next(rest, goalOf({ active }));
-  expect([isSettled(acts("source")), isSettled(acts("target")), isSettled([])]).toEqual([true, false, true]);
+  const rest = readHistory(buildRuns(STATES["undone but for folders out of reach"] ?? []));
+  const listActions = (active: ActiveSide) => decideNextActions(rest, buildGoal({ active }));
+  expect([isSettled(listActions("source")), isSettled(listActions("target")), isSettled([])]).toEqual([true, false, true]);
 });
 
-function decide(told: readonly Told[], goal: Partial<Goal>): string {
+function describeDecision(specs: readonly RunSpec[], goal: Partial<Goal>): string {
   try {
     return (
-      next(readHistory(runsOf(told)), goalOf(goal))
-        .map(say)
+      decideNextActions(readHistory(buildRuns(specs)), buildGoal(goal))
+        .map(formatAction)
         .join(", then ") || "nothing"
     );
   } catch (error) {
@@ -225,7 +225,7 @@ function decide(told: readonly Told[], goal: Partial<Goal>): string {
   }
 }
 
-function say(act: Action): string {
+function formatAction(act: Action): string {
   switch (act.kind) {
     case "move":
       return `move to the ${act.to}`;
@@ -236,12 +236,12 @@ function say(act: Action): string {
   }
 }
 
-function goalOf(goal: Partial<Goal>): Goal {
+function buildGoal(goal: Partial<Goal>): Goal {
   return { active: "target", finalized: false, consumers: ["ck"], isStillWanted: () => true, ...goal };
 }
 
-function runsOf(told: readonly Told[]): Run[] {
-  return told.map(({ operation, outcome, isUndoing = false, begun = [] }, index) =>
-    runWith({ id: `run-${index}`, plan: { ...planOf(), operation }, outcome, isUndoing, begunSteps: begun }),
+function buildRuns(specs: readonly RunSpec[]): Run[] {
+  return specs.map(({ operation, outcome, isUndoing = false, begun = [] }, index) =>
+    buildFakeRun({ id: `run-${index}`, plan: { ...buildTestPlan(), operation }, outcome, isUndoing, begunSteps: begun }),
   );
 }

@@ -1,32 +1,32 @@
 /** Pulumi treats a renamed resource as new: it creates the new resource first, and then deletes the old resource. */
 import type { Entry } from "../../../core/engine/journal";
-import { ownedBy } from "../../../core/engine/journal";
-import { otherOwner } from "../../../core/migration/session/owner";
+import { createOwnershipEntry } from "../../../core/engine/journal";
+import { findOtherOwner } from "../../../core/migration/session/owner";
 
-const say = () => undefined;
+const log = () => undefined;
 const at = "2026-01-02T03:04:05Z";
-const earlier = { say, urns: ["urn:zookeeper"] };
-const renamed = { say, urns: ["urn:renamed"] };
+const earlier = { log, urns: ["urn:zookeeper"] };
+const renamed = { log, urns: ["urn:renamed"] };
 
-function owned(...urns: readonly string[]): Entry[] {
+function buildOwnerEntries(...urns: readonly string[]): Entry[] {
   return urns.reduce<Entry[]>(
-    (entries, urn) => [...entries, ownedBy(entries, { what: "migration", by: [urn], at })],
+    (entries, urn) => [...entries, createOwnershipEntry(entries, { what: "migration", by: [urn], at })],
     [],
   );
 }
 
 test("the resource that was created last is the owner, regardless of the order of the entries", () => {
-  const entries = owned("urn:zookeeper", "urn:renamed");
-  for (const told of [entries, entries.toReversed()]) {
-    expect(otherOwner(told, "migration", earlier)).toBe("urn:renamed");
-    expect(otherOwner(told, "migration", renamed)).toBeUndefined();
+  const entries = buildOwnerEntries("urn:zookeeper", "urn:renamed");
+  for (const ordered of [entries, entries.toReversed()]) {
+    expect(findOtherOwner(ordered, "migration", earlier)).toBe("urn:renamed");
+    expect(findOtherOwner(ordered, "migration", renamed)).toBeUndefined();
   }
-  expect(otherOwner(entries, "ensemble", earlier)).toBeUndefined();
+  expect(findOtherOwner(entries, "ensemble", earlier)).toBeUndefined();
 });
 
 test("there is no other owner if the caller has an alias, no owner was recorded, or the caller has no URN", () => {
-  const entries = owned("urn:zookeeper");
-  expect(otherOwner(entries, "migration", { say, urns: ["urn:renamed", "urn:zookeeper"] })).toBeUndefined();
-  expect(otherOwner([], "migration", renamed)).toBeUndefined();
-  expect(otherOwner(entries, "migration", { say })).toBeUndefined();
+  const entries = buildOwnerEntries("urn:zookeeper");
+  expect(findOtherOwner(entries, "migration", { log, urns: ["urn:renamed", "urn:zookeeper"] })).toBeUndefined();
+  expect(findOtherOwner([], "migration", renamed)).toBeUndefined();
+  expect(findOtherOwner(entries, "migration", { log })).toBeUndefined();
 });

@@ -1,21 +1,21 @@
 /** The preview runs the checks that `up` runs before the pause, or lists them. The hosts are fakes. */
-import { caller, fake, migration, moved, NEW, OLD, preview, runs } from "./fake-migration";
+import { caller, fake, buildMigrationArgs, buildHistoryAfterMove, NEW, OLD, runPreview, setServerState } from "./fake-migration";
 import { readFileSync } from "node:fs";
 import { CommandFailed } from "../../../core/engine/errors";
-import { stepsOf, type Plan } from "../../../core/engine/step";
-import { argumentsOf } from "../../../core/migration/state/args";
+import { listSteps, type Plan } from "../../../core/engine/step";
+import { toStepArguments } from "../../../core/migration/state/args";
 import { planFinalize } from "../../../core/migration/plan/finalize";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/migration/operations/preview";
-import { previewChecks } from "../../../core/migration/session/preview-checks";
+import { runPreviewChecks } from "../../../core/migration/session/preview-checks";
 import { fakeSockets } from "../sockets";
-import { answering } from "../zookeeper/answering";
-import { hosts } from "../zookeeper/samples";
+import { createFakeServerSocket } from "../zookeeper/answering";
+import { buildHostArgs } from "../zookeeper/samples";
 
 const APP = {
   kind: "generic",
   name: "app",
-  hosts: hosts(["ck1"], "10.0.0.31"),
+  hosts: buildHostArgs(["ck1"], "10.0.0.31"),
   files: [{ path: "/etc/app.properties", key: "zk" }],
   restart: "app restart",
   stop: "app stop",
@@ -35,7 +35,7 @@ function declareApp({ isHealthy }: { isHealthy: boolean }) {
     return "";
   };
   const verify = { app: [{ run: "place an order", on: "ck1" }] };
-  return { args: migration({ consumers: [APP], verify, strategy: "snapshot" }), commands: host.userCommands };
+  return { args: buildMigrationArgs({ consumers: [APP], verify, strategy: "snapshot" }), commands: host.userCommands };
 }
 
 /** Lets every wait time out after a few polls. */
@@ -46,7 +46,7 @@ async function withFastClock<Result>(act: () => Promise<Result>): Promise<Result
 }
 
 test("a consumer whose health command fails is refused, with the command's output", async () => {
-  expect(await preview(declareApp({ isHealthy: false }).args)).toMatch(/app health.*connection refused/);
+  expect(await runPreview(declareApp({ isHealthy: false }).args)).toMatch(/app health.*connection refused/);
 });
 
 test("checks that write something are not run, but listed", async () => {
@@ -61,9 +61,9 @@ test("checks that write something are not run, but listed", async () => {
 });
 
 test("the target's quorum is checked unless the ensemble is still to be installed", async () => {
-  const args = migration({ strategy: { kind: "tree", roots: ["/app"] } });
+  const args = buildMigrationArgs({ strategy: { kind: "tree", roots: ["/app"] } });
   const check = (isInstallPending: boolean) =>
-    previewChecks(fake.runtime.having(argumentsOf(args)), planMoveOffline(args, "target"), {
+    runPreviewChecks(fake.runtime.withArguments(toStepArguments(args)), planMoveOffline(args, "target"), {
       isInstallPending: async () => isInstallPending,
     });
   expect(await check(true)).toEqual({
@@ -76,25 +76,25 @@ test("the target's quorum is checked unless the ensemble is still to be installe
 });
 
 test("finalizing needs a target that serves", async () => {
-  const args = migration();
-  const check = () => previewChecks(fake.runtime, planFinalize(args, moved(args)));
+  const args = buildMigrationArgs();
+  const check = () => runPreviewChecks(fake.runtime, planFinalize(args, buildHistoryAfterMove(args)));
   expect((await withFastClock(check)).problems).toMatchObject([{ code: "check-step-failed" }]);
-  runs(NEW, "serving");
+  setServerState(NEW, "serving");
   expect(await check()).toEqual({ problems: [], leftToUp: [] });
 });
 
 describe("an unfinished run whose leader has changed", () => {
-  function checkAfter(selectDone: (stage: Plan["stages"][number]) => boolean) {
-    fake.runtime.host(OLD[0]!).dial = async () => answering("follower");
-    fake.runtime.host(OLD[1]!).dial = async () => answering("leader");
-    const plan = planMoveOffline(migration({ strategy: "snapshot" }), "target");
-    const begunSteps = stepsOf({ stages: plan.stages.filter(selectDone) });
+  function runChecksAfterStages(selectDone: (stage: Plan["stages"][number]) => boolean) {
+    fake.runtime.host(OLD[0]!).dial = async () => createFakeServerSocket("follower");
+    fake.runtime.host(OLD[1]!).dial = async () => createFakeServerSocket("leader");
+    const plan = planMoveOffline(buildMigrationArgs({ strategy: "snapshot" }), "target");
+    const begunSteps = listSteps({ stages: plan.stages.filter(selectDone) });
     const results = new Map(begunSteps.map(({ id }) => [id, {}]));
-    return previewChecks(fake.runtime, plan, { earlier: { begunSteps, results } });
+    return runPreviewChecks(fake.runtime, plan, { earlier: { begunSteps, results } });
   }
 
   test("is checked from where it stopped", async () => {
-    expect(await checkAfter(({ phase }) => phase === "prepare" || phase === "compact")).toEqual({
+    expect(await runChecksAfterStages(({ phase }) => phase === "prepare" || phase === "compact")).toEqual({
       problems: [expect.objectContaining({ code: "leader-changed" })],
       leftToUp: [],
     });
@@ -102,7 +102,7 @@ describe("an unfinished run whose leader has changed", () => {
 
   test("is not checked once writes are paused", async () => {
     const isStop = ({ kind }: { kind: string }) => kind === "zk.stop";
-    expect(await checkAfter(({ steps }) => steps.some(isStop))).toEqual({ problems: [], leftToUp: [] });
+    expect(await runChecksAfterStages(({ steps }) => steps.some(isStop))).toEqual({ problems: [], leftToUp: [] });
   });
 });
 

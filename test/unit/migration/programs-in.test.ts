@@ -1,5 +1,5 @@
 /** Tests which programs a shell command is certain to start. No program is returned if only a shell could tell. */
-import { programsIn } from "../../../core/migration/preflight/programs-in";
+import { parseShellCommands } from "../../../core/migration/preflight/programs-in";
 
 test.each<[string, string[][]]>([
   ["systemctl restart clickhouse-server", [["systemctl", "restart", "clickhouse-server"]]],
@@ -23,5 +23,5 @@ test.each<[string, string[][]]>([
   ["${", []],
   ["", []],
 ])("%j", (text, programs) => {
-  expect(programsIn(text)).toEqual(programs);
+  expect(parseShellCommands(text)).toEqual(programs);
 });

@@ -1,14 +1,14 @@
 /** What `removeData` refuses, on fake hosts. */
-import { fake, migration, moved } from "./fake-migration";
+import { fake, buildMigrationArgs, buildHistoryAfterMove } from "./fake-migration";
 import { readHistory } from "../../../core/migration/state/history";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { checkRemovedData } from "../../../core/migration/operations/removed-data";
-import { runWith } from "../engine/scene";
+import { buildFakeRun } from "../engine/scene";
 
 test("writes on a target since its rollback are not deleted", async () => {
-  const args = migration();
-  const rollback = runWith({ id: "run-2", plan: planMoveOffline(args, "source"), outcome: "done" });
-  const rolledBack = readHistory([...moved(args).runs, rollback]);
+  const args = buildMigrationArgs();
+  const rollback = buildFakeRun({ id: "run-2", plan: planMoveOffline(args, "source"), outcome: "done" });
+  const rolledBack = readHistory([...buildHistoryAfterMove(args).runs, rollback]);
   const check = (...histories: (typeof rolledBack)[]) =>
     checkRemovedData(fake.runtime.ensemble("target"), histories);
   expect(await check(rolledBack)).toEqual([]);

@@ -1,44 +1,44 @@
 /** Which route each operation takes, and what `auto` chooses. */
 import { HostUnreachable, Refusal } from "../../../core/engine/errors";
 import { StepFailed } from "../../../core/engine/execute";
-import { moveUndone, RollbackRefused } from "../../../core/migration/operations/guard";
+import { createMoveUndoneError, RollbackRefused } from "../../../core/migration/operations/guard";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { followOrigin } from "../../../core/zookeeper/steps/cutover/follow-step";
-import { runWith, step } from "../engine/scene";
-import { ensembleInput, existing } from "../zookeeper/samples";
-import { targetStartsWithData } from "../../../core/migration/state/args";
+import { replicate } from "../../../core/zookeeper/steps/cutover/follow-step";
+import { buildFakeRun, fakeStep } from "../engine/scene";
+import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
+import { mustTargetStartWithData } from "../../../core/migration/state/args";
 import { readHistory } from "../../../core/migration/state/history";
-import { onlyFollowingFailed } from "../../../core/migration/operations/fallback";
+import { isReplicationRefusal } from "../../../core/migration/operations/fallback";
 import {
-  askedRoute,
+  getRequestedRoute,
   checkRollbackRoute,
   checkRouteAfterMove,
   chooseRoute,
   mayFallBack,
-  rollbackRoute,
-  routeAfterMove,
+  chooseRollbackRoute,
+  chooseRepointRoute,
 } from "../../../core/migration/state/route";
 import { parseMigration } from "../inputs";
 
-const asking = (strategy: unknown, more = {}) =>
-  parseMigration({ source: existing, target: ensembleInput(), strategy, ...more });
-const forward = (strategy: unknown, more = {}) => askedRoute(asking(strategy, more), "target");
-const after = (strategy: unknown, more = {}) =>
-  readHistory([runWith({ plan: planMoveOffline(asking(strategy, more), "target"), outcome: "done" })]);
-const tree = (...roots: string[]) => ({ kind: "tree", roots });
+const buildArgs = (strategy: unknown, more = {}) =>
+  parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), strategy, ...more });
+const getMigrationRoute = (strategy: unknown, more = {}) => getRequestedRoute(buildArgs(strategy, more), "target");
+const buildHistory = (strategy: unknown, more = {}) =>
+  readHistory([buildFakeRun({ plan: planMoveOffline(buildArgs(strategy, more), "target"), outcome: "done" })]);
+const buildTreeStrategy = (...roots: string[]) => ({ kind: "tree", roots });
 const NONE = { kind: "none" };
 const SHARED = { fence: "consumersOnly" };
 
 test("live needs a stopped source, and auto knows that", () => {
   const fence = "consumersOnly";
-  expect(() => asking("live", { fence })).toThrow("snapshot where the fence is consumersOnly");
-  expect(forward("auto", { fence }).strategy).toBe("snapshot");
-  expect(forward("auto").strategy).toBe("live");
+  expect(() => buildArgs("live", { fence })).toThrow("snapshot where the fence is consumersOnly");
+  expect(getMigrationRoute("auto", { fence }).strategy).toBe("snapshot");
+  expect(getMigrationRoute("auto").strategy).toBe("live");
 });
 
 test("only the target of an explicitly live move stays stopped until it has the data", () => {
   const written = [undefined, null, "auto", "live", "snapshot", "lve", { kind: "none" }];
-  expect(written.filter(targetStartsWithData)).toEqual(["live"]);
+  expect(written.filter(mustTargetStartWithData)).toEqual(["live"]);
 });
 
 test.each([
@@ -46,7 +46,7 @@ test.each([
   ["auto", "snapshot", "snapshot"],
   ["snapshot", "live", "snapshot"],
 ])("with %s, a move by %s rolls back by %s", (asked, there, back) => {
-  expect(rollbackRoute(asking(asked), forward(there)).strategy).toBe(back);
+  expect(chooseRollbackRoute(buildArgs(asked), getMigrationRoute(there)).strategy).toBe(back);
 });
 
 test.each([
@@ -62,7 +62,7 @@ test.each([
     expected: "",
     fix: "",
   }));
-  expect((await chooseRoute({ ...asking("auto"), reviewed }, async () => problems)).route).toMatchObject({
+  expect((await chooseRoute({ ...buildArgs("auto"), reviewed }, async () => problems)).route).toMatchObject({
     strategy,
   });
 });
@@ -71,37 +71,37 @@ test.each([
   ["live", {}],
   ["snapshot", {}],
   ["snapshot", SHARED],
-  [tree("/a", "/b"), {}],
+  [buildTreeStrategy("/a", "/b"), {}],
   [NONE, {}],
 ])("the plan keeps the route of %j %j", (strategy, more) => {
   for (const to of ["target", "source"] as const) {
-    expect(planMoveOffline(asking(strategy, more), to).route).toEqual(askedRoute(asking(strategy, more), to));
+    expect(planMoveOffline(buildArgs(strategy, more), to).route).toEqual(getRequestedRoute(buildArgs(strategy, more), to));
   }
 });
 
 test("a repointing respects the recorded move, even if the arguments have changed", () => {
-  expect(routeAfterMove(asking("snapshot"), after("live"), "target").strategy).toBe("live");
-  expect(routeAfterMove(asking("auto"), after("auto", SHARED), "target").fromKeepsServing).toBe(true);
+  expect(chooseRepointRoute(buildArgs("snapshot"), buildHistory("live"), "target").strategy).toBe("live");
+  expect(chooseRepointRoute(buildArgs("auto"), buildHistory("auto", SHARED), "target").fromKeepsServing).toBe(true);
 });
 
 test("a repointing with auto stays as it was reviewed, although the move went by snapshot", () => {
-  const reviewed = routeAfterMove(asking("auto"), readHistory([]), "target");
-  expect(routeAfterMove(asking("auto"), after("snapshot"), "target")).toEqual(reviewed);
+  const reviewed = chooseRepointRoute(buildArgs("auto"), readHistory([]), "target");
+  expect(chooseRepointRoute(buildArgs("auto"), buildHistory("snapshot"), "target")).toEqual(reviewed);
 });
 
 test.each([
-  [tree("/a", "/b"), tree("/b", "/a"), 0, 0],
-  [tree("/a"), NONE, 0, 0],
-  [tree("/a"), tree("/a", "/b"), 1, 1],
-  [tree("/a"), "auto", 1, 1],
+  [buildTreeStrategy("/a", "/b"), buildTreeStrategy("/b", "/a"), 0, 0],
+  [buildTreeStrategy("/a"), NONE, 0, 0],
+  [buildTreeStrategy("/a"), buildTreeStrategy("/a", "/b"), 1, 1],
+  [buildTreeStrategy("/a"), "auto", 1, 1],
   [NONE, "snapshot", 1, 1],
-  [NONE, tree("/a"), 1, 0],
+  [NONE, buildTreeStrategy("/a"), 1, 0],
 ])("after %j, %j is refused %i times for a repointing, %i for a rollback", (...row) => {
   const [then, now, ...refused] = row;
-  const history = after(then);
+  const history = buildHistory(then);
   expect([
-    checkRouteAfterMove(routeAfterMove(asking(now), history, "target"), history).length,
-    checkRollbackRoute(rollbackRoute(asking(now), forward(then)), forward(then)).length,
+    checkRouteAfterMove(chooseRepointRoute(buildArgs(now), history, "target"), history).length,
+    checkRollbackRoute(chooseRollbackRoute(buildArgs(now), getMigrationRoute(then)), getMigrationRoute(then)).length,
   ]).toEqual(refused);
 });
 
@@ -114,31 +114,31 @@ describe("auto after a failure", () => {
     reason: "connection lost",
     fix: "",
   });
-  const retry = ({
+  const wouldFallBack = ({
     asked = "auto",
     planned = "live",
-    kind = followOrigin.kind,
+    kind = replicate.kind,
     hadFenced = false,
     reason = impossible,
-    ending = (undone: Parameters<typeof moveUndone>[0]): Error => new RollbackRefused(undone),
+    ending = (undone: Parameters<typeof createMoveUndoneError>[0]): Error => new RollbackRefused(undone),
   }) => {
-    const cause = new StepFailed(step("one", { kind }), reason);
+    const cause = new StepFailed(fakeStep("one", { kind }), reason);
     const error = ending({ cause, leftOvers: [], fenced: [], hadFenced });
-    const route = askedRoute(asking(planned), "source");
-    return mayFallBack(asking(asked), route) && onlyFollowingFailed(error);
+    const route = getRequestedRoute(buildArgs(planned), "source");
+    return mayFallBack(buildArgs(asked), route) && isReplicationRefusal(error);
   };
 
   test.each([lost, impossible])("never turns a live move forward into one by snapshot: %s", (reason) => {
-    expect(retry({ ending: moveUndone, kind: "zk.distribute", reason })).toBe(false);
+    expect(wouldFallBack({ ending: createMoveUndoneError, kind: "zk.distribute", reason })).toBe(false);
   });
 
   test("falls back to a snapshot rollback only if replication is refused before the fence", () => {
-    expect(retry({})).toBe(true);
+    expect(wouldFallBack({})).toBe(true);
     const others = [{ asked: "live" }, { planned: "snapshot" }, { kind: "zk.stop" }, { hadFenced: true }];
-    for (const other of [...others, { reason: lost }]) expect(retry(other)).toBe(false);
+    for (const other of [...others, { reason: lost }]) expect(wouldFallBack(other)).toBe(false);
   });
 
   test("does not apply to a move forward", () => {
-    expect(mayFallBack(asking("auto"), forward("live"))).toBe(false);
+    expect(mayFallBack(buildArgs("auto"), getMigrationRoute("live"))).toBe(false);
   });
 });

@@ -1,5 +1,5 @@
 /** Which scheduled jobs the preview names. The script runs in a real shell, with a temporary directory as its root. */
-import { fake, migration } from "./fake-migration";
+import { fake, buildMigrationArgs } from "./fake-migration";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import {
@@ -8,16 +8,16 @@ import {
 } from "../../../core/migration/preflight/scheduled-jobs";
 import { previewMigration } from "../../../core/migration/operations/preview";
 import { fakeEnsemble } from "../runtime";
-import { shellHost } from "../shell";
+import { createShellHost } from "../shell";
 
 async function findWarnings(files: Readonly<Record<string, string>>): Promise<string> {
   for (const [path, content] of Object.entries(files)) {
     mkdirSync(dirname(join(fake.folder, path)), { recursive: true });
     writeFileSync(join(fake.folder, path), `${content}\n`);
   }
-  fake.runtime.hosts.set("zk1", shellHost("zk1", `cd() { command cd "${fake.folder}"; }`));
+  fake.runtime.hosts.set("zk1", createShellHost("zk1", `cd() { command cd "${fake.folder}"; }`));
   const source = fakeEnsemble("source", ["zk1"], { dataDir: "/srv/zk/data", dataLogDir: "/srv/zk/txn" });
-  return (await warnOfScheduledJobs(source.on(fake.runtime))).join("\n");
+  return (await warnOfScheduledJobs(source.withHosts(fake.runtime))).join("\n");
 }
 
 test.each<[string, string, Record<string, string>?]>([
@@ -71,7 +71,7 @@ test("the preview shows the warning", async () => {
   fake.runtime
     .host("zk-old2")
     .on(listScheduledJobsScript, () => ({ realPaths: [], commands, tmpfilesRules: [] }));
-  const shown = await previewMigration(migration(), { say: () => undefined });
+  const shown = await previewMigration(buildMigrationArgs(), { log: () => undefined });
   expect(JSON.stringify(shown)).toContain(
     "zk-old2: scheduled jobs touch the data directory (/etc/cron.d/zk)",
   );

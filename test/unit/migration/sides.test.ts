@@ -2,20 +2,20 @@
  * The version and flags of an existing source come from its running servers, or from the journal once they are stopped.
  */
 import type { Run } from "../../../core/engine/journal";
-import { withFlags, withTraitsThen } from "../../../core/migration/state/sides";
+import { applyObservedTraits, applyRecordedTraits } from "../../../core/migration/state/sides";
 import type { ServerFacts } from "../../../core/zookeeper/observation/observe";
 import { planMove } from "../../../core/migration/plan/whole-ensemble";
-import { configOf, ensemble, existing, serving } from "../zookeeper/samples";
-import { askedRoute } from "../../../core/migration/state/route";
-import { ensembleOf } from "../../../core/zookeeper/server/ensemble-of";
-import { namesIn, observersIn } from "../../../core/zookeeper/server/ensemble";
+import { buildRunningConfig, buildEnsembleArgs, EXISTING_ENSEMBLE, buildServingFacts } from "../zookeeper/samples";
+import { getRequestedRoute } from "../../../core/migration/state/route";
+import { toEnsemble } from "../../../core/zookeeper/server/ensemble-of";
+import { listServerNames, listObserverNames } from "../../../core/zookeeper/server/ensemble";
 import { parseExisting } from "../inputs";
 import { ABSENT } from "../../../core/engine/fact";
 
-const args = parseExisting(existing);
-const plain = ensembleOf("source", args);
+const args = parseExisting(EXISTING_ENSEMBLE);
+const plain = toEnsemble("source", args);
 const running = plain.servers.map(({ name }) =>
-  serving(plain, name, "follower", { config: configOf({ extendedTypesEnabled: "true" }) }),
+  buildServingFacts(plain, name, "follower", { config: buildRunningConfig({ extendedTypesEnabled: "true" }) }),
 );
 const stopped: ServerFacts[] = running.map(({ server, seen }) => ({
   server,
@@ -23,13 +23,13 @@ const stopped: ServerFacts[] = running.map(({ server, seen }) => ({
 }));
 
 /** The source as it was when the migration was planned. */
-const source = withFlags(plain, { servers: running, version: "3.5.9" });
+const source = applyObservedTraits(plain, { servers: running, version: "3.5.9" });
 
-function forwardFrom(from: typeof source): Run {
-  const to = ensembleOf("target", ensemble());
+function buildMigrationRun(from: typeof source): Run {
+  const to = toEnsemble("target", buildEnsembleArgs());
   const plan = planMove(
     {
-      route: askedRoute({ strategy: "snapshot", fence: "stopSource" }, "target"),
+      route: getRequestedRoute({ strategy: "snapshot", fence: "stopSource" }, "target"),
       from,
       to,
       consumerFence: [],
@@ -37,11 +37,11 @@ function forwardFrom(from: typeof source): Run {
     },
     {
       donor: "zk-old1",
-      donorIs: "leader",
+      donorDescription: "leader",
       donorLeads: true,
-      compactOn: "zk-new1",
-      reachableFrom: namesIn(from),
-      reachableTo: namesIn(to),
+      compactionHost: "zk-new1",
+      reachableFrom: listServerNames(from),
+      reachableTo: listServerNames(to),
     },
   );
   return { plan } as Run;
@@ -53,21 +53,21 @@ test("a running source has the version and flags that its servers report", () =>
 
 test("a stopped source has the version and flags that the journal recorded", () => {
   const facts = { servers: stopped };
-  const now = withFlags(plain, facts);
+  const now = applyObservedTraits(plain, facts);
   expect([now.version, now.extendedTypes]).toEqual([undefined, false]);
-  expect(withTraitsThen(now, facts, forwardFrom(source))).toEqual(source);
-  expect(withTraitsThen(now, facts, undefined)).toEqual(now);
+  expect(applyRecordedTraits(now, facts, buildMigrationRun(source))).toEqual(source);
+  expect(applyRecordedTraits(now, facts, undefined)).toEqual(now);
 });
 
 test("servers without a quorum report their flags but not their version", () => {
   const facts = {
-    servers: running.map((member) => ({ ...member, seen: { ...member.seen!, config: configOf({}) } })),
+    servers: running.map((member) => ({ ...member, seen: { ...member.seen!, config: buildRunningConfig({}) } })),
   };
-  const now = withTraitsThen(withFlags(plain, facts), facts, forwardFrom(source));
+  const now = applyRecordedTraits(applyObservedTraits(plain, facts), facts, buildMigrationRun(source));
   expect(now).toMatchObject({ version: "3.5.9", extendedTypes: false });
 });
 
 test("observers are known from the move", () => {
-  const observersAfter = (run: Run) => observersIn(withTraitsThen(plain, { servers: stopped }, run));
-  expect(observersAfter(forwardFrom(source.with({ observers: ["zk-old3"] })))).toEqual(["zk-old3"]);
+  const listObservers = (run: Run) => listObserverNames(applyRecordedTraits(plain, { servers: stopped }, run));
+  expect(listObservers(buildMigrationRun(source.with({ observers: ["zk-old3"] })))).toEqual(["zk-old3"]);
 });

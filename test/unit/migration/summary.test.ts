@@ -1,37 +1,37 @@
 /** Tests the preview's terminal summary, which must be short, ordered, and consistent with the plan page. */
-import { rowsOfPlan } from "../../../core/engine/plan-text";
+import { toPlanRows } from "../../../core/engine/plan-text";
 import { formatFacts } from "../../../core/report/plan-text";
-import { offlineConsumers } from "../../../core/migration/state/consumers";
-import { repointStages, withConsumers } from "../../../core/migration/plan/consumer-stages";
+import { listOfflineConsumers } from "../../../core/migration/state/consumers";
+import { planRepointStages, addConsumerFence } from "../../../core/migration/plan/consumer-stages";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { installFacts, previewFacts, summaryOf, warningsOf } from "../../../core/migration/review/summary";
-import { ensemble, ensembleInput, existing, hosts } from "../zookeeper/samples";
-import { askedRoute } from "../../../core/migration/state/route";
-import { sidesOf } from "../../../core/migration/state/sides";
+import { formatInstallRows, formatPreviewRows, buildSummary, collectEnsembleWarnings } from "../../../core/migration/review/summary";
+import { buildEnsembleArgs, buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
+import { getRequestedRoute } from "../../../core/migration/state/route";
+import { getMoveEnsembles } from "../../../core/migration/state/sides";
 import { STRATEGIES } from "../../../core/migration/plan/strategies";
 import { parseMigration } from "../inputs";
 
 const consumers = {
-  clickhouse: { kind: "clickhouse", hosts: hosts(["ck1", "ck2"], "10.0.0.31"), restart: "ck restart" },
-  stats: { kind: "clickhouse", hosts: hosts(["ck3"], "10.0.0.33"), restart: "ck restart" },
+  clickhouse: { kind: "clickhouse", hosts: buildHostArgs(["ck1", "ck2"], "10.0.0.31"), restart: "ck restart" },
+  stats: { kind: "clickhouse", hosts: buildHostArgs(["ck3"], "10.0.0.33"), restart: "ck restart" },
 };
 
 test("a preview of two consumers fits on a screen, and shows the steps of the write pause", () => {
   const args = parseMigration({
-    source: existing,
-    target: ensembleInput(),
+    source: EXISTING_ENSEMBLE,
+    target: buildEnsembleInput(),
     consumers,
     verify: { clickhouse: [{ run: "/usr/local/bin/check-orders" }] },
   });
   const plan = planMoveOffline(args, "target");
-  const unobserved = offlineConsumers(args);
+  const unobserved = listOfflineConsumers(args);
   const chapters = [
     plan,
-    ...unobserved.map((state) => ({ stages: repointStages(args, state, askedRoute(args, "target")) })),
-  ].map(({ stages }) => ({ title: "", rows: rowsOfPlan({ stages }) }));
+    ...unobserved.map((state) => ({ stages: planRepointStages(args, state, getRequestedRoute(args, "target")) })),
+  ].map(({ stages }) => ({ title: "", rows: toPlanRows({ stages }) }));
   const text = formatFacts(
-    previewFacts(
-      summaryOf({ args, route: askedRoute(args, "target"), plan, consumers: unobserved }, chapters),
+    formatPreviewRows(
+      buildSummary({ args, route: getRequestedRoute(args, "target"), plan, consumers: unobserved }, chapters),
       "/reports/plan.html",
     ),
   );
@@ -53,8 +53,8 @@ test("a preview of two consumers fits on a screen, and shows the steps of the wr
 
 test("a change that is identical on several hosts is shown once", () => {
   const change = ["--- a", "+++ b", "@@ -1,2 +1,2 @@", " tickTime=2000", "-syncLimit=5", "+syncLimit=8"];
-  const facts = installFacts(
-    ensemble({ version: "3.8.6", service: "systemd" }),
+  const facts = formatInstallRows(
+    buildEnsembleArgs({ version: "3.8.6", service: "systemd" }),
     {
       stages: [{ phase: "install", steps: [] }],
     },
@@ -72,15 +72,15 @@ test("a change that is identical on several hosts is shown once", () => {
   ]);
 });
 
-function summaryWith(consumer: object) {
-  const args = parseMigration({ source: existing, target: ensembleInput(), consumers: [consumer] });
+function summarizeWithConsumer(consumer: object) {
+  const args = parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), consumers: [consumer] });
   return new Map(
-    summaryOf(
+    buildSummary(
       {
         args,
-        route: askedRoute(args, "target"),
+        route: getRequestedRoute(args, "target"),
         plan: planMoveOffline(args, "target"),
-        consumers: offlineConsumers(args),
+        consumers: listOfflineConsumers(args),
       },
       [],
     ),
@@ -89,15 +89,15 @@ function summaryWith(consumer: object) {
 
 test("the preview shows commands and paths in full", () => {
   const [restart, configPath] = ["ck-ctl restart --roles server, keeper", "/etc/a, b edit c.xml"];
-  const summary = summaryWith({ ...consumers.stats, restart, configPath });
+  const summary = summarizeWithConsumer({ ...consumers.stats, restart, configPath });
   expect(summary.get("Restarts")).toContain(restart);
   expect(summary.get("Edits")).toContain(configPath);
 });
 
 test("the preview shows the start command of Pegasus's meta servers, whatever it begins with", () => {
   const commands = { start: "/bin/meta up a, b", stop: "stop", shell: "shell" };
-  const metas = hosts(["meta1", "meta2"], "10.0.0.41");
-  const summary = summaryWith({
+  const metas = buildHostArgs(["meta1", "meta2"], "10.0.0.41");
+  const summary = summarizeWithConsumer({
     kind: "pegasus",
     metas,
     configPath: "/config.ini",
@@ -108,7 +108,7 @@ test("the preview shows the start command of Pegasus's meta servers, whatever it
 });
 
 test.each(["3.8.3", "3.9.1"])("the preview warns of CVE-2024-23944 in %s", (version) => {
-  expect(warningsOf(ensemble({ version, service: "systemd" }))).toEqual([
+  expect(collectEnsembleWarnings(buildEnsembleArgs({ version, service: "systemd" }))).toEqual([
     expect.stringContaining("CVE-2024-23944"),
   ]);
 });
@@ -123,11 +123,11 @@ test.each([
   ["3.8.6", []],
   ["3.9.5", []],
 ])("the preview shows the known vulnerabilities of %s", (version, warnings) => {
-  expect(warningsOf(ensemble({ version, service: "systemd" }))).toEqual(warnings);
+  expect(collectEnsembleWarnings(buildEnsembleArgs({ version, service: "systemd" }))).toEqual(warnings);
 });
 
 test("the preview warns if nothing restarts the servers after a reboot", () => {
-  expect(warningsOf(ensemble({ version: "3.8.6" }))).toEqual([expect.stringContaining("after a reboot")]);
+  expect(collectEnsembleWarnings(buildEnsembleArgs({ version: "3.8.6" }))).toEqual([expect.stringContaining("after a reboot")]);
 });
 
 test.each([
@@ -138,12 +138,12 @@ test.each([
 ])(
   "a live rollback to %s with %j has %i warning that dead clients keep their locks",
   (version, options, count) => {
-    const args = parseMigration({ source: existing, target: ensembleInput(), active: "source", ...options });
-    const route = askedRoute(args, "source");
-    const { from, to } = sidesOf(args, "source");
-    const move = withConsumers({ args, route, from, to: to.with({ version }) }, []);
+    const args = parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), active: "source", ...options });
+    const route = getRequestedRoute(args, "source");
+    const { from, to } = getMoveEnsembles(args, "source");
+    const move = addConsumerFence({ args, route, from, to: to.with({ version }) }, []);
     const plan = STRATEGIES.live.offline(move);
-    const summary = summaryOf({ args, route, plan, consumers: [] }, []);
+    const summary = buildSummary({ args, route, plan, consumers: [] }, []);
     expect(summary.filter(([name, text]) => name === "Warning" && text.includes("ten minutes"))).toHaveLength(
       count,
     );

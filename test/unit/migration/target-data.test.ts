@@ -1,21 +1,21 @@
 /** Data that earlier moves left on the target does not block the next move, but data written by other clients does. */
-import { caller, fake, migration, NEW, preview } from "./fake-migration";
+import { caller, fake, buildMigrationArgs, NEW, runPreview } from "./fake-migration";
 import { Readable } from "node:stream";
-import type { Entry, Event } from "../../../core/engine/journal";
+import type { Entry, JournalEvent } from "../../../core/engine/journal";
 import type { ActiveSide } from "../../../core/engine/operation";
-import { FORMAT, toStored } from "../../../core/engine/stored-plan";
-import { folderOf } from "../../../core/journal/folder";
+import { JOURNAL_FORMAT, toStoredPlan } from "../../../core/engine/stored-plan";
+import { getMigrationDirectory } from "../../../core/journal/folder";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/migration/operations/preview";
 import { JuteWriter } from "../../../core/zookeeper/protocol/client/jute";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
-import { unframed } from "../../../core/zookeeper/protocol/quorum-packet";
+import { toUnframedBytes } from "../../../core/zookeeper/protocol/quorum-packet";
 import { distribute } from "../../../core/zookeeper/steps/seed/distribute";
 import { tail } from "../../../core/zookeeper/steps/tail/tail";
 import { verifyCopy } from "../../../core/zookeeper/steps/tree/verify-copy";
 import { appendToLog, createTxn, EMPTY_LOG, EMPTY_TREE, encodeSnapshot } from "../model/data-files";
-import { ensembleInput, hosts } from "../zookeeper/samples";
+import { buildEnsembleInput, buildHostArgs } from "../zookeeper/samples";
 import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
 import { readJournalsScript } from "../../../core/migration/preflight/found-migrations";
 import { toDataFiles } from "../data-files";
@@ -44,9 +44,9 @@ function createJournal(args: MigrationArgs, sides: readonly ActiveSide[] = ["tar
   const entries = sides.flatMap((to, number): Entry[] => {
     const plan = planMoveOffline(args, to);
     const steps = plan.stages.flatMap((stage) => stage.steps).filter(({ id }) => id in results);
-    const events: Event[] = [
-      { event: "begin", format: FORMAT, owner: "ana", plan: toStored(plan), number },
-      ...steps.map(({ id }): Event => ({ event: "done", step: id, found: "", result: results[id] })),
+    const events: JournalEvent[] = [
+      { event: "begin", format: JOURNAL_FORMAT, owner: "ana", plan: toStoredPlan(plan), number },
+      ...steps.map(({ id }): JournalEvent => ({ event: "done", step: id, found: "", result: results[id] })),
       { event: "end", outcome: "done" },
     ];
     return events.map((event, seq) => ({
@@ -61,7 +61,7 @@ function createJournal(args: MigrationArgs, sides: readonly ActiveSide[] = ["tar
 
 function encodeLog(writes: readonly Write[]): Buffer {
   const txns = writes.map(([path, data = "", when], index) => {
-    const body = unframed(new JuteWriter().string(path).string(data).int(0).boolean(false).int(1));
+    const body = toUnframedBytes(new JuteWriter().string(path).string(data).int(0).boolean(false).int(1));
     const txn = createTxn({ session: 1n, cxid: index, type: OpCode.create, body }, BigInt(index + 2));
     txn.payload.writeBigInt64BE(BigInt(ROLLED_BACK_AT_MS + (when ? 1000 : -1000)), 20);
     return txn;
@@ -77,7 +77,7 @@ function leaveOnTarget(
 ): void {
   for (const name of NEW) {
     const host = fake.runtime.host(name);
-    host.on(readJournalsScript, () => [{ folder: folderOf("migration-rehearsal"), text: `\n${journal}` }]);
+    host.on(readJournalsScript, () => [{ folder: getMigrationDirectory("migration-rehearsal"), text: `\n${journal}` }]);
     host.on(isDisabledScript, () => disabled.includes(name));
     host.on(listFilesScript, () => toDataFiles({ "snapshot.1": 100, "log.2": 100 }));
     host.on(listStoredFilesScript, () => ({
@@ -92,8 +92,8 @@ function leaveOnTarget(
 
 describe("a whole move after a tree", () => {
   test("is accepted", async () => {
-    leaveOnTarget(createJournal(migration(TREE)), COPY);
-    expect(await preview(migration(WHOLE))).toBe("accepted");
+    leaveOnTarget(createJournal(buildMigrationArgs(TREE)), COPY);
+    expect(await runPreview(buildMigrationArgs(WHOLE))).toBe("accepted");
   });
 
   test.each<[string, readonly Write[], string]>([
@@ -107,17 +107,17 @@ describe("a whole move after a tree", () => {
       "/apps/kv/theirs",
     ],
   ])("is refused for another client's data %s", async (_, writes, path) => {
-    leaveOnTarget(createJournal(migration(TREE)), writes);
-    expect(await preview(migration(WHOLE))).toContain(`did not put there: ${path}"`);
+    leaveOnTarget(createJournal(buildMigrationArgs(TREE)), writes);
+    expect(await runPreview(buildMigrationArgs(WHOLE))).toContain(`did not put there: ${path}"`);
   });
 
   test("is refused if these hosts were not the target of that move", async () => {
-    const elsewhere = migration({
+    const elsewhere = buildMigrationArgs({
       ...TREE,
-      target: ensembleInput({ hosts: hosts(["zk-third"], "10.0.0.41") }),
+      target: buildEnsembleInput({ hosts: buildHostArgs(["zk-third"], "10.0.0.41") }),
     });
     leaveOnTarget(createJournal(elsewhere), COPY);
-    expect(await preview(migration(WHOLE))).toContain("target-has-data");
+    expect(await runPreview(buildMigrationArgs(WHOLE))).toContain("target-has-data");
   });
 });
 
@@ -125,33 +125,33 @@ describe.each([
   ["a whole move", WHOLE],
   ["a tree", TREE],
 ])("%s after a whole move from another source", (_, strategy) => {
-  beforeEach(() => leaveOnTarget(createJournal(migration(WHOLE)), COPY, { disabled: NEW }));
+  beforeEach(() => leaveOnTarget(createJournal(buildMigrationArgs(WHOLE)), COPY, { disabled: NEW }));
 
   test("is accepted", async () => {
-    expect(await preview(migration(strategy))).toBe("accepted");
+    expect(await runPreview(buildMigrationArgs(strategy))).toBe("accepted");
   });
 
   test("is refused if clients have written there since", async () => {
     fake.writtenSince = ["create /theirs"];
-    expect(await preview(migration(strategy))).toContain("writes-would-be-replaced");
+    expect(await runPreview(buildMigrationArgs(strategy))).toContain("writes-would-be-replaced");
   });
 });
 
 describe("a tree", () => {
   async function listSteps(change: object = {}): Promise<string> {
-    const shown = await previewMigration(migration({ ...TREE, ...change }), caller);
+    const shown = await previewMigration(buildMigrationArgs({ ...TREE, ...change }), caller);
     return JSON.stringify(shown);
   }
 
   test("backs up the data that a whole move left on every server, including one that missed the rollback", async () => {
-    leaveOnTarget(createJournal(migration(WHOLE)), COPY, { disabled: NEW.slice(0, 2) });
+    leaveOnTarget(createJournal(buildMigrationArgs(WHOLE)), COPY, { disabled: NEW.slice(0, 2) });
     expect(await listSteps()).toMatch(
       /zk-new1, zk-new2, zk-new3 +rename the outdated version-2.*zk-new1, zk-new2, zk-new3 +start.*wait for one leader/,
     );
   });
 
   test("starts a target that waits for its data, and backs nothing up", async () => {
-    const steps = await listSteps({ target: ensembleInput({ startsWithData: true }) });
+    const steps = await listSteps({ target: buildEnsembleInput({ startsWithData: true }) });
     expect(steps).toMatch(/zk-new1, zk-new2, zk-new3 +start.*wait for one leader/);
     expect(steps).not.toContain("outdated");
   });

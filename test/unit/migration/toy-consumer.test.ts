@@ -1,14 +1,14 @@
 /** A new kind of consumer needs nothing but its own object, and a place in the list of kinds. */
 import type { Stage } from "../../../core/engine/step";
-import { stepsOf } from "../../../core/engine/step";
-import { offlineConsumers } from "../../../core/migration/state/consumers";
-import { repointStages } from "../../../core/migration/plan/consumer-stages";
+import { listSteps } from "../../../core/engine/step";
+import { listOfflineConsumers } from "../../../core/migration/state/consumers";
+import { planRepointStages } from "../../../core/migration/plan/consumer-stages";
 import { planRollbackOffline, planMoveOffline } from "../../../core/migration/plan/offline";
 import { handlers } from "../../../core/migration/session/handlers";
 import { readConfiguration } from "../../../stacks/configuration";
-import { ensembleInput, existing } from "../zookeeper/samples";
+import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { play } from "./toy-consumer";
-import { askedRoute } from "../../../core/migration/state/route";
+import { getRequestedRoute } from "../../../core/migration/state/route";
 import { parseMigration } from "../inputs";
 
 // The toy consumer replaces Pegasus in the list of consumer kinds.
@@ -18,20 +18,20 @@ jest.mock("../../../core/consumers/pegasus/driver", () => ({
 
 const players = { toy1: { connection: { host: "10.0.0.61" } } };
 const consumers = [{ kind: "toy", name: "toy", players }];
-const args = parseMigration({ source: existing, target: ensembleInput(), consumers });
-const consumer = offlineConsumers(args)[0]!;
-const toyStepsOf = (stages: readonly Stage[]) =>
-  stepsOf({ stages })
+const args = parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), consumers });
+const consumer = listOfflineConsumers(args)[0]!;
+const listToyStepIds = (stages: readonly Stage[]) =>
+  listSteps({ stages })
     .map(({ id }) => id)
     .filter((id) => id.includes("toy"));
 
 test("the consumer is checked, fenced, repointed and released, in both a migration and a rollback", () => {
-  expect(toyStepsOf(planMoveOffline(args, "target", [consumer]).stages)).toEqual(["try toy", "stop toy"]);
-  expect(toyStepsOf(repointStages(args, consumer, askedRoute(args, "target")))).toEqual([
+  expect(listToyStepIds(planMoveOffline(args, "target", [consumer]).stages)).toEqual(["try toy", "stop toy"]);
+  expect(listToyStepIds(planRepointStages(args, consumer, getRequestedRoute(args, "target")))).toEqual([
     "edit toy",
     "resume toy",
   ]);
-  expect(toyStepsOf(planRollbackOffline(args, [consumer]).stages)).toEqual([
+  expect(listToyStepIds(planRollbackOffline(args, [consumer]).stages)).toEqual([
     "stop toy",
     "edit toy",
     "resume toy",

@@ -1,26 +1,26 @@
 /** A minimal consumer driver, with arguments, steps and a plan. Its steps do nothing. */
 import { z } from "zod";
 import { hostsSchema } from "../../../core/arguments/hosts";
-import { consumerStepDefiner } from "../../../core/consumers/define-step";
-import type { Between, ConsumerDriver } from "../../../core/consumers/driver";
+import { createConsumerStepDefiner } from "../../../core/consumers/define-step";
+import type { ConsumerEndpoints, ConsumerDriver } from "../../../core/consumers/driver";
 import type { Phase, Stage } from "../../../core/engine/step";
-import { runsOnce } from "../../../core/zookeeper/steps/definition/define-step";
+import { alwaysApply } from "../../../core/zookeeper/steps/definition/define-step";
 
 const schema = z.strictObject({ kind: z.literal("toy"), name: z.string(), players: hostsSchema });
 type ToyArgs = z.output<typeof schema>;
 
-export const play = consumerStepDefiner(schema)({
+export const play = createConsumerStepDefiner(schema)({
   kind: "toy.play",
   role: "prepare",
   params: z.object({ game: z.string(), back: z.string().optional() }),
   describe: ({ params }) => ({ action: params.game, undo: params.back }),
-  observe: runsOnce("played", "not played yet"),
+  observe: alwaysApply("played", "not played yet"),
   apply: async () => undefined,
 });
 
 /** @param game the step's description and id */
-export function playing(
-  move: Between<ToyArgs>,
+export function buildToyStage(
+  move: ConsumerEndpoints<ToyArgs>,
   phase: Phase,
   [game, back]: readonly [string, string?],
 ): Stage {
@@ -34,8 +34,8 @@ export const toy = {
   observe: async () => ({}),
   check: () => [],
   selectOwn: (programs) => programs,
-  planPreflight: (move) => [playing(move, "prepare", ["try toy"])],
-  planFence: (move) => [playing(move, "fence", ["stop toy"])],
-  planRepoint: (move) => [playing(move, "repoint", ["edit toy"]), playing(move, "release", ["resume toy"])],
-  mayHaveWritten: async (_context): Promise<boolean> => false,
+  planPreflight: (move) => [buildToyStage(move, "prepare", ["try toy"])],
+  planFence: (move) => [buildToyStage(move, "fence", ["stop toy"])],
+  planRepoint: (move) => [buildToyStage(move, "repoint", ["edit toy"]), buildToyStage(move, "release", ["resume toy"])],
+  hasPossibleWrites: async (_context): Promise<boolean> => false,
 } satisfies ConsumerDriver<ToyArgs, object>;

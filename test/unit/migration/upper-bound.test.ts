@@ -1,6 +1,6 @@
 /** Counts in a review are bounds, so that live writes do not change what was reviewed. */
 import fc from "fast-check";
-import { upperBound } from "../../../core/migration/plan/bounds";
+import { roundUpToBound } from "../../../core/migration/plan/bounds";
 
 test.each([
   [0, 1],
@@ -10,12 +10,12 @@ test.each([
   [20_134, 50_000],
   [99_999, 100_000],
   [100_000, 200_000],
-])("%i is under %i", (value, bound) => expect(upperBound(value)).toBe(bound));
+])("%i is under %i", (value, bound) => expect(roundUpToBound(value)).toBe(bound));
 
 test("the bound exceeds the value by at most a factor of 2.5, and is 1, 2 or 5 followed by zeros", () => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 1e12 }), (value) => {
-      const bound = upperBound(value);
+      const bound = roundUpToBound(value);
       expect(bound).toBeGreaterThan(value);
       expect(bound).toBeLessThanOrEqual(value * 2.5);
       expect(String(bound)).toMatch(/^[125]0*$/);

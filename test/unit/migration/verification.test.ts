@@ -1,15 +1,15 @@
 /** The verification that ends every operation, on fake hosts whose ports can answer differently to other hosts. */
-import { fake, migration, moved, NEW, OLD, runs } from "./fake-migration";
-import { stepsOf } from "../../../core/engine/step";
+import { fake, buildMigrationArgs, buildHistoryAfterMove, NEW, OLD, setServerState } from "./fake-migration";
+import { listSteps } from "../../../core/engine/step";
 import { readHistory, type History } from "../../../core/migration/state/history";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { verifyMigration } from "../../../core/migration/operations/verification";
 import { DialFailed } from "../../../core/host/contract";
 import { parseSrvr } from "../../../core/zookeeper/protocol/four-letter-words";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
-import { runWith } from "../engine/scene";
+import { buildFakeRun } from "../engine/scene";
 import { SRVR_3_4_14 } from "../host/fourlw-recorded";
-import { answering, type State } from "../zookeeper/answering";
+import { createFakeServerSocket, type FakeServerState } from "../zookeeper/answering";
 
 const SERVED_ZXID = parseSrvr(SRVR_3_4_14).zxid!;
 const ADDRESSES = new Map(
@@ -19,40 +19,40 @@ const ADDRESSES = new Map(
 beforeEach(() => {
   const network = new Map([...ADDRESSES].map(([address, name]) => [address, fake.runtime.host(name)]));
   for (const host of fake.runtime.hosts.values()) host.network = network;
-  runs(OLD, "stopped");
-  runs(NEW, "serving");
+  setServerState(OLD, "stopped");
+  setServerState(NEW, "serving");
 });
 
-async function verify(history: History = moved(migration()), change: object = {}) {
-  const { findings } = await verifyMigration({ runtime: fake.runtime, args: migration(change), history });
+async function listFindings(history: History = buildHistoryAfterMove(buildMigrationArgs()), change: object = {}) {
+  const { findings } = await verifyMigration({ runtime: fake.runtime, args: buildMigrationArgs(change), history });
   return findings.map(({ level, text }) => `${level}: ${text}`);
 }
 
 /** The server answers at the reserved address only, as it does behind the rule of a replicating server. */
-function closeToClients(name: string, state: State): void {
+function closeToClients(name: string, state: FakeServerState): void {
   fake.runtime.host(name).dial = async (_port, address) =>
-    answering(address === RESERVED_ADDRESS ? state : "stopped");
+    createFakeServerSocket(address === RESERVED_ADDRESS ? state : "stopped");
 }
 
-function setState(name: string, state: State): void {
-  fake.runtime.host(name).dial = async () => answering(state);
+function setState(name: string, state: FakeServerState): void {
+  fake.runtime.host(name).dial = async () => createFakeServerSocket(state);
 }
 
 /** Makes the host unreachable for the operator only. Its server still answers other hosts. */
-function cutOff(name: string, state: State): void {
+function cutOff(name: string, state: FakeServerState): void {
   const host = fake.runtime.host(name);
   host.down = "no route";
   host.network = undefined;
-  host.dial = async (_port, address) => answering(ADDRESSES.get(address ?? "") === name ? state : "late");
+  host.dial = async (_port, address) => createFakeServerSocket(ADDRESSES.get(address ?? "") === name ? state : "late");
 }
 
 test("finds nothing when only the target serves", async () => {
-  expect(await verify()).toEqual([]);
+  expect(await listFindings()).toEqual([]);
 });
 
 test("a target that serves only behind its firewall rule is critical", async () => {
   for (const [index, name] of NEW.entries()) closeToClients(name, index === 0 ? "leader" : "follower");
-  expect(await verify()).toEqual([
+  expect(await listFindings()).toEqual([
     expect.stringMatching(/^critical: .*1 leader, and 0 of 3 voters open to clients.*ensemble-not-serving/),
     ...NEW.map((name) => expect.stringMatching(`^warning: ${name}: \\w+, but closed to clients`) as string),
   ]);
@@ -60,24 +60,24 @@ test("a target that serves only behind its firewall rule is critical", async () 
 
 test("one closed server is a warning that names its address", async () => {
   closeToClients("zk-new3", "follower");
-  expect(await verify()).toEqual([
+  expect(await listFindings()).toEqual([
     expect.stringMatching(/^warning: zk-new3: .* no answer at 10\.0\.0\.23:2181/),
   ]);
 });
 
 test("followers whose leader is gone do not accept writes", async () => {
   setState("zk-new1", "stopped");
-  expect((await verify())[0]).toMatch(/^critical: .*0 leaders, and 2 of 3 voters open/);
+  expect((await listFindings())[0]).toMatch(/^critical: .*0 leaders, and 2 of 3 voters open/);
 });
 
 test("a server that only the operator cannot reach is observed from its peers", async () => {
   cutOff("zk-new1", "leader");
-  expect(await verify()).toEqual([]);
+  expect(await listFindings()).toEqual([]);
 });
 
 test("unreachable servers never count as serving", async () => {
   for (const name of NEW) cutOff(name, "late");
-  expect(await verify()).toEqual([
+  expect(await listFindings()).toEqual([
     expect.stringMatching(/^critical: .*0 of 3 voters open/),
     ...NEW.map((name) => `unknown: ${name}: unreachable; it should serve`),
   ]);
@@ -88,48 +88,48 @@ test("an sshd that forbids connections to other hosts does not make a server loo
     const state = name === "zk-new1" ? "leader" : NEW.includes(name) ? "follower" : "stopped";
     host.network = undefined;
     host.dial = async (_port, address) => {
-      if (!ADDRESSES.has(address ?? "")) return answering(state);
+      if (!ADDRESSES.has(address ?? "")) return createFakeServerSocket(state);
       throw new DialFailed(name, "forbidden", { reason: "administratively prohibited", fix: "" });
     };
   }
-  expect(await verify()).toEqual([]);
+  expect(await listFindings()).toEqual([]);
 });
 
 test("a source that serves again is critical, until the migration is finalized", async () => {
-  runs(OLD, "serving");
-  expect((await verify())[0]).toMatch(/^critical: .*source-serves-again/);
+  setServerState(OLD, "serving");
+  expect((await listFindings())[0]).toMatch(/^critical: .*source-serves-again/);
 
   for (const name of OLD)
     fake.runtime.host(name).dial = () => Promise.reject(new Error(`${name} was contacted`));
-  expect(await verify({ ...moved(migration()), finalized: true })).toEqual([]);
+  expect(await listFindings({ ...buildHistoryAfterMove(buildMigrationArgs()), finalized: true })).toEqual([]);
 });
 
 test("a target that serves again after a rollback is critical", async () => {
-  runs(OLD, "serving");
-  const rollback = runWith({ id: "run-2", plan: planMoveOffline(migration(), "source"), outcome: "done" });
-  expect((await verify(readHistory([...moved(migration()).runs, rollback])))[0]).toMatch(
+  setServerState(OLD, "serving");
+  const rollback = buildFakeRun({ id: "run-2", plan: planMoveOffline(buildMigrationArgs(), "source"), outcome: "done" });
+  expect((await listFindings(readHistory([...buildHistoryAfterMove(buildMigrationArgs()).runs, rollback])))[0]).toMatch(
     /^critical: .*target-serves-again/,
   );
 });
 
 test("a target below the zxid of the cutover has lost acknowledged writes", async () => {
-  const afterCutoverAt = (zxid: bigint) =>
-    moved(migration(), new Map([["tail", { lastZxid: "1", zxid: String(zxid) }]]));
-  expect(await verify(afterCutoverAt(SERVED_ZXID))).toEqual([]);
-  expect(await verify(afterCutoverAt(SERVED_ZXID + 1n))).toEqual([
+  const buildHistoryWithCutover = (zxid: bigint) =>
+    buildHistoryAfterMove(buildMigrationArgs(), new Map([["tail", { lastZxid: "1", zxid: String(zxid) }]]));
+  expect(await listFindings(buildHistoryWithCutover(SERVED_ZXID))).toEqual([]);
+  expect(await listFindings(buildHistoryWithCutover(SERVED_ZXID + 1n))).toEqual([
     expect.stringMatching(/^critical: .*acknowledged-writes-missing/),
   ]);
 });
 
 test("after an undo, the source must have reached the zxid of the fence, unless its loss was accepted", async () => {
-  runs(OLD, "serving");
-  runs(NEW, "stopped");
-  const undone = runWith({
-    plan: planMoveOffline(migration(), "target"),
+  setServerState(OLD, "serving");
+  setServerState(NEW, "stopped");
+  const undone = buildFakeRun({
+    plan: planMoveOffline(buildMigrationArgs(), "target"),
     outcome: "undone",
     found: new Map([["data guard", { zxid: String(SERVED_ZXID + 1n) }]]),
   });
-  expect(await verify(readHistory([undone]))).toEqual([
+  expect(await listFindings(readHistory([undone]))).toEqual([
     expect.stringMatching(/^critical: .*acknowledged-writes-missing/),
   ]);
 
@@ -141,20 +141,20 @@ test("after an undo, the source must have reached the zxid of the fence, unless 
     step: "data guard",
     lossAccepted: true,
   } as const;
-  expect(await verify(readHistory([{ ...undone, entries: [accepted] }]))).toEqual([]);
+  expect(await listFindings(readHistory([{ ...undone, entries: [accepted] }]))).toEqual([]);
 });
 
 test("deferred steps are reported until a later run has completed them", async () => {
-  const move = { ...moved(migration()).runs[0]!, deferred: new Set(["open zk-new3"]) };
-  expect(await verify(readHistory([move]))).toEqual([
+  const move = { ...buildHistoryAfterMove(buildMigrationArgs()).runs[0]!, deferred: new Set(["open zk-new3"]) };
+  expect(await listFindings(readHistory([move]))).toEqual([
     "warning: zk-new3: deferred while it was unreachable: open client port 2181. Once the host is back, run: pulumi up",
   ]);
 
-  const steps = stepsOf(move.plan).filter(({ id }) => move.deferred.has(id));
-  const completion = runWith({
+  const steps = listSteps(move.plan).filter(({ id }) => move.deferred.has(id));
+  const completion = buildFakeRun({
     id: "run-2",
     plan: { title: "", operation: { kind: "maintenance" }, stages: [{ phase: "clean up", steps }] },
     results: new Map([["open zk-new3", {}]]),
   });
-  expect(await verify(readHistory([move, completion]))).toEqual([]);
+  expect(await listFindings(readHistory([move, completion]))).toEqual([]);
 });

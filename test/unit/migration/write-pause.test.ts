@@ -1,19 +1,19 @@
 /** Which consumers count as paused after a move, and for how long: in the last line, the outputs and the report. */
 import type { Run } from "../../../core/engine/journal";
-import { moveTo } from "../../../core/engine/operation";
+import { createMoveOperation } from "../../../core/engine/operation";
 import type { Route } from "../../../core/engine/route";
 import { readHistory } from "../../../core/migration/state/history";
 import { findWritePause } from "../../../core/migration/operations/repoint";
-import { formatWrites, WRITES_GO_ON } from "../../../core/migration/session/status";
-import { reportOf } from "../../../core/report/model";
-import { context, sampleRun } from "../report/sample";
+import { formatWriteStatus, WRITES_NOT_PAUSED } from "../../../core/migration/session/status";
+import { buildReport } from "../../../core/report/model";
+import { context, buildSampleRun } from "../report/sample";
 
 const LIVE: Route = { to: "target", strategy: "live", fromKeepsServing: false, toServesOthers: false };
 
 /** The cutover takes 1.1 s. The move pauses the writers of `paused`, and does nothing to any other consumer. */
 function buildMove(route: Route): Run {
-  return sampleRun(
-    { title: "move", operation: moveTo("target"), route },
+  return buildSampleRun(
+    { title: "move", operation: createMoveOperation("target"), route },
     [
       { phase: "fence", host: "ops", description: "pause", takes: 0.1, params: { consumer: "paused" } },
       { phase: "cutover", host: "zk-new1", description: "cut over", takes: 1 },
@@ -33,7 +33,7 @@ function buildRepointing(
   consumer: string,
   { minute = 2, ends = "done", role = "restart" }: RepointingOptions = {},
 ): Run {
-  return sampleRun(
+  return buildSampleRun(
     { title: "repoint", operation: { kind: "repoint", consumer, to: "target" } },
     [{ phase: "repoint", host: "app1", description: role, role, takes: 30 }],
     `2026-11-28T01:0${minute}:00.000Z`,
@@ -50,20 +50,20 @@ test.each([
 ])("a consumer %s", (_, move, consumer, seconds) => {
   const repointing = buildRepointing(consumer);
   expect(findWritePause(readHistory([move]), consumer, repointing)?.seconds).toBe(seconds);
-  expect(reportOf([move, repointing], [], context).writePause?.seconds).toBe(seconds);
+  expect(buildReport([move, repointing], [], context).writePause?.seconds).toBe(seconds);
 });
 
 test("a later repair of a consumer's files does not lengthen the reported pause", () => {
   const runs = [FORWARDED_MOVE, buildRepointing("paused"), buildRepointing("paused", { minute: 9 })];
-  expect(reportOf(runs, [], context).writePause?.seconds).toBe(150);
+  expect(buildReport(runs, [], context).writePause?.seconds).toBe(150);
 });
 
 describe("the last line", () => {
   const formatLastLine = (consumers: string[], ...repointings: Run[]) =>
-    formatWrites(readHistory([FORWARDED_MOVE, ...repointings]), { consumers, active: "target" });
+    formatWriteStatus(readHistory([FORWARDED_MOVE, ...repointings]), { consumers, active: "target" });
 
   test("says that writes go on if one forwarded consumer has failed while another waits", () => {
-    expect(formatLastLine(["a", "b"], buildRepointing("a", { ends: "failed" }))).toBe(WRITES_GO_ON);
+    expect(formatLastLine(["a", "b"], buildRepointing("a", { ends: "failed" }))).toBe(WRITES_NOT_PAUSED);
   });
 
   test("names only the consumer whose writers were paused", () => {

@@ -4,7 +4,7 @@
  */
 import type { ActiveSide } from "../../../core/engine/operation";
 import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
-import { ensemble, existing } from "../zookeeper/samples";
+import { buildEnsembleArgs, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import type { Tree, Txn } from "./data-files";
 import { Disk } from "./disk";
 
@@ -12,10 +12,10 @@ export const SIDES = ["source", "target"] as const;
 export const QUORUM = 2;
 export const QUORUM_PORT = 2888;
 
-const { dataDir, dataLogDir, clientPort, logDir } = ensemble();
+const { dataDir, dataLogDir, clientPort, logDir } = buildEnsembleArgs();
 
 export const LAYOUTS = {
-  source: { version: "3.4.14", clientPort: 2181, dataDir: existing.dataDir, dataLogDir: existing.dataDir },
+  source: { version: "3.4.14", clientPort: 2181, dataDir: EXISTING_ENSEMBLE.dataDir, dataLogDir: EXISTING_ENSEMBLE.dataDir },
   target: { version: "3.7.1", clientPort, dataDir, dataLogDir },
 } as const;
 

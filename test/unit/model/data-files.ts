@@ -7,10 +7,10 @@
  */
 import { JuteReader, JuteWriter } from "../../../core/zookeeper/protocol/client/jute";
 import { adler32, ADLER32_START } from "../../../core/zookeeper/protocol/files/adler32";
-import { Summariser } from "../../../core/zookeeper/protocol/files/tree-summary";
+import { TreeSummarizer } from "../../../core/zookeeper/protocol/files/tree-summary";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import { ZnodeView } from "../../../core/zookeeper/protocol/files/znode";
-import { unframed } from "../../../core/zookeeper/protocol/quorum-packet";
+import { toUnframedBytes } from "../../../core/zookeeper/protocol/quorum-packet";
 
 export const COUNTER_PATH = "/counter";
 
@@ -47,16 +47,16 @@ const END_OF_RECORD = Buffer.from([0x42]);
 export const EMPTY_LOG = encodeFileHeader("ZKLG");
 
 export function encodeInt(value: number): Buffer {
-  return unframed(new JuteWriter().int(value));
+  return toUnframedBytes(new JuteWriter().int(value));
 }
 
 export function encodeSetCounter(version: number): Buffer {
-  return unframed(new JuteWriter().string(COUNTER_PATH).string("").int(version));
+  return toUnframedBytes(new JuteWriter().string(COUNTER_PATH).string("").int(version));
 }
 
 export function createTxn(request: Request, zxid: bigint): Txn {
   const { session, cxid, type, body } = request;
-  const payload = unframed(
+  const payload = toUnframedBytes(
     new JuteWriter().long(session).int(cxid).long(zxid).long(0n).int(type).encoded(body),
   );
   return { session, cxid, type, body, zxid, payload };
@@ -79,7 +79,7 @@ export function applyTxn(tree: Tree, { zxid, type, session, body }: Txn): Tree {
 
 export function appendToLog(log: Buffer, { payload }: Txn): Buffer {
   const frame = new JuteWriter().long(BigInt(adler32(ADLER32_START, payload))).int(payload.length);
-  return Buffer.concat([log, unframed(frame), payload, END_OF_RECORD]);
+  return Buffer.concat([log, toUnframedBytes(frame), payload, END_OF_RECORD]);
 }
 
 export function decodeLog(log: Buffer): Txn[] {
@@ -108,13 +108,13 @@ export function encodeTree(tree: Tree): Buffer {
   });
   writer.int(0);
   for (const znode of encodeZnodes(tree)) writer.encoded(znode);
-  return unframed(writer.string("/"));
+  return toUnframedBytes(writer.string("/"));
 }
 
 export function encodeSnapshot(tree: Tree): Buffer {
   const content = Buffer.concat([encodeFileHeader("ZKSN"), encodeTree(tree)]);
   const seal = new JuteWriter().long(BigInt(adler32(ADLER32_START, content))).string("/");
-  return Buffer.concat([content, unframed(seal)]);
+  return Buffer.concat([content, toUnframedBytes(seal)]);
 }
 
 /** @param zxid from the name of the file */
@@ -124,17 +124,17 @@ export function decodeSnapshot(snapshot: Buffer, zxid: bigint): Tree {
   const pathOffset = snapshot.indexOf(COUNTER_PATH, reader.position);
   if (pathOffset === -1) return { zxid, sessions };
   const view = new ZnodeView();
-  view.move(snapshot, pathOffset - 4);
+  view.moveTo(snapshot, pathOffset - 4);
   const { version, mzxid } = view.stat;
   return { zxid, sessions, counter: { version, mzxid } };
 }
 
 /** The number of znodes and the digest, as a server reports them. */
 export function summariseTree(tree: Tree): { readonly nodeCount: number; readonly digest: string } {
-  const summariser = new Summariser();
+  const summariser = new TreeSummarizer();
   const view = new ZnodeView();
   for (const znode of encodeZnodes(tree)) {
-    view.move(znode, 0);
+    view.moveTo(znode, 0);
     summariser.onNode(view);
   }
   return { nodeCount: countNodes(tree), digest: summariser.result().digest };
@@ -154,9 +154,9 @@ function encodeZnodes({ counter }: Tree): Buffer[] {
 function encodeZnode(path: string, { version, mzxid } = { version: 0, mzxid: 0n }): Buffer {
   const openAcl = -1n;
   const writer = new JuteWriter().string(path).string("").long(openAcl);
-  return unframed(writer.long(0n).long(mzxid).long(0n).long(0n).int(version).int(0).int(0).long(0n).long(0n));
+  return toUnframedBytes(writer.long(0n).long(mzxid).long(0n).long(0n).int(version).int(0).int(0).long(0n).long(0n));
 }
 
 function encodeFileHeader(magic: string): Buffer {
-  return unframed(new JuteWriter().encoded(Buffer.from(magic)).int(2).long(0n));
+  return toUnframedBytes(new JuteWriter().encoded(Buffer.from(magic)).int(2).long(0n));
 }

@@ -4,8 +4,8 @@
  * No write may be lost, and two ensembles may never both accept writes. A command that reports success must leave one
  * ensemble serving. Once the hosts are back, a single command must finish everything, in either direction.
  */
-import { prepareCluster, SCENARIOS, upAmidClients, type Scenario } from "./scenarios";
-import { otherSide } from "../../../core/engine/advice";
+import { prepareCluster, SCENARIOS, runUpWithClients, type Scenario } from "./scenarios";
+import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { copyCluster, type Cluster } from "./cluster";
 import { cutOff, heal, powerOff, STALLED_LEADER, type Fault } from "./faults";
@@ -52,7 +52,7 @@ test.each(SCENARIOS)(
   async (scenario) => {
     const before = await prepareCluster(scenario);
     let crashPoints = 0;
-    await upAmidClients(copyCluster(before), scenario, {
+    await runUpWithClients(copyCluster(before), scenario, {
       active: scenario.to,
       atCrashPoint: () => crashPoints++,
     });
@@ -83,14 +83,14 @@ async function tryCase(before: Cluster, scenario: Scenario, { point, fault, reco
   const { to } = scenario;
   let passed = 0;
   const atCrashPoint = () => {
-    if (passed++ === point) fault.begin(cluster, otherSide(to));
+    if (passed++ === point) fault.begin(cluster, getOppositeSide(to));
   };
   let isHealed = false;
   const runUp = async (active: ActiveSide) => {
-    let failure = await upAmidClients(cluster, scenario, { active, atCrashPoint });
+    let failure = await runUpWithClients(cluster, scenario, { active, atCrashPoint });
     // A resumed plan names a leader that may have changed since. The refusal undoes the run and advises repeating the
     // command.
-    if (failure?.includes("[leader-changed]")) failure = await upAmidClients(cluster, scenario, { active });
+    if (failure?.includes("[leader-changed]")) failure = await runUpWithClients(cluster, scenario, { active });
     const expected = { ...scenario, active };
     if (failure) return [...cluster.violations, ...(isHealed ? [failure] : [])];
     return isHealed ? checkFinished(cluster, expected, before) : checkSuccess(cluster, expected);
@@ -103,7 +103,7 @@ async function tryCase(before: Cluster, scenario: Scenario, { point, fault, reco
     if (action === "heal") {
       heal(cluster);
       isHealed = true;
-    } else wrong = await runUp(action === "again" ? to : otherSide(to));
+    } else wrong = await runUp(action === "again" ? to : getOppositeSide(to));
   }
   return wrong.length > 0 ? `after ${done.join(", ")}: ${wrong.join("; ")}` : undefined;
 }

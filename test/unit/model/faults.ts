@@ -2,7 +2,7 @@
 import type { ActiveSide } from "../../../core/engine/operation";
 import { startConsumer } from "./clients";
 import { getLeader, getMachines, isServer, type Cluster, type Machine } from "./cluster";
-import { settle } from "./invariants";
+import { settleCluster } from "./invariants";
 import { flushLog, startServer } from "./zookeeper";
 
 export interface Fault {
@@ -33,7 +33,7 @@ export function powerOff(...names: string[]): Fault {
         if (isServer(machine) && machine.forwarding)
           machine.forwarding = { ...machine.forwarding, hasRule: false };
       }
-      settle(cluster);
+      settleCluster(cluster);
     },
   };
 }
@@ -59,7 +59,7 @@ export function heal(cluster: Cluster): void {
     startServer(server);
   }
   if (booted.includes(cluster.consumer)) startConsumer(cluster);
-  settle(cluster);
+  settleCluster(cluster);
 }
 
 function selectMachines(cluster: Cluster, names: readonly string[]): Machine[] {

@@ -1,5 +1,5 @@
 /** What must hold in the {@link Cluster}: at every moment, after a successful command, and once nothing is left to do. */
-import { otherSide } from "../../../core/engine/advice";
+import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { findServingServer, reconnectConsumer } from "./clients";
 import type { Cluster, ServerMachine } from "./cluster";
@@ -7,7 +7,7 @@ import { getClientAddresses, getMembers, isDisabled, isServing, LAYOUTS, QUORUM,
 import { electLeaders, loadData } from "./zookeeper";
 
 /** Call this after each change of a host. Lets servers and clients react, and records the invariants that are broken. */
-export function settle(cluster: Cluster): void {
+export function settleCluster(cluster: Cluster): void {
   electLeaders(cluster);
   reconnectConsumer(cluster);
   const { violations, acknowledged } = cluster;
@@ -64,7 +64,7 @@ export function checkFinished(cluster: Cluster, expected: Expected, before: Clus
         "could not start after a reboot": isDisabled(server, { afterReboot: true }),
         "lacks acknowledged writes": countWrites(server) !== cluster.acknowledged,
       }),
-      ...(side === otherSide(active) && {
+      ...(side === getOppositeSide(active) && {
         "still runs with the data": process?.tree.counter !== undefined,
         "is no longer disabled": isDisabled(before.servers[index]!) && !isDisabled(server),
         "could start with old data": countWrites(server) !== undefined && !isDisabled(server),

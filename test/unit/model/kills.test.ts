@@ -4,8 +4,8 @@
  * All of the product runs: the preflight, the planners, the engine, the journal, the relay and every step. Only the
  * hosts and their ZooKeeper servers are fakes.
  */
-import { prepareCluster, SCENARIOS, upAmidClients } from "./scenarios";
-import { existing } from "../zookeeper/samples";
+import { prepareCluster, SCENARIOS, runUpWithClients } from "./scenarios";
+import { EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { copyCluster, SIDES, type Cluster } from "./cluster";
 import { checkFinished } from "./invariants";
 import { sampleCases, TIME_LIMIT_MS } from "./sample";
@@ -17,7 +17,7 @@ test.each(SCENARIOS)(
     const cluster = copyCluster(before);
     const killed: Cluster[] = [];
     const atCrashPoint = () => killed.push(copyCluster(cluster));
-    const failure = await upAmidClients(cluster, scenario, { active: scenario.to, atCrashPoint });
+    const failure = await runUpWithClients(cluster, scenario, { active: scenario.to, atCrashPoint });
     expect(failure ?? checkFinished(cluster, { ...scenario, active: scenario.to }, before)).toEqual([]);
     expect(killed.length).toBeGreaterThan(25);
 
@@ -25,7 +25,7 @@ test.each(SCENARIOS)(
     const findings = [];
     for (const { state, point, active } of sampleCases(cases, scenario.hasConsumer ? 8 : 40)) {
       const next = copyCluster(state);
-      const error = await upAmidClients(next, scenario, { active });
+      const error = await runUpWithClients(next, scenario, { active });
       const wrong = error ? [error] : checkFinished(next, { ...scenario, active }, before);
       if (wrong.length > 0)
         findings.push(`killed at point ${point}, then active: ${active}: ${wrong.join("; ")}`);
@@ -40,10 +40,10 @@ describe.each(SCENARIOS.filter(({ to, hasConsumer }) => to === "source" && !hasC
   (scenario) => {
     test("the journal has no command, and only the places of a run have a path", async () => {
       const cluster = await prepareCluster(scenario);
-      expect(await upAmidClients(cluster, scenario, { active: "source" })).toBeUndefined();
+      expect(await runUpWithClients(cluster, scenario, { active: "source" })).toBeUndefined();
       const { journal } = cluster.servers[0]!;
       expect(journal).not.toContain("zkServer.sh");
-      expect(journal).toContain(existing.dataDir);
+      expect(journal).toContain(EXISTING_ENSEMBLE.dataDir);
       expect(journal.replace(/"places":\{.*?\}/g, "").match(/.{0,40}\/.{0,40}/g)).toBeNull();
     });
   },

@@ -4,22 +4,22 @@ import { Readable, type Duplex } from "node:stream";
 import { CommandFailed, HostUnreachable } from "../../../core/engine/errors";
 import { DialFailed } from "../../../core/host/contract";
 import type {
-  Held,
+  HeldProcess,
   Host,
-  Range,
+  ByteRange,
   ReadOptions,
   RunOptions,
   RunResult,
   Script,
-  Written,
+  WrittenFile,
 } from "../../../core/host/contract";
-import { onHost } from "../runtime";
+import { stripProcessRoot } from "../runtime";
 import { formatOwnAddress } from "../sockets";
-import { collect } from "../zookeeper/protocol/recorded";
+import { collectBytes } from "../zookeeper/protocol/recorded";
 import { findMachine, routeToClientPort } from "./clients";
 import { getLeader, isServer, QUORUM_PORT, type Cluster, type Machine, type ServerMachine } from "./cluster";
 import { findProgram, findUserCommand, type CommandModel } from "./commands";
-import { settle } from "./invariants";
+import { settleCluster } from "./invariants";
 import { NotModelled } from "./not-modelled";
 import { acceptClient, acceptLearner, createSocket } from "./protocols";
 import { findModel, type HeldModel, type ScriptContext } from "./script-models";
@@ -73,7 +73,7 @@ export class ModelHost implements Host {
     try {
       return findModel(script)(this.context, params);
     } finally {
-      settle(this.cluster);
+      settleCluster(this.cluster);
     }
   }
 
@@ -86,7 +86,7 @@ export class ModelHost implements Host {
     return this.execute(findUserCommand(command), options);
   }
 
-  async spawn<Params>(script: Script<Params, unknown>, params: Params): Promise<Held> {
+  async spawn<Params>(script: Script<Params, unknown>, params: Params): Promise<HeldProcess> {
     await this.roundTrip();
     const { firstLine, ports = [], leadsTo } = findModel(script)(this.context, params) as HeldModel;
     for (const port of ports) this.trialPorts.set(`${this.address}:${port}`, leadsTo);
@@ -98,7 +98,7 @@ export class ModelHost implements Host {
     await this.roundTrip();
     if (path.endsWith("/journal.jsonl")) return Buffer.from(this.machine.journal);
     if (path.endsWith("/fib_trie")) return formatOwnAddress(this.address);
-    return this.machine.disk.read(onHost(path));
+    return this.machine.disk.read(stripProcessRoot(path));
   }
 
   async readStream(path: string, { start = 0 }: ReadOptions = {}): Promise<Readable> {
@@ -107,23 +107,23 @@ export class ModelHost implements Host {
     return Readable.from([content.subarray(start)]);
   }
 
-  async readRange(path: string, { start, length }: Range): Promise<Buffer | undefined> {
+  async readRange(path: string, { start, length }: ByteRange): Promise<Buffer | undefined> {
     return (await this.readFile(path))?.subarray(start, start + length);
   }
 
-  async writeFile(path: string, content: string | Buffer): Promise<Written> {
+  async writeFile(path: string, content: string | Buffer): Promise<WrittenFile> {
     await this.roundTrip();
     const { disk } = this.machine;
     if (!disk.exists(path.slice(0, path.lastIndexOf("/"))))
       throw new CommandFailed(this.name, `write ${path}`, { code: 1, output: "No such file or directory" });
     disk.write(path, content);
-    settle(this.cluster);
+    settleCluster(this.cluster);
     return { bytes: Buffer.byteLength(content), sha256: createHash("sha256").update(content).digest("hex") };
   }
 
-  async writeStream(path: string, content: AsyncIterable<Buffer>): Promise<Written> {
+  async writeStream(path: string, content: AsyncIterable<Buffer>): Promise<WrittenFile> {
     await this.roundTrip();
-    return this.writeFile(path, await collect(content));
+    return this.writeFile(path, await collectBytes(content));
   }
 
   async append(path: string, content: string): Promise<void> {
@@ -144,7 +144,7 @@ export class ModelHost implements Host {
   }
 
   warmUp = () => this.roundTrip();
-  inTurn = () => this;
+  withHostLock = () => this;
 
   async close(): Promise<void> {
     for (const socket of this.sockets) socket.destroy();
@@ -180,7 +180,7 @@ export class ModelHost implements Host {
         throw error;
       return { code: error.exitCode, stdout: "", stderr: error.output };
     } finally {
-      if (model.changesHost) settle(this.cluster);
+      if (model.changesHost) settleCluster(this.cluster);
     }
   }
 

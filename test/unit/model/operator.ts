@@ -7,10 +7,10 @@ import type * as InOrder from "../../../core/engine/in-order";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { moveData, repointOrRollBack } from "../../../core/migration/operations/move";
-import { isAsWanted } from "../../../core/migration/operations/preview";
+import { isMigrationUpToDate } from "../../../core/migration/operations/preview";
 import { observeStatus, type MigrationStatus } from "../../../core/migration/operations/status";
 import { parseMigration } from "../inputs";
-import { ensembleInput, existing } from "../zookeeper/samples";
+import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { CONSUMER_CONFIG } from "./clients";
 import { getMachines, type Cluster } from "./cluster";
 import { ModelHost, type TrialPorts } from "./model-host";
@@ -51,9 +51,9 @@ jest.mock("../../../core/migration/session/crash-point", () => ({
 }));
 // Each command represents a separate process, so a command that never ends must not block the next command's queue.
 jest.mock("../../../core/engine/in-order", () => {
-  const { inOrder } = jest.requireActual<typeof InOrder>("../../../core/engine/in-order");
+  const { createSerialQueue: inOrder } = jest.requireActual<typeof InOrder>("../../../core/engine/in-order");
   return {
-    inOrder() {
+    createSerialQueue() {
       const queues = new WeakMap<object, ReturnType<typeof inOrder>>();
       return (work: () => Promise<unknown>) => {
         if (!queues.has(hosts)) queues.set(hosts, inOrder());
@@ -82,10 +82,10 @@ jest.useFakeTimers({ doNotFake: ["nextTick", "setImmediate", "queueMicrotask", "
  * Moves the data and repoints the consumer, as the resources of one `pulumi up` do.
  * @returns the message of the error that the user sees, if it has failed
  */
-export async function up(cluster: Cluster, command: Command): Promise<string | undefined> {
+export async function runPulumiUp(cluster: Cluster, command: Command): Promise<string | undefined> {
   const { configure = (args) => args } = command;
   const migration = configure({ ...getArguments(command), active: command.active });
-  const caller = { say: command.log ?? (() => undefined) };
+  const caller = { log: command.log ?? (() => undefined) };
   try {
     await runProcess(cluster, command.atCrashPoint, async () => {
       await moveData(migration, command.active, caller);
@@ -98,7 +98,7 @@ export async function up(cluster: Cluster, command: Command): Promise<string | u
   }
 }
 
-export function status(cluster: Cluster, command: Command): Promise<MigrationStatus> {
+export function runStatus(cluster: Cluster, command: Command): Promise<MigrationStatus> {
   return runProcess(cluster, undefined, () =>
     observeStatus({ ...getArguments(command), active: command.active }),
   );
@@ -107,7 +107,7 @@ export function status(cluster: Cluster, command: Command): Promise<MigrationSta
 /** Whether Pulumi's diff finds anything to do. If not, a real `pulumi up` does not call the resource at all. */
 export async function hasChanges(cluster: Cluster, command: Command): Promise<boolean> {
   const migration = { ...getArguments(command), active: command.active };
-  return !(await runProcess(cluster, undefined, () => isAsWanted(migration, { say: () => undefined })));
+  return !(await runProcess(cluster, undefined, () => isMigrationUpToDate(migration, { log: () => undefined })));
 }
 
 async function runProcess<Result>(
@@ -155,8 +155,8 @@ function getArguments({ strategy, hasConsumer, forwards }: Setup): MigrationArgs
   const args =
     argumentsBySetup.get(key) ??
     parseMigration({
-      source: existing,
-      target: ensembleInput(),
+      source: EXISTING_ENSEMBLE,
+      target: buildEnsembleInput(),
       strategy,
       consumers: hasConsumer ? [CONSUMER] : [],
       forwardClientPort: forwards,

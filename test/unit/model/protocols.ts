@@ -4,7 +4,7 @@ import { Code } from "../../../core/zookeeper/protocol/client/errors";
 import { Framer } from "../../../core/zookeeper/protocol/client/framer";
 import { JuteReader, JuteWriter } from "../../../core/zookeeper/protocol/client/jute";
 import { OpCode } from "../../../core/zookeeper/protocol/client/records";
-import { encodePacket, PacketType, unframed } from "../../../core/zookeeper/protocol/quorum-packet";
+import { encodePacket, PacketType, toUnframedBytes } from "../../../core/zookeeper/protocol/quorum-packet";
 import { CLIENT_TIMEOUT_MS, closeSession, openSession } from "./clients";
 import type { Cluster, ServerMachine } from "./cluster";
 import { getMembers, isServing, LAYOUTS } from "./cluster";
@@ -56,7 +56,7 @@ export function acceptLearner(cluster: Cluster, leader: ServerMachine): Duplex {
     const lastZxid = getReportedZxid(process);
     if (learnerZxid === 0n || learnerZxid < process.historyBase) {
       send(PacketType.snap, lastZxid);
-      socket.push(Buffer.concat([encodeTree(process.tree), unframed(new JuteWriter().string("BenWasHere"))]));
+      socket.push(Buffer.concat([encodeTree(process.tree), toUnframedBytes(new JuteWriter().string("BenWasHere"))]));
       return;
     }
     send(learnerZxid > lastZxid ? PacketType.trunc : PacketType.diff, lastZxid);
@@ -78,7 +78,7 @@ export function acceptLearner(cluster: Cluster, leader: ServerMachine): Duplex {
         send(
           type,
           -1n,
-          unframed(new JuteWriter().long(session).boolean(leader.process!.tree.sessions.has(session))),
+          toUnframedBytes(new JuteWriter().long(session).boolean(leader.process!.tree.sessions.has(session))),
         );
       } else if (type !== PacketType.ack && type !== PacketType.ping)
         throw new NotModelled(`a quorum packet of type ${type}`, "acceptLearner in protocols.ts");

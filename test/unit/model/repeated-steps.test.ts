@@ -2,8 +2,8 @@
  * A step may be repeated after a kill or a lost response, so applying or undoing it twice must have the same effect as
  * once.
  */
-import { prepareCluster, SCENARIOS, upAmidClients } from "./scenarios";
-import { otherSide } from "../../../core/engine/advice";
+import { prepareCluster, SCENARIOS, runUpWithClients } from "./scenarios";
+import { getOppositeSide } from "../../../core/engine/advice";
 import { handlers } from "../../../core/migration/session/handlers";
 import { copyCluster, type Cluster } from "./cluster";
 import { checkFinished } from "./invariants";
@@ -38,7 +38,7 @@ describe.each(SCENARIOS)("$title", (scenario) => {
       const before = await prepareCluster(scenario);
       const cluster = copyCluster(before);
       const repeated = repeatEvery("apply");
-      const failure = await upAmidClients(cluster, scenario, { active: scenario.to });
+      const failure = await runUpWithClients(cluster, scenario, { active: scenario.to });
       expect(failure ?? checkFinished(cluster, { ...scenario, active: scenario.to }, before)).toEqual([]);
       expect(repeated).toEqual(expect.arrayContaining(["stage", "distribute", "tail"]));
     },
@@ -55,10 +55,10 @@ describe.each(SCENARIOS)("$title", (scenario) => {
         const sinceStart = cluster.servers[0]!.journal.slice(before.servers[0]!.journal.length);
         if (!sinceStart.includes('"event":"done","step":"tail"')) killed = copyCluster(cluster);
       };
-      await upAmidClients(cluster, scenario, { active: scenario.to, atCrashPoint });
+      await runUpWithClients(cluster, scenario, { active: scenario.to, atCrashPoint });
       const repeated = repeatEvery("undo");
-      const active = otherSide(scenario.to);
-      const failure = await upAmidClients(killed!, scenario, { active });
+      const active = getOppositeSide(scenario.to);
+      const failure = await runUpWithClients(killed!, scenario, { active });
       expect(failure ?? checkFinished(killed!, { ...scenario, active }, before)).toEqual([]);
       expect(repeated).toContain("stage");
     },

@@ -1,6 +1,6 @@
 /** The starting states of the model tests, and the behaviour of clients and supervisors during a command. */
-import { up, type Command, type Setup } from "./operator";
-import { otherSide } from "../../../core/engine/advice";
+import { runPulumiUp, type Command, type Setup } from "./operator";
+import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { CONSUMER_CONFIG, startConsumer, writeAsClient, writeAsConsumer } from "./clients";
 import type { Cluster } from "./cluster";
@@ -14,7 +14,7 @@ import {
   SIDES,
 } from "./cluster";
 import { EMPTY_TREE } from "./data-files";
-import { countWrites, settle } from "./invariants";
+import { countWrites, settleCluster } from "./invariants";
 import { SERVER_CONFIG } from "./scripts/processes";
 import { startServer, writeSnapshot } from "./zookeeper";
 
@@ -61,37 +61,37 @@ export const SCENARIOS: readonly Scenario[] = Object.entries(SETUPS).flatMap(([t
 export async function prepareCluster(scenario: Scenario): Promise<Cluster> {
   const cluster = createCluster(scenario);
   if (scenario.to === "source") {
-    const failure = await up(cluster, { ...scenario, active: "target" });
+    const failure = await runPulumiUp(cluster, { ...scenario, active: "target" });
     if (failure) throw new Error(`the migration before the rollback has failed: ${failure}`);
   }
-  actAround(cluster, scenario);
+  simulateSurroundings(cluster, scenario);
   return cluster;
 }
 
 /** Runs `pulumi up` while the scenario's clients and supervisors act at every crash point. */
-export function upAmidClients(
+export function runUpWithClients(
   cluster: Cluster,
   scenario: Scenario,
   { active, atCrashPoint }: Pick<Command, "active" | "atCrashPoint">,
 ): Promise<string | undefined> {
-  return up(cluster, {
+  return runPulumiUp(cluster, {
     ...scenario,
     active,
     atCrashPoint() {
-      actAround(cluster, scenario);
+      simulateSurroundings(cluster, scenario);
       atCrashPoint?.();
     },
   });
 }
 
-function actAround(cluster: Cluster, { surroundings, to }: Scenario): void {
+function simulateSurroundings(cluster: Cluster, { surroundings, to }: Scenario): void {
   if (surroundings === "eager") {
     const stopped = cluster.servers.filter(({ process }) => !process);
     for (const server of stopped)
       if (!isDisabled(server) && countWrites(server) !== undefined) startServer(server);
-    if (stopped.some(({ process }) => process)) settle(cluster);
+    if (stopped.some(({ process }) => process)) settleCluster(cluster);
   }
-  for (const side of surroundings === "eager" ? SIDES : [otherSide(to)])
+  for (const side of surroundings === "eager" ? SIDES : [getOppositeSide(to)])
     writeAsClient(cluster, getClientAddresses(cluster, side));
   writeAsConsumer(cluster);
 }
@@ -118,7 +118,7 @@ function createCluster({ hasConsumer }: Setup): Cluster {
       writeSnapshot(disk, dataDir, { ...EMPTY_TREE, counter: { version: 0, mzxid: 0n } });
     startServer(server);
   }
-  settle(cluster);
+  settleCluster(cluster);
   cluster.consumer.disk.write(
     CONSUMER_CONFIG,
     `zookeeper.connect=${getClientAddresses(cluster, "source").join()}\n`,

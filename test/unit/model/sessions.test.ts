@@ -1,8 +1,8 @@
 /** What becomes of the sessions that a forwarded migration keeps. */
-import { up } from "./operator";
+import { runPulumiUp } from "./operator";
 import { prepareCluster, SCENARIOS } from "./scenarios";
 import type { ActiveSide } from "../../../core/engine/operation";
-import { showZxid } from "../../../core/zookeeper/protocol/files/file-name";
+import { formatZxid } from "../../../core/zookeeper/protocol/files/file-name";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import { CLIENT_TIMEOUT_MS, closeSession } from "./clients";
 import { getMembers, type Cluster } from "./cluster";
@@ -17,7 +17,7 @@ test("a rollback to 3.4 closes the session that a restarted consumer has left op
   const scenario = findScenario("source");
   const cluster = await prepareCluster(scenario);
   cluster.consumer.leavesSessionOpen = true;
-  expect(await up(cluster, { ...scenario, active: "source" })).toBeUndefined();
+  expect(await runPulumiUp(cluster, { ...scenario, active: "source" })).toBeUndefined();
   expect([...getSessions(cluster, "source").keys()]).toEqual([cluster.consumer.process!.session]);
 });
 
@@ -25,7 +25,7 @@ test("a session that is kept has its own timeout after the cutover", async () =>
   const scenario = findScenario("target");
   const cluster = await prepareCluster(scenario);
   const { session } = cluster.consumer.process!;
-  expect(await up(cluster, { ...scenario, hasConsumer: false, active: "target" })).toBeUndefined();
+  expect(await runPulumiUp(cluster, { ...scenario, hasConsumer: false, active: "target" })).toBeUndefined();
   expect(getSessions(cluster, "target").get(session!)).toBe(CLIENT_TIMEOUT_MS);
 });
 
@@ -44,11 +44,11 @@ describe("a client that is not a consumer", () => {
       const lines: string[] = [];
       const command = { ...findScenario("target"), hasConsumer: false, active: "target" } as const;
       expect(
-        await up(cluster, { ...command, atCrashPoint, log: (line) => lines.push(line) }),
+        await runPulumiUp(cluster, { ...command, atCrashPoint, log: (line) => lines.push(line) }),
       ).toBeUndefined();
       return lines.filter((line) => /^(verified|warning): .*clients?\b/.test(line));
     };
-    return { name: `10.0.0.31 (session ${showZxid(session!)})`, lines: await runUp(), runUp };
+    return { name: `10.0.0.31 (session ${formatZxid(session!)})`, lines: await runUp(), runUp };
   }
 
   test("is counted in the last lines once it has reconnected", async () => {

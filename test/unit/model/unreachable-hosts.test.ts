@@ -1,7 +1,7 @@
 /** Particular outages, and what the user is told about them. `failing-hosts.test.ts` tries outages at every point. */
-import { hasChanges, status } from "./operator";
-import { prepareCluster, SCENARIOS, upAmidClients } from "./scenarios";
-import { otherSide } from "../../../core/engine/advice";
+import { hasChanges, runStatus } from "./operator";
+import { prepareCluster, SCENARIOS, runUpWithClients } from "./scenarios";
+import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { copyCluster, LAYOUTS } from "./cluster";
 import { cutOff, heal, powerOff, STALLED_LEADER, type Fault } from "./faults";
@@ -20,16 +20,16 @@ async function runWithFault(title: string, stepId: string, fault: Fault) {
   const atCrashPoint = () => {
     if (hasBegun || !cluster.servers[0]!.journal.includes(`"intent","step":"${stepId}"`, earlier)) return;
     hasBegun = true;
-    fault.begin(cluster, otherSide(scenario.to));
+    fault.begin(cluster, getOppositeSide(scenario.to));
   };
-  const failure = await upAmidClients(cluster, scenario, { active: scenario.to, atCrashPoint });
+  const failure = await runUpWithClients(cluster, scenario, { active: scenario.to, atCrashPoint });
   expect(hasBegun).toBe(true);
-  const up = (active: ActiveSide) => upAmidClients(cluster, scenario, { active });
+  const up = (active: ActiveSide) => runUpWithClients(cluster, scenario, { active });
   return {
     cluster,
     failure,
     up,
-    status: (active: ActiveSide) => status(cluster, { ...scenario, active }),
+    status: (active: ActiveSide) => runStatus(cluster, { ...scenario, active }),
     checkServing: (active: ActiveSide) => checkSuccess(cluster, { ...scenario, active }),
     /** Brings the hosts back, and expects one command to leave nothing undone. */
     async healAndFinish(active: ActiveSide) {
@@ -87,7 +87,7 @@ describe("a cutover that cannot finish is undone", () => {
     const run = await runWithFault(title, stepId, fault);
     expect(run.failure).toContain("[live-leader-silent]");
     expect(run.checkServing(from)).toEqual([]);
-    await run.healAndFinish(otherSide(from));
+    await run.healAndFinish(getOppositeSide(from));
   });
 
   test("when the followers have acknowledged writes that the leader has not logged", async () => {

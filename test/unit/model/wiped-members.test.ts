@@ -1,5 +1,5 @@
 /** Servers of the source lose their data while they are fenced. Starting them again must never elect an empty leader. */
-import { up, type Command } from "./operator";
+import { runPulumiUp, type Command } from "./operator";
 import { prepareCluster, SCENARIOS } from "./scenarios";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import {
@@ -34,7 +34,7 @@ const listWrites = (cluster: Cluster) =>
 
 const acceptLoss = (args: MigrationArgs): MigrationArgs => ({ ...args, acceptDataLoss: true });
 
-const withConsent = (args: MigrationArgs): MigrationArgs => ({
+const acceptEmptyMajority = (args: MigrationArgs): MigrationArgs => ({
   ...acceptLoss(args),
   source: { ...args.source, acceptEmptyMajority: true },
 });
@@ -52,7 +52,7 @@ describe("an undo", () => {
     const atCrashPoint = () => {
       if (getMembers(cluster, "source").every(({ process }) => !process)) fenced ??= copyCluster(cluster);
     };
-    await up(cluster, { ...SNAPSHOT, active: "target", atCrashPoint });
+    await runPulumiUp(cluster, { ...SNAPSHOT, active: "target", atCrashPoint });
   });
 
   /** @param survivors how many of the followers keep their data. The leader never does. */
@@ -66,21 +66,21 @@ describe("an undo", () => {
 
   test("lets one empty member join the others", async () => {
     const cluster = wipeAllBut(2);
-    expect(await up(cluster, undo)).toBeUndefined();
+    expect(await runPulumiUp(cluster, undo)).toBeUndefined();
     expect(listWrites(cluster)).toEqual(Array(3).fill(cluster.acknowledged));
   });
 
   test("starts an empty majority only with consent, and then with the data of the last member", async () => {
     const cluster = wipeAllBut(1);
-    expect(await up(cluster, undo)).toMatch(/set source.acceptEmptyMajority: true.*\[empty-majority\]/);
+    expect(await runPulumiUp(cluster, undo)).toMatch(/set source.acceptEmptyMajority: true.*\[empty-majority\]/);
     expect(listWrites(cluster)).toEqual(Array(3).fill("not serving"));
-    expect(await up(cluster, { ...undo, configure: withConsent })).toBeUndefined();
+    expect(await runPulumiUp(cluster, { ...undo, configure: acceptEmptyMajority })).toBeUndefined();
     expect(listWrites(cluster)).toEqual(Array(3).fill(cluster.acknowledged));
   });
 
   test("starts nothing if every member is empty", async () => {
     const cluster = wipeAllBut(0);
-    expect(await up(cluster, undo)).toContain("may be an EMPTY tree. [empty-majority]");
+    expect(await runPulumiUp(cluster, undo)).toContain("may be an EMPTY tree. [empty-majority]");
     expect(getMembers(cluster, "source").filter(({ process }) => process)).toEqual([]);
   });
 
@@ -88,7 +88,7 @@ describe("an undo", () => {
     const cluster = wipeAllBut(2);
     const lost = getMembers(cluster, "source").find(({ name }) => name !== leader)!;
     lost.outage = "powered off";
-    expect(await up(cluster, undo)).toContain(`${leader} has no data, ${lost.name} could not be checked`);
+    expect(await runPulumiUp(cluster, undo)).toContain(`${leader} has no data, ${lost.name} could not be checked`);
     expect(listWrites(cluster)).toEqual(Array(3).fill("not serving"));
   });
 });
@@ -96,12 +96,12 @@ describe("an undo", () => {
 test("a rollback to the source's own files starts an empty majority only with consent, after the member with data", async () => {
   const cluster = await prepareCluster(SNAPSHOT);
   const writesAtFence = cluster.acknowledged;
-  expect(await up(cluster, { ...SNAPSHOT, active: "target" })).toBeUndefined();
+  expect(await runPulumiUp(cluster, { ...SNAPSHOT, active: "target" })).toBeUndefined();
   for (const server of [...getMembers(cluster, "target"), ...getMembers(cluster, "source").slice(0, 2)])
     wipe(server);
   const rollback: Command = { ...SNAPSHOT, active: "source", configure: acceptLoss };
 
-  expect(await up(cluster, rollback)).toContain("zk-old1 has no data, zk-old2 has no data");
-  expect(await up(cluster, { ...rollback, configure: withConsent })).toBeUndefined();
+  expect(await runPulumiUp(cluster, rollback)).toContain("zk-old1 has no data, zk-old2 has no data");
+  expect(await runPulumiUp(cluster, { ...rollback, configure: acceptEmptyMajority })).toBeUndefined();
   expect(listWrites(cluster)).toEqual(Array(3).fill(writesAtFence));
 });

@@ -21,13 +21,13 @@ import {
 } from "./data-files";
 import type { Disk } from "./disk";
 
-interface Folders {
+interface DataDirectories {
   readonly dataDir: string;
   readonly dataLogDir: string;
 }
 
 /** Loads the newest snapshot and replays the logs after it (`FileTxnSnapLog.restore`). */
-export function loadData(disk: Disk, { dataDir, dataLogDir }: Folders): ServerProcess {
+export function loadData(disk: Disk, { dataDir, dataLogDir }: DataDirectories): ServerProcess {
   const snapshot = listDataFiles(disk, dataDir, "snapshot").at(-1);
   let tree = snapshot ? decodeSnapshot(snapshot.content, snapshot.zxid) : EMPTY_TREE;
   const historyBase = tree.zxid;
@@ -64,7 +64,7 @@ export function electLeaders(cluster: Cluster): void {
     let leader = getLeader(cluster, side);
     if (running.length < QUORUM || !leader || !isServing(leader)) {
       for (const server of running) server.process = { ...server.process!, epoch: undefined };
-      leader = running.length < QUORUM ? undefined : elect(running);
+      leader = running.length < QUORUM ? undefined : electLeader(running);
       cluster.leaders[side] = leader?.name;
     }
     if (leader) for (const server of running) if (!isServing(server)) syncWithLeader(server, leader.process!);
@@ -124,9 +124,9 @@ function acceptTxn(server: ServerMachine, txn: Txn, isAcknowledged: boolean): vo
 }
 
 /** The highest epoch wins, then the highest zxid, then the highest id (`FastLeaderElection.totalOrderPredicate`). */
-function elect(running: readonly ServerMachine[]): ServerMachine {
-  const rank = (server: ServerMachine) => (readEpoch(server) << 64n) + server.process!.tree.zxid;
-  const leader = running.reduce((best, server) => (rank(server) >= rank(best) ? server : best));
+function electLeader(running: readonly ServerMachine[]): ServerMachine {
+  const getVoteRank = (server: ServerMachine) => (readEpoch(server) << 64n) + server.process!.tree.zxid;
+  const leader = running.reduce((best, server) => (getVoteRank(server) >= getVoteRank(best) ? server : best));
   beginEpoch(leader, readEpoch(leader) + 1n);
   return leader;
 }
@@ -157,13 +157,13 @@ function beginEpoch(server: ServerMachine, epoch: bigint): void {
 }
 
 /** Oldest first. */
-function listDataFiles(disk: Disk, folder: string, kind: "snapshot" | "log") {
+function listDataFiles(disk: Disk, directory: string, kind: "snapshot" | "log") {
   return disk
-    .list(`${folder}/version-2`)
+    .list(`${directory}/version-2`)
     .flatMap((name) => {
       const parsed = parseFileName(name);
       return parsed?.kind === kind
-        ? { zxid: parsed.zxid, content: disk.read(`${folder}/version-2/${name}`)! }
+        ? { zxid: parsed.zxid, content: disk.read(`${directory}/version-2/${name}`)! }
         : [];
     })
     .sort((a, b) => (a.zxid < b.zxid ? -1 : 1));

@@ -1,7 +1,7 @@
 /** Arguments for the tests: a 3.4 that is monitored by text file, and a 3.7.1. */
 import type { MonitoringArgs } from "../../../core/monitoring/args";
 
-export const both: MonitoringArgs = {
+export const BOTH_SIDES: MonitoringArgs = {
   old: {
     ensemble: "zk-old",
     servers: { old1: "10.77.0.11", old2: "10.77.0.12" },

@@ -1,11 +1,11 @@
 /** The dashboard's structure as Grafana reads it. Whether its queries have data is tested in test/contract. */
 import type { Dashboard } from "@grafana/grafana-foundation-sdk/dashboard";
-import { dashboardJson, DASHBOARD_UID } from "../../../core/monitoring/dashboard/dashboard";
-import { ROWS } from "../../../core/monitoring/dashboard/panels";
+import { renderDashboardJson, DASHBOARD_UID } from "../../../core/monitoring/dashboard/dashboard";
+import { DASHBOARD_ROWS } from "../../../core/monitoring/dashboard/panels";
 
-const json = JSON.parse(dashboardJson()) as Dashboard;
+const json = JSON.parse(renderDashboardJson()) as Dashboard;
 const panels = json.panels ?? [];
-const charts = ROWS.flatMap((row) => row.charts);
+const charts = DASHBOARD_ROWS.flatMap((row) => row.charts);
 
 test("the dashboard can be imported and provisioned: it has no id, a fixed uid and a variable data source", () => {
   expect(json.id ?? null).toBeNull();
@@ -19,7 +19,7 @@ test("the dashboard can be imported and provisioned: it has no id, a fixed uid a
 
 test("every row and chart is present, with a query and a description of healthy values", () => {
   expect(panels.filter(({ type }) => type === "row").map(({ title }) => title)).toEqual(
-    ROWS.map(({ title }) => title),
+    DASHBOARD_ROWS.map(({ title }) => title),
   );
   const drawn = panels.flatMap((panel) => (panel.type === "row" || !("targets" in panel) ? [] : [panel]));
   expect(drawn.map(({ title }) => title)).toEqual(charts.map(({ title }) => title));

@@ -18,21 +18,21 @@ const RELOAD = "systemctl reload prometheus";
 const CHECK = `promtool check config ${CONFIG}`;
 
 test("writes what differs, checks before it reloads, and says what changed", async () => {
-  const host = new HostOfAMap({ [CONFIG]: "c", [RULES]: "old rules", [TARGETS]: "new targets" });
-  expect(await deliverMonitoring(host.access(), FILES)).toEqual({ changed: [RULES] });
+  const host = new InMemoryHost({ [CONFIG]: "c", [RULES]: "old rules", [TARGETS]: "new targets" });
+  expect(await deliverMonitoring(host.toHost(), FILES)).toEqual({ changed: [RULES] });
   expect(host.log).toEqual([CHECK, "mkdir /etc/prometheus/zookeeper/rules", `write ${RULES}`, CHECK, RELOAD]);
 });
 
 test("the textfile collector's files and an unused prometheus.yml are not delivered", async () => {
-  const host = new HostOfAMap({ [CONFIG]: "c" });
-  await deliverMonitoring(host.access(), FILES);
+  const host = new InMemoryHost({ [CONFIG]: "c" });
+  await deliverMonitoring(host.toHost(), FILES);
   expect([...host.files.keys()].sort()).toEqual([CONFIG, RULES, TARGETS].sort());
 });
 
 test("the generated prometheus.yml is delivered if it is the main configuration", async () => {
   const own = "/etc/prometheus/zookeeper/prometheus.yml";
-  const host = new HostOfAMap({});
-  await deliverMonitoring(host.access(), FILES, { config: own, reload: ["kill", "-HUP", "7"] });
+  const host = new InMemoryHost({});
+  await deliverMonitoring(host.toHost(), FILES, { config: own, reload: ["kill", "-HUP", "7"] });
   expect(host.files.get(own)).toBe("own");
   // No check before the first file: there is no configuration yet.
   expect(host.log.slice(-2)).toEqual([`promtool check config ${own}`, "kill -HUP 7"]);
@@ -40,28 +40,28 @@ test("the generated prometheus.yml is delivered if it is the main configuration"
 });
 
 test("unchanged files are still checked and reloaded, because the last run may have been interrupted", async () => {
-  const host = new HostOfAMap({ [CONFIG]: "c", [RULES]: "new rules", [TARGETS]: "new targets" });
-  expect(await deliverMonitoring(host.access(), FILES)).toEqual({ changed: [] });
+  const host = new InMemoryHost({ [CONFIG]: "c", [RULES]: "new rules", [TARGETS]: "new targets" });
+  expect(await deliverMonitoring(host.toHost(), FILES)).toEqual({ changed: [] });
   expect(host.log).toEqual([CHECK, CHECK, RELOAD]);
 });
 
 test("a configuration that was broken before is refused and nothing is written", async () => {
-  const host = new HostOfAMap(
+  const host = new InMemoryHost(
     { [CONFIG]: "c" },
     { [CHECK]: [{ code: 1, stdout: "", stderr: "FAILED: bad" }] },
   );
-  const refused = deliverMonitoring(host.access(), FILES);
+  const refused = deliverMonitoring(host.toHost(), FILES);
   await expect(refused).rejects.toBeInstanceOf(Refusal);
   await expect(refused).rejects.toThrow(/FAILED: bad.*It was like this before/s);
   expect(host.log).toEqual([CHECK]);
 });
 
 test("files that promtool refuses are undone, new ones removed, and Prometheus is not reloaded", async () => {
-  const host = new HostOfAMap(
+  const host = new InMemoryHost(
     { [CONFIG]: "c", [RULES]: "old rules" },
     { [CHECK]: [OK, { code: 1, stdout: "", stderr: "FAILED: parse error" }] },
   );
-  await expect(deliverMonitoring(host.access(), FILES)).rejects.toThrow(
+  await expect(deliverMonitoring(host.toHost(), FILES)).rejects.toThrow(
     /parse error.*previous files are restored/s,
   );
   expect(Object.fromEntries(host.files)).toEqual({ [CONFIG]: "c", [RULES]: "old rules" });
@@ -69,36 +69,36 @@ test("files that promtool refuses are undone, new ones removed, and Prometheus i
 });
 
 test("a configuration that does not lead to our rules is refused with the lines to add", async () => {
-  const host = new HostOfAMap({ [CONFIG]: "c" }, { [CHECK]: [OK, { ...OK, stdout: " SUCCESS" }] });
-  await expect(deliverMonitoring(host.access(), FILES)).rejects.toThrow(`Add '${RULES}' to rule_files`);
+  const host = new InMemoryHost({ [CONFIG]: "c" }, { [CHECK]: [OK, { ...OK, stdout: " SUCCESS" }] });
+  await expect(deliverMonitoring(host.toHost(), FILES)).rejects.toThrow(`Add '${RULES}' to rule_files`);
   expect([...host.files.keys()]).toEqual([CONFIG]);
 });
 
 test("a failed reload restores the previous files and reloads again", async () => {
-  const host = new HostOfAMap(
+  const host = new InMemoryHost(
     { [CONFIG]: "c", [RULES]: "old rules" },
     { [RELOAD]: [{ code: 1, stdout: "", stderr: "no such unit" }] },
   );
-  await expect(deliverMonitoring(host.access(), FILES)).rejects.toBeInstanceOf(CommandFailed);
+  await expect(deliverMonitoring(host.toHost(), FILES)).rejects.toBeInstanceOf(CommandFailed);
   expect(host.files.get(RULES)).toBe("old rules");
   expect(host.log.filter((entry) => entry === RELOAD)).toHaveLength(2);
 });
 
 test("if restoring fails too, the error gives both causes and the paths", async () => {
-  const host = new HostOfAMap(
+  const host = new InMemoryHost(
     { [CONFIG]: "c" },
     {
       [CHECK]: [OK, { code: 1, stdout: "", stderr: "FAILED: parse error" }],
       [`rm ${TARGETS}`]: [{ code: 1, stdout: "", stderr: "read-only file system" }],
     },
   );
-  const left = deliverMonitoring(host.access(), FILES);
+  const left = deliverMonitoring(host.toHost(), FILES);
   await expect(left).rejects.toMatchObject({ code: "monitoring-files-mixed" });
   await expect(left).rejects.toThrow(/parse error.*read-only file system.*zookeeper-servers\.yml/s);
 });
 
 /** A stand-in for a host: files in a map, and programs that answer what the test says, or as a healthy host would. */
-class HostOfAMap {
+class InMemoryHost {
   readonly files: Map<string, string>;
   readonly log: string[] = [];
 
@@ -109,8 +109,8 @@ class HostOfAMap {
     this.files = new Map(Object.entries(files));
   }
 
-  access(): Host {
-    const unused = () => Promise.reject(new Error("not part of a delivery"));
+  toHost(): Host {
+    const rejectUnexpectedCall = () => Promise.reject(new Error("not part of a delivery"));
     const scripts = new FakeHost("prom1")
       .on(makeDirectoriesScript, async ({ args: [path = ""] }) => void (await this.run(["mkdir", path], [0])))
       .on(removePathScript, async ({ path }) => void (await this.run(["rm", path], [0])));
@@ -125,16 +125,16 @@ class HostOfAMap {
         return Promise.resolve({ bytes: content.length, sha256: "" });
       },
       exec: (script, params) => scripts.exec(script, params),
-      query: unused,
-      userCommand: unused,
-      spawn: unused,
-      readStream: unused,
-      readRange: unused,
-      warmUp: unused,
-      writeStream: unused,
-      append: unused,
-      dial: unused,
-      inTurn: () => this.access(),
+      query: rejectUnexpectedCall,
+      userCommand: rejectUnexpectedCall,
+      spawn: rejectUnexpectedCall,
+      readStream: rejectUnexpectedCall,
+      readRange: rejectUnexpectedCall,
+      warmUp: rejectUnexpectedCall,
+      writeStream: rejectUnexpectedCall,
+      append: rejectUnexpectedCall,
+      dial: rejectUnexpectedCall,
+      withHostLock: () => this.toHost(),
       close: () => Promise.resolve(),
     };
   }

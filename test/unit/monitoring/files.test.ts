@@ -1,8 +1,8 @@
 import { parse } from "yaml";
 import { Refusal } from "../../../core/engine/errors";
-import { unwatched, type MonitoringArgs } from "../../../core/monitoring/args";
-import { monitoringFiles } from "../../../core/monitoring/files";
-import { both } from "./args";
+import { listMonitoringGaps, type MonitoringArgs } from "../../../core/monitoring/args";
+import { buildMonitoringFiles } from "../../../core/monitoring/files";
+import { BOTH_SIDES } from "./args";
 
 interface Rules {
   groups: {
@@ -12,25 +12,25 @@ interface Rules {
 }
 
 test("the same arguments give the same bytes", () => {
-  expect(monitoringFiles(both)).toEqual(monitoringFiles(structuredClone(both)));
+  expect(buildMonitoringFiles(BOTH_SIDES)).toEqual(buildMonitoringFiles(structuredClone(BOTH_SIDES)));
 });
 
 test("servers with a metrics port and all hosts are targets, with the labels that the rules read", () => {
-  expect(yaml(both, "targets/zookeeper-servers.yml")).toEqual([
+  expect(parseGeneratedYaml(BOTH_SIDES, "targets/zookeeper-servers.yml")).toEqual([
     { targets: ["10.77.0.21:7000"], labels: { ensemble: "zk-new", host: "zk1", side: "new", role: "idle" } },
     { targets: ["[fd00::22]:7000"], labels: { ensemble: "zk-new", host: "zk2", side: "new", role: "idle" } },
   ]);
-  expect(yaml(both, "targets/zookeeper-hosts.yml")).toHaveLength(4);
+  expect(parseGeneratedYaml(BOTH_SIDES, "targets/zookeeper-hosts.yml")).toHaveLength(4);
 });
 
 test("a cutover changes only the target files", () => {
   const after: MonitoringArgs = {
-    ...both,
-    old: { ...both.old!, role: "stopped" },
-    new: { ...both.new, role: "serving" },
+    ...BOTH_SIDES,
+    old: { ...BOTH_SIDES.old!, role: "stopped" },
+    new: { ...BOTH_SIDES.new, role: "serving" },
   };
-  const before = new Map(monitoringFiles(both).map(({ path, content }) => [path, content]));
-  const changed = monitoringFiles(after).filter(({ path, content }) => before.get(path) !== content);
+  const before = new Map(buildMonitoringFiles(BOTH_SIDES).map(({ path, content }) => [path, content]));
+  const changed = buildMonitoringFiles(after).filter(({ path, content }) => before.get(path) !== content);
   expect(changed.map(({ path }) => path)).toEqual([
     "targets/zookeeper-servers.yml",
     "targets/zookeeper-hosts.yml",
@@ -38,7 +38,7 @@ test("a cutover changes only the target files", () => {
 });
 
 test("every alert has a severity, a summary, a link, and who is on call", () => {
-  const rules = alertRules(both);
+  const rules = listAlertRules(BOTH_SIDES);
   expect(rules.length).toBeGreaterThan(25);
   for (const { alert = "", labels, annotations } of rules) {
     expect(labels).toMatchObject({
@@ -55,30 +55,30 @@ test("every alert has a severity, a summary, a link, and who is on call", () => 
 
 test("an unmonitored side is reported, and gets no rules that could never fire", () => {
   const blind: MonitoringArgs = {
-    ...both,
-    new: { ...both.new, metrics: { kind: "none" }, nodeExporter: false },
+    ...BOTH_SIDES,
+    new: { ...BOTH_SIDES.new, metrics: { kind: "none" }, nodeExporter: false },
     old: undefined,
   };
-  expect(alertRules(blind)).toEqual([]);
-  expect(unwatched(blind)).toHaveLength(2);
-  expect(unwatched(both)).toEqual([]);
+  expect(listAlertRules(blind)).toEqual([]);
+  expect(listMonitoringGaps(blind)).toHaveLength(2);
+  expect(listMonitoringGaps(BOTH_SIDES)).toEqual([]);
 });
 
 test("JVM rules need JVM metrics, and textfile rules need a textfile side", () => {
-  const names = (args: MonitoringArgs) => alertRules(args).map(({ alert }) => alert);
+  const listAlertNames = (args: MonitoringArgs) => listAlertRules(args).map(({ alert }) => alert);
   const without: MonitoringArgs = {
-    ...both,
+    ...BOTH_SIDES,
     old: undefined,
-    new: { ...both.new, metrics: { kind: "prometheus", exportJvmInfo: false } },
+    new: { ...BOTH_SIDES.new, metrics: { kind: "prometheus", exportJvmInfo: false } },
   };
-  expect(names(both)).toEqual(expect.arrayContaining(["ZooKeeperGcPauses", "ZooKeeperTextfileStale"]));
-  expect(names(without)).not.toContain("ZooKeeperGcPauses");
-  expect(names(without)).not.toContain("ZooKeeperTextfileStale");
-  expect(names({ ...without, maxClientCnxns: 0 })).not.toContain("ZooKeeperConnectionsNearLimit");
+  expect(listAlertNames(BOTH_SIDES)).toEqual(expect.arrayContaining(["ZooKeeperGcPauses", "ZooKeeperTextfileStale"]));
+  expect(listAlertNames(without)).not.toContain("ZooKeeperGcPauses");
+  expect(listAlertNames(without)).not.toContain("ZooKeeperTextfileStale");
+  expect(listAlertNames({ ...without, maxClientCnxns: 0 })).not.toContain("ZooKeeperConnectionsNearLimit");
 });
 
 test("the hosts of a textfile side get the script and their own line for cron", () => {
-  const paths = monitoringFiles(both).map(({ path }) => path);
+  const paths = buildMonitoringFiles(BOTH_SIDES).map(({ path }) => path);
   expect(paths.filter((path) => path.startsWith("textfile/"))).toEqual([
     "textfile/zookeeper-srvr.sh",
     "textfile/old1.cron",
@@ -87,9 +87,9 @@ test("the hosts of a textfile side get the script and their own line for cron", 
 });
 
 describe("invalid arguments are refused with all their problems", () => {
-  const place = (args: MonitoringArgs): string[] => {
+  const listProblemLocations = (args: MonitoringArgs): string[] => {
     try {
-      monitoringFiles(args);
+      buildMonitoringFiles(args);
     } catch (error) {
       if (error instanceof Refusal) return error.problems.map(({ where }) => where);
       throw error;
@@ -97,41 +97,41 @@ describe("invalid arguments are refused with all their problems", () => {
     return [];
   };
   test.each<[string, MonitoringArgs, string[]]>([
-    ["no server", { ...both, new: { ...both.new, servers: {} } }, ["monitoring.new.servers"]],
+    ["no server", { ...BOTH_SIDES, new: { ...BOTH_SIDES.new, servers: {} } }, ["monitoring.new.servers"]],
     [
       "an address that a shell or Prometheus would read otherwise",
-      { ...both, old: { ...both.old!, servers: { old1: "10.77.0.11; reboot" } } },
+      { ...BOTH_SIDES, old: { ...BOTH_SIDES.old!, servers: { old1: "10.77.0.11; reboot" } } },
       ["monitoring.old.servers.old1"],
     ],
     [
       "a text file that nobody serves",
-      { ...both, old: { ...both.old!, nodeExporter: false } },
+      { ...BOTH_SIDES, old: { ...BOTH_SIDES.old!, nodeExporter: false } },
       ["monitoring.old"],
     ],
     [
       "one name for two ensembles",
-      { ...both, old: { ...both.old!, ensemble: "zk-new" } },
+      { ...BOTH_SIDES, old: { ...BOTH_SIDES.old!, ensemble: "zk-new" } },
       ["monitoring.old.ensemble"],
     ],
-    ["two serving sides", { ...both, new: { ...both.new, role: "serving" } }, ["monitoring"]],
+    ["two serving sides", { ...BOTH_SIDES, new: { ...BOTH_SIDES.new, role: "serving" } }, ["monitoring"]],
     [
       "contacts that a template would swallow",
-      { ...both, onCall: [{ name: "" }, { name: "Ada", contact: "{{ x }}" }, { name: "Grace" }] },
+      { ...BOTH_SIDES, onCall: [{ name: "" }, { name: "Ada", contact: "{{ x }}" }, { name: "Grace" }] },
       ["monitoring.onCall[0]", "monitoring.onCall[1]"],
     ],
-  ])("%s", (_says, args, places) => {
-    expect(place(args)).toEqual(places);
+  ])("%s", (_title, args, places) => {
+    expect(listProblemLocations(args)).toEqual(places);
   });
 });
 
-function yaml(args: MonitoringArgs, path: string): unknown {
-  const file = monitoringFiles(args).find((one) => one.path === path);
+function parseGeneratedYaml(args: MonitoringArgs, path: string): unknown {
+  const file = buildMonitoringFiles(args).find((candidate) => candidate.path === path);
   if (!file) throw new Error(`no ${path}`);
   return parse(file.content);
 }
 
-function alertRules(args: MonitoringArgs) {
-  return (yaml(args, "rules/zookeeper.yml") as Rules).groups
+function listAlertRules(args: MonitoringArgs) {
+  return (parseGeneratedYaml(args, "rules/zookeeper.yml") as Rules).groups
     .flatMap(({ rules }) => rules)
     .filter(({ alert }) => alert);
 }

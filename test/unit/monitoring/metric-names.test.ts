@@ -1,47 +1,47 @@
 /** No rule or panel may name a metric that no server has, because it would be silent forever. */
-import { RECORDINGS } from "../../../core/monitoring/recording";
-import { textfileScript } from "../../../core/monitoring/textfile";
-import { both } from "./args";
-import { everyQuery, namesIn, recordedNames } from "./names";
+import { RECORDING_RULES } from "../../../core/monitoring/recording";
+import { renderTextfileScript } from "../../../core/monitoring/textfile";
+import { BOTH_SIDES } from "./args";
+import { listAllQueries, findQueryMetricNames, readRecordedMetricNames } from "./names";
 
 const HOSTS = "node-exporter-1.5.0.prom";
 /** Written by Prometheus itself for every target. */
 const BY_PROMETHEUS = ["up"];
-const RECORDED = RECORDINGS.map(({ record }) => record);
-const QUERIES = everyQuery(both);
+const RECORDED = RECORDING_RULES.map(({ record }) => record);
+const QUERIES = listAllQueries(BOTH_SIDES);
 
 describe.each(["3.7.1", "3.6.3"])("ZooKeeper %s", (version) => {
   const known = new Set([
-    ...recordedNames(`zookeeper-${version}-leader.prom`, `zookeeper-${version}-follower.prom`, HOSTS),
+    ...readRecordedMetricNames(`zookeeper-${version}-leader.prom`, `zookeeper-${version}-follower.prom`, HOSTS),
     ...BY_PROMETHEUS,
     ...RECORDED,
   ]);
   test.each(QUERIES)("%s uses only metrics that exist", (_place, expr) => {
-    const names = namesIn(expr);
+    const names = findQueryMetricNames(expr);
     expect(names).not.toEqual([]);
     expect(names.filter((name) => !known.has(name))).toEqual([]);
   });
 });
 
 test("a metric that no server exports is detected", () => {
-  const known = recordedNames("zookeeper-3.7.1-leader.prom");
+  const known = readRecordedMetricNames("zookeeper-3.7.1-leader.prom");
   expect(
-    namesIn('sum by (ensemble) (rate(zk_no_such_metric{role="serving"}[5m])) > 0').filter(
+    findQueryMetricNames('sum by (ensemble) (rate(zk_no_such_metric{role="serving"}[5m])) > 0').filter(
       (name) => !known.has(name),
     ),
   ).toEqual(["zk_no_such_metric"]);
 });
 
 test("only a serving server exports quorum_size, and only a leader exports leader_uptime", () => {
-  expect(recordedNames("zookeeper-3.7.1-no-quorum.prom").has("quorum_size")).toBe(false);
-  expect(recordedNames("zookeeper-3.7.1-follower.prom").has("quorum_size")).toBe(true);
-  expect(recordedNames("zookeeper-3.7.1-follower.prom").has("leader_uptime")).toBe(false);
-  expect(recordedNames("zookeeper-3.7.1-leader.prom").has("leader_uptime")).toBe(true);
+  expect(readRecordedMetricNames("zookeeper-3.7.1-no-quorum.prom").has("quorum_size")).toBe(false);
+  expect(readRecordedMetricNames("zookeeper-3.7.1-follower.prom").has("quorum_size")).toBe(true);
+  expect(readRecordedMetricNames("zookeeper-3.7.1-follower.prom").has("leader_uptime")).toBe(false);
+  expect(readRecordedMetricNames("zookeeper-3.7.1-leader.prom").has("leader_uptime")).toBe(true);
 });
 
 test("the text file's names are the ones that the node exporter served", () => {
-  const known = recordedNames(HOSTS);
-  const names = new Set(textfileScript().match(/zookeeper_srvr_\w+/g));
+  const known = readRecordedMetricNames(HOSTS);
+  const names = new Set(renderTextfileScript().match(/zookeeper_srvr_\w+/g));
   expect([...names].filter((name) => !known.has(name))).toEqual([]);
   expect(names.size).toBe(5);
 });

@@ -6,31 +6,31 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { dashboard } from "../../../core/monitoring/dashboard/dashboard";
-import { ROWS } from "../../../core/monitoring/dashboard/panels";
+import { buildDashboard } from "../../../core/monitoring/dashboard/dashboard";
+import { DASHBOARD_ROWS } from "../../../core/monitoring/dashboard/panels";
 import type { MonitoringArgs } from "../../../core/monitoring/args";
-import { completeMonitoring } from "../../../core/monitoring/args";
-import { alertGroups } from "../../../core/monitoring/files";
-import { RECORDINGS } from "../../../core/monitoring/recording";
+import { applyMonitoringDefaults } from "../../../core/monitoring/args";
+import { buildAlertGroups } from "../../../core/monitoring/files";
+import { RECORDING_RULES } from "../../../core/monitoring/recording";
 import { parser } from "@prometheus-io/lezer-promql";
 
 /** Every query of the product, with the name of the place it is in. */
-export function everyQuery(args: MonitoringArgs): [string, string][] {
-  const alerts = Object.values(alertGroups(completeMonitoring(args))).flat();
+export function listAllQueries(args: MonitoringArgs): [string, string][] {
+  const alerts = Object.values(buildAlertGroups(applyMonitoringDefaults(args))).flat();
   return [
-    ...RECORDINGS.map(({ record, expr }): [string, string] => [record, expr]),
+    ...RECORDING_RULES.map(({ record, expr }): [string, string] => [record, expr]),
     ...alerts.map(({ name, expr }): [string, string] => [name, expr]),
-    ...ROWS.flatMap(({ charts }) => charts).flatMap(({ title, queries }) =>
+    ...DASHBOARD_ROWS.flatMap(({ charts }) => charts).flatMap(({ title, queries }) =>
       queries.map(({ expr }): [string, string] => [title, expr]),
     ),
-    ...(dashboard().annotations?.list ?? []).flatMap(({ name, expr }): [string, string][] =>
+    ...(buildDashboard().annotations?.list ?? []).flatMap(({ name, expr }): [string, string][] =>
       expr ? [[name, expr]] : [],
     ),
   ];
 }
 
 /** Metric names in a query, without duplicates. @throws on a query that is not PromQL. */
-export function namesIn(query: string): string[] {
+export function findQueryMetricNames(query: string): string[] {
   const names = new Set<string>();
   // Grafana replaces its variables before Prometheus gets the query. They are inside strings, so we can parse the query
   // as it is.
@@ -44,12 +44,12 @@ export function namesIn(query: string): string[] {
   return [...names];
 }
 
-export function recordedNames(...files: readonly string[]): Set<string> {
-  return namesAnswered(files.map((file) => readFileSync(join(__dirname, "recorded", file), "utf8")));
+export function readRecordedMetricNames(...files: readonly string[]): Set<string> {
+  return parseMetricNames(files.map((file) => readFileSync(join(__dirname, "recorded", file), "utf8")));
 }
 
 /** Names of metrics in the answers of metrics ports. */
-export function namesAnswered(answers: readonly string[]): Set<string> {
+export function parseMetricNames(answers: readonly string[]): Set<string> {
   return new Set(
     answers
       .flatMap((answer) => answer.split("\n"))

@@ -1,14 +1,14 @@
 /** The person on call follows the alert's link. It must lead to a section, and every section needs an alert. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { alertRule } from "../../../core/monitoring/alert";
-import { completeMonitoring } from "../../../core/monitoring/args";
-import { alertGroups } from "../../../core/monitoring/files";
-import { both } from "./args";
+import { toAlertRule } from "../../../core/monitoring/alert";
+import { applyMonitoringDefaults } from "../../../core/monitoring/args";
+import { buildAlertGroups } from "../../../core/monitoring/files";
+import { BOTH_SIDES } from "./args";
 
 const text = readFileSync(join(__dirname, "../../../docs/runbook.md"), "utf8");
-const monitoring = completeMonitoring(both);
-const alerts = Object.values(alertGroups(monitoring)).flat();
+const monitoring = applyMonitoringDefaults(BOTH_SIDES);
+const alerts = Object.values(buildAlertGroups(monitoring)).flat();
 const headings = [...text.matchAll(/^### (.+)$/gm)].map(([, heading = ""]) => heading);
 
 test("every alert has its section, and every section its alert", () => {
@@ -17,13 +17,13 @@ test("every alert has its section, and every section its alert", () => {
 
 test("every alert's link ends in the anchor of its section", () => {
   for (const alert of alerts)
-    expect(alertRule(alert, monitoring).annotations["runbook_url"]).toBe(
-      `docs/runbook.md#${anchorOf(alert.name)}`,
+    expect(toAlertRule(alert, monitoring).annotations["runbook_url"]).toBe(
+      `docs/runbook.md#${toAnchor(alert.name)}`,
     );
 });
 
 test("links within the runbook lead somewhere", () => {
-  const anchors = new Set([...text.matchAll(/^#+ (.+)$/gm)].map(([, heading = ""]) => anchorOf(heading)));
+  const anchors = new Set([...text.matchAll(/^#+ (.+)$/gm)].map(([, heading = ""]) => toAnchor(heading)));
   const links = [...text.matchAll(/\]\(#([^)]+)\)/g)].map(([, anchor = ""]) => anchor);
   expect(links).not.toEqual([]);
   expect(links.filter((anchor) => !anchors.has(anchor))).toEqual([]);
@@ -34,7 +34,7 @@ test("every section says what to do", () => {
 });
 
 /** The anchor of a heading, as GitHub and most renderers make it. */
-function anchorOf(heading: string): string {
+function toAnchor(heading: string): string {
   return heading
     .toLowerCase()
     .replace(/[^\w\- ]/g, "")

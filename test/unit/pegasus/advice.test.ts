@@ -1,30 +1,30 @@
 /**
  * Tests why two Pegasus errors do not recommend moving to the other side. The planner is real, and the hosts are fakes.
  */
-import { fake, migration, moved, NEW, runs } from "../migration/fake-migration";
-import { stepsOf } from "../../../core/engine/step";
+import { fake, buildMigrationArgs, buildHistoryAfterMove, NEW, setServerState } from "../migration/fake-migration";
+import { listSteps } from "../../../core/engine/step";
 import { recordUnexpectedStart } from "../../../core/journal/unexpected-starts";
-import { argumentsOf } from "../../../core/migration/state/args";
+import { toStepArguments } from "../../../core/migration/state/args";
 import { observeConsumers } from "../../../core/migration/state/consumers";
 import { readHistory } from "../../../core/migration/state/history";
-import { isUnused } from "../../../core/migration/state/unused";
-import { repointStages } from "../../../core/migration/plan/consumer-stages";
+import { isTargetUnused } from "../../../core/migration/state/unused";
+import { planRepointStages } from "../../../core/migration/plan/consumer-stages";
 import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { planRollback } from "../../../core/migration/plan/rollback";
 import { verifyCopy } from "../../../core/zookeeper/steps/tree/verify-copy";
-import { runWith } from "../engine/scene";
-import { contextOf, FakeHost } from "../runtime";
-import { hosts } from "../zookeeper/samples";
-import { recordedRun } from "./recorded";
+import { buildFakeRun } from "../engine/scene";
+import { createTestContext, FakeHost } from "../runtime";
+import { buildHostArgs } from "../zookeeper/samples";
+import { readRecordedRun } from "./recorded";
 import { fakeMeta } from "./running-meta";
-import { askedRoute } from "../../../core/migration/state/route";
+import { getRequestedRoute } from "../../../core/migration/state/route";
 import { handlers, RECORD } from "./scene";
 import { fakeIdleHost } from "../sockets";
 
 const PEGASUS = {
   kind: "pegasus",
   name: "pegasus",
-  metas: hosts(["m1"], "10.0.0.51"),
+  metas: buildHostArgs(["m1"], "10.0.0.51"),
   configPath: "/config.ini",
   clusterRoot: "/p",
   start: "start-meta",
@@ -41,42 +41,42 @@ beforeEach(() => {
   );
   fakeMeta(meta, { isRunning: false });
   fake.runtime.hosts.set("m1", meta);
-  runs(NEW, "serving");
+  setServerState(NEW, "serving");
 });
 
 test("once a meta has run on the target, acceptLost and active: source copy over the source's tables", async () => {
   const consumers = [{ ...PEGASUS, method: "copy", acceptLost: true }];
-  const args = migration({ consumers, strategy: { kind: "tree", roots: ["/p"] }, active: "source" });
-  const context = { runtime: fake.runtime, args, history: moved(args) };
+  const args = buildMigrationArgs({ consumers, strategy: { kind: "tree", roots: ["/p"] }, active: "source" });
+  const context = { runtime: fake.runtime, args, history: buildHistoryAfterMove(args) };
   const since = context.history.fencedBy("pegasus");
   await recordUnexpectedStart(fake.runtime, { host: "m1", consumer: "pegasus", since }, TARGET);
 
-  expect(await isUnused(context)).toBe(false);
+  expect(await isTargetUnused(context)).toBe(false);
   const { plan } = await planRollback(context);
-  expect(stepsOf(plan).find(({ kind }) => kind === verifyCopy.kind)?.params["fromServers"]).toEqual(NEW);
-  expect(stepsOf(plan).map(({ kind }) => kind)).not.toContain("pg.checkNoMetaJoined");
+  expect(listSteps(plan).find(({ kind }) => kind === verifyCopy.kind)?.params["fromServers"]).toEqual(NEW);
+  expect(listSteps(plan).map(({ kind }) => kind)).not.toContain("pg.checkNoMetaJoined");
 });
 
 test("after a recovery with losses, the rollback recovers too, and the error says so", async () => {
-  const args = migration({ consumers: [{ ...PEGASUS, method: "recover" }], strategy: { kind: "none" } });
+  const args = buildMigrationArgs({ consumers: [{ ...PEGASUS, method: "recover" }], strategy: { kind: "none" } });
   const operation = { kind: "repoint", consumer: "pegasus", to: "target" } as const;
   const plan = { title: "repoint", operation, ...planOperationOffline(args, operation) };
-  const recover = stepsOf(plan).find(({ kind }) => kind === "pg.recover")!;
-  const history = readHistory([...moved(args).runs, runWith({ plan, begunSteps: [recover] })]);
+  const recover = listSteps(plan).find(({ kind }) => kind === "pg.recover")!;
+  const history = readHistory([...buildHistoryAfterMove(args).runs, buildFakeRun({ plan, begunSteps: [recover] })]);
 
   const [observed] = await observeConsumers({ runtime: fake.runtime, args, history }, "source");
-  expect(stepsOf({ stages: repointStages(args, observed!, askedRoute(args, "source")) })).toContainEqual(
+  expect(listSteps({ stages: planRepointStages(args, observed!, getRequestedRoute(args, "source")) })).toContainEqual(
     expect.objectContaining({ kind: "pg.recover" }),
   );
 
-  const answer = recordedRun("shell_recover_not_in_recover_mode.txt").stdout.replace(
+  const answer = readRecordedRun("shell_recover_not_in_recover_mode.txt").stdout.replace(
     "ERR_SERVICE_ALREADY_RUNNING",
     "ERR_OK\n=============================\nWARNING: partition(1.0) only collects 2/3 of replicas, may lost data\n=============================",
   );
   fakeMeta(fake.runtime.host("m1"), { shell: () => answer });
   const step = { ...recover, params: { ...recover.params, record: RECORD } };
   await expect(
-    handlers["pg.recover"]!.apply(contextOf(step, fake.runtime.having(argumentsOf(args)))),
+    handlers["pg.recover"]!.apply(createTestContext(step, fake.runtime.withArguments(toStepArguments(args)))),
   ).rejects.toThrow(
     /only 2 of 3 replicas.*acceptLost: true and run pulumi up. The other side would not have it either/,
   );

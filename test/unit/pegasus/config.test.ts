@@ -9,7 +9,7 @@ import { readSettings, writeSettings } from "../../../core/consumers/pegasus/con
 
 const NEW = "10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181/chroot";
 
-function thereAndBack(original: Buffer): { moved: Buffer; back: Buffer } {
+function migrateAndRollBack(original: Buffer): { moved: Buffer; back: Buffer } {
   const before = readSettings(original);
   const moved = writeSettings(original, { hostsList: NEW, recover: before.recover && "true" });
   return { moved, back: writeSettings(moved, before) };
@@ -19,7 +19,7 @@ test.each(["pegasus-config.ini", "pegasus-config.min.ini"])(
   "the stock %s is restored byte for byte",
   (name) => {
     const original = readFileSync(join(__dirname, "../editors/recorded", name));
-    const { moved, back } = thereAndBack(original);
+    const { moved, back } = migrateAndRollBack(original);
     expect(readSettings(moved).hostsList).toBe(NEW);
     expect(moved.equals(original)).toBe(false);
     expect(back.equals(original)).toBe(true);
@@ -36,19 +36,19 @@ test("in any file, the edit changes only the two values, and the rollback restor
     "x=%{y}",
     "hosts_list2 = b",
   );
-  const entry = (key: string, value: fc.Arbitrary<string>) =>
+  const arbitraryEntry = (key: string, value: fc.Arbitrary<string>) =>
     fc
       .tuple(blank, blank, blank, value, fc.constantFrom("", " ; why", "#why"))
       .map(([indent, left, right, text, comment]) => `${indent}${key}${left}=${right}${text}${comment}`);
-  const section = (name: string, own: fc.Arbitrary<string>) =>
+  const arbitrarySection = (name: string, own: fc.Arbitrary<string>) =>
     fc
       .tuple(fc.array(filler, { maxLength: 3 }), own, fc.array(filler, { maxLength: 3 }))
       .map(([before, line, after]) => [`[${name}]`, ...before, line, ...after]);
-  const zookeeper = section(
+  const zookeeper = arbitrarySection(
     "zookeeper",
-    entry("hosts_list", fc.constantFrom("a:1", "a:1,b:2/x", "a:1, b:2")),
+    arbitraryEntry("hosts_list", fc.constantFrom("a:1", "a:1,b:2/x", "a:1, b:2")),
   );
-  const meta = section("meta_server", entry("recover_from_replica_server", fc.constantFrom("false", "true")));
+  const meta = arbitrarySection("meta_server", arbitraryEntry("recover_from_replica_server", fc.constantFrom("false", "true")));
   const file = fc
     .tuple(zookeeper, meta, fc.boolean(), fc.constantFrom("\n", "\r\n"), fc.boolean())
     .map(([first, second, swapped, end, last]) => {
@@ -57,9 +57,9 @@ test("in any file, the edit changes only the two values, and the rollback restor
     });
   fc.assert(
     fc.property(file, (original) => {
-      const { moved, back } = thereAndBack(original);
+      const { moved, back } = migrateAndRollBack(original);
       expect(readSettings(moved)).toEqual({ hostsList: NEW, recover: "true" });
-      const changed = splitLines(moved).filter((line, at) => line !== splitLines(original)[at]);
+      const changed = splitLines(moved).filter((line, index) => line !== splitLines(original)[index]);
       expect(changed.every((line) => /hosts_list|recover_from_replica_server/.test(line))).toBe(true);
       expect(back.toString()).toBe(original.toString());
     }),

@@ -1,18 +1,18 @@
 /** Tests whether the copy is repeated, depending on which meta servers were started after the first copy. */
 import { recordUnexpectedStart } from "../../../core/journal/unexpected-starts";
-import { findMetasOn } from "../../../core/consumers/pegasus/joined-ensemble";
+import { findMetasUsingEnsemble } from "../../../core/consumers/pegasus/joined-ensemble";
 import { DialFailed } from "../../../core/host/contract";
 import { FakeRuntime } from "../runtime";
-import { hosts } from "../zookeeper/samples";
+import { buildHostArgs } from "../zookeeper/samples";
 import { fakeMeta } from "./running-meta";
-import { handlers, stepIn } from "./scene";
+import { handlers, createPegasusStepContext } from "./scene";
 
 const LEFT = "10.0.0.1:2181,10.0.0.2:2181";
 const JOINED = "10.0.1.1:2181,10.0.1.2:2181";
 const handler = handlers["pg.copyAgain"]!;
 
 /** @param ranOn the `hosts_list` that each meta server had loaded, if it had to be stopped again */
-function contextAfter(ranOn: Readonly<Record<string, string>>, acceptLost = false) {
+function createContext(ranOn: Readonly<Record<string, string>>, acceptLost = false) {
   const results = new Map(
     ["m1", "m2"].map((name) => [`meta ${name} is down`, ranOn[name] ? { ranOn: [ranOn[name]] } : {}]),
   );
@@ -21,9 +21,9 @@ function contextAfter(ranOn: Readonly<Record<string, string>>, acceptLost = fals
   for (const name of ["m1", "m2"])
     runtime.host(name).dial = () =>
       Promise.reject(new DialFailed(name, "refused", { reason: "nobody listens", fix: "Start it." }));
-  const context = stepIn(runtime, "pg.copyAgain", {
+  const context = createPegasusStepContext(runtime, "pg.copyAgain", {
     params: { since: "move-1", root: "/p", queue: "/p/lock" },
-    args: { metas: hosts(["m1", "m2"], "10.0.0.51"), acceptLost },
+    args: { metas: buildHostArgs(["m1", "m2"], "10.0.0.51"), acceptLost },
     source: LEFT,
     target: JOINED,
   });
@@ -36,28 +36,28 @@ test.each([
   ["the copy is repeated if a meta was started on the abandoned ensemble", { m1: `${LEFT}/chroot` }, false],
   ["the copy is repeated if a meta was started on an unknown ensemble", { m2: "unknown" }, false],
 ])("%s", async (_, ranOn, done) => {
-  expect(await handler.observe(contextAfter(ranOn))).toMatchObject({ done });
+  expect(await handler.observe(createContext(ranOn))).toMatchObject({ done });
   // A run that has started over applies without observing. This runtime cannot copy, so any attempt to copy fails the
   // test.
-  if (done) expect(await handler.apply(contextAfter(ranOn))).toEqual({});
+  if (done) expect(await handler.apply(createContext(ranOn))).toEqual({});
 });
 
 test("two metas on two ensembles: nothing is copied, and both are named", async () => {
-  const context = contextAfter({ m1: LEFT, m2: JOINED });
+  const context = createContext({ m1: LEFT, m2: JOINED });
   expect(await handler.observe(context)).toMatchObject({ done: false });
   await expect(handler.apply(context)).rejects.toThrow(
     `m1 ran on ${LEFT} and m2 on ${JOINED} at the same time`,
   );
   await expect(handler.apply(context)).rejects.toThrow("Leave active as it is");
   // If the loss is accepted, the run continues with the destination's metadata unchanged.
-  const accepting = contextAfter({ m1: LEFT, m2: JOINED }, true);
+  const accepting = createContext({ m1: LEFT, m2: JOINED }, true);
   const { runtime } = accepting;
   for (const [host, on] of Object.entries({ m1: LEFT, m2: JOINED }))
     await recordUnexpectedStart(runtime, { host, consumer: "pegasus", since: "move-1" }, on);
   expect(await handler.apply(accepting)).toEqual({ leftBehind: ["m1"] });
   // If the run is killed before the repointing finishes, a rollback must still know that a meta ran on the destination.
   const metas = ["m1", "m2"].map((name) => ({ name, port: 34601 }));
-  const onEnsemble = (servers: string) =>
+  const toForbiddenEnsemble = (servers: string) =>
     ({
       consumer: "pegasus",
       since: "move-1",
@@ -66,6 +66,6 @@ test("two metas on two ensembles: nothing is copied, and both are named", async 
       path: "/config.ini",
       restore: false,
     }) as const;
-  expect(await findMetasOn(runtime, metas, onEnsemble(JOINED))).toEqual(["m2"]);
-  expect(await findMetasOn(runtime, metas, onEnsemble(LEFT))).toEqual([]);
+  expect(await findMetasUsingEnsemble(runtime, metas, toForbiddenEnsemble(JOINED))).toEqual(["m2"]);
+  expect(await findMetasUsingEnsemble(runtime, metas, toForbiddenEnsemble(LEFT))).toEqual([]);
 });

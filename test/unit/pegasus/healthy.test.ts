@@ -5,25 +5,25 @@ import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { saveSettings } from "../../../core/consumers/pegasus/table-settings";
 import type { JsonObject } from "../../../core/engine/step";
 import { FakeRuntime } from "../runtime";
-import { recordedCluster, recordedRun } from "./recorded";
-import { runMeta } from "./running-meta";
-import { handlers, RECORD, stepIn } from "./scene";
+import { readRecordedCluster, readRecordedRun } from "./recorded";
+import { fakeRunningMeta } from "./running-meta";
+import { handlers, RECORD, createPegasusStepContext } from "./scene";
 
 const SERVERS = "127.0.7.100:22181";
 
 /** A healthy cluster, recorded from a real one, that reports this level. */
-function clusterAt(level: string): FakeRuntime {
+function fakeClusterAtLevel(level: string): FakeRuntime {
   const runtime = new FakeRuntime(["pg-meta1"]);
   const host = runtime.host("pg-meta1");
-  const cluster = recordedCluster("shell_cluster_info.txt", "shell_nodes_d.txt").replace(
+  const cluster = readRecordedCluster("shell_cluster_info.txt", "shell_nodes_d.txt").replace(
     ": steady",
     `: ${level}`,
   );
-  runMeta(host, SERVERS, (input) => (input.includes("cluster_info") ? cluster : ""));
+  fakeRunningMeta(host, SERVERS, (input) => (input.includes("cluster_info") ? cluster : ""));
   return runtime;
 }
 
-function contextAt(level: string, freezed: boolean, { nodes = [] as JsonObject[], args = {} } = {}) {
+function createContext(level: string, freezed: boolean, { nodes = [] as JsonObject[], args = {} } = {}) {
   const metas = [{ name: "pg-meta1", port: 34601, names: ["pg-meta1:34601"] }];
   const record = {
     primary: "pg-meta1",
@@ -35,7 +35,7 @@ function contextAt(level: string, freezed: boolean, { nodes = [] as JsonObject[]
   };
   const stepping = { params: { metas, record }, args: { acceptLost: true, ...args }, target: SERVERS };
   return {
-    ...stepIn(clusterAt(level), "pg.verifyHealthy", stepping),
+    ...createPegasusStepContext(fakeClusterAtLevel(level), "pg.verifyHealthy", stepping),
     applied: true,
     result: (): JsonObject => ({}),
   };
@@ -50,7 +50,7 @@ test.each([
 ])(
   "with the level %s and freezed recorded as %s, the verification passes: %s",
   async (level, freezed, done) => {
-    const observation = await handlers["pg.verifyHealthy"]!.observe(contextAt(level, freezed));
+    const observation = await handlers["pg.verifyHealthy"]!.observe(createContext(level, freezed));
     expect(observation.done).toBe(done);
     if (!done) expect(observation.found).toBe("meta_function_level is freezed, expected steady");
   },
@@ -58,17 +58,17 @@ test.each([
 
 test("after a recovery, reports the wait for the leases separately from the takeover", async () => {
   const waited = { seconds: 23, endedAt: new Date(Date.now() - 60_000).toISOString() };
-  const said: string[] = [];
-  const felt = await handlers["pg.verifyHealthy"]!.apply({
-    ...contextAt("steady", false),
+  const logged: string[] = [];
+  const result = await handlers["pg.verifyHealthy"]!.apply({
+    ...createContext("steady", false),
     has: (id) => id === "leases of pegasus",
     result: (id): JsonObject => (id === "leases of pegasus" ? waited : {}),
-    say: (line) => said.push(line),
+    log: (line) => logged.push(line),
   });
-  expect(said.join("\n")).toMatch(
+  expect(logged.join("\n")).toMatch(
     /stopped for 23 s at most, until the leases .*, then for 6\d\.\d s, until the replica/,
   );
-  expect(felt).toMatchObject({ leases: expect.any(String), takingOver: expect.any(String) });
+  expect(result).toMatchObject({ leases: expect.any(String), takingOver: expect.any(String) });
 });
 
 test.each([
@@ -78,7 +78,7 @@ test.each([
   "a replica server is gone for good, and the others hold every replica: skipBadNodes %s",
   async (skipBadNodes, found) => {
     const nodes = [{ address: "pg-rep4:34804", alive: true }];
-    const context = contextAt("steady", false, { nodes, args: { method: "recover", skipBadNodes } });
+    const context = createContext("steady", false, { nodes, args: { method: "recover", skipBadNodes } });
     const observation = await handlers["pg.verifyHealthy"]!.observe({
       ...context,
       result: () => ({ ranOn: [] }),
@@ -88,8 +88,8 @@ test.each([
 );
 
 describe("tables that differ from the record", () => {
-  const CLUSTER = recordedCluster("shell_cluster_info.txt", "shell_nodes_d.txt");
-  const TABLES = readApps(recordedRun("shell_ls_d_o.txt").written).map(
+  const CLUSTER = readRecordedCluster("shell_cluster_info.txt", "shell_nodes_d.txt");
+  const TABLES = readApps(readRecordedRun("shell_ls_d_o.txt").written).map(
     ({ id, name, status, partitions, replicas }) => ({ id, name, status, partitions, replicas }),
   );
   const GONE = { id: 9, name: "orders", status: "AVAILABLE", partitions: 4, replicas: 3 };
@@ -107,10 +107,10 @@ describe("tables that differ from the record", () => {
   /**
    * The verification has its default timeout of 300 s, so a test times out unless the expected failure is immediate.
    */
-  function prepare({ apps = TABLES, recordedAgain, firstAnswer = CLUSTER, hostsList = SERVERS }: Situation) {
+  function prepareVerification({ apps = TABLES, recordedAgain, firstAnswer = CLUSTER, hostsList = SERVERS }: Situation) {
     const runtime = new FakeRuntime(["pg-meta1"]);
     const answers = [firstAnswer];
-    runMeta(runtime.host("pg-meta1"), hostsList, (input) =>
+    fakeRunningMeta(runtime.host("pg-meta1"), hostsList, (input) =>
       input.includes("cluster_info") ? (answers.pop() ?? CLUSTER) : "",
     );
     const metas = [{ name: "pg-meta1", port: 34601, names: ["pg-meta1:34601"] }];
@@ -122,7 +122,7 @@ describe("tables that differ from the record", () => {
       ],
     );
     const context = {
-      ...stepIn(runtime, "pg.verifyHealthy", { params: { metas, record }, target: SERVERS }),
+      ...createPegasusStepContext(runtime, "pg.verifyHealthy", { params: { metas, record }, target: SERVERS }),
       has: (id: string) => results.has(id),
       result: (id: string) => results.get(id) ?? {},
     };
@@ -136,11 +136,11 @@ describe("tables that differ from the record", () => {
     ["runs with hosts_list 192.0.2.9:2181", { hostsList: "192.0.2.9:2181" }],
     ["zookeeper_root is /other", { firstAnswer: CLUSTER.replace(": /pegasus/onebox", ": /other") }],
   ])("reported at once: %s", async (difference, situation) => {
-    await expect(prepare(situation).verify()).rejects.toThrow(difference);
+    await expect(prepareVerification(situation).verify()).rejects.toThrow(difference);
   });
 
   test("a changed env is reported at once", async () => {
-    const { runtime, metas, verify } = prepare({});
+    const { runtime, metas, verify } = prepareVerification({});
     const tables = [{ id: 3, isDropped: false, envs: { default_ttl: "60" } }];
     await saveSettings(runtime, { consumer: "pegasus", metas }, { isCurrent: true, tables });
     await expect(verify()).rejects.toThrow(/waiting would not change that: .*the env default_ttl is gone/);
@@ -149,17 +149,17 @@ describe("tables that differ from the record", () => {
   test("a table that the meta is still loading is waited for", async () => {
     const firstAnswer = CLUSTER.replace(/^(3 +)AVAILABLE/m, "$1CREATING ");
     expect(firstAnswer).not.toBe(CLUSTER);
-    expect(await prepare({ firstAnswer }).verify()).toMatchObject({ tables: 3 });
+    expect(await prepareVerification({ firstAnswer }).verify()).toMatchObject({ tables: 3 });
   });
 
   test("accepts the changes that a meta made before it was stopped again", async () => {
     const apps = [...TABLES.map((table) => ({ ...table, replicas: 5 })), GONE];
     const recordedAgain = [...TABLES, { ...GONE, status: "DROPPED" }];
-    expect(await prepare({ apps, recordedAgain }).verify()).toMatchObject({ tables: 3 });
+    expect(await prepareVerification({ apps, recordedAgain }).verify()).toMatchObject({ tables: 3 });
   });
 
   test("a table that has vanished from the metadata is not excused by the second record", async () => {
-    const { verify } = prepare({ apps: [...TABLES, GONE], recordedAgain: TABLES });
+    const { verify } = prepareVerification({ apps: [...TABLES, GONE], recordedAgain: TABLES });
     await expect(verify()).rejects.toThrow("table orders (9) is gone");
   });
 });

@@ -5,13 +5,13 @@ import {
   findChangedApps,
   findClusterDifferences,
   findMissingNodes,
-  findUnhealthy,
-  judgeRecovery,
-  sameZooKeeperHosts,
+  findUnhealthyTables,
+  classifyRecovery,
+  isSameHostsList,
 } from "../../../core/consumers/pegasus/read/judge";
-import { recoverNodeList } from "../../../core/consumers/pegasus/read/nodes";
+import { formatRecoverNodeList } from "../../../core/consumers/pegasus/read/nodes";
 import type { RecoveryHint, RecoveryOutcome } from "../../../core/consumers/pegasus/read/recover";
-import { recordedReply } from "./recorded";
+import { readRecordedReply } from "./recorded";
 
 const health = { partitions: 4, fullyHealthy: 4, unhealthy: 0, writeUnhealthy: 0, readUnhealthy: 0 };
 const app: App = {
@@ -37,7 +37,7 @@ test.each<[string, App, readonly string[]]>([
     ["table t1 (3): 1 of 4 partitions are fully healthy, 2 cannot be written, 1 cannot be read"],
   ],
 ])("checks the health of a table that is %s", (_, table, findings) => {
-  expect(findUnhealthy([table])).toEqual(findings);
+  expect(findUnhealthyTables([table])).toEqual(findings);
 });
 
 test.each<[string, readonly App[], readonly string[]]>([
@@ -61,11 +61,11 @@ test("an UNALIVE node is reported, and is left out of the recovery's node list",
     "replica server r2:1 is UNALIVE",
     "replica server r3:1 is not listed",
   ]);
-  expect(recoverNodeList(servers)).toBe("r1:1\n");
+  expect(formatRecoverNodeList(servers)).toBe("r1:1\n");
 });
 
 test("compares cluster_info with the expected values", () => {
-  const info = readClusterInfo(recordedReply("http_primary_cluster.txt").body);
+  const info = readClusterInfo(readRecordedReply("http_primary_cluster.txt").body);
   const expected = {
     zookeeperHosts: "127.0.7.100:22181",
     zookeeperRoot: "/pegasus/onebox",
@@ -88,8 +88,8 @@ test.each([
   ["a:1,b:2/x", "b:2, a:1/x/", true],
   ["a:1,b:2/x", "a:1,b:2", false],
   ["a:1,b:2", "a:1", false],
-])("compares the host lists %s and %s", (one, other, same) => {
-  expect(sameZooKeeperHosts(one, other)).toBe(same);
+])("compares the host lists %s and %s", (first, second, same) => {
+  expect(isSameHostsList(first, second)).toBe(same);
 });
 
 const hint: RecoveryHint = { kind: "fewer-replicas", partition: "1.0", has: 2, wants: 3 };
@@ -117,5 +117,5 @@ test.each<[RecoveryOutcome, object]>([
     nodes: ["r1:1"],
     outcome,
   };
-  expect(judgeRecovery(recovery)).toEqual(verdict);
+  expect(classifyRecovery(recovery)).toEqual(verdict);
 });

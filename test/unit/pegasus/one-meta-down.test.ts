@@ -4,39 +4,39 @@
 import { formatShellFailure } from "../../../core/consumers/pegasus/read/answer";
 import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
-import { findUnhealthy } from "../../../core/consumers/pegasus/read/judge";
+import { findUnhealthyTables } from "../../../core/consumers/pegasus/read/judge";
 import { readSetMetaLevel } from "../../../core/consumers/pegasus/read/meta-level";
 import { readRecover } from "../../../core/consumers/pegasus/read/recover";
 import { readShell } from "../../../core/consumers/pegasus/read/shell";
-import { excerptRun, PREAMBLE, recordedText } from "./recorded";
+import { readRunExcerpt, PREAMBLE, readRecordedText } from "./recorded";
 
 /** Reads a recording whose first line is a description. */
-const after = (name: string) => excerptRun(name, recordedText(name).split("\n")[0] ?? "");
+const readExcerpt = (name: string) => readRunExcerpt(name, readRecordedText(name).split("\n")[0] ?? "");
 
 test("ls -a lists a dropped table and does not count it", () => {
-  const answer = readShell(after("ls_a_d_with_dropped_table.txt"), readApps);
+  const answer = readShell(readExcerpt("ls_a_d_with_dropped_table.txt"), readApps);
   if (!answer.ok) throw new Error(formatShellFailure(answer.failure));
   expect(answer.value.map(({ status }) => status)).toEqual([...Array(8).fill("AVAILABLE"), "DROPPED"]);
-  expect(findUnhealthy(answer.value)).toEqual([]);
+  expect(findUnhealthyTables(answer.value)).toEqual([]);
 });
 
 test("cluster_info has no total of balance operations until every replica server has reported", () => {
-  expect(readShell(after("cluster_info_total_minus_1.txt"), readClusterInfo)).toMatchObject({
+  expect(readShell(readExcerpt("cluster_info_total_minus_1.txt"), readClusterInfo)).toMatchObject({
     ok: true,
     value: { primaryMetaServer: "pg-meta2:34601", balanceOperations: { movePrimary: 0, total: undefined } },
   });
 });
 
 test("recognizes the 5 of 24 set_meta_level commands that failed with one of two metas stopped", () => {
-  const said = [...recordedText("set_meta_level_one_meta_down.txt").matchAll(/^\d+ [\d.]+ (.*)$/gm)];
-  const answers = said.map(([, line]) =>
+  const lines = [...readRecordedText("set_meta_level_one_meta_down.txt").matchAll(/^\d+ [\d.]+ (.*)$/gm)];
+  const answers = lines.map(([, line]) =>
     readShell(
       { code: 0, stderr: "", stdout: `${PREAMBLE}${line}\ndsn exit with code 0\n` },
       readSetMetaLevel,
     ),
   );
-  const codes = answers.flatMap((one) =>
-    one.ok ? [] : [one.failure.kind === "server-error" && one.failure.code],
+  const codes = answers.flatMap((reply) =>
+    reply.ok ? [] : [reply.failure.kind === "server-error" && reply.failure.code],
   );
   expect([answers.length, codes.length]).toEqual([24, 5]);
   expect(new Set(codes)).toEqual(new Set(["ERR_TIMEOUT", "ERR_NETWORK_FAILURE"]));
@@ -47,7 +47,7 @@ test("a recover that went to the stopped meta counts as unanswered, whatever the
   const asked = `Wait seconds: 100\nSkip bad nodes: false\nSkip lost partitions: false\nNode list:\n${rule}\npg-rep1:34801\n${rule}\n`;
   const gaveUp = "Wait recovery failed, administrator should check the meta for progress\n";
   const stdout = `${PREAMBLE}${asked}${gaveUp}dsn exit with code 0\n`;
-  const [, ...log] = recordedText("recover_sent_to_dead_meta.txt").split("\n");
+  const [, ...log] = readRecordedText("recover_sent_to_dead_meta.txt").split("\n");
   expect(readShell({ code: 0, stdout, stderr: log.join("\n") }, readRecover)).toMatchObject({
     ok: true,
     value: { outcome: { kind: "no-reply" } },

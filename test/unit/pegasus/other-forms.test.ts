@@ -102,11 +102,11 @@ test("reads every kind of recovery hint", () => {
 
 test("splits the 2.6 hints about two nodes that share a line with the closing rule", () => {
   const rule = "=============================";
-  const hint = (node: string) =>
+  const formatBadNodeHint = (node: string) =>
     `ERROR: collect app and replica info from node(${node}) failed with err(ERR_TIMEOUT), you can skip it by set skip_bad_nodes option`;
   const head = `Wait seconds: 7\nSkip bad nodes: false\nSkip lost partitions: false\nNode list:\n${rule}\nr1:1\n${rule}\n`;
   expect(
-    readRecover(`${head}Recover result: ERR_TRY_AGAIN\n${rule}\n${hint("r1:1")}${hint("r2:1")}${rule}\n`)
+    readRecover(`${head}Recover result: ERR_TRY_AGAIN\n${rule}\n${formatBadNodeHint("r1:1")}${formatBadNodeHint("r2:1")}${rule}\n`)
       .outcome,
   ).toEqual({
     kind: "result",

@@ -1,27 +1,27 @@
 /** Tests the order of the steps for both methods, and when a rollback needs no recovery. */
 import type { Entry } from "../../../core/engine/journal";
-import { stepsOf, type Stage } from "../../../core/engine/step";
+import { listSteps, type Stage } from "../../../core/engine/step";
 import {
   checkPegasus,
   describeImpact,
-  formatIfLost,
-  formatRecovered,
+  formatCrashImpact,
+  formatRecoveryImpact,
 } from "../../../core/consumers/pegasus/check";
 import { pegasusSchema } from "../../../core/consumers/pegasus/args";
-import { leaseIn, observeLeases, withoutMeta } from "../../../core/consumers/pegasus/leases";
-import { offlinePegasus, type PegasusFacts } from "../../../core/consumers/pegasus/observe";
+import { readLease, observeLeases, computeLeaseWindow } from "../../../core/consumers/pegasus/leases";
+import { buildOfflineFacts, type PegasusFacts } from "../../../core/consumers/pegasus/observe";
 import { planFence, planRepoint } from "../../../core/consumers/pegasus/plan";
 import { pegasus } from "../../../core/consumers/pegasus/driver";
-import { editsIn } from "../../../core/consumers/driver";
+import { findLastEdits } from "../../../core/consumers/driver";
 import type { Route } from "../../../core/engine/route";
-import { httpSaying } from "../clickhouse/scene";
-import { moving } from "../consumer-scene";
-import { runWith } from "../engine/scene";
+import { createFixedHttpStream } from "../clickhouse/scene";
+import { fakeConsumerMove } from "../consumer-scene";
+import { buildFakeRun } from "../engine/scene";
 import { FakeHost } from "../runtime";
 
 const connection = { host: "10.0.0.1", insecureIgnoreHostKey: true };
 
-const argsBy = (method: "copy" | "recover") =>
+const buildArgs = (method: "copy" | "recover") =>
   pegasusSchema.parse({
     kind: "pegasus",
     metas: { m1: { connection }, m2: { connection: { ...connection, host: "10.0.0.2" } } },
@@ -37,8 +37,8 @@ const CONFIG = Buffer.from(
 );
 
 /** The facts of a cluster in which m2 leads. */
-function factsOf(method: "copy" | "recover", leftHasNewest = true): PegasusFacts {
-  const offline = offlinePegasus(argsBy(method));
+function buildFacts(method: "copy" | "recover", leftHasNewest = true): PegasusFacts {
+  const offline = buildOfflineFacts(buildArgs(method));
   const record = {
     primary: "m2",
     level: "steady",
@@ -58,15 +58,15 @@ const TREE = { strategy: "tree", roots: ["/"], fromKeepsServing: true, toServesO
 const BACK = { ...TREE, to: "source" } as const;
 const NONE = { ...TREE, strategy: "none", roots: undefined } as const;
 
-function moveBy(method: "copy" | "recover", facts = factsOf(method), route: Partial<Route> = TREE) {
-  return { ...moving(argsBy(method), route), facts };
+function buildMove(method: "copy" | "recover", facts = buildFacts(method), route: Partial<Route> = TREE) {
+  return { ...fakeConsumerMove(buildArgs(method), route), facts };
 }
 
 /** The ids of the steps, with one line for each stage. */
-const ids = (stages: readonly Stage[]) => stages.map(({ steps }) => steps.map(({ id }) => id).join(", "));
+const formatStageIds = (stages: readonly Stage[]) => stages.map(({ steps }) => steps.map(({ id }) => id).join(", "));
 
 test("copy: blind while every meta runs, then they stop; the primary stops last and starts first", () => {
-  expect(ids(planFence(moveBy("copy")))).toEqual([
+  expect(formatStageIds(planFence(buildMove("copy")))).toEqual([
     "nobody of pegasus is there",
     "record pegasus",
     "blind pegasus",
@@ -74,7 +74,7 @@ test("copy: blind while every meta runs, then they stop; the primary stops last 
     "unlock backups of pegasus",
     "stop meta m2",
   ]);
-  expect(ids(planRepoint(moveBy("copy", factsOf("copy"))))).toEqual([
+  expect(formatStageIds(planRepoint(buildMove("copy", buildFacts("copy"))))).toEqual([
     "meta m1 is down, meta m2 is down",
     "copy again pegasus",
     "record tables of pegasus again, edit m1:/config.ini",
@@ -88,7 +88,7 @@ test("copy: blind while every meta runs, then they stop; the primary stops last 
 });
 
 test.each(["copy", "recover"] as const)("%s: an offline plan needs no configuration", (method) => {
-  const stop = pegasus.planFence(moving(argsBy(method), TREE));
+  const stop = pegasus.planFence(fakeConsumerMove(buildArgs(method), TREE));
   const record = stop.flatMap(({ steps }) => steps).find(({ kind }) => kind === "pg.record");
   expect(record?.params["lease"]).toMatchObject({ fd_lease_seconds: 20 });
 });
@@ -100,47 +100,47 @@ test.each([
 ] as const)(
   "with method %s and both ensembles serving: %s, only the expected stops restart automatically",
   (method, serves, expected) => {
-    const move = moveBy(method, factsOf(method), serves ? TREE : {});
-    const steps = stepsOf({ stages: [...planFence(move), ...planRepoint(move)] });
-    const told = steps.filter(({ description }) => description.includes("its host starts it again"));
-    expect(told.map(({ id }) => id)).toEqual(expected);
-    expect(told.every(({ params }) => params["comesBack"] === true)).toBe(true);
-    expect(formatIfLost(move.consumer, move.route).includes("NONE COMES BACK")).toBe(expected.length === 0);
+    const move = buildMove(method, buildFacts(method), serves ? TREE : {});
+    const steps = listSteps({ stages: [...planFence(move), ...planRepoint(move)] });
+    const autoRestarted = steps.filter(({ description }) => description.includes("its host starts it again"));
+    expect(autoRestarted.map(({ id }) => id)).toEqual(expected);
+    expect(autoRestarted.every(({ params }) => params["comesBack"] === true)).toBe(true);
+    expect(formatCrashImpact(move.consumer, move.route).includes("NONE COMES BACK")).toBe(expected.length === 0);
   },
 );
 
 test("a meta with a pending automatic restart is treated as the primary", () => {
-  const facts = factsOf("copy");
+  const facts = buildFacts("copy");
   const metas = facts.metas.map((meta) => ({ ...meta, isComingBack: meta.name === "m1" }));
-  const stages = planRepoint(moveBy("copy", { ...facts, metas }));
+  const stages = planRepoint(buildMove("copy", { ...facts, metas }));
   expect(stages[0]?.steps.map(({ params }) => params["comesBack"])).toEqual([true, false]);
 });
 
 test("each additional meta shortens the time for which the metas may be down", () => {
-  expect([1, 2, 3, 7].map((metas) => withoutMeta([], metas).servesFor)).toEqual([12, 9, 6, 0]);
+  expect([1, 2, 3, 7].map((metas) => computeLeaseWindow([], metas).servesFor)).toEqual([12, 9, 6, 0]);
 });
 
 test("assumes the grace period for a replica server that does not report its lease, and says so in the preview", async () => {
-  const meta = leaseIn(Buffer.from("[replication]\nfd_grace_seconds = 62\n"));
+  const meta = readLease(Buffer.from("[replication]\nfd_grace_seconds = 62\n"));
   const host = new FakeHost("m1");
-  host.dial = async () => httpSaying("ERR_OBJECT_NOT_FOUND: fd_lease_seconds is not found");
-  const found = withoutMeta(await observeLeases(host, [{ address: "rep1:34801", alive: true }], meta), 2);
+  host.dial = async () => createFixedHttpStream("ERR_OBJECT_NOT_FOUND: fd_lease_seconds is not found");
+  const found = computeLeaseWindow(await observeLeases(host, [{ address: "rep1:34801", alive: true }], meta), 2);
   expect(found).toEqual({ servesFor: 9, stoppedAfter: 65, isAssumed: true });
-  expect(describeImpact(argsBy("recover"), found).join()).toContain("do not report their leases");
+  expect(describeImpact(buildArgs("recover"), found).join()).toContain("do not report their leases");
 });
 
 test("waits for the recorded lease, or else the observed lease, or else the default", () => {
-  const waitBy = (facts: PegasusFacts) => {
-    const steps = planRepoint(moveBy("recover", facts)).flatMap((stage) => stage.steps);
+  const getWaitSeconds = (facts: PegasusFacts) => {
+    const steps = planRepoint(buildMove("recover", facts)).flatMap((stage) => stage.steps);
     return steps.find(({ kind }) => kind === "pg.awaitLeases")?.params["seconds"];
   };
-  const facts = factsOf("recover");
-  expect(waitBy(facts)).toBe(30);
-  expect(waitBy({ ...facts, record: undefined })).toBe(23);
-  const found = withoutMeta([leaseIn(Buffer.from("[replication]\nfd_lease_seconds = 40\n"))], 2);
+  const facts = buildFacts("recover");
+  expect(getWaitSeconds(facts)).toBe(30);
+  expect(getWaitSeconds({ ...facts, record: undefined })).toBe(23);
+  const found = computeLeaseWindow([readLease(Buffer.from("[replication]\nfd_lease_seconds = 40\n"))], 2);
   expect(found).toEqual({ servesFor: 29, stoppedAfter: 43 });
-  expect(waitBy({ ...facts, record: undefined, withoutMeta: found })).toBe(43);
-  expect(waitBy({ ...offlinePegasus(argsBy("recover"), 9), metas: facts.metas })).toBe(9);
+  expect(getWaitSeconds({ ...facts, record: undefined, leaseWindow: found })).toBe(43);
+  expect(getWaitSeconds({ ...buildOfflineFacts(buildArgs("recover"), 9), metas: facts.metas })).toBe(9);
 });
 
 test.each([
@@ -148,18 +148,18 @@ test.each([
   ["if the abandoned ensemble is stopped", "copy", true, false],
 ] as const)("nothing is copied again %s", (_, method, leftHasNewest, leftServes) => {
   const route = leftServes ? TREE : {};
-  const stages = planRepoint(moveBy(method, factsOf(method, leftHasNewest), route));
+  const stages = planRepoint(buildMove(method, buildFacts(method, leftHasNewest), route));
   expect(stages.flatMap(({ steps }) => steps).filter(({ kind }) => kind === "pg.copyAgain")).toEqual([]);
 });
 
 test("copies again even if no meta led on the abandoned side, because a file may be only partly edited", () => {
-  const steps = planRepoint(moveBy("copy", factsOf("copy", false), BACK)).flatMap((stage) => stage.steps);
+  const steps = planRepoint(buildMove("copy", buildFacts("copy", false), BACK)).flatMap((stage) => stage.steps);
   expect(steps.filter(({ kind }) => kind === "pg.copyAgain")).toHaveLength(1);
 });
 
 test("recover: empties the root and sets the flag during the lease wait, and clears the flag before other metas start", () => {
-  const stages = planRepoint(moveBy("recover", factsOf("recover")));
-  expect(ids(stages)).toEqual([
+  const stages = planRepoint(buildMove("recover", buildFacts("recover")));
+  expect(formatStageIds(stages)).toEqual([
     "meta m1 is down, meta m2 is down",
     "save settings of pegasus, empty root of pegasus, edit m1:/config.ini, edit m2:/config.ini, leases of pegasus",
     "start for recovery m2",
@@ -173,14 +173,14 @@ test("recover: empties the root and sets the flag during the lease wait, and cle
   ]);
   const flags = stages.flatMap(({ steps }) => steps).filter(({ kind }) => kind === "pg.edit");
   expect(flags.map(({ params }) => params["recovery"])).toEqual(["begins", "begins", "ends", "ends"]);
-  const begun = stepsOf({ stages });
+  const begun = listSteps({ stages });
   expect(begun.find(({ pointOfNoReturn }) => pointOfNoReturn)?.id).toBe("recover pegasus");
   expect(begun.find(({ id }) => id === "start for recovery m2")?.undo).toBe("stop: stop-meta");
 });
 
 test("steps that a host reboot may undo are checked again for as long as they matter", () => {
-  const held = (method: "copy" | "recover") =>
-    planRepoint(moveBy(method, factsOf(method)))
+  const listRecheckedSteps = (method: "copy" | "recover") =>
+    planRepoint(buildMove(method, buildFacts(method)))
       .flatMap(({ steps }) => steps)
       .flatMap(({ id, holdsUntil, startsAgain }) =>
         holdsUntil !== undefined
@@ -189,14 +189,14 @@ test("steps that a host reboot may undo are checked again for as long as they ma
             ? [`${id} again`]
             : [],
       );
-  expect(held("copy")).toEqual([
+  expect(listRecheckedSteps("copy")).toEqual([
     "meta m1 is down until start meta m2",
     "meta m2 is down until start meta m2",
     "start meta m2 again",
     "start meta m1 again",
   ]);
   const recovered = "stop recovered meta m2";
-  expect(held("recover")).toEqual([
+  expect(listRecheckedSteps("recover")).toEqual([
     `meta m1 is down until ${recovered}`,
     "meta m2 is down until start for recovery m2",
     `start for recovery m2 until ${recovered}`,
@@ -206,8 +206,8 @@ test("steps that a host reboot may undo are checked again for as long as they ma
 });
 
 test("a rollback only restores the configuration if no meta ever led on the target", () => {
-  const facts = factsOf("recover", false);
-  const steps = planRepoint(moveBy("recover", facts, BACK)).flatMap((stage) => stage.steps);
+  const facts = buildFacts("recover", false);
+  const steps = planRepoint(buildMove("recover", facts, BACK)).flatMap((stage) => stage.steps);
   const kinds = steps.map(({ kind }) => kind);
   expect(kinds).not.toContain("pg.recover");
   expect(kinds).not.toContain("pg.clearRoot");
@@ -216,11 +216,11 @@ test("a rollback only restores the configuration if no meta ever led on the targ
 });
 
 test("a recovery whose result was not journaled is planned again", () => {
-  const recover = stepsOf({
-    stages: planRepoint(moveBy("recover")),
+  const recover = listSteps({
+    stages: planRepoint(buildMove("recover")),
   }).find(({ kind }) => kind === "pg.recover")!;
   const run = (events: readonly Entry["event"][]) =>
-    runWith({
+    buildFakeRun({
       entries: events.map((event, seq) => ({ run: "run-1", seq, at: "", event, step: recover.id }) as Entry),
       begunSteps: events.length > 0 ? [recover] : [],
     });
@@ -234,21 +234,21 @@ test("a recovery whose result was not journaled is planned again", () => {
 
 test("a copy is refused while a recovery is half done, because the destination's root is empty", () => {
   const findProblems = (by: "copy" | "recover", fencedBy?: string) =>
-    checkPegasus(moveBy("copy", { ...factsOf(by), fencedBy }, {}), false).map((problem) => problem.found);
+    checkPegasus(buildMove("copy", { ...buildFacts(by), fencedBy }, {}), false).map((problem) => problem.found);
   expect(findProblems("recover", "move-1")).toEqual(["copy, while a recovery is half done"]);
   expect(findProblems("copy", "move-1")).toEqual([]);
   expect(findProblems("recover")).toEqual([]);
 });
 
 test.each([false, true])("recover: the summary's edit names hosts_list, restore %s", (restore) => {
-  const edits = editsIn(pegasus.planRepoint(moving(argsBy("recover"), restore ? BACK : TREE)));
+  const edits = findLastEdits(pegasus.planRepoint(fakeConsumerMove(buildArgs("recover"), restore ? BACK : TREE)));
   expect(edits.map(({ brief }) => brief?.includes("/config.ini: hosts_list"))).toEqual([true, true]);
 });
 
 test("a shell that does not return the envs is refused before the fence", () => {
   const cluster = { primary: "m1", info: { metaServers: ["m1", "m2"] }, nodes: [], apps: [] } as never;
   const findProblems = (envsUnread?: string) =>
-    checkPegasus(moveBy("copy", { ...factsOf("copy"), cluster, envsUnread }, {}), true).map(
+    checkPegasus(buildMove("copy", { ...buildFacts("copy"), cluster, envsUnread }, {}), true).map(
       (problem) => problem.found,
     );
   expect(findProblems()).toEqual([]);
@@ -256,10 +256,10 @@ test("a shell that does not return the envs is refused before the fence", () => 
 });
 
 describe("what a recovery would lose", () => {
-  const lossy = { uncarried: ["1 bulk loads: 3"], returning: ["the dropped table gone"] };
+  const lossy = { recoveryLosses: ["1 bulk loads: 3"], returning: ["the dropped table gone"] };
   const findProblems = (facts: Partial<PegasusFacts>, acceptLost = false) => {
-    const all = { ...offlinePegasus(argsBy("recover")), metas: [], ...facts };
-    return checkPegasus({ ...moving({ ...argsBy("recover"), acceptLost }, NONE), facts: all }, false).map(
+    const all = { ...buildOfflineFacts(buildArgs("recover")), metas: [], ...facts };
+    return checkPegasus({ ...fakeConsumerMove({ ...buildArgs("recover"), acceptLost }, NONE), facts: all }, false).map(
       (problem) => problem.found,
     );
   };
@@ -267,24 +267,24 @@ describe("what a recovery would lose", () => {
   test("needs acceptLost in a rollback too, and the summary then names it", () => {
     expect(findProblems(lossy)).toEqual(["1 bulk loads: 3", "the dropped table gone"]);
     expect(findProblems(lossy, true)).toEqual([]);
-    const said = formatRecovered(
-      { ...argsBy("recover"), acceptLost: true },
-      { ...factsOf("recover"), ...lossy },
+    const lines = formatRecoveryImpact(
+      { ...buildArgs("recover"), acceptLost: true },
+      { ...buildFacts("recover"), ...lossy },
     );
-    expect(said).toContain("accepted with acceptLost: 1 bulk loads: 3");
+    expect(lines).toContain("accepted with acceptLost: 1 bulk loads: 3");
   });
 
   test("is reported as unknown if the ensemble cannot be read, also after a failed copy", () => {
     const unknown = [expect.stringContaining("it is unknown what a recovery would lose")];
     expect(findProblems({ returning: [] })).toEqual(unknown);
-    expect(findProblems({ returning: [], fencedBy: "move-1", record: factsOf("copy").record })).toEqual(
+    expect(findProblems({ returning: [], fencedBy: "move-1", record: buildFacts("copy").record })).toEqual(
       unknown,
     );
   });
 
   test("does not block a rollback that recovers nothing, or a recovery that is under way", () => {
     expect(findProblems({ ...lossy, leftHasNewest: false })).toEqual([]);
-    expect(findProblems({ returning: [], fencedBy: "move-1", record: factsOf("recover").record })).toEqual(
+    expect(findProblems({ returning: [], fencedBy: "move-1", record: buildFacts("recover").record })).toEqual(
       [],
     );
   });

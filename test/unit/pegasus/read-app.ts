@@ -4,9 +4,9 @@
  * tell newer metadata from older.
  */
 import { UnreadableAnswer } from "../../../core/consumers/pegasus/read/answer";
-import { address, count, text } from "../../../core/consumers/pegasus/read/fields";
+import { readAddress, readCount, readText } from "../../../core/consumers/pegasus/read/fields";
 import type { Row } from "../../../core/consumers/pegasus/read/sections";
-import { pairsOf, readSections, rowsOf } from "../../../core/consumers/pegasus/read/sections";
+import { getSectionPairs, readSections, getSectionRows } from "../../../core/consumers/pegasus/read/sections";
 
 export interface AppDetail {
   readonly id: number;
@@ -45,53 +45,53 @@ export interface PartitionHealth {
 
 export function readApp(body: string): AppDetail {
   const sections = readSections(body);
-  const general = pairsOf(sections, "general");
+  const general = getSectionPairs(sections, "general");
   const detailed = sections.has("replicas");
   return {
-    id: count(general, "app_id"),
-    name: text(general, "app_name"),
-    partitions: count(general, "partition_count"),
-    maxReplicas: count(general, "max_replica_count"),
-    replicas: detailed ? rowsOf(sections, "replicas").map(partitionFrom) : undefined,
-    nodes: detailed ? rowsOf(sections, "nodes").filter(isNode).map(shareFrom) : undefined,
-    health: detailed ? healthFrom(pairsOf(sections, "healthy")) : undefined,
+    id: readCount(general, "app_id"),
+    name: readText(general, "app_name"),
+    partitions: readCount(general, "partition_count"),
+    maxReplicas: readCount(general, "max_replica_count"),
+    replicas: detailed ? getSectionRows(sections, "replicas").map(toPartition) : undefined,
+    nodes: detailed ? getSectionRows(sections, "nodes").filter(isNode).map(toNodeShare) : undefined,
+    health: detailed ? toPartitionHealth(getSectionPairs(sections, "healthy")) : undefined,
   };
 }
 
-function partitionFrom(row: Row): Partition {
-  const share = /^(\d+)\/(\d+)$/.exec(text(row, "replica_count"));
-  if (share === null) throw new UnreadableAnswer("replica_count as n/m", text(row, "replica_count"));
+function toPartition(row: Row): Partition {
+  const share = /^(\d+)\/(\d+)$/.exec(readText(row, "replica_count"));
+  if (share === null) throw new UnreadableAnswer("replica_count as n/m", readText(row, "replica_count"));
   return {
-    index: count(row, "pidx"),
-    ballot: count(row, "ballot"),
+    index: readCount(row, "pidx"),
+    ballot: readCount(row, "ballot"),
     has: Number(share[1]),
     wants: Number(share[2]),
-    primary: address(row, "primary"),
-    secondaries: list(row, "secondaries"),
+    primary: readAddress(row, "primary"),
+    secondaries: readList(row, "secondaries"),
   };
 }
 
 /** Excludes the totals row, whose name is empty in the shell and `total` over HTTP. */
 function isNode(row: Row): boolean {
-  return !["", "total"].includes(text(row, "node"));
+  return !["", "total"].includes(readText(row, "node"));
 }
 
-function shareFrom(row: Row): NodeShare {
-  return { node: text(row, "node"), primaries: count(row, "primary"), secondaries: count(row, "secondary") };
+function toNodeShare(row: Row): NodeShare {
+  return { node: readText(row, "node"), primaries: readCount(row, "primary"), secondaries: readCount(row, "secondary") };
 }
 
-function healthFrom(row: Row): PartitionHealth {
+function toPartitionHealth(row: Row): PartitionHealth {
   return {
-    fullyHealthy: count(row, "fully_healthy_partition_count"),
-    unhealthy: count(row, "unhealthy_partition_count"),
-    writeUnhealthy: count(row, "write_unhealthy_partition_count"),
-    readUnhealthy: count(row, "read_unhealthy_partition_count"),
+    fullyHealthy: readCount(row, "fully_healthy_partition_count"),
+    unhealthy: readCount(row, "unhealthy_partition_count"),
+    writeUnhealthy: readCount(row, "write_unhealthy_partition_count"),
+    readUnhealthy: readCount(row, "read_unhealthy_partition_count"),
   };
 }
 
 /** Parses `[a,b]`, the format of a partition's secondaries. */
-function list(row: Row, column: string): readonly string[] {
-  const value = /^\[(.*)\]$/.exec(text(row, column))?.[1];
-  if (value === undefined) throw new UnreadableAnswer(`${column} as [a,b]`, text(row, column));
+function readList(row: Row, column: string): readonly string[] {
+  const value = /^\[(.*)\]$/.exec(readText(row, column))?.[1];
+  if (value === undefined) throw new UnreadableAnswer(`${column} as [a,b]`, readText(row, column));
   return value === "" ? [] : value.split(",");
 }

@@ -42,10 +42,10 @@ export function readServerInfo(body: string): readonly ServerInfo[] {
   if (!isObject(details)) throw new UnreadableAnswer("details of each server", body);
   if (failed !== 0)
     throw new UnreadableAnswer("an answer of every server", `failed_count ${String(failed)}: ${body}`);
-  return Object.entries(details).map(([address, detail]) => serverFrom(address, detail));
+  return Object.entries(details).map(([address, detail]) => toServerInfo(address, detail));
 }
 
-function serverFrom(address: string, detail: unknown): ServerInfo {
+function toServerInfo(address: string, detail: unknown): ServerInfo {
   const found = JSON.stringify(detail);
   if (!isObject(detail) || !isObject(detail["message"]))
     throw new UnreadableAnswer(`a message of ${address}`, found);

@@ -1,12 +1,12 @@
 /** Tests what is recorded about a cluster before its metas stop, and the refusal to overwrite a meta's writes. */
-import { folderOf } from "../../../core/journal/folder";
+import { getMigrationDirectory } from "../../../core/journal/folder";
 import { Refusal } from "../../../core/engine/errors";
 import type { JsonObject } from "../../../core/engine/step";
 import { recordUnexpectedStart, settleUnexpectedStarts } from "../../../core/journal/unexpected-starts";
 import { FakeRuntime } from "../runtime";
-import { recordedCluster, recordedRun } from "./recorded";
-import { runMeta } from "./running-meta";
-import { handlers, LEASE, RECORD, stepIn, type Stepping } from "./scene";
+import { readRecordedCluster, readRecordedRun } from "./recorded";
+import { fakeRunningMeta } from "./running-meta";
+import { handlers, LEASE, RECORD, createPegasusStepContext, type StepOptions } from "./scene";
 import { fakeNames } from "../sockets";
 
 const SOURCE = "10.0.0.1:2181";
@@ -18,96 +18,96 @@ const OVER = { metas: METAS, copiesOver: true };
  * Returns a running cluster with the level `blind`, based on real recordings.
  * @param hostsList the list that the meta has loaded
  */
-const blindCluster = (hostsList: string) => clusterAt("blind", hostsList);
+const fakeBlindCluster = (hostsList: string) => fakeClusterAtLevel("blind", hostsList);
 
 /** Replays the recorded shell of a real cluster with the given effective level. The configured level is `steady`. */
-function shellAt(level: string): (input: string) => string {
-  const cluster = recordedCluster(
+function fakeShellAtLevel(level: string): (input: string) => string {
+  const cluster = readRecordedCluster(
     "shell_cluster_info_blind.txt",
     "shell_nodes_d_blind.txt",
     "shell_ls_a.txt",
   );
   return (input) => {
     if (input.includes("cluster_info")) return cluster.replace(": blind", `: ${level}`);
-    if (input.includes("get_meta_level")) return recordedRun("shell_get_meta_level.txt").stdout;
+    if (input.includes("get_meta_level")) return readRecordedRun("shell_get_meta_level.txt").stdout;
     return "";
   };
 }
 
-function clusterAt(level: string, hostsList = SOURCE): FakeRuntime {
+function fakeClusterAtLevel(level: string, hostsList = SOURCE): FakeRuntime {
   const runtime = new FakeRuntime(["pg-meta1"]);
-  runMeta(runtime.host("pg-meta1"), hostsList, shellAt(level));
+  fakeRunningMeta(runtime.host("pg-meta1"), hostsList, fakeShellAtLevel(level));
   return runtime;
 }
 
-function recordOn(runtime: FakeRuntime, more: JsonObject = {}, { args }: Stepping = {}) {
+function applyRecordStep(runtime: FakeRuntime, more: JsonObject = {}, { args }: StepOptions = {}) {
   const params = { ...OVER, strict: false, lease: LEASE, ...more };
   return handlers["pg.record"]!.apply(
-    stepIn(runtime, "pg.record", { params, args, source: SOURCE, target: TARGET }),
+    createPegasusStepContext(runtime, "pg.record", { params, args, source: SOURCE, target: TARGET }),
   );
 }
 
 test("a run that starts over records the level that it first found, not the level that it set itself", async () => {
-  const runtime = blindCluster(SOURCE);
-  const kept = `${folderOf(runtime.migration)}/pegasus-record.json`;
-  expect(await recordOn(runtime)).toMatchObject({ level: "blind", apps: [{}, {}, {}] });
+  const runtime = fakeBlindCluster(SOURCE);
+  const kept = `${getMigrationDirectory(runtime.migration)}/pegasus-record.json`;
+  expect(await applyRecordStep(runtime)).toMatchObject({ level: "blind", apps: [{}, {}, {}] });
 
   const earlier = JSON.parse(runtime.host("pg-meta1").files.get(kept)!.toString());
   runtime.host("pg-meta1").files.set(kept, Buffer.from(JSON.stringify({ ...earlier, level: "steady" })));
-  const again = await recordOn(runtime);
+  const again = await applyRecordStep(runtime);
   expect(again).toMatchObject({ level: "steady", apps: [{}, {}, {}] });
   expect(again).not.toHaveProperty("run");
 
   // A record written by a different run must be ignored.
   const other = { ...earlier, level: "steady", run: "run-0" };
   runtime.host("pg-meta1").files.set(kept, Buffer.from(JSON.stringify(other)));
-  expect(await recordOn(runtime)).toMatchObject({ level: "blind" });
+  expect(await applyRecordStep(runtime)).toMatchObject({ level: "blind" });
 });
 
 test("records the configured level rather than freezed if too few replica servers are ALIVE", async () => {
-  expect(await recordOn(clusterAt("freezed"))).toMatchObject({ level: "steady", freezed: true });
-  expect(await recordOn(clusterAt("steady"))).toMatchObject({ level: "steady", freezed: false });
+  expect(await applyRecordStep(fakeClusterAtLevel("freezed"))).toMatchObject({ level: "steady", freezed: true });
+  expect(await applyRecordStep(fakeClusterAtLevel("steady"))).toMatchObject({ level: "steady", freezed: false });
 });
 
 test("before a recovery, waits for a previously ALIVE replica server that has not reported yet", async () => {
-  const runtime = blindCluster(SOURCE);
-  let looks = 0;
-  runMeta(runtime.host("pg-meta1"), SOURCE, (input) => {
-    const output = shellAt("blind")(input);
-    if (!input.includes("nodes -d") || ++looks > 1) return output;
+  const runtime = fakeBlindCluster(SOURCE);
+  let queries = 0;
+  fakeRunningMeta(runtime.host("pg-meta1"), SOURCE, (input) => {
+    const output = fakeShellAtLevel("blind")(input);
+    if (!input.includes("nodes -d") || ++queries > 1) return output;
     return output
       .replace(/(pg-rep2:34802 +)ALIVE  /, "$1UNALIVE")
       .replace("alive_node_count    : 3", "alive_node_count    : 2");
   });
   const nodes = [{ address: "pg-rep2:34802", alive: true }];
   const earlier = { ...RECORD, nodes };
-  const record = await recordOn(runtime, { earlier }, { args: { method: "recover" } });
+  const record = await applyRecordStep(runtime, { earlier }, { args: { method: "recover" } });
   expect(record).toMatchObject({ nodes: [{}, { address: "pg-rep2:34802", alive: true }, {}] });
-  expect(looks).toBe(2);
+  expect(queries).toBe(2);
 });
 
 test("after an interrupted repointing, keeps the earlier recorded level instead of the start-up level", async () => {
   const earlier = { ...RECORD, level: "lively" };
-  expect(await recordOn(blindCluster(SOURCE), { earlier, since: "move-1" })).toMatchObject({
+  expect(await applyRecordStep(fakeBlindCluster(SOURCE), { earlier, since: "move-1" })).toMatchObject({
     level: "lively",
   });
-  expect(await recordOn(blindCluster(SOURCE), { earlier })).toMatchObject({ level: "blind" });
+  expect(await applyRecordStep(fakeBlindCluster(SOURCE), { earlier })).toMatchObject({ level: "blind" });
 });
 
 test("refuses to overwrite the writes of a meta that ran on the destination until they are copied", async () => {
-  const runtime = blindCluster(SOURCE);
+  const runtime = fakeBlindCluster(SOURCE);
   const meta = { host: "pg-meta1", consumer: "pegasus", since: "move-1" };
   await recordUnexpectedStart(runtime, meta, `${TARGET}/chroot`);
   const fenced = { since: meta.since };
-  await expect(recordOn(runtime, fenced)).rejects.toThrow(Refusal);
+  await expect(applyRecordStep(runtime, fenced)).rejects.toThrow(Refusal);
   // The unexpected start is irrelevant once the cluster is no longer fenced.
-  expect(await recordOn(runtime)).toMatchObject({ primary: "pg-meta1" });
+  expect(await applyRecordStep(runtime)).toMatchObject({ primary: "pg-meta1" });
   await settleUnexpectedStarts(runtime, meta, () => true);
-  expect(await recordOn(runtime, fenced)).toMatchObject({ primary: "pg-meta1" });
+  expect(await applyRecordStep(runtime, fenced)).toMatchObject({ primary: "pg-meta1" });
 });
 
 test("refuses if a meta runs on the destination, and explains how to keep its writes", async () => {
-  const refused = recordOn(blindCluster(`${TARGET}/chroot`));
+  const refused = applyRecordStep(fakeBlindCluster(`${TARGET}/chroot`));
   await expect(refused).rejects.toThrow(Refusal);
   await expect(refused).rejects.toThrow(/pg-meta1.*active as it was before/s);
 });
@@ -115,9 +115,9 @@ test("refuses if a meta runs on the destination, and explains how to keep its wr
 test.each(["pg.stop", "pg.setBlind"])(
   "%s refuses if a meta was started on the destination after the cluster was recorded",
   async (kind) => {
-    const runtime = blindCluster(TARGET);
+    const runtime = fakeBlindCluster(TARGET);
     const params = kind === "pg.stop" ? { ...OVER, which: "primary" } : OVER;
-    const applied = handlers[kind]!.apply(stepIn(runtime, kind, { params, target: TARGET }));
+    const applied = handlers[kind]!.apply(createPegasusStepContext(runtime, kind, { params, target: TARGET }));
     await expect(applied).rejects.toThrow(Refusal);
     const { calls, userCommands } = runtime.host("pg-meta1");
     expect(JSON.stringify([calls, userCommands])).not.toMatch(/stop-meta|set_meta_level/);
@@ -126,7 +126,7 @@ test.each(["pg.stop", "pg.setBlind"])(
 
 test("refuses if an unedited meta runs on the destination and names it by host names", async () => {
   const names = "zk-old1:2181,zk-old2:2181";
-  const runtime = blindCluster(names);
+  const runtime = fakeBlindCluster(names);
   fakeNames(runtime.host("pg-meta1"), { "zk-old1": "10.0.0.1" });
-  await expect(recordOn(runtime, { to: "source" })).rejects.toThrow(Refusal);
+  await expect(applyRecordStep(runtime, { to: "source" })).rejects.toThrow(Refusal);
 });

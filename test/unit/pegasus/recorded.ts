@@ -7,21 +7,21 @@ import { join } from "node:path";
 import type { HttpReply } from "../../../core/consumers/pegasus/read/http";
 import type { ShellRun } from "../../../core/consumers/pegasus/read/shell";
 
-const FOLDER = join(__dirname, "recorded");
+const DIRECTORY = join(__dirname, "recorded");
 
-export function recordedNames(prefix: string): readonly string[] {
-  return readdirSync(FOLDER).filter((name) => name.startsWith(prefix));
+export function listRecordings(prefix: string): readonly string[] {
+  return readdirSync(DIRECTORY).filter((name) => name.startsWith(prefix));
 }
 
-export function recordedText(name: string): string {
-  return readFileSync(join(FOLDER, name), "utf8");
+export function readRecordedText(name: string): string {
+  return readFileSync(join(DIRECTORY, name), "utf8");
 }
 
 /** A run of the shell, and the file that the command wrote with `-o`. */
-export function recordedRun(name: string): ShellRun & { readonly written: string } {
+export function readRecordedRun(name: string): ShellRun & { readonly written: string } {
   const match =
     /^# pegasus_shell .*\n([\s\S]*?)^# exit status: (\d+)\n(?:# --- content of .*\n)?([\s\S]*)$/m.exec(
-      recordedText(name),
+      readRecordedText(name),
     );
   if (match === null) throw new Error(`${name} is not a recording of the shell`);
   const [, stdout = "", code = "", written = ""] = match;
@@ -44,16 +44,16 @@ const STDERR_LINES = new RegExp(
 );
 
 /** Like {@link readRecordedRun}, but with stdout and stderr separated, as a host returns them. */
-export function separatedRun(name: string): ReturnType<typeof recordedRun> {
-  const run = recordedRun(name);
+export function readSeparatedRun(name: string): ReturnType<typeof readRecordedRun> {
+  const run = readRecordedRun(name);
   const stderr = (run.stdout.match(STDERR_LINES) ?? []).join("");
   return { ...run, stdout: run.stdout.replace(STDERR_LINES, ""), stderr };
 }
 
 /** Reads a `*_two_streams.txt` recording, which has separate streams and the commands that were sent. */
-export function recordedStreams(name: string): ShellRun & { readonly command: string } {
+export function readRecordedStreams(name: string): ShellRun & { readonly command: string } {
   const match = /^((?:# stdin: .*\n)+)# stdout\n([^]*)# stderr\n([^]*)# exit status: (\d+)\n$/.exec(
-    recordedText(name),
+    readRecordedText(name),
   );
   if (match === null) throw new Error(`${name} is not a recording of two streams`);
   const [, stdin = "", stdout = "", stderr = "", code = ""] = match;
@@ -61,9 +61,9 @@ export function recordedStreams(name: string): ShellRun & { readonly command: st
 }
 
 /** Reads an HTTP reply that was recorded with `curl -si`. */
-export function recordedReply(name: string): HttpReply {
+export function readRecordedReply(name: string): HttpReply {
   const match = /^# curl .*\nHTTP\/1\.1 (\d+) .*\n([\s\S]*?)\n\n([\s\S]*?)\n?# exit status: 0\n$/.exec(
-    recordedText(name).replace(/\r/g, ""),
+    readRecordedText(name).replace(/\r/g, ""),
   );
   if (match === null) throw new Error(`${name} is not a recording of curl`);
   const [, status = "", head = "", body = ""] = match;
@@ -79,8 +79,8 @@ export function recordedReply(name: string): HttpReply {
 /**
  * Extracts one command's output from a longer recording as a separate run, from the line `from` until the shell exits.
  */
-export function excerptRun(name: string, from: string): ShellRun {
-  const text = recordedText(name);
+export function readRunExcerpt(name: string, from: string): ShellRun {
+  const text = readRecordedText(name);
   const start = text.indexOf(from);
   if (start < 0) throw new Error(`${name} holds no line "${from}"`);
   const closing = "dsn exit with code 0\n";
@@ -90,12 +90,12 @@ export function excerptRun(name: string, from: string): ShellRun {
 }
 
 /** Joins separate recordings into the output of one shell that is queried for the cluster, its nodes and its tables. */
-export function recordedCluster(info: string, nodes: string, apps = "shell_ls_d_o.txt"): string {
-  const answerOf = (name: string) => {
-    const { stdout, written } = recordedRun(name);
+export function readRecordedCluster(info: string, nodes: string, apps = "shell_ls_d_o.txt"): string {
+  const readAnswer = (name: string) => {
+    const { stdout, written } = readRecordedRun(name);
     return written || (/^\[[^]*?(?=^dsn exit with code 0$)/m.exec(stdout)?.[0] ?? "");
   };
-  return `${PREAMBLE}${[info, nodes, apps].map(answerOf).join("")}dsn exit with code 0\n`;
+  return `${PREAMBLE}${[info, nodes, apps].map(readAnswer).join("")}dsn exit with code 0\n`;
 }
 
 /** The lines that the shell prints before every answer. */

@@ -3,7 +3,7 @@
  */
 import { FakeRuntime } from "../runtime";
 import { fakeMeta } from "./running-meta";
-import { handlers, RECORD, stepIn } from "./scene";
+import { handlers, RECORD, createPegasusStepContext } from "./scene";
 
 const STEP = {
   host: "pg-meta2",
@@ -11,15 +11,15 @@ const STEP = {
 };
 
 /** Any use of a shell fails the test. */
-function silent(): FakeRuntime {
+function fakeStoppedMetas(): FakeRuntime {
   const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
   for (const host of runtime.hosts.values()) fakeMeta(host, { isRunning: false });
   return runtime;
 }
 
 test("fails immediately, without starting the shell, if the meta has exited or its host is unreachable", async () => {
-  const runtime = silent();
-  const recover = () => handlers["pg.recover"]!.apply(stepIn(runtime, "pg.recover", STEP));
+  const runtime = fakeStoppedMetas();
+  const recover = () => handlers["pg.recover"]!.apply(createPegasusStepContext(runtime, "pg.recover", STEP));
   await expect(recover()).rejects.toThrow("pg-meta2: the meta server that waited for recover has ended");
   runtime.host("pg-meta2").down = "no route";
   await expect(recover()).rejects.toThrow("no route");

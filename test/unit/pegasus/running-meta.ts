@@ -27,7 +27,7 @@ export function fakeMeta(
 }
 
 /** A running meta server that has loaded a file with that `hosts_list`. */
-export function runMeta(host: FakeHost, hostsList: string, shell: FakeShell): void {
+export function fakeRunningMeta(host: FakeHost, hostsList: string, shell: FakeShell): void {
   host.files.set(CONFIG_PATH, Buffer.from(`[zookeeper]\nhosts_list = ${hostsList}\n`));
   fakeMeta(host, { shell });
 }

@@ -4,7 +4,7 @@ import { pegasusSchema, type PegasusArgs } from "../../../core/consumers/pegasus
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { JsonObject } from "../../../core/engine/step";
 import type { Ensemble } from "../../../core/zookeeper/server/ensemble";
-import { contextOf, fakeEnsemble, type FakeRuntime } from "../runtime";
+import { createTestContext, fakeEnsemble, type FakeRuntime } from "../runtime";
 import { CONFIG_PATH } from "./running-meta";
 
 export const handlers = consumerHandlers;
@@ -17,7 +17,7 @@ export const LEASE = {
   fd_check_interval_seconds: 2,
 };
 
-export function pegasusArgs(metas: readonly string[], more: object = {}): PegasusArgs {
+export function buildPegasusArgs(metas: readonly string[], more: object = {}): PegasusArgs {
   return pegasusSchema.parse({
     kind: "pegasus",
     metas: Object.fromEntries(metas.map((host) => [host, { connection: { host } }])),
@@ -27,7 +27,7 @@ export function pegasusArgs(metas: readonly string[], more: object = {}): Pegasu
   });
 }
 
-export interface Stepping {
+export interface StepOptions {
   /** The host on which the step runs. @default the first meta */
   readonly host?: string;
   readonly params?: JsonObject;
@@ -40,16 +40,16 @@ export interface Stepping {
   readonly target?: string;
 }
 
-export function stepIn(runtime: FakeRuntime, kind: string, stepping: Stepping = {}) {
-  const { params, args, source = "10.0.0.1:2181", target = "10.0.1.1:2181" } = stepping;
-  const consumer = pegasusArgs(
+export function createPegasusStepContext(runtime: FakeRuntime, kind: string, options: StepOptions = {}) {
+  const { params, args, source = "10.0.0.1:2181", target = "10.0.1.1:2181" } = options;
+  const consumer = buildPegasusArgs(
     runtime.hostNames.filter((name) => name.includes("meta")),
     args,
   );
-  const { host = Object.keys(consumer.metas)[0] ?? "" } = stepping;
-  runtime.having({
+  const { host = Object.keys(consumer.metas)[0] ?? "" } = options;
+  runtime.withArguments({
     consumer: () => consumer,
-    ensemble: (side) => ensembleOn(side, { source, target }[side]),
+    ensemble: (side) => fakeEnsembleFromConnectString(side, { source, target }[side]),
   });
   const step = {
     id: kind,
@@ -58,11 +58,11 @@ export function stepIn(runtime: FakeRuntime, kind: string, stepping: Stepping = 
     params: { consumer: "pegasus", to: "target", ...params },
     description: kind,
   };
-  return contextOf(step, runtime);
+  return createTestContext(step, runtime);
 }
 
 /** Each host of the ensemble is named after its address. */
-export function ensembleOn(side: ActiveSide, connectString: string): Ensemble {
+export function fakeEnsembleFromConnectString(side: ActiveSide, connectString: string): Ensemble {
   const servers = connectString.split(",").map((server) => server.split(":"));
   return fakeEnsemble(
     side,

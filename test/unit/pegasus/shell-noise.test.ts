@@ -4,7 +4,7 @@
  */
 import { readNodes } from "../../../core/consumers/pegasus/read/nodes";
 import { readShell } from "../../../core/consumers/pegasus/read/shell";
-import { PREAMBLE, recordedRun } from "./recorded";
+import { PREAMBLE, readRecordedRun } from "./recorded";
 
 const table =
   "[details]\naddress  status\na:1      UNALIVE\n\n[summary]\ntotal_node_count  : 1\nalive_node_count  : 0\n";
@@ -64,7 +64,7 @@ test.each([
 });
 
 test("carriage returns of a terminal change nothing", () => {
-  const run = recordedRun("shell_nodes_d.txt");
+  const run = readRecordedRun("shell_nodes_d.txt");
   expect(readShell({ ...run, stdout: run.stdout.replace(/\n/g, "\r\n") }, readNodes)).toEqual(
     readShell(run, readNodes),
   );

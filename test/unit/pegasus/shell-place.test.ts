@@ -4,35 +4,35 @@
  */
 import { HostUnreachable } from "../../../core/engine/errors";
 import { pegasusSchema } from "../../../core/consumers/pegasus/args";
-import { offlinePegasus } from "../../../core/consumers/pegasus/observe";
+import { buildOfflineFacts } from "../../../core/consumers/pegasus/observe";
 import { CLUSTER_INFO } from "../../../core/consumers/pegasus/read/cluster-info";
-import { askShell, askShellOnce, runShell, type ShellPlace } from "../../../core/consumers/pegasus/shell";
+import { queryShell, queryShellOnce, runShell, type ShellLocation } from "../../../core/consumers/pegasus/shell";
 import { FakeRuntime } from "../runtime";
-import { recordedRun } from "./recorded";
+import { readRecordedRun } from "./recorded";
 import { fakeMeta } from "./running-meta";
 
 const NAMES = ["pg-meta1", "pg-meta2", "pg-meta3"];
 const metas = NAMES.map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
 const PLACE = { run: "run.sh shell", on: "pg-meta1", others: ["pg-meta2", "pg-meta3"] };
-const ANYWHERE: ShellPlace = { ...PLACE, metas };
+const ANYWHERE: ShellLocation = { ...PLACE, metas };
 
 /** Hosts whose shell answers `cluster_info`. */
-function hostsOf(...names: string[]): FakeRuntime {
+function fakeMetaHosts(...names: string[]): FakeRuntime {
   const runtime = new FakeRuntime(names);
-  const { stdout } = recordedRun("shell_cluster_info.txt");
+  const { stdout } = readRecordedRun("shell_cluster_info.txt");
   for (const host of runtime.hosts.values()) fakeMeta(host, { shell: () => stdout });
   return runtime;
 }
 
-const ask = (runtime: FakeRuntime, place: ShellPlace) => askShell(runtime, place, CLUSTER_INFO);
-const askedOn = (runtime: FakeRuntime) =>
-  [...runtime.hosts.values()].filter((host) => host.callsTo(runShell).length > 0);
+const queryClusterInfo = (runtime: FakeRuntime, place: ShellLocation) => queryShell(runtime, place, CLUSTER_INFO);
+const listQueriedHosts = (runtime: FakeRuntime) =>
+  [...runtime.hosts.values()].filter((host) => host.getCalls(runShell).length > 0);
 
 test("a plain command may run on every meta's host, and a host chosen by the user is kept", () => {
   const host = (name: string) => ({ connection: { host: name } });
   const metas = { "pg-meta1": host("10.0.2.1"), "pg-meta2": host("10.0.2.2"), "pg-meta3": host("10.0.2.3") };
-  const of = (shell: unknown) =>
-    offlinePegasus(
+  const resolveShell = (shell: unknown) =>
+    buildOfflineFacts(
       pegasusSchema.parse({
         kind: "pegasus",
         metas,
@@ -43,30 +43,30 @@ test("a plain command may run on every meta's host, and a host chosen by the use
         method: "copy",
       }),
     ).shell;
-  expect(of("run.sh shell")).toMatchObject(PLACE);
-  expect(of({ run: "run.sh shell", on: "pg-meta2" })).toMatchObject({ run: "run.sh shell", on: "pg-meta2" });
+  expect(resolveShell("run.sh shell")).toMatchObject(PLACE);
+  expect(resolveShell({ run: "run.sh shell", on: "pg-meta2" })).toMatchObject({ run: "run.sh shell", on: "pg-meta2" });
 });
 
 test("falls back to the next host if a host is unreachable or was removed from the arguments", async () => {
-  const runtime = hostsOf("pg-meta2", "pg-meta3");
+  const runtime = fakeMetaHosts("pg-meta2", "pg-meta3");
   runtime.host("pg-meta2").down = "no route";
-  expect(await ask(runtime, ANYWHERE)).toMatchObject({ ok: true });
+  expect(await queryClusterInfo(runtime, ANYWHERE)).toMatchObject({ ok: true });
   const question = { ...CLUSTER_INFO, file: "a:1" };
-  expect(await askShellOnce(runtime, ANYWHERE, question)).toMatchObject({
+  expect(await queryShellOnce(runtime, ANYWHERE, question)).toMatchObject({
     ok: true,
   });
-  expect(askedOn(runtime).map(({ name }) => name)).toEqual(["pg-meta3"]);
+  expect(listQueriedHosts(runtime).map(({ name }) => name)).toEqual(["pg-meta3"]);
 });
 
 test("runs only on the first reachable host, even if the shell fails there", async () => {
-  const runtime = hostsOf("pg-meta1", "pg-meta2", "pg-meta3");
+  const runtime = fakeMetaHosts("pg-meta1", "pg-meta2", "pg-meta3");
   fakeMeta(runtime.host("pg-meta1"), { shell: () => "no such shell" });
-  expect(await ask(runtime, ANYWHERE)).toMatchObject({ ok: false });
-  expect(askedOn(runtime).map(({ name }) => name)).toEqual(["pg-meta1"]);
+  expect(await queryClusterInfo(runtime, ANYWHERE)).toMatchObject({ ok: false });
+  expect(listQueriedHosts(runtime).map(({ name }) => name)).toEqual(["pg-meta1"]);
 });
 
 test("does not repeat a command on another host if the connection was lost while it ran", async () => {
-  const runtime = hostsOf("pg-meta1", "pg-meta2", "pg-meta3");
+  const runtime = fakeMetaHosts("pg-meta1", "pg-meta2", "pg-meta3");
   runtime.host("pg-meta1").on(runShell, () => {
     throw new HostUnreachable("pg-meta1", {
       code: "ssh-unreachable",
@@ -74,23 +74,23 @@ test("does not repeat a command on another host if the connection was lost while
       fix: "Try again.",
     });
   });
-  await expect(ask(runtime, ANYWHERE)).rejects.toThrow("pg-meta1: the connection was lost");
-  expect(askedOn(runtime).map(({ name }) => name)).toEqual(["pg-meta1"]);
+  await expect(queryClusterInfo(runtime, ANYWHERE)).rejects.toThrow("pg-meta1: the connection was lost");
+  expect(listQueriedHosts(runtime).map(({ name }) => name)).toEqual(["pg-meta1"]);
 });
 
 test("names every host with its failure and a fix if no host can run the shell", async () => {
-  const runtime = hostsOf("pg-meta2");
+  const runtime = fakeMetaHosts("pg-meta2");
   runtime.host("pg-meta2").down = "no route";
-  await expect(ask(runtime, { ...ANYWHERE, others: ["pg-meta2"] })).rejects.toThrow(
+  await expect(queryClusterInfo(runtime, { ...ANYWHERE, others: ["pg-meta2"] })).rejects.toThrow(
     "pg-meta1, pg-meta2: cannot run Pegasus's shell on any host (pg-meta1: removed from the arguments; pg-meta2: no route); expected one that " +
       "accepts the login and runs it. Bring one of them back, or declare it again, and run the same command again.",
   );
 });
 
 test("fails without a fallback if the host that the user chose is unavailable", async () => {
-  const runtime = hostsOf("pg-meta2");
-  const asked = ask(runtime, { run: "run.sh shell", on: "pg-meta1", metas });
+  const runtime = fakeMetaHosts("pg-meta2");
+  const asked = queryClusterInfo(runtime, { run: "run.sh shell", on: "pg-meta1", metas });
   await expect(asked).rejects.toThrow(HostUnreachable);
   await expect(asked).rejects.toThrow("pg-meta1: removed from the arguments");
-  expect(askedOn(runtime)).toEqual([]);
+  expect(listQueriedHosts(runtime)).toEqual([]);
 });

@@ -6,13 +6,13 @@ import { formatShellFailure, type ShellFailure } from "../../../core/consumers/p
 import { readApp } from "./read-app";
 import { readApps, type App } from "../../../core/consumers/pegasus/read/apps";
 import { readClusterInfo, type ClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
-import { getAppEnvs } from "../../../core/consumers/pegasus/read/envs";
+import { buildAppEnvsQuery } from "../../../core/consumers/pegasus/read/envs";
 import { readGetMetaLevel, readSetMetaLevel } from "../../../core/consumers/pegasus/read/meta-level";
 import { readNodes } from "../../../core/consumers/pegasus/read/nodes";
 import { readRecover } from "../../../core/consumers/pegasus/read/recover";
 import { readShell, type Reader, type ShellRun } from "../../../core/consumers/pegasus/read/shell";
 import { readServerInfo, readShellVersion } from "./read-versions";
-import { recordedNames, recordedRun, recordedStreams, separatedRun } from "./recorded";
+import { listRecordings, readRecordedRun, readRecordedStreams, readSeparatedRun } from "./recorded";
 
 const steady: ClusterInfo = {
   metaServers: ["pg-meta1:34601", "pg-meta2:34602"],
@@ -33,7 +33,7 @@ const nodesWithCounts = [
   { address: "pg-rep3:34803", alive: true, replicas: 16, primaries: 6, secondaries: 10 },
 ];
 
-const app = (id: number, name: string, partitions: number, created: string): App => ({
+const buildApp = (id: number, name: string, partitions: number, created: string): App => ({
   id,
   name,
   status: "AVAILABLE",
@@ -46,9 +46,9 @@ const app = (id: number, name: string, partitions: number, created: string): App
   atomicIdempotent: false,
 });
 const apps = [
-  app(1, "stat", 4, "2026-11-22_08:16:21"),
-  app(2, "temp", 8, "2026-11-22_08:16:21"),
-  app(3, "t1", 4, "2026-11-22_08:17:07"),
+  buildApp(1, "stat", 4, "2026-11-22_08:16:21"),
+  buildApp(2, "temp", 8, "2026-11-22_08:16:21"),
+  buildApp(3, "t1", 4, "2026-11-22_08:17:07"),
 ];
 const healthyApps = apps.map((table) => ({
   ...table,
@@ -87,7 +87,7 @@ const detailOfT1 = {
   health: { fullyHealthy: 4, unhealthy: 0, writeUnhealthy: 0, readUnhealthy: 0 },
 };
 
-const recoveryOf = (lastNode: string) => ({
+const buildRecovery = (lastNode: string) => ({
   waitSeconds: 100,
   skipBadNodes: false,
   skipLostPartitions: false,
@@ -96,7 +96,7 @@ const recoveryOf = (lastNode: string) => ({
 });
 
 const commit = "db756dcdf24e2af6169659a67548501ed61f106c";
-const server = (name: string, role: string, started: string) => ({
+const buildServerInfo = (name: string, role: string, started: string) => ({
   address: name,
   role,
   version: "2.6.0-SNAPSHOT",
@@ -104,13 +104,13 @@ const server = (name: string, role: string, started: string) => ({
   started: `2026-11-22 ${started}`,
 });
 const metas = [
-  server("pg-meta1:34601", "meta-server", "08:18:46"),
-  server("pg-meta2:34602", "meta-server", "08:18:47"),
+  buildServerInfo("pg-meta1:34601", "meta-server", "08:18:46"),
+  buildServerInfo("pg-meta2:34602", "meta-server", "08:18:47"),
 ];
 const replicas = [
-  server("pg-rep1:34801", "replica-server", "08:18:47"),
-  server("pg-rep2:34802", "replica-server", "08:18:48"),
-  server("pg-rep3:34803", "replica-server", "08:18:48"),
+  buildServerInfo("pg-rep1:34801", "replica-server", "08:18:47"),
+  buildServerInfo("pg-rep2:34802", "replica-server", "08:18:48"),
+  buildServerInfo("pg-rep3:34803", "replica-server", "08:18:48"),
 ];
 
 const answers: Record<string, readonly [Reader<unknown>, unknown]> = {
@@ -128,8 +128,8 @@ const answers: Record<string, readonly [Reader<unknown>, unknown]> = {
   "shell_nodes_d.txt": [readNodes, nodesWithCounts],
   "shell_nodes_d_blind.txt": [readNodes, nodesWithCounts],
   "shell_nodes_d_j.txt": [readNodes, nodesWithCounts],
-  "shell_recover_badport_not_in_mode.txt": [readRecover, recoveryOf("pg-rep3:34899")],
-  "shell_recover_not_in_recover_mode.txt": [readRecover, recoveryOf("pg-rep3:34803")],
+  "shell_recover_badport_not_in_mode.txt": [readRecover, buildRecovery("pg-rep3:34899")],
+  "shell_recover_not_in_recover_mode.txt": [readRecover, buildRecovery("pg-rep3:34803")],
   "shell_server_info.txt": [readServerInfo, [...metas, ...replicas]],
   "shell_server_info_meta.txt": [readServerInfo, metas],
   "shell_server_info_replica.txt": [readServerInfo, replicas],
@@ -186,7 +186,7 @@ const readers: readonly Reader<unknown>[] = [
 ];
 
 test.each(Object.entries(answers))("%s is read", (name, [read, value]) => {
-  expect(readShell(recordedRun(name), read)).toEqual({
+  expect(readShell(readRecordedRun(name), read)).toEqual({
     ok: true,
     value,
     preamble: {
@@ -198,14 +198,14 @@ test.each(Object.entries(answers))("%s is read", (name, [read, value]) => {
 });
 
 test.each(Object.entries(written))("%s: the written file is read", (name, [read, value]) => {
-  const run = recordedRun(name);
+  const run = readRecordedRun(name);
   expect(readShell(run, (body) => body)).toMatchObject({ ok: true, value: "" });
   expect(read(run.written)).toEqual(value);
 });
 
 test.each(Object.entries(failures))("%s is recognised as a failure", (name, failure) => {
   for (const read of readers) {
-    expect(readShell<unknown>(recordedRun(name), read)).toEqual({ ok: false, failure });
+    expect(readShell<unknown>(readRecordedRun(name), read)).toEqual({ ok: false, failure });
   }
   expect(formatShellFailure(failure)).not.toContain("\n");
 });
@@ -213,7 +213,7 @@ test.each(Object.entries(failures))("%s is recognised as a failure", (name, fail
 test("an answer to one command is not taken for the answer to another", () => {
   for (const [name, [own]] of Object.entries(answers)) {
     for (const read of readers.filter((candidate) => candidate !== own)) {
-      expect([name, readShell<unknown>(recordedRun(name), read).ok]).toEqual([name, false]);
+      expect([name, readShell<unknown>(readRecordedRun(name), read).ok]).toEqual([name, false]);
     }
   }
 });
@@ -228,7 +228,7 @@ const envs = {
 };
 
 test.each(Object.entries(envs))("%s is read", (name, value) => {
-  expect(readShell(recordedRun(name), getAppEnvs(["t"]).read)).toHaveProperty("value", [value]);
+  expect(readShell(readRecordedRun(name), buildAppEnvsQuery(["t"]).read)).toHaveProperty("value", [value]);
 });
 
 const DENIES_WRITES = {
@@ -236,9 +236,9 @@ const DENIES_WRITES = {
   "replica.slow_query_threshold": "88",
 };
 const twoStreams: Record<string, [Reader<unknown>, object]> = {
-  "shell_get_app_envs_j_two_streams.txt": [getAppEnvs(["t2", "t1"]).read, { value: [DENIES_WRITES, {}] }],
+  "shell_get_app_envs_j_two_streams.txt": [buildAppEnvsQuery(["t2", "t1"]).read, { value: [DENIES_WRITES, {}] }],
   "shell_get_app_envs_j_no_table_two_streams.txt": [
-    getAppEnvs(["nosuch"]).read,
+    buildAppEnvsQuery(["nosuch"]).read,
     { failure: { kind: "server-error", code: "ERR_OBJECT_NOT_FOUND" } },
   ],
   "shell_level_and_env_two_streams.txt": [
@@ -248,22 +248,22 @@ const twoStreams: Record<string, [Reader<unknown>, object]> = {
 };
 
 test.each(Object.entries(twoStreams))("%s is read", (name, [read, answer]) => {
-  expect(readShell(recordedStreams(name), read)).toMatchObject(answer);
+  expect(readShell(readRecordedStreams(name), read)).toMatchObject(answer);
 });
 
 test.each([answers, written, failures, envs].flatMap(Object.keys))(
   "%s means the same whether or not the streams are merged",
   (name) => {
     const summarize = (run: ShellRun) =>
-      [...readers, getAppEnvs(["t"]).read].map((read) => {
+      [...readers, buildAppEnvsQuery(["t"]).read].map((read) => {
         const answer = readShell<unknown>(run, read);
         return answer.ok ? answer.value : answer.failure.kind;
       });
-    expect(summarize(separatedRun(name))).toEqual(summarize(recordedRun(name)));
+    expect(summarize(readSeparatedRun(name))).toEqual(summarize(readRecordedRun(name)));
   },
 );
 
 test("no recording of the shell is left unread", () => {
   const known = [answers, written, failures, envs, twoStreams].flatMap(Object.keys);
-  expect([...recordedNames("shell_")].sort()).toEqual(known.sort());
+  expect([...listRecordings("shell_")].sort()).toEqual(known.sort());
 });

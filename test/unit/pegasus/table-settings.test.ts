@@ -1,7 +1,7 @@
 /** Tests reading table envs from real servers' output, saving them next to the journal, and comparing their values. */
 import type { JsonObject } from "../../../core/engine/step";
 import type { App } from "../../../core/consumers/pegasus/read/apps";
-import { getAppEnvs } from "../../../core/consumers/pegasus/read/envs";
+import { buildAppEnvsQuery } from "../../../core/consumers/pegasus/read/envs";
 import { readShell } from "../../../core/consumers/pegasus/read/shell";
 import {
   findChangedSettings,
@@ -10,9 +10,9 @@ import {
   saveSettings,
 } from "../../../core/consumers/pegasus/table-settings";
 import { FakeRuntime } from "../runtime";
-import { PREAMBLE, recordedCluster, recordedRun } from "./recorded";
+import { PREAMBLE, readRecordedCluster, readRecordedRun } from "./recorded";
 import { fakeMeta } from "./running-meta";
-import { handlers, LEASE, RECORD, stepIn } from "./scene";
+import { handlers, LEASE, RECORD, createPegasusStepContext } from "./scene";
 
 const DENIES = { "replica.deny_client_request": "reconfig*write", "replica.slow_query_threshold": "50" };
 const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
@@ -20,40 +20,40 @@ const SHELL = { run: "run.sh shell", on: "pg-meta1", metas: METAS };
 const PLACE = { consumer: "pegasus", metas: METAS };
 const END = "dsn exit with code 0\n";
 
-const SOME = recordedRun("shell_get_app_envs_j.txt");
-const NONE = recordedRun("shell_get_app_envs_j_none.txt");
-const bodyOf = ({ stdout }: { stdout: string }) => stdout.slice(stdout.indexOf("\nOK\n") + 1, -END.length);
+const SOME = readRecordedRun("shell_get_app_envs_j.txt");
+const NONE = readRecordedRun("shell_get_app_envs_j_none.txt");
+const extractBody = ({ stdout }: { stdout: string }) => stdout.slice(stdout.indexOf("\nOK\n") + 1, -END.length);
 
 /** Running metas. Their shell prints what `answer` returns for its input. */
-function runtimeWith(answer: (input: string) => string): FakeRuntime {
+function fakeRunningMetas(answer: (input: string) => string): FakeRuntime {
   const runtime = new FakeRuntime(METAS.map(({ name }) => name));
   for (const host of runtime.hosts.values()) fakeMeta(host, { shell: answer });
   return runtime;
 }
 
-const table = (id: number, envs: Record<string, string>) => ({ id, name: `t${id}`, isDropped: false, envs });
-const app = (id: number, envs: number) => ({ id, name: `t${id}`, status: "AVAILABLE", envs }) as App;
+const buildTable = (id: number, envs: Record<string, string>) => ({ id, name: `t${id}`, isDropped: false, envs });
+const buildApp = (id: number, envs: number) => ({ id, name: `t${id}`, status: "AVAILABLE", envs }) as App;
 
 test("one run of the shell answers for several tables, with and without envs", () => {
-  const stdout = PREAMBLE + bodyOf(NONE) + bodyOf(SOME) + END;
-  const answer = readShell({ ...SOME, stdout }, getAppEnvs(["t1", "t2"]).read);
+  const stdout = PREAMBLE + extractBody(NONE) + extractBody(SOME) + END;
+  const answer = readShell({ ...SOME, stdout }, buildAppEnvsQuery(["t1", "t2"]).read);
   expect(answer).toMatchObject({ ok: true });
   expect(answer.ok && answer.value).toEqual([{}, DENIES]);
 });
 
 test.each([
-  ["an answer is missing", PREAMBLE + bodyOf(SOME) + END, "expected the envs of 2 tables"],
-  ["the shell ends early", PREAMBLE + bodyOf(SOME), "ended early"],
+  ["an answer is missing", PREAMBLE + extractBody(SOME) + END, "expected the envs of 2 tables"],
+  ["the shell ends early", PREAMBLE + extractBody(SOME), "ended early"],
   [
     "a table is gone",
-    `${PREAMBLE}${bodyOf(SOME)}OK\nget app env failed with err = ERR_OBJECT_NOT_FOUND\n${END}`,
+    `${PREAMBLE}${extractBody(SOME)}OK\nget app env failed with err = ERR_OBJECT_NOT_FOUND\n${END}`,
     "ERR_OBJECT_NOT_FOUND",
   ],
 ])("%s: no envs are made up, and no value is shown", async (_, printed, reason) => {
   const found = await observeSettings(
-    runtimeWith(() => printed),
+    fakeRunningMetas(() => printed),
     SHELL,
-    [app(1, 2), app(2, 2)],
+    [buildApp(1, 2), buildApp(2, 2)],
   );
   expect(found).toContain(reason);
   expect(found).not.toContain("reconfig");
@@ -61,21 +61,21 @@ test.each([
 
 test("450 tables with envs take three runs of the shell, and a table without envs is not queried", async () => {
   let runs = 0;
-  const runtime = runtimeWith((input) => {
+  const runtime = fakeRunningMetas((input) => {
     runs++;
     const answers = [...input.matchAll(/use (t\d+)/g)].map(([, name]) => `{"app_envs": {"of": "${name}"}}\n`);
     return PREAMBLE + answers.join("") + END;
   });
-  const ids = Array.from({ length: 450 }, (_, at) => at + 2);
-  const found = await observeSettings(runtime, SHELL, [app(1, 0), ...ids.map((id) => app(id, 1))]);
-  expect(found).toEqual([table(1, {}), ...ids.map((id) => table(id, { of: `t${id}` }))]);
+  const ids = Array.from({ length: 450 }, (_, index) => index + 2);
+  const found = await observeSettings(runtime, SHELL, [buildApp(1, 0), ...ids.map((id) => buildApp(id, 1))]);
+  expect(found).toEqual([buildTable(1, {}), ...ids.map((id) => buildTable(id, { of: `t${id}` }))]);
   expect(runs).toBe(3);
 });
 
 test("detects changed envs even if their number is unchanged", () => {
-  const before = [{ ...table(1, { a: "1", b: "2" }), atomicIdempotent: true }];
+  const before = [{ ...buildTable(1, { a: "1", b: "2" }), atomicIdempotent: true }];
   expect(findChangedSettings(before, before)).toEqual([]);
-  expect(findChangedSettings(before, [{ ...table(1, { a: "9", c: "2" }), atomicIdempotent: false }])).toEqual(
+  expect(findChangedSettings(before, [{ ...buildTable(1, { a: "9", c: "2" }), atomicIdempotent: false }])).toEqual(
     [
       "table t1 (1): the env a has another value",
       "table t1 (1): the env b is gone",
@@ -84,29 +84,29 @@ test("detects changed envs even if their number is unchanged", () => {
     ],
   );
   expect(
-    findChangedSettings([table(1, { "max_replica_count.update": "updating;2" })], [table(1, {})]),
+    findChangedSettings([buildTable(1, { "max_replica_count.update": "updating;2" })], [buildTable(1, {})]),
   ).toEqual([]);
 });
 
 describe("before the metas stop", () => {
-  const cluster = recordedCluster("shell_cluster_info.txt", "shell_nodes_d.txt").replace(
+  const cluster = readRecordedCluster("shell_cluster_info.txt", "shell_nodes_d.txt").replace(
     /^(3 +AVAILABLE +t1 .* )0( +false)/m,
     "$12$2",
   );
-  const EARLIER = { isCurrent: true, tables: [table(3, { of: "the last move" })] };
+  const EARLIER = { isCurrent: true, tables: [buildTable(3, { of: "the last move" })] };
 
   async function applyRecordStep(answer: (input: string) => string, more: JsonObject = {}) {
-    const runtime = runtimeWith(answer);
+    const runtime = fakeRunningMetas(answer);
     await saveSettings(runtime, PLACE, EARLIER);
     const params = { metas: METAS, copiesOver: false, strict: false, lease: LEASE, ...more };
-    const result = await handlers["pg.record"]!.apply(stepIn(runtime, "pg.record", { params }));
+    const result = await handlers["pg.record"]!.apply(createPegasusStepContext(runtime, "pg.record", { params }));
     return { result, saved: await loadSettings(runtime, { ...PLACE, metas: METAS.slice(1) }) };
   }
-  const answering = (input: string) => (input.includes("get_app_envs") ? SOME.stdout : cluster);
+  const answerWithEnvs = (input: string) => (input.includes("get_app_envs") ? SOME.stdout : cluster);
   const earlier = { ...RECORD, hostsList: "10.0.0.1:2181", recovers: true };
 
   test("the values go to every meta's host, and not into the journal", async () => {
-    const { result, saved } = await applyRecordStep(answering);
+    const { result, saved } = await applyRecordStep(answerWithEnvs);
     expect(saved).toMatchObject({
       isCurrent: true,
       tables: [{ envs: {} }, { envs: {} }, { id: 3, envs: DENIES }],
@@ -115,25 +115,25 @@ describe("before the metas stop", () => {
   });
 
   test("ignores the envs that a meta reports during an unfinished recovery", async () => {
-    expect((await applyRecordStep(answering, { since: "move-1", earlier })).saved).toEqual(EARLIER);
+    expect((await applyRecordStep(answerWithEnvs, { since: "move-1", earlier })).saved).toEqual(EARLIER);
   });
 
   test("if no meta reports the envs, a migration fails and a rescue marks the saved envs as outdated", async () => {
-    const mute = (input: string) => (input.includes("get_app_envs") ? PREAMBLE + END : cluster);
-    await expect(applyRecordStep(mute, { strict: true })).rejects.toThrow(
+    const answerWithoutEnvs = (input: string) => (input.includes("get_app_envs") ? PREAMBLE + END : cluster);
+    await expect(applyRecordStep(answerWithoutEnvs, { strict: true })).rejects.toThrow(
       "The envs must be known before the metas stop",
     );
-    expect((await applyRecordStep(mute)).saved).toEqual({ ...EARLIER, isCurrent: false });
+    expect((await applyRecordStep(answerWithoutEnvs)).saved).toEqual({ ...EARLIER, isCurrent: false });
     expect((await applyRecordStep(() => "", { earlier })).saved).toEqual({ ...EARLIER, isCurrent: false });
   });
 });
 
 describe("a recovery hint about a canary table", () => {
   const CANARY = "pulumi_zookeeper_canary_run_1";
-  function recover(hints: string) {
+  function recoverWithHints(hints: string) {
     const rule = "=".repeat(29);
     const head = `Wait seconds: 100\nSkip bad nodes: false\nSkip lost partitions: false\nNode list:\n${rule}\na:1\n${rule}\n`;
-    const runtime = runtimeWith(
+    const runtime = fakeRunningMetas(
       () => `${PREAMBLE}${head}Recover result: ERR_OK\n${rule}\n${hints}${rule}\n${END}`,
     );
     const record = {
@@ -143,15 +143,15 @@ describe("a recovery hint about a canary table", () => {
         { id: 11, name: "orders" },
       ],
     };
-    return handlers["pg.recover"]!.apply(stepIn(runtime, "pg.recover", { params: { metas: METAS, record } }));
+    return handlers["pg.recover"]!.apply(createPegasusStepContext(runtime, "pg.recover", { params: { metas: METAS, record } }));
   }
-  const fewer = (partition: string) =>
+  const formatFewerReplicasHint = (partition: string) =>
     `WARNING: partition(${partition}) only collects 2/3 of replicas, may lost data\n`;
 
   test("does not count as a loss, unlike the same hint about a user's table", async () => {
     const renamed = `WARNING: app(1)'s old name(${CANARY}) is conflict with others, rename it to (${CANARY}__1)\n`;
-    expect(await recover(renamed + fewer("1.0"))).toEqual({ nodes: [] });
-    await expect(recover(fewer("1.0") + fewer("11.0"))).rejects.toThrow(
+    expect(await recoverWithHints(renamed + formatFewerReplicasHint("1.0"))).toEqual({ nodes: [] });
+    await expect(recoverWithHints(formatFewerReplicasHint("1.0") + formatFewerReplicasHint("11.0"))).rejects.toThrow(
       "ERR_OK, but partition 11.0 had only 2 of 3",
     );
   });

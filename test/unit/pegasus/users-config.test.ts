@@ -1,7 +1,7 @@
 /** Tests when a config.ini without a saved original is accepted as the user's file for the source. */
-import { folderOf } from "../../../core/journal/folder";
-import { namesEnsemble } from "../../../core/consumers/pegasus/joined-ensemble";
-import { readUsersConfig } from "../../../core/consumers/pegasus/users-config";
+import { getMigrationDirectory } from "../../../core/journal/folder";
+import { isHostsListOfEnsemble } from "../../../core/consumers/pegasus/joined-ensemble";
+import { readUserConfig } from "../../../core/consumers/pegasus/users-config";
 import { FakeRuntime } from "../runtime";
 import { fakeNames } from "../sockets";
 
@@ -19,7 +19,7 @@ const RESOLVES: Readonly<Record<string, string>> = {
   "zk-new2": "10.0.1.2",
 };
 
-function hostWith(config: string) {
+function fakeMetaHost(config: string) {
   const runtime = new FakeRuntime(["pg-meta1"]);
   const host = runtime.host("pg-meta1");
   host.files.set(PATH, Buffer.from(config));
@@ -27,7 +27,7 @@ function hostWith(config: string) {
   return { runtime, host };
 }
 
-const listing = (servers: string) => `[zookeeper]\nhosts_list = ${servers}\n`;
+const buildConfig = (servers: string) => `[zookeeper]\nhosts_list = ${servers}\n`;
 
 test.each([
   ["by the source's addresses", "10.0.0.2:2181,10.0.0.1:2181", true],
@@ -41,27 +41,27 @@ test.each([
   ["by a name that does not resolve", "zk-older:2181", false],
   ["by another port of the source's hosts", "zk-old1:2182", false],
   ["by none", "", false],
-])("classifies a list that names its ensemble %s", async (_, servers, isTheirs) => {
-  const { runtime, host } = hostWith(listing(servers));
-  const users = await readUsersConfig(host, runtime.migration, ARGS);
-  expect(users?.toString()).toBe(isTheirs ? listing(servers) : undefined);
-  expect(await namesEnsemble(servers, ARGS, { runtime, host })).toBe(isTheirs);
+])("classifies a list that names its ensemble %s", async (_, servers, isUserConfig) => {
+  const { runtime, host } = fakeMetaHost(buildConfig(servers));
+  const userConfig = await readUserConfig(host, runtime.migration, ARGS);
+  expect(userConfig?.toString()).toBe(isUserConfig ? buildConfig(servers) : undefined);
+  expect(await isHostsListOfEnsemble(servers, ARGS, { runtime, host })).toBe(isUserConfig);
 });
 
 test("resolves ensembles that are themselves given by host names", async () => {
-  const { runtime, host } = hostWith(listing("10.0.0.1:2181"));
+  const { runtime, host } = fakeMetaHost(buildConfig("10.0.0.1:2181"));
   const args = { ...ARGS, servers: "zk-old1:2181", left: "zk-new1:2181" };
-  expect(await readUsersConfig(host, runtime.migration, args)).toBeDefined();
+  expect(await readUserConfig(host, runtime.migration, args)).toBeDefined();
   expect(
-    await readUsersConfig(host, runtime.migration, { ...args, servers: args.left, left: args.servers }),
+    await readUserConfig(host, runtime.migration, { ...args, servers: args.left, left: args.servers }),
   ).toBeUndefined();
 });
 
 test("a saved original is always the user's file, and a file with the recovery flag on never is", async () => {
-  const { runtime, host } = hostWith(
-    `${listing("10.0.0.1:2181")}[meta_server]\nrecover_from_replica_server = true\n`,
+  const { runtime, host } = fakeMetaHost(
+    `${buildConfig("10.0.0.1:2181")}[meta_server]\nrecover_from_replica_server = true\n`,
   );
-  expect(await readUsersConfig(host, runtime.migration, ARGS)).toBeUndefined();
-  host.files.set(`${folderOf(runtime.migration)}/originals${PATH}`, Buffer.from(listing("zk-older:2181")));
-  expect((await readUsersConfig(host, runtime.migration, ARGS))?.toString()).toBe(listing("zk-older:2181"));
+  expect(await readUserConfig(host, runtime.migration, ARGS)).toBeUndefined();
+  host.files.set(`${getMigrationDirectory(runtime.migration)}/originals${PATH}`, Buffer.from(buildConfig("zk-older:2181")));
+  expect((await readUserConfig(host, runtime.migration, ARGS))?.toString()).toBe(buildConfig("zk-older:2181"));
 });

@@ -8,15 +8,15 @@
 import type { Plan } from "../../../core/engine/step";
 import { planFinalize } from "../../../core/migration/plan/finalize";
 import { planMoveOffline, planOperationOffline } from "../../../core/migration/plan/offline";
-import { ensembleInput, existing, hosts } from "../zookeeper/samples";
+import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 
 const writers = { pause: ["pause-writers"], resume: ["resume-writers"] };
-const clickhouse = { kind: "clickhouse", name: "ck", hosts: hosts(["ck1", "ck2"], "10.0.0.31"), writers };
-const pegasus = (method: string) => ({
+const clickhouse = { kind: "clickhouse", name: "ck", hosts: buildHostArgs(["ck1", "ck2"], "10.0.0.31"), writers };
+const buildPegasusConsumer = (method: string) => ({
   kind: "pegasus",
   name: "kv",
-  metas: hosts(["meta1", "meta2"], "10.0.0.41"),
+  metas: buildHostArgs(["meta1", "meta2"], "10.0.0.41"),
   configPath: "/etc/pegasus/config.ini",
   start: "start-meta",
   stop: "stop-meta",
@@ -28,9 +28,9 @@ const pegasus = (method: string) => ({
 const CONSUMERS = {
   "no consumer": [],
   ClickHouse: [clickhouse],
-  "Pegasus by copy": [pegasus("copy")],
-  "Pegasus by recovery": [pegasus("recover")],
-  "ClickHouse and Pegasus": [clickhouse, pegasus("copy")],
+  "Pegasus by copy": [buildPegasusConsumer("copy")],
+  "Pegasus by recovery": [buildPegasusConsumer("recover")],
+  "ClickHouse and Pegasus": [clickhouse, buildPegasusConsumer("copy")],
 };
 
 const STRATEGIES = {
@@ -41,7 +41,7 @@ const STRATEGIES = {
   none: { strategy: { kind: "none" } },
 };
 
-const argsWith = (change: object) => parseMigration({ source: existing, target: ensembleInput(), ...change });
+const buildMigrationArgs = (change: object) => parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), ...change });
 
 describe.each(Object.entries(STRATEGIES))("%s", (strategy, options) => {
   // Only a recovery rebuilds what was not copied.
@@ -52,23 +52,23 @@ describe.each(Object.entries(STRATEGIES))("%s", (strategy, options) => {
   describe.each(consumers)("with %s", (_, declared) => {
     test.each(["target", "source"] as const)("to the %s", (to) => {
       const verify = Object.fromEntries(declared.map(({ name }) => [name, ["own-check"]]));
-      const args = argsWith({ ...options, consumers: declared, verify });
+      const args = buildMigrationArgs({ ...options, consumers: declared, verify });
       const repointings = declared.map(({ name }) =>
-        format(`repoint ${name}`, planOperationOffline(args, { kind: "repoint", consumer: name, to })),
+        formatPlanOutline(`repoint ${name}`, planOperationOffline(args, { kind: "repoint", consumer: name, to })),
       );
-      expect([format("move", planMoveOffline(args, to)), ...repointings].join("\n")).toMatchSnapshot();
+      expect([formatPlanOutline("move", planMoveOffline(args, to)), ...repointings].join("\n")).toMatchSnapshot();
     });
   });
 });
 
 test.each([false, true])("finalize, with cleanUpSource %s", (cleanUpSource) => {
-  expect(format("finalize", planFinalize(argsWith({ finalized: true, cleanUpSource })))).toMatchSnapshot();
+  expect(formatPlanOutline("finalize", planFinalize(buildMigrationArgs({ finalized: true, cleanUpSource })))).toMatchSnapshot();
 });
 
 /** One line for each step. A dash begins a stage, so that a new stage changes no other line. */
-function format(title: string, { stages }: Pick<Plan, "stages">): string {
+function formatPlanOutline(title: string, { stages }: Pick<Plan, "stages">): string {
   const lines = stages.flatMap(({ phase, steps }) =>
-    steps.map(({ id, host, kind }, at) => `${at === 0 ? "-" : " "} ${phase} | ${host} | ${kind} | ${id}`),
+    steps.map(({ id, host, kind }, index) => `${index === 0 ? "-" : " "} ${phase} | ${host} | ${kind} | ${id}`),
   );
   return [`${title}:`, ...lines].join("\n");
 }

@@ -2,23 +2,23 @@
  * What this release writes to journals and to Pulumi's state. If a snapshot changes a name or shape that has been
  * released, raise `JOURNAL_FORMAT` or `SCHEMA_VERSION`. To regenerate: `npm run test:unit -- pinned -u`.
  */
-import { PHASE_NAMES, stepsOf } from "../../../core/engine/step";
-import { FORMAT, toStored } from "../../../core/engine/stored-plan";
-import { ensembleId, migrationId } from "../../../core/migration/state/args";
+import { PHASE_NAMES, listSteps } from "../../../core/engine/step";
+import { JOURNAL_FORMAT, toStoredPlan } from "../../../core/engine/stored-plan";
+import { getEnsembleId, getMigrationId } from "../../../core/migration/state/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { outputs } from "../../../core/resources/lifecycle";
+import { toResourceOutputs } from "../../../core/resources/lifecycle";
 import { parseMigration } from "../inputs";
-import { ensembleInput, existing } from "../zookeeper/samples";
+import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
-const args = parseMigration({ source: existing, target: ensembleInput(), strategy: "live" });
+const args = parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), strategy: "live" });
 
 test("the journal's format, phases, and the fields of a stored plan", () => {
-  const plan = toStored(planMoveOffline(args, "target"));
-  const params = stepsOf(plan).map(
+  const plan = toStoredPlan(planMoveOffline(args, "target"));
+  const params = listSteps(plan).map(
     ({ kind, params }) => [kind, Object.keys(params).sort().join(", ")] as const,
   );
   expect({
-    format: FORMAT,
+    format: JOURNAL_FORMAT,
     phases: PHASE_NAMES,
     planFields: Object.keys(plan).sort(),
     route: plan.route,
@@ -28,8 +28,8 @@ test("the journal's format, phases, and the fields of a stored plan", () => {
 
 test("the state's schema version, and the ids that name the directories on the hosts", () => {
   expect({
-    ...outputs({}),
-    migration: migrationId(args),
-    ensemble: ensembleId(args.target),
+    ...toResourceOutputs({}),
+    migration: getMigrationId(args),
+    ensemble: getEnsembleId(args.target),
   }).toMatchSnapshot();
 });

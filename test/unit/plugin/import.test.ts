@@ -1,7 +1,7 @@
-import { providerOf, type Lifecycles } from "../../../cli/plugin/provider";
+import { createPluginProvider, type Lifecycles } from "../../../cli/plugin/provider";
 
 test("pulumi import is refused, and says what to do instead", async () => {
-  const provider = providerOf({ ensemble: {} } as Lifecycles, { version: "1.0.0", schema: "{}" });
+  const provider = createPluginProvider({ ensemble: {} } as Lifecycles, { version: "1.0.0", schema: "{}" });
   const urn = "urn:pulumi:stack::project::zookeeper:index:ZooKeeperEnsemble::zk";
   await expect(provider.read?.("ensemble-1", urn)).rejects.toThrow(
     "import: found no arguments, and the SSH logins cannot be read from the hosts. Nothing was changed. Write the " +

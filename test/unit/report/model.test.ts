@@ -1,31 +1,31 @@
 import type { ActiveSide, Operation } from "../../../core/engine/operation";
-import { moveTo, formatOperation } from "../../../core/engine/operation";
-import { collectSecrets, conceal } from "../../../core/report/conceal";
-import { switchoversOf } from "../../../core/report/switchovers";
-import { reportOf } from "../../../core/report/model";
-import { reportPage } from "../../../core/report/page/report-page";
-import { context, forward, repointed, sampleRun, undone } from "./sample";
+import { createMoveOperation, formatOperation } from "../../../core/engine/operation";
+import { collectSecrets, concealSecrets } from "../../../core/report/conceal";
+import { groupRunsByReport } from "../../../core/report/switchovers";
+import { buildReport } from "../../../core/report/model";
+import { renderReportPage } from "../../../core/report/page/report-page";
+import { context, forward, repointed, buildSampleRun, undone } from "./sample";
 import { hostsSchema } from "../../../core/arguments/hosts";
 
-const run = (operation: Operation, at: string) =>
-  sampleRun({ title: formatOperation(operation), operation }, [], `2026-11-28T0${at}:00.000Z`);
+const buildEmptyRun = (operation: Operation, at: string) =>
+  buildSampleRun({ title: formatOperation(operation), operation }, [], `2026-11-28T0${at}:00.000Z`);
 
 test("a move with its repointings is one report; so is a destroy", () => {
-  const repoint = (consumer: string, to: ActiveSide): Operation => ({ kind: "repoint", consumer, to });
-  const [forward, back] = [moveTo("target"), moveTo("source")];
+  const repointOperation = (consumer: string, to: ActiveSide): Operation => ({ kind: "repoint", consumer, to });
+  const [forward, back] = [createMoveOperation("target"), createMoveOperation("source")];
   const expected = [
-    [forward, repoint("a", "target"), repoint("b", "target")],
-    [back, repoint("a", "source")],
+    [forward, repointOperation("a", "target"), repointOperation("b", "target")],
+    [back, repointOperation("a", "source")],
     [back],
     [forward],
     [{ kind: "finalize" } as const],
   ];
-  const switchovers = switchoversOf(expected.flat().map((one, index) => run(one, `1:${10 + index}`)));
-  expect(switchovers.map((switchover) => switchover.map(({ plan }) => plan.operation))).toEqual(expected);
+  const groups = groupRunsByReport(expected.flat().map((operation, index) => buildEmptyRun(operation, `1:${10 + index}`)));
+  expect(groups.map((runGroup) => runGroup.map(({ plan }) => plan.operation))).toEqual(expected);
 });
 
 test("the write pause runs from the first fence to the last step of the last run", () => {
-  const report = reportOf([forward, repointed], [], context);
+  const report = buildReport([forward, repointed], [], context);
   expect(report.writePause).toEqual({
     from: "2026-11-28T01:10:26.600Z",
     to: "2026-11-28T01:10:41.700Z",
@@ -41,11 +41,11 @@ test("undoing a finished move later reports the pause of the undo, not the time 
     { ...place, at: "2026-11-28T03:00:00.000Z", event: "undoing", step: "stop" } as const,
     { ...place, at: "2026-11-28T03:00:09.000Z", event: "end", outcome: "undone" } as const,
   ];
-  expect(reportOf([{ ...forward, entries, outcome: "undone" }], [], context).writePause?.seconds).toBe(9);
+  expect(buildReport([{ ...forward, entries, outcome: "undone" }], [], context).writePause?.seconds).toBe(9);
 });
 
 test("verifications, diffs and every step's own duration come from the journal", () => {
-  const report = reportOf([forward, repointed], [undone], context);
+  const report = buildReport([forward, repointed], [undone], context);
   expect(report.outcome).toBe("done");
   expect(report.verifications.map(({ shows, compared }) => [shows, compared])).toEqual([
     ["ClickHouse's own work goes through", {}],
@@ -61,13 +61,13 @@ test("verifications, diffs and every step's own duration come from the journal",
 });
 
 test("the page writes what was compared in words, and a zxid as ZooKeeper's logs do", () => {
-  const page = reportPage(reportOf([forward, repointed], [undone], context));
+  const page = renderReportPage(buildReport([forward, repointed], [undone], context));
   expect(page).toContain("<dt>exit code</dt>");
   expect(page).toContain(">0x100000bba<");
 });
 
 test("an undone move shows the failed and undone steps, and no verifications", () => {
-  const report = reportOf([undone], [], { ...context, error: "no space left" });
+  const report = buildReport([undone], [], { ...context, error: "no space left" });
   expect(report.outcome).toBe("undone");
   expect(report.runs[0]?.steps.map(({ state }) => state)).toEqual(["undone", "undone", "failed"]);
   expect(report.runs[0]?.phases.at(-1)).toMatchObject({ name: "undo", seconds: 1.4 });
@@ -78,16 +78,16 @@ test("secret arguments are redacted from every text, including single lines of a
   const hosts = {
     a: { connection: { password: "hunter22", privateKey: "-----BEGIN\nAAAAsecretline\n-----END" } },
   };
-  const report = conceal(
-    reportOf([undone], [], { ...context, error: "AAAAsecretline?" }),
+  const report = concealSecrets(
+    buildReport([undone], [], { ...context, error: "AAAAsecretline?" }),
     collectSecrets(hostsSchema, hosts),
   );
-  const text = JSON.stringify(report) + reportPage(report);
+  const text = JSON.stringify(report) + renderReportPage(report);
   expect(text).not.toMatch(/hunter22|AAAAsecretline/);
   expect(text).toContain("password ••• was refused");
 });
 
 test("text of commands and hosts is shown as text, never as markup", () => {
-  const report = reportOf([undone], [], { ...context, error: "<script>alert(1)</script>" });
-  expect(reportPage(report)).toContain("&lt;script>alert(1)&lt;/script>");
+  const report = buildReport([undone], [], { ...context, error: "<script>alert(1)</script>" });
+  expect(renderReportPage(report)).toContain("&lt;script>alert(1)&lt;/script>");
 });

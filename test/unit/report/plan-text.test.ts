@@ -1,13 +1,13 @@
 /** The plan in the terminal says the same as its page. */
-import { planText } from "../../../core/report/plan-text";
+import { formatPlanReview } from "../../../core/report/plan-text";
 import { refusal, review } from "./sample";
 
-const titles = (text: string) => text.split("\n").filter((line) => /^\S/.test(line));
+const listSectionTitles = (text: string) => text.split("\n").filter((line) => /^\S/.test(line));
 
 test("the summary and warnings come first, followed by the steps, the diffs and the rollback", () => {
-  const text = planText({ ...review, accepted: ["acceptForeignClients: clients are cut off"] });
+  const text = formatPlanReview({ ...review, accepted: ["acceptForeignClients: clients are cut off"] });
   const [move, repointing] = review.chapters;
-  expect(titles(text)).toEqual([
+  expect(listSectionTitles(text)).toEqual([
     review.title,
     "Warnings",
     "Accepted",
@@ -24,7 +24,7 @@ test("the summary and warnings come first, followed by the steps, the diffs and 
 });
 
 test("a refused plan shows its problems first and has no step sections", () => {
-  const text = planText({ ...review, refused: [refusal], chapters: [], diffs: [], pause: undefined });
-  expect(titles(text)).toEqual([review.title, "Refused", "Warnings", "Details", "The rollback"]);
+  const text = formatPlanReview({ ...review, refused: [refusal], chapters: [], diffs: [], pause: undefined });
+  expect(listSectionTitles(text)).toEqual([review.title, "Refused", "Warnings", "Details", "The rollback"]);
   expect(text).toContain(`${refusal.where}: found ${refusal.found}; expected ${refusal.expected}.`);
 });

@@ -1,18 +1,18 @@
 /** Runs as a journal has them: a move, its repointing, and a move that was undone. Written by hand. */
 import type { Problem } from "../../../core/engine/errors";
-import type { Entry, Event, Run } from "../../../core/engine/journal";
-import { runsOf } from "../../../core/engine/journal";
-import { moveTo } from "../../../core/engine/operation";
+import type { Entry, JournalEvent, Run } from "../../../core/engine/journal";
+import { reconstructRuns } from "../../../core/engine/journal";
+import { createMoveOperation } from "../../../core/engine/operation";
 import type { JsonObject, Phase, Plan, Step } from "../../../core/engine/step";
-import { rowsOfPlan } from "../../../core/engine/plan-text";
-import { stepsOf } from "../../../core/engine/step";
-import { FORMAT, toStored } from "../../../core/engine/stored-plan";
-import { reportOf, type ReportContext } from "../../../core/report/model";
+import { toPlanRows } from "../../../core/engine/plan-text";
+import { listSteps } from "../../../core/engine/step";
+import { JOURNAL_FORMAT, toStoredPlan } from "../../../core/engine/stored-plan";
+import { buildReport, type ReportContext } from "../../../core/report/model";
 import type { PlanReview } from "../../../core/report/page/plan-page";
 
 const OWNER = "ops@bastion, pid 4711, since 2026-11-28T01:10:20.000Z";
 
-interface Planned extends Partial<Step> {
+interface SampleStep extends Partial<Step> {
   readonly phase: Phase;
   readonly host: string;
   readonly description: string;
@@ -23,9 +23,9 @@ interface Planned extends Partial<Step> {
 }
 
 /** @param ends `failed` if its last step fails, `undone` if all steps are undone after that */
-export function sampleRun(
+export function buildSampleRun(
   plan: Pick<Plan, "title" | "operation" | "found" | "route">,
-  planned: readonly Planned[],
+  planned: readonly SampleStep[],
   begun: string,
   ends: "done" | "failed" | "undone" = "done",
 ): Run {
@@ -36,38 +36,38 @@ export function sampleRun(
   const whole: Plan = { ...plan, stages };
   let now = Date.parse(begun);
   const entries: Entry[] = [];
-  const add = (event: Event) =>
+  const appendEntry = (event: JournalEvent) =>
     entries.push({
       ...event,
       run: `${begun} ${plan.operation}`,
       seq: entries.length,
       at: new Date(now).toISOString(),
     });
-  add({ event: "begin", format: FORMAT, owner: OWNER, plan: toStored(whole) });
+  appendEntry({ event: "begin", format: JOURNAL_FORMAT, owner: OWNER, plan: toStoredPlan(whole) });
   planned.forEach(({ takes, found = "as wanted", result }, index) => {
-    add({ event: "intent", step: `step ${index}` });
+    appendEntry({ event: "intent", step: `step ${index}` });
     now += takes * 1000;
     const fails = ends !== "done" && index === planned.length - 1;
-    if (fails) add({ event: "failed", step: `step ${index}`, reason: found });
-    else add({ event: "done", step: `step ${index}`, found, result });
+    if (fails) appendEntry({ event: "failed", step: `step ${index}`, reason: found });
+    else appendEntry({ event: "done", step: `step ${index}`, found, result });
   });
   if (ends === "undone") {
-    for (const step of stepsOf(whole)
+    for (const step of listSteps(whole)
       .reverse()
       .filter(({ undo }) => undo !== undefined)) {
-      add({ event: "undoing", step: step.id });
+      appendEntry({ event: "undoing", step: step.id });
       now += 700;
-      add({ event: "undone", step: step.id });
+      appendEntry({ event: "undone", step: step.id });
     }
   }
-  if (ends !== "failed") add({ event: "end", outcome: ends });
-  return runsOf(entries, ({ id }) => stepsOf(whole).find((step) => step.id === id))[0]!;
+  if (ends !== "failed") appendEntry({ event: "end", outcome: ends });
+  return reconstructRuns(entries, ({ id }) => listSteps(whole).find((step) => step.id === id))[0]!;
 }
 
-export const forward = sampleRun(
+export const forward = buildSampleRun(
   {
     title: "move zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3",
-    operation: moveTo("target"),
+    operation: createMoveOperation("target"),
     found: {
       source: "ZooKeeper 3.4.14, leader zk-old2",
       clients: "ck1 (172.26.30.1): consumer\nck2 (172.26.30.2): consumer",
@@ -143,7 +143,7 @@ export const forward = sampleRun(
   "2026-11-28T01:10:22.000Z",
 );
 
-export const repointed = sampleRun(
+export const repointed = buildSampleRun(
   {
     title: "repoint clickhouse to the target",
     operation: { kind: "repoint", consumer: "clickhouse", to: "target" },
@@ -199,8 +199,8 @@ export const repointed = sampleRun(
 );
 
 /** A move whose compaction failed, with everything undone. */
-export const undone = sampleRun(
-  { title: forward.plan.title, operation: moveTo("target") },
+export const undone = buildSampleRun(
+  { title: forward.plan.title, operation: createMoveOperation("target") },
   [
     {
       phase: "prepare",
@@ -252,12 +252,12 @@ export const review: PlanReview = {
     ["WRITES PAUSE", "about 14 s, from step 3 to step 13"],
     ["Rollback", "pulumi config set active source && pulumi up; or pulumi destroy"],
   ],
-  chapters: [forward, repointed].map((run) => ({ title: run.plan.title, rows: rowsOfPlan(run.plan) })),
+  chapters: [forward, repointed].map((run) => ({ title: run.plan.title, rows: toPlanRows(run.plan) })),
   pause: { from: 3, to: 13 },
   warnings: [
     "3.7.1 is past its end of life, and has known vulnerabilities (CVE-2024-23944): 3.8.4 or later is better",
   ],
-  diffs: reportOf([forward, repointed], [], context).diffs,
+  diffs: buildReport([forward, repointed], [], context).diffs,
 };
 export const refusal: Problem = {
   code: "foreign-clients",

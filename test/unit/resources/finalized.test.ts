@@ -1,24 +1,24 @@
 /** Once a migration is finalized, none of its resources contacts the old hosts, whatever has changed. */
-import { CLICKHOUSE, fake, migration as parsed, NEW, OLD } from "../migration/fake-migration";
-import { FINALIZED_MARK } from "../../../core/journal/folder";
-import { migrationId } from "../../../core/migration/state/args";
+import { CLICKHOUSE, fake, buildMigrationArgs as parsed, NEW, OLD } from "../migration/fake-migration";
+import { FINALIZED_MARKER_FILE } from "../../../core/journal/folder";
+import { getMigrationId } from "../../../core/migration/state/args";
 import { migrationSchema } from "../../../core/migration/state/schema";
 import { discoverFinalized } from "../../../core/migration/session/finalized";
 import type { CheckResult, Properties } from "../../../core/resources/lifecycle";
-import { migration } from "../../../core/resources/migration";
-import { repoint } from "../../../core/resources/repoint";
-import { ensembleInput, existing, hosts } from "../zookeeper/samples";
+import { migrationLifecycle } from "../../../core/resources/migration";
+import { repointLifecycle } from "../../../core/resources/repoint";
+import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
 
-const FINALIZED = { source: existing, target: ensembleInput(), finalized: true };
+const FINALIZED = { source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), finalized: true };
 const { source: _, ...WITHOUT_SOURCE } = FINALIZED;
 const STATE = { ...FINALIZED, plan: { steps: "abc" }, timeline: [] };
 
 const listCodes = ({ failures }: CheckResult) =>
   failures.map(({ reason }) => /\[([\w-]+)\]$/.exec(reason)?.[1]);
 
-function markFinalized(names: readonly string[], id = migrationId(parsed())): void {
+function markFinalized(names: readonly string[], id = getMigrationId(parsed())): void {
   for (const name of names)
-    fake.runtime.host(name).files.set(FINALIZED_MARK, Buffer.from(JSON.stringify({ migration: id })));
+    fake.runtime.host(name).files.set(FINALIZED_MARKER_FILE, Buffer.from(JSON.stringify({ migration: id })));
 }
 
 /** Opening a host that the fake does not have is an error. */
@@ -27,14 +27,14 @@ beforeEach(() => {
 });
 
 describe.each<[string, Properties]>([
-  ["another heap", { ...FINALIZED, target: ensembleInput({ jvm: { maxHeap: "9g" } }) }],
-  ["another line in zoo.cfg", { ...FINALIZED, target: ensembleInput({ zooCfg: { snapCount: 5000 } }) }],
+  ["another heap", { ...FINALIZED, target: buildEnsembleInput({ jvm: { maxHeap: "9g" } }) }],
+  ["another line in zoo.cfg", { ...FINALIZED, target: buildEnsembleInput({ zooCfg: { snapCount: 5000 } }) }],
   ["no source", WITHOUT_SOURCE],
 ])("with %s", (_, news) => {
   test("the migration is checked and updated", async () => {
-    const { inputs, failures } = await migration.check(STATE, news);
+    const { inputs, failures } = await migrationLifecycle.check(STATE, news);
     expect(failures).toEqual([]);
-    expect((await migration.update("id", STATE, inputs)).outs).toMatchObject({
+    expect((await migrationLifecycle.update("id", STATE, inputs)).outs).toMatchObject({
       ...news,
       activeSide: "target",
     });
@@ -46,9 +46,9 @@ describe.each<[string, Properties]>([
       migration: { ...args, consumers: [CLICKHOUSE] },
     });
     const state = { ...toInputs(FINALIZED), plan: {}, writePauseSeconds: 3 };
-    const { inputs, failures } = await repoint.check(state, toInputs(news));
+    const { inputs, failures } = await repointLifecycle.check(state, toInputs(news));
     expect(failures).toEqual([]);
-    expect((await repoint.update("id", state, inputs)).outs).toMatchObject({ writePauseSeconds: 3 });
+    expect((await repointLifecycle.update("id", state, inputs)).outs).toMatchObject({ writePauseSeconds: 3 });
   });
 });
 
@@ -57,19 +57,19 @@ test.each([
   ["without", WITHOUT_SOURCE],
 ])("a lost state is rebuilt from the target's marks, %s source", async (_, news) => {
   markFinalized(NEW.slice(0, 1));
-  const { inputs, failures } = await migration.check({}, news);
+  const { inputs, failures } = await migrationLifecycle.check({}, news);
   expect(failures).toEqual([]);
-  expect(await migration.create(inputs)).toMatchObject({
-    id: migrationId(parsed()),
+  expect(await migrationLifecycle.create(inputs)).toMatchObject({
+    id: getMigrationId(parsed()),
     outs: { activeSide: "target" },
   });
-  expect(NEW.filter((name) => fake.runtime.host(name).files.has(FINALIZED_MARK))).toEqual(NEW);
+  expect(NEW.filter((name) => fake.runtime.host(name).files.has(FINALIZED_MARKER_FILE))).toEqual(NEW);
 });
 
 test("status finds the journal without the source", async () => {
   markFinalized(NEW);
   const args = await discoverFinalized(migrationSchema.parse(WITHOUT_SOURCE));
-  expect([migrationId(args), args.source.hosts]).toEqual([migrationId(parsed()), {}]);
+  expect([getMigrationId(args), args.source.hosts]).toEqual([getMigrationId(parsed()), {}]);
 });
 
 test.each<[string, Properties, Properties, string]>([
@@ -84,20 +84,20 @@ test.each<[string, Properties, Properties, string]>([
   ],
   [
     "no source and another target",
-    { ...STATE, target: ensembleInput({ hosts: hosts(NEW, "10.0.0.41") }) },
+    { ...STATE, target: buildEnsembleInput({ hosts: buildHostArgs(NEW, "10.0.0.41") }) },
     WITHOUT_SOURCE,
     "source-still-needed",
   ],
 ])("%s is refused", async (_, olds, news, code) => {
-  expect(listCodes(await migration.check(olds, news))).toEqual([code]);
+  expect(listCodes(await migrationLifecycle.check(olds, news))).toEqual([code]);
 });
 
 test("the mark of another migration does not count", async () => {
   markFinalized(NEW, "migration-0123456789ab");
-  expect(listCodes(await migration.check({}, FINALIZED))).toContain("host-not-declared");
+  expect(listCodes(await migrationLifecycle.check({}, FINALIZED))).toContain("host-not-declared");
 });
 
 test("a consumer that was never repointed cannot be added", async () => {
   const news = { consumer: CLICKHOUSE, migration: { ...FINALIZED, consumers: [CLICKHOUSE] } };
-  expect(listCodes(await repoint.check({}, news))).toEqual(["consumer-after-finalize"]);
+  expect(listCodes(await repointLifecycle.check({}, news))).toEqual(["consumer-after-finalize"]);
 });

@@ -1,6 +1,6 @@
 /** The answer of `check` must pass through the engine's own conversion, which has no value for `undefined`. */
 import { Struct } from "google-protobuf/google/protobuf/struct_pb";
-import { accepted, outputs, refused } from "../../../core/resources/lifecycle";
+import { acceptInputs, toResourceOutputs, refuseInputs } from "../../../core/resources/lifecycle";
 
 const toEngine = (properties: Readonly<Record<string, unknown>>) =>
   Struct.fromJavaScript(properties as Parameters<typeof Struct.fromJavaScript>[0]).toJavaScript();
@@ -10,7 +10,7 @@ test("the engine has no value for undefined", () => {
 });
 
 test("undefined values are omitted from the checked inputs at any depth", () => {
-  const { inputs, failures } = accepted(
+  const { inputs, failures } = acceptInputs(
     { active: "target", planPage: "old" },
     { plan: { closes: "the rollback", steps: ["01"], undo: undefined }, planPage: undefined },
   );
@@ -22,7 +22,7 @@ test("undefined values are omitted from the checked inputs at any depth", () => 
 });
 
 test("outputs omit undefined values and include the schema version", () => {
-  expect(toEngine(outputs({ report: undefined, timeline: [] }))).toEqual({ schemaVersion: 2, timeline: [] });
+  expect(toEngine(toResourceOutputs({ report: undefined, timeline: [] }))).toEqual({ schemaVersion: 2, timeline: [] });
 });
 
 test("a refusal lists every problem and keeps the arguments", () => {
@@ -33,7 +33,7 @@ test("a refusal lists every problem and keeps the arguments", () => {
     expected: "Java 8",
     fix: "Install it.",
   } as const;
-  const { inputs, failures } = refused({ active: "target" }, [problem, problem]);
+  const { inputs, failures } = refuseInputs({ active: "target" }, [problem, problem]);
   expect(inputs).toEqual({ active: "target" });
   expect(failures.map(({ reason }) => reason)).toEqual([
     expect.stringContaining("zk-new1: found no Java"),

@@ -1,11 +1,11 @@
 /** A stack's state outlives the release that wrote it. Another release must load its providers, and refuse it clearly. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { ensemble } from "../../../core/resources/ensemble";
+import { ensembleLifecycle } from "../../../core/resources/ensemble";
 import { SCHEMA_VERSION } from "../../../core/resources/lifecycle";
-import { migration } from "../../../core/resources/migration";
-import { monitoring } from "../../../core/resources/monitoring";
-import { repoint } from "../../../core/resources/repoint";
+import { migrationLifecycle } from "../../../core/resources/migration";
+import { monitoringLifecycle } from "../../../core/resources/monitoring";
+import { repointLifecycle } from "../../../core/resources/repoint";
 
 test("the package still exports the entry point and the names that stored providers refer to", () => {
   const { exports } = JSON.parse(readFileSync(join(__dirname, "../../../package.json"), "utf8")) as {
@@ -16,7 +16,7 @@ test("the package still exports the entry point and the names that stored provid
   for (const name of ["ensemble", "migration", "repoint"]) expect(server).toContain(`export const ${name} =`);
 });
 
-describe.each(Object.entries({ ensemble, migration, monitoring, repoint }))("%s", (_, resource) => {
+describe.each(Object.entries({ ensemble: ensembleLifecycle, migration: migrationLifecycle, monitoring: monitoringLifecycle, repoint: repointLifecycle }))("%s", (_, resource) => {
   test.each([SCHEMA_VERSION - 1, SCHEMA_VERSION + 1])(
     "refuses schema version %d before reading any argument",
     async (schemaVersion) => {

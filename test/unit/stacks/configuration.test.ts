@@ -5,40 +5,40 @@ import { join } from "node:path";
 import { formatProblem } from "../../../core/engine/errors";
 import { readConfiguration } from "../../../stacks/configuration";
 import type { SshEntry } from "../../../stacks/openssh";
-import { makeKey } from "../../contract/sshd";
-import { ensembleInput, existing } from "../zookeeper/samples";
+import { generateKeyPair } from "../../contract/sshd";
+import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
 const KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIxk3uZ3H3J0eYk5oIhsfq0V2m7q5nE7Y1m4CFCvXcYa";
-const folder = mkdtempSync(join(tmpdir(), "configuration-"));
-const privateKeyFile = join(folder, "prod");
-beforeAll(() => makeKey(privateKeyFile));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), "configuration-"));
+const privateKeyFile = join(directory, "prod");
+beforeAll(() => generateKeyPair(privateKeyFile));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 /** The entry of a host that is not in ~/.ssh/config, but has its key in known_hosts. */
-const plain = (host: string): SshEntry => ({ host, port: 22, keyFiles: [], jumps: [], hostKey: KEY });
+const buildDefaultSshEntry = (host: string): SshEntry => ({ host, port: 22, keyFiles: [], jumps: [], hostKey: KEY });
 const base = {
   ssh: { privateKeyFile },
-  source: { ...existing, hosts: { zk1: { connection: { host: "zk1" } } } },
-  target: ensembleInput(),
+  source: { ...EXISTING_ENSEMBLE, hosts: { zk1: { connection: { host: "zk1" } } } },
+  target: buildEnsembleInput(),
   consumers: { ck: { kind: "clickhouse", hosts: { ck1: { connection: { host: "10.0.0.31" } } } } },
 };
 
-function read(config: object, entries: Readonly<Record<string, Partial<SshEntry>>> = {}) {
+function readTestConfig(config: object, entries: Readonly<Record<string, Partial<SshEntry>>> = {}) {
   const texts = Object.entries(config).map(([key, value]) => [
     key,
     typeof value === "string" ? value : JSON.stringify(value),
   ]);
-  const open = () => (asked: { host: string }) => ({ ...plain(asked.host), ...entries[asked.host] });
+  const open = () => (query: { host: string }) => ({ ...buildDefaultSshEntry(query.host), ...entries[query.host] });
   const { args, problems } = readConfiguration(Object.fromEntries(texts) as Record<string, string>, open);
   return { args: args as unknown as typeof base, problems: problems.map(formatProblem) };
 }
-const connectionOf = (entries: Readonly<Record<string, Partial<SshEntry>>>, config: object = {}) =>
-  read({ ...base, ...config }, entries).args.source.hosts.zk1.connection;
+const resolveConnection = (entries: Readonly<Record<string, Partial<SshEntry>>>, config: object = {}) =>
+  readTestConfig({ ...base, ...config }, entries).args.source.hosts.zk1.connection;
 
 test("a host name is enough if OpenSSH knows the other settings", () => {
-  expect(read(base).problems).toEqual([]);
+  expect(readTestConfig(base).problems).toEqual([]);
   const entry = { host: "10.0.0.11", port: 2222, user: "ops", keyFiles: ["~/.ssh/id_rsa", privateKeyFile] };
-  expect(connectionOf({ zk1: entry }, { ssh: {} })).toEqual({
+  expect(resolveConnection({ zk1: entry }, { ssh: {} })).toEqual({
     host: "10.0.0.11",
     port: 2222,
     user: "ops",
@@ -50,7 +50,7 @@ test("a host name is enough if OpenSSH knows the other settings", () => {
 test("a host's argument overrides the stack's ssh, which overrides OpenSSH", () => {
   const source = { ...base.source, hosts: { zk1: { connection: { host: "zk1", port: 23 } } } };
   const entry = { port: 23, user: "third", agent: "/run/agent" };
-  expect(connectionOf({ zk1: entry }, { source, ssh: { user: "second", privateKeyFile } })).toEqual({
+  expect(resolveConnection({ zk1: entry }, { source, ssh: { user: "second", privateKeyFile } })).toEqual({
     host: "zk1",
     port: 23,
     user: "second",
@@ -66,7 +66,7 @@ test("each jump host is resolved from its own OpenSSH entry and uses the shared 
     second: { host: "10.9.9.2", user: "guest" },
   };
   const { username } = userInfo();
-  expect(connectionOf(entries)).toMatchObject({
+  expect(resolveConnection(entries)).toMatchObject({
     host: "zk1",
     privateKeyFile,
     proxy: {
@@ -74,13 +74,13 @@ test("each jump host is resolved from its own OpenSSH entry and uses the shared 
       proxy: { host: "10.9.9.1", port: 2222, user: "ops", privateKeyFile, hostKey: KEY },
     },
   });
-  expect(connectionOf({ zk1: { jumps: ["second"] } })).toMatchObject({ proxy: { user: username } });
+  expect(resolveConnection({ zk1: { jumps: ["second"] } })).toMatchObject({ proxy: { user: username } });
   // One jump host for all hosts, first in ~/.ssh/config, then in the stack.
   const everywhere = { zk1: { jumps: ["second"] }, second: { jumps: ["second"] } };
-  expect(connectionOf(everywhere)).toMatchObject({ proxy: { host: "second" } });
-  expect(connectionOf(everywhere)).not.toHaveProperty("proxy.proxy");
+  expect(resolveConnection(everywhere)).toMatchObject({ proxy: { host: "second" } });
+  expect(resolveConnection(everywhere)).not.toHaveProperty("proxy.proxy");
   const ssh = { privateKeyFile, user: "ops", proxy: { host: "bastion" } };
-  const { consumers, source } = read({ ...base, ssh }).args;
+  const { consumers, source } = readTestConfig({ ...base, ssh }).args;
   for (const { connection } of [consumers.ck.hosts.ck1, source.hosts.zk1])
     expect(connection).toMatchObject({
       user: "ops",
@@ -89,25 +89,25 @@ test("each jump host is resolved from its own OpenSSH entry and uses the shared 
 });
 
 test("both a shared password in ssh and a host's own password are kept", () => {
-  const source = { ...existing, hosts: { zk1: { connection: { host: "zk1", password: "own" } } } };
-  const { args } = read({ ...base, source, ssh: { password: "shared" } });
+  const source = { ...EXISTING_ENSEMBLE, hosts: { zk1: { connection: { host: "zk1", password: "own" } } } };
+  const { args } = readTestConfig({ ...base, source, ssh: { password: "shared" } });
   expect(args.source.hosts.zk1.connection).toMatchObject({ password: "own" });
   expect(args.consumers.ck.hosts.ck1.connection).toMatchObject({ password: "shared" });
 });
 
 test("stack-level secrets reach their arguments, and an explicit argument overrides them", () => {
   const secrets = { sshPassword: "one", clickhousePassword: "two" };
-  const { args } = read({ ...base, ...secrets });
+  const { args } = readTestConfig({ ...base, ...secrets });
   expect(args).toMatchObject({
     source: { hosts: { zk1: { connection: { password: "one" } } } },
     consumers: { ck: { query: { password: "two" } } },
   });
   const consumers = { ck: { ...base.consumers.ck, query: { password: "by its path" } } };
-  expect(read({ ...base, ...secrets, consumers }).args.consumers.ck).toMatchObject(consumers.ck);
+  expect(readTestConfig({ ...base, ...secrets, consumers }).args.consumers.ck).toMatchObject(consumers.ck);
 });
 
 test("all problems are reported together, and a problem shared by many hosts is reported once", () => {
-  const { problems } = read(
+  const { problems } = readTestConfig(
     {
       ...{ opttions: { onFailure: "rollBack" }, options: { onFailure: "rollback" }, actve: "source" },
       ...{ ...base, ssh: { privateKeyFile: "/nowhere" }, target: undefined },
@@ -127,6 +127,6 @@ test("all problems are reported together, and a problem shared by many hosts is 
 });
 
 test("a ProxyCommand is refused", () => {
-  const { problems } = read(base, { zk1: { proxyCommand: "corkscrew proxy 8080 %h %p" } });
+  const { problems } = readTestConfig(base, { zk1: { proxyCommand: "corkscrew proxy 8080 %h %p" } });
   expect(problems.join()).toContain("source.hosts.zk1.connection.proxy: found a ProxyCommand");
 });

@@ -4,30 +4,30 @@ import { homedir, tmpdir } from "node:os";
 import { join } from "node:path";
 import { stringify } from "yaml";
 import type { Lifecycle } from "../../../core/resources/lifecycle";
-import { localPath, toPortablePath } from "../../../core/host/local-path";
+import { resolveLocalPath, toPortablePath } from "../../../core/host/local-path";
 import { withCurrentSettings } from "../../../providers/with-current-settings";
 import { applyCurrentSettings } from "../../../stacks/current-settings";
 import { runPulumi } from "../../../stacks/run-pulumi";
 
 jest.mock("../../../stacks/run-pulumi");
-jest.mock("../../../stacks/openssh", () => ({ openSsh: () => () => undefined }));
+jest.mock("../../../stacks/openssh", () => ({ createSshConfigLookup: () => () => undefined }));
 
 const selfUrn = "urn:pulumi:production::zk::zookeeper:index:ZooKeeperMigration::zookeeper";
 const toHosts = (name: string, host: string, login: object = {}) => ({
   [name]: { connection: { host, ...login } },
 });
-const toArguments = (login: object, folder: string) => ({
+const toArguments = (login: object, directory: string) => ({
   source: { hosts: toHosts("old", "192.0.2.11", login) },
-  target: { hosts: toHosts("new", "192.0.2.21", login), distribution: { path: `${folder}/release` } },
+  target: { hosts: toHosts("new", "192.0.2.21", login), distribution: { path: `${directory}/release` } },
   consumers: {
     events: {
       name: "events",
       kind: "clickhouse",
       hosts: toHosts("ck", "192.0.2.31", login),
-      query: { caFile: `${folder}/ca` },
+      query: { caFile: `${directory}/ca` },
     },
   },
-  reports: `${folder}/reports`,
+  reports: `${directory}/reports`,
 });
 
 const STORED = toArguments({ user: "alice", privateKeyFile: "/home/alice/key" }, "/home/alice");
@@ -41,14 +41,14 @@ beforeEach(() => {
   mkdirSync(join(project, "dist"));
   writeFileSync(join(project, "Pulumi.yaml"), "name: zk\n");
   jest.spyOn(process, "cwd").mockReturnValue(join(project, "dist"));
-  answerCli(undefined);
+  fakeCliConfig(undefined);
 });
 afterEach(() => {
   jest.restoreAllMocks();
   rmSync(project, { recursive: true });
 });
 
-function configure(config: object): void {
+function writeStackConfig(config: object): void {
   const entries = Object.entries(config).map(
     ([key, value]: [string, unknown]) => [`zk:${key}`, value] as const,
   );
@@ -56,7 +56,7 @@ function configure(config: object): void {
 }
 
 /** A fake of `pulumi config --json --show-secrets`. @param config undefined if it cannot decrypt */
-function answerCli(config: object | undefined): void {
+function fakeCliConfig(config: object | undefined): void {
   const entries = Object.entries(config ?? {}).map(([key, value]) => [
     `zk:${key}`,
     { value: typeof value === "string" ? value : JSON.stringify(value) },
@@ -68,7 +68,7 @@ function answerCli(config: object | undefined): void {
 }
 
 test("every resource gets the current logins and local paths, and keeps its other arguments", () => {
-  configure({ ...CONFIG, active: "source" });
+  writeStackConfig({ ...CONFIG, active: "source" });
   const current = toArguments(BOB, "~");
   expect(applyCurrentSettings("migration", { ...STORED, active: "target", selfUrn })).toEqual({
     ...current,
@@ -88,7 +88,7 @@ test("every resource gets the current logins and local paths, and keeps its othe
 });
 
 test("a name that now stands for another machine does not redirect a destroy there", () => {
-  configure({ ...CONFIG, target: { hosts: toHosts("new", "192.0.2.99") } });
+  writeStackConfig({ ...CONFIG, target: { hosts: toHosts("new", "192.0.2.99") } });
   expect(applyCurrentSettings("ensemble", { ...STORED.target, selfUrn })["hosts"]).toEqual(
     toHosts("new", "192.0.2.21", { user: "alice" }),
   );
@@ -97,10 +97,10 @@ test("a name that now stands for another machine does not redirect a destroy the
 describe("a secret login", () => {
   const stored = { hosts: toHosts("new", "192.0.2.21", { user: "alice", password: "stored" }), selfUrn };
   const config = { ...CONFIG, ssh: { user: "bob" } };
-  beforeEach(() => configure({ ...config, sshPassword: { secure: "v1:…" } }));
+  beforeEach(() => writeStackConfig({ ...config, sshPassword: { secure: "v1:…" } }));
 
   test("is decrypted by the CLI, and never returned to the state by a refresh", async () => {
-    answerCli({ ...config, sshPassword: "current" });
+    fakeCliConfig({ ...config, sshPassword: "current" });
     const read = jest.fn<ReturnType<Lifecycle["read"]>, Parameters<Lifecycle["read"]>>(async (id, props) => ({
       id,
       props: { ...props, drift: [] },
@@ -123,7 +123,7 @@ describe("a secret login", () => {
 });
 
 test("in a program of the user's own, a key file is kept only if it exists on this machine", () => {
-  configure({ ...CONFIG, theirOwnKey: "value" });
+  writeStackConfig({ ...CONFIG, theirOwnKey: "value" });
   writeFileSync(join(project, "key"), "");
   const kept = toHosts("new", "192.0.2.21", { privateKeyFile: "key" });
   const stored = {
@@ -140,5 +140,5 @@ test("paths are stored in a form that also works on a colleague's machine", () =
   const paths = [join(homedir(), ".ssh/key"), join(project, "keys/key"), "~/key", "../key", "/etc/key"];
   const portable = paths.map(toPortablePath);
   expect(portable).toEqual(["~/.ssh/key", "keys/key", "~/key", "../key", "/etc/key"]);
-  expect(portable.slice(0, 2).map((path) => localPath(path))).toEqual(paths.slice(0, 2));
+  expect(portable.slice(0, 2).map((path) => resolveLocalPath(path))).toEqual(paths.slice(0, 2));
 });

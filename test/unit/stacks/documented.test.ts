@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { parse } from "yaml";
 import { z } from "zod";
 import { loginSchema } from "../../../core/arguments/hosts";
-import { aboutOf, meantFor } from "../../../core/arguments/place";
+import { getFieldMetadata, resolveSchema } from "../../../core/arguments/place";
 import { formatProblem } from "../../../core/engine/errors";
 import { componentSchema } from "../../../core/resources/monitoring-args";
 import { readConfiguration } from "../../../stacks/configuration";
@@ -11,28 +11,28 @@ import { readConfiguration } from "../../../stacks/configuration";
 const KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIxk3uZ3H3J0eYk5oIhsfq0V2m7q5nE7Y1m4CFCvXcYa";
 
 /** The problems about a file, except those about the SSH keys of the machine that runs this test. */
-function problemsOf(file: string): string[] {
+function listConfigProblems(file: string): string[] {
   const { config } = parse(readFileSync(file, "utf8")) as { config: Record<string, unknown> };
   const texts = Object.entries(config).map(([key, value]) => [
     key.replace("pulumi-zookeeper:", ""),
     typeof value === "string" ? value : JSON.stringify(value),
   ]);
-  const ask = ({ host }: { host: string }) => ({ host, port: 22, keyFiles: [], jumps: [], hostKey: KEY });
-  const { problems } = readConfiguration(Object.fromEntries(texts) as Record<string, string>, () => ask);
+  const lookUpSsh = ({ host }: { host: string }) => ({ host, port: 22, keyFiles: [], jumps: [], hostKey: KEY });
+  const { problems } = readConfiguration(Object.fromEntries(texts) as Record<string, string>, () => lookUpSsh);
   return problems.filter(({ where }) => !where.startsWith("ssh")).map(formatProblem);
 }
 
 test("the example stack lacks only the checksum", () => {
-  expect(problemsOf("Pulumi.example.yaml")).toEqual([
+  expect(listConfigProblems("Pulumi.example.yaml")).toEqual([
     "target.distribution.sha512: found an empty text; expected 128 hexadecimal digits (SHA-512). Correct target.distribution.sha512. [argument-invalid]",
   ]);
 });
 
 test("every key appears in docs/configuration.yaml", () => {
   const file = "docs/configuration.yaml";
-  expect(problemsOf(file)).toEqual([]);
+  expect(listConfigProblems(file)).toEqual([]);
   const text = readFileSync(file, "utf8");
-  const keys = [...keysOf(componentSchema), ...keysOf(loginSchema)];
+  const keys = [...listSchemaKeys(componentSchema), ...listSchemaKeys(loginSchema)];
   expect(keys.length).toBeGreaterThan(80);
   expect(keys.filter((key) => !new RegExp(`\\b${key}\\b`).test(text))).toEqual([]);
 });
@@ -41,13 +41,13 @@ test("every key appears in docs/configuration.yaml", () => {
  * Names of all fields below a schema that are not secret, in every option of a choice. Skips those of a jump host,
  * because it has the same type as the connection.
  */
-function keysOf(schema: unknown): string[] {
-  const at = meantFor(schema, undefined);
-  if (schema instanceof z.ZodUnion) return schema.options.flatMap(keysOf);
-  if (at instanceof z.ZodRecord) return keysOf(at.valueType);
-  if (at instanceof z.ZodArray) return keysOf(at.element);
-  if (!(at instanceof z.ZodObject)) return [];
-  return Object.entries(at.shape)
-    .filter(([, inner]) => aboutOf(inner).secret !== true)
-    .flatMap(([key, inner]) => [key, ...(key === "proxy" ? [] : keysOf(inner))]);
+function listSchemaKeys(schema: unknown): string[] {
+  const resolved = resolveSchema(schema, undefined);
+  if (schema instanceof z.ZodUnion) return schema.options.flatMap(listSchemaKeys);
+  if (resolved instanceof z.ZodRecord) return listSchemaKeys(resolved.valueType);
+  if (resolved instanceof z.ZodArray) return listSchemaKeys(resolved.element);
+  if (!(resolved instanceof z.ZodObject)) return [];
+  return Object.entries(resolved.shape)
+    .filter(([, inner]) => getFieldMetadata(inner).secret !== true)
+    .flatMap(([key, inner]) => [key, ...(key === "proxy" ? [] : listSchemaKeys(inner))]);
 }

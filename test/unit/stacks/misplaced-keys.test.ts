@@ -3,26 +3,26 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { formatProblem } from "../../../core/engine/errors";
-import { checkMisplaced } from "../../../stacks/misplaced-keys";
+import { checkMisplacedKeys } from "../../../stacks/misplaced-keys";
 
-const folder = mkdtempSync(join(tmpdir(), "misplaced-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), "misplaced-"));
+afterAll(() => rmSync(directory, { recursive: true }));
 
-const found = (text: string) => {
-  writeFileSync(join(folder, "Pulumi.production.yaml"), text);
-  return checkMisplaced(folder, "production", "pulumi-zookeeper").map(formatProblem);
+const checkStackFile = (text: string) => {
+  writeFileSync(join(directory, "Pulumi.production.yaml"), text);
+  return checkMisplacedKeys(directory, "production", "pulumi-zookeeper").map(formatProblem);
 };
 
 test("an unindented setting at the end of the file is reported", () => {
   const config = "config:\n  pulumi-zookeeper:active: source\n";
-  expect(found(`${config}pulumi-zookeeper:verify:\n  clickhouse:\n    - run: check\n`)).toEqual([
+  expect(checkStackFile(`${config}pulumi-zookeeper:verify:\n  clickhouse:\n    - run: check\n`)).toEqual([
     "Pulumi.production.yaml: pulumi-zookeeper:verify: found this setting beside `config:`, where Pulumi ignores it; " +
       "expected all settings below `config:`. Indent it by two spaces, and move it there. [setting-misplaced]",
   ]);
-  expect(found(`${config}encryptionsalt: v1:abc\n`)).toEqual([]);
+  expect(checkStackFile(`${config}encryptionsalt: v1:abc\n`)).toEqual([]);
 });
 
 test("a missing or empty stack file has no problems", () => {
-  expect(found("")).toEqual([]);
-  expect(checkMisplaced(folder, "another", "pulumi-zookeeper")).toEqual([]);
+  expect(checkStackFile("")).toEqual([]);
+  expect(checkMisplacedKeys(directory, "another", "pulumi-zookeeper")).toEqual([]);
 });

@@ -6,14 +6,14 @@ import type { Mode } from "../../../core/zookeeper/protocol/four-letter-words";
 import { SRVR_3_4_14 } from "../host/fourlw-recorded";
 
 /** A fake server's mode, or the reason why it reports none. `late` imitates a dead host that times out. */
-export type State = Mode | "no quorum" | "late" | "stopped" | "unreachable";
+export type FakeServerState = Mode | "no quorum" | "late" | "stopped" | "unreachable";
 
 /**
  * Returns a socket that answers four-letter words like a server in `state`, or throws if the connection would fail.
  * @param synced the number of synced followers in `mntr`. If absent, the server denies `mntr`
  * @param words overrides the answers to these words
  */
-export function answering(state: State, synced?: number, words: Record<string, string> = {}): Duplex {
+export function createFakeServerSocket(state: FakeServerState, synced?: number, words: Record<string, string> = {}): Duplex {
   if (state === "stopped") throw new DialFailed("zk", "refused", { reason: "nobody listens", fix: "" });
   if (state === "late")
     throw new HostUnreachable("zk", { code: "ssh-unreachable", reason: "no answer within 2 s", fix: "" });

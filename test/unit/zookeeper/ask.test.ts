@@ -1,16 +1,16 @@
 /** A slow server must not be reported as down. These tests wait in real time. */
 import { Duplex } from "node:stream";
 import { setTimeout as pause } from "node:timers/promises";
-import { askPatiently, askSrvr } from "../../../core/zookeeper/server/ask-server";
+import { querySrvr, querySrvrQuickly } from "../../../core/zookeeper/server/ask-server";
 import { SRVR_3_4_14 } from "../host/fourlw-recorded";
 import { FakeHost } from "../runtime";
 
 /** @param delaysMs the reply delay of each connection, in order. The last delay applies to all further connections. */
-function answeringAfter(...takesMs: number[]): { host: FakeHost; open: Duplex[] } {
+function createSlowHost(...delaysMs: number[]): { host: FakeHost; open: Duplex[] } {
   const host = new FakeHost("zk1");
   const open: Duplex[] = [];
   host.dial = async () => {
-    const ms = takesMs[Math.min(open.length, takesMs.length - 1)] ?? 0;
+    const ms = delaysMs[Math.min(open.length, delaysMs.length - 1)] ?? 0;
     const socket = new Duplex({
       read: () => undefined,
       write(_word, _encoding, written) {
@@ -29,11 +29,11 @@ function answeringAfter(...takesMs: number[]): { host: FakeHost; open: Duplex[] 
 }
 
 test("a slow server and a server that ignores the first srvr both count as serving, and no connection is left open", async () => {
-  const slow = answeringAfter(2_300);
-  const starting = answeringAfter(60_000, 0);
+  const slow = createSlowHost(2_300);
+  const starting = createSlowHost(60_000, 0);
   const [answers, soon] = await Promise.all([
-    Promise.all([slow, starting].map(({ host }) => askPatiently({ host, port: 2181 }))),
-    askSrvr({ host: answeringAfter(2_300).host, port: 2181 }),
+    Promise.all([slow, starting].map(({ host }) => querySrvr({ host, port: 2181 }))),
+    querySrvrQuickly({ host: createSlowHost(2_300).host, port: 2181 }),
   ]);
   expect(answers.map(({ kind }) => kind)).toEqual(["serving", "serving"]);
   expect(soon.kind).toBe("late");

@@ -1,10 +1,10 @@
 /** Compares the DIGEST-MD5 logins of a running source with those given for the target, on fake hosts. */
-import { ensembleOf } from "../../../core/zookeeper/server/ensemble-of";
+import { toEnsemble } from "../../../core/zookeeper/server/ensemble-of";
 import { compareSecurity } from "../../../core/migration/preflight/compare-security";
 import { JAAS } from "../../../core/zookeeper/config/settings";
-import { known } from "../../../core/engine/fact";
+import { knownFact } from "../../../core/engine/fact";
 import { FakeRuntime, fakeEnsemble } from "../runtime";
-import { ensemble, existing, hosts, serving } from "./samples";
+import { buildEnsembleArgs, EXISTING_ENSEMBLE, buildHostArgs, buildServingFacts } from "./samples";
 
 const JAAS_PATH = "/etc/jaas.conf";
 const SOURCE_USERS = 'user_app="app-secret" user_admin="admin-secret"';
@@ -29,20 +29,20 @@ function compareWithTarget(users: string) {
   const runtime = new FakeRuntime(["zk-old1", "zk-new1"]);
   runtime.host("zk-old1").files.set(JAAS_PATH, Buffer.from(formatServerSection(SOURCE_USERS)));
   const source = fakeEnsemble("source", ["zk-old1"]);
-  const config = known({
+  const config = knownFact({
     entries: new Map<string, string>(),
     properties: new Map([["java.security.auth.login.config", JAAS_PATH]]),
-    folders: { dataDir: existing.dataDir, dataLogDir: existing.dataDir },
+    directories: { dataDir: EXISTING_ENSEMBLE.dataDir, dataLogDir: EXISTING_ENSEMBLE.dataDir },
   });
-  const target = ensemble({
-    hosts: hosts(["zk-new1"], "192.0.2.21"),
+  const target = buildEnsembleArgs({
+    hosts: buildHostArgs(["zk-new1"], "192.0.2.21"),
     jvm: { flags: [`${JAAS}=${JAAS_PATH}`] },
     files: { jaas: { path: JAAS_PATH, text: formatServerSection(users) } },
   });
   return compareSecurity({
-    from: source.on(runtime),
-    to: ensembleOf("target", target).on(runtime),
-    facts: { servers: [serving(source, "zk-old1", "standalone", { config })] },
+    from: source.withHosts(runtime),
+    to: toEnsemble("target", target).withHosts(runtime),
+    facts: { servers: [buildServingFacts(source, "zk-old1", "standalone", { config })] },
     target,
     forwards: false,
   });

@@ -1,15 +1,15 @@
 /** Compares the rendered configuration files with golden files, and tests how the arguments change them. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { configFiles } from "../../../core/zookeeper/config/config-files";
+import { renderConfigFiles } from "../../../core/zookeeper/config/config-files";
 import type { EnsembleInput } from "../inputs";
-import { ensemble } from "./samples";
+import { buildEnsembleArgs } from "./samples";
 
-const golden = (name: string) => readFileSync(join(__dirname, "golden", name), "utf8");
+const readGoldenFile = (name: string) => readFileSync(join(__dirname, "golden", name), "utf8");
 
-function files(change: Partial<EnsembleInput>, javaMajor = 17): Map<string, string> {
+function renderFilesByName(change: Partial<EnsembleInput>, javaMajor = 17): Map<string, string> {
   return new Map(
-    configFiles(ensemble(change), "zk-new2", javaMajor).map(({ path, content }) => [
+    renderConfigFiles(buildEnsembleArgs(change), "zk-new2", javaMajor).map(({ path, content }) => [
       path.split("/").pop()!,
       content,
     ]),
@@ -23,12 +23,12 @@ test.each([
   ["java.env", 11, "java-17.env"],
   ["java.env", 17, "java-17.env"],
 ])("%s on Java %i is %s", (file, java, name) => {
-  expect(files({}, java).get(file)).toBe(golden(name));
+  expect(renderFilesByName({}, java).get(file)).toBe(readGoldenFile(name));
 });
 
 test("only a server that looks up 0.0.0.0 as it starts waits less for DNS", () => {
-  const shortened = (change: Partial<EnsembleInput>) => files(change).get("java.env")?.includes("timeout:1");
-  expect([{ version: "3.8.4" }, { version: "3.8.4", metrics: false as const }, {}].map(shortened)).toEqual([
+  const hasShortDnsTimeout = (change: Partial<EnsembleInput>) => renderFilesByName(change).get("java.env")?.includes("timeout:1");
+  expect([{ version: "3.8.4" }, { version: "3.8.4", metrics: false as const }, {}].map(hasShortDnsTimeout)).toEqual([
     true,
     false,
     false,
@@ -40,21 +40,21 @@ test.each(["WARN", "ERROR"] as const)(
   "at level %s, a server still logs which tree it has loaded",
   (level) => {
     const quiet = { log4j: { level } };
-    expect(files(quiet).get("log4j.properties")).toMatch(/^log4j\.logger\.\S+\.ZKDatabase=INFO$/m);
-    expect(files({ ...quiet, version: "3.8.4" }).get("logback.xml")).toMatch(/ZKDatabase" level="INFO"/);
+    expect(renderFilesByName(quiet).get("log4j.properties")).toMatch(/^log4j\.logger\.\S+\.ZKDatabase=INFO$/m);
+    expect(renderFilesByName({ ...quiet, version: "3.8.4" }).get("logback.xml")).toMatch(/ZKDatabase" level="INFO"/);
   },
 );
 
 test("3.8 and newer use logback", () => {
-  const names = (version: string) => [...files({ version }).keys()];
-  expect(names("3.7.2")).toEqual(["zoo.cfg", "java.env", "log4j.properties", "myid"]);
-  expect(names("3.8.0")).toEqual(["zoo.cfg", "java.env", "logback.xml", "myid"]);
-  expect(files({ version: "3.9.4" }).get("logback.xml")).toBe(golden("logback.xml"));
+  const listFileNames = (version: string) => [...renderFilesByName({ version }).keys()];
+  expect(listFileNames("3.7.2")).toEqual(["zoo.cfg", "java.env", "log4j.properties", "myid"]);
+  expect(listFileNames("3.8.0")).toEqual(["zoo.cfg", "java.env", "logback.xml", "myid"]);
+  expect(renderFilesByName({ version: "3.9.4" }).get("logback.xml")).toBe(readGoldenFile("logback.xml"));
 });
 
 test("each file has the expected path, mode and owner", () => {
   const conf = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/conf";
-  expect(configFiles(ensemble(), "zk-new2", 17).map(({ path, mode, owner }) => [path, mode, owner])).toEqual([
+  expect(renderConfigFiles(buildEnsembleArgs(), "zk-new2", 17).map(({ path, mode, owner }) => [path, mode, owner])).toEqual([
     [`${conf}/zoo.cfg`, "0644", "zookeeper:"],
     [`${conf}/java.env`, "0644", "zookeeper:"],
     [`${conf}/log4j.properties`, "0644", "zookeeper:"],
@@ -63,23 +63,23 @@ test("each file has the expected path, mode and owner", () => {
 });
 
 test("myid holds the server's given id, or else its position among the hosts", () => {
-  expect(files({}).get("myid")).toBe("2\n");
-  expect(files({ myIds: { "zk-new2": 42 } }).get("myid")).toBe("42\n");
+  expect(renderFilesByName({}).get("myid")).toBe("2\n");
+  expect(renderFilesByName({ myIds: { "zk-new2": 42 } }).get("myid")).toBe("42\n");
 });
 
 test("the user's zoo.cfg entries override the defaults", () => {
-  const text = files({ zooCfg: { maxClientCnxns: "60", "quorum.cnxTimeoutMs": "5000" } }).get("zoo.cfg")!;
+  const text = renderFilesByName({ zooCfg: { maxClientCnxns: "60", "quorum.cnxTimeoutMs": "5000" } }).get("zoo.cfg")!;
   expect(text.match(/^maxClientCnxns=.*$/gm)).toEqual(["maxClientCnxns=60"]);
   expect(text).toContain("quorum.cnxTimeoutMs=5000\n");
 });
 
 test("renders disabled metrics, an IPv6 address, a systemd unit and a flag that contains a quote", () => {
-  expect(files({ metrics: false }).get("zoo.cfg")).not.toContain("metricsProvider");
+  expect(renderFilesByName({ metrics: false }).get("zoo.cfg")).not.toContain("metricsProvider");
   const six = { zk1: { connection: { host: "fd00::1" } }, "zk-new2": { connection: { host: "fd00::2" } } };
-  expect(files({ hosts: six }).get("zoo.cfg")).toMatch(/^server\.\d=\[fd00::1\]:3181:4181$/m);
-  expect(files({ service: "systemd" }).get("zookeeper.service")).toContain(
+  expect(renderFilesByName({ hosts: six }).get("zoo.cfg")).toMatch(/^server\.\d=\[fd00::1\]:3181:4181$/m);
+  expect(renderFilesByName({ service: "systemd" }).get("zookeeper.service")).toContain(
     "ExecStart=/opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh start-foreground\n",
   );
   const flags = ["-Da=it's $(touch /pwned)"];
-  expect(files({ jvm: { flags } }).get("java.env")).toContain(" -Da=it'\\''s $(touch /pwned) ");
+  expect(renderFilesByName({ jvm: { flags } }).get("java.env")).toContain(" -Da=it'\\''s $(touch /pwned) ");
 });

@@ -22,42 +22,42 @@ import {
   isDisabled,
   disableServer,
   enableServer,
-  enableByHand,
-  enableWhileClosed,
+  formatEnableCommand,
+  enableWhilePortClosed,
   RENAMED_MYID,
 } from "../../../core/zookeeper/server/disable";
-import { shellHost } from "../shell";
+import { createShellHost } from "../shell";
 import { readShellText } from "../../../core/host/script";
 
-const host = shellHost("zk1");
-let folders: { dataDir: string; dataLogDir: string; alone: boolean };
+const host = createShellHost("zk1");
+let directories: { dataDir: string; dataLogDir: string; alone: boolean };
 let myid: string;
 beforeEach(() => {
   const root = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-keep-down-"));
-  folders = { dataDir: join(root, "data"), dataLogDir: join(root, "log"), alone: false };
-  for (const dir of [folders.dataDir, folders.dataLogDir])
+  directories = { dataDir: join(root, "data"), dataLogDir: join(root, "log"), alone: false };
+  for (const dir of [directories.dataDir, directories.dataLogDir])
     mkdirSync(join(dir, "version-2"), { recursive: true });
-  myid = join(folders.dataDir, "myid");
+  myid = join(directories.dataDir, "myid");
   writeFileSync(myid, "2\n");
 });
-afterEach(() => rmSync(join(folders.dataDir, ".."), { recursive: true }));
+afterEach(() => rmSync(join(directories.dataDir, ".."), { recursive: true }));
 
-const names = () => [...readdirSync(folders.dataDir), ...readdirSync(join(folders.dataLogDir, "version-2"))];
+const names = () => [...readdirSync(directories.dataDir), ...readdirSync(join(directories.dataLogDir, "version-2"))];
 
 test("renames a member's myid to a name that explains itself, and restores it unchanged", async () => {
-  expect(await isDisabled(host, folders)).toBe(false);
-  await disableServer(host, folders);
-  await disableServer(host, folders);
-  expect(await isDisabled(host, folders)).toBe(true);
+  expect(await isDisabled(host, directories)).toBe(false);
+  await disableServer(host, directories);
+  await disableServer(host, directories);
+  expect(await isDisabled(host, directories)).toBe(true);
   expect(names()).toEqual([
     "myid.stopped-by-pulumi-zookeeper.rename-to-myid-to-start",
     "version-2",
     NO_LOG_DIR,
     NO_LOG,
   ]);
-  await enableServer(host, folders);
-  await enableServer(host, folders);
-  expect(await isDisabled(host, folders)).toBe(false);
+  await enableServer(host, directories);
+  await enableServer(host, directories);
+  expect(await isDisabled(host, directories)).toBe(false);
   expect(names()).toEqual(["myid", "version-2"]);
   expect(readFileSync(myid, "utf8")).toBe("2\n");
 });
@@ -67,56 +67,56 @@ test.each([
   [
     "has a myid that cannot be renamed",
     false,
-    shellHost("zk1", 'mv() { [ "$2" != myid ] && command mv "$@"; }'),
+    createShellHost("zk1", 'mv() { [ "$2" != myid ] && command mv "$@"; }'),
   ],
-])("a server that %s gets an invalid log that explains how to enable it", async (_, alone, on) => {
-  const server = { ...folders, alone };
-  expect(await isDisabled(on, server)).toBe(false);
-  await disableServer(on, server);
-  expect(await isDisabled(on, server)).toBe(true);
-  const logs = join(folders.dataLogDir, "version-2");
+])("a server that %s gets an invalid log that explains how to enable it", async (_, alone, serverHost) => {
+  const server = { ...directories, alone };
+  expect(await isDisabled(serverHost, server)).toBe(false);
+  await disableServer(serverHost, server);
+  expect(await isDisabled(serverHost, server)).toBe(true);
+  const logs = join(directories.dataLogDir, "version-2");
   for (const notice of [NO_LOG, `${NO_LOG_DIR}/README`])
     expect(readFileSync(join(logs, notice), "utf8")).toContain(
-      `${enableByHand({ ...server, alone: true })}\n`,
+      `${formatEnableCommand({ ...server, alone: true })}\n`,
     );
   expect(readdirSync(logs).map(parseFileName)).toEqual([undefined, undefined]);
-  await enableServer(on, folders);
+  await enableServer(serverHost, directories);
   expect(names()).toEqual(["myid", "version-2"]);
 });
 
 test("the manual command for the operator enables a server too", async () => {
-  for (const server of [folders, { ...folders, alone: true }]) {
+  for (const server of [directories, { ...directories, alone: true }]) {
     await disableServer(host, server);
-    execFileSync("sh", ["-c", enableByHand(server)]);
+    execFileSync("sh", ["-c", formatEnableCommand(server)]);
     expect(names()).toEqual(["myid", "version-2"]);
   }
 });
 
 test("does not fail on a read-only disk, and reports the server as not disabled", async () => {
-  const full = shellHost("zk1", "mv() { return 1; }");
-  await disableServer(full, folders);
-  expect(await isDisabled(full, folders)).toBe(false);
+  const full = createShellHost("zk1", "mv() { return 1; }");
+  await disableServer(full, directories);
+  expect(await isDisabled(full, directories)).toBe(false);
 });
 
 test("keeps a myid that was written in the meantime, which does not enable the server", async () => {
-  await disableServer(host, folders);
+  await disableServer(host, directories);
   writeFileSync(myid, "3\n");
-  expect(await isDisabled(host, folders)).toBe(true);
-  await enableServer(host, folders);
+  expect(await isDisabled(host, directories)).toBe(true);
+  await enableServer(host, directories);
   expect(names()).toEqual(["myid", "version-2"]);
   expect(readFileSync(myid, "utf8")).toBe("3\n");
 });
 
 test("the notice is not written through a link", async () => {
-  const victim = join(folders.dataDir, "../shadow");
+  const victim = join(directories.dataDir, "../shadow");
   writeFileSync(victim, "root's own");
-  symlinkSync(victim, join(folders.dataLogDir, "version-2/.no-log"));
-  await disableServer(host, folders);
+  symlinkSync(victim, join(directories.dataLogDir, "version-2/.no-log"));
+  await disableServer(host, directories);
   expect(readFileSync(victim, "utf8")).toBe("root's own");
 });
 
-function runJob(command: string): void {
-  spawnSync("sh", ["-c", command], { cwd: join(folders.dataLogDir, "version-2") });
+function runCleanUpJob(command: string): void {
+  spawnSync("sh", ["-c", command], { cwd: join(directories.dataLogDir, "version-2") });
 }
 
 /** `-newermt` stands in for `-mtime`, as it would select a year from now. */
@@ -128,19 +128,19 @@ test.each([
   "find . -type f -delete",
   "rm -f log.* snapshot.*",
 ])("a server stays disabled after the clean-up job %s", async (job) => {
-  const server = { ...folders, alone: true };
+  const server = { ...directories, alone: true };
   await disableServer(host, server);
-  runJob(job);
+  runCleanUpJob(job);
   expect(await isDisabled(host, server)).toBe(true);
   await disableServer(host, server);
   expect(names()).toEqual(["myid", "version-2", NO_LOG_DIR, NO_LOG]);
 });
 
 test("a replicating server keeps only the link into /run, which also survives clean-up by age", async () => {
-  await disableServer(host, folders);
-  await enableWhileClosed({ host, port: 2181 }, folders);
-  runJob(REMOVE_WHAT_IS_OLD_NEXT_YEAR);
-  expect(await isDisabled(host, folders)).toBe(false);
+  await disableServer(host, directories);
+  await enableWhilePortClosed({ host, port: 2181 }, directories);
+  runCleanUpJob(REMOVE_WHAT_IS_OLD_NEXT_YEAR);
+  expect(await isDisabled(host, directories)).toBe(false);
   expect(names()).toEqual(["myid", "version-2", NO_LOG]);
 });
 

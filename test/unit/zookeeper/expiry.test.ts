@@ -2,16 +2,16 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { ensembleOf } from "../../../core/zookeeper/server/ensemble-of";
-import { readExpiryScript, restartFor, type Expiry } from "../../../core/zookeeper/server/expiry";
+import { toEnsemble } from "../../../core/zookeeper/server/ensemble-of";
+import { readExpiryScript, restartWithExpiry, type Expiry } from "../../../core/zookeeper/server/expiry";
 import { startScript } from "../../../core/zookeeper/server/start-server";
 import { awaitStopScript, stopScript } from "../../../core/zookeeper/server/stop-server";
 import { start, startStep } from "../../../core/zookeeper/steps/service/start";
 import { fakeDataDirectory } from "../data-files";
-import { contextOf, fakeEnsemble, FakeRuntime } from "../runtime";
-import { shellHost } from "../shell";
-import { answering, type State } from "./answering";
-import { ensemble as managedArgs } from "./samples";
+import { createTestContext, fakeEnsemble, FakeRuntime } from "../runtime";
+import { createShellHost } from "../shell";
+import { createFakeServerSocket, type FakeServerState } from "./answering";
+import { buildEnsembleArgs as managedArgs } from "./samples";
 import { resumeExpiry, resumeExpiryStep } from "../../../core/zookeeper/steps/service/resume-expiry";
 
 const FLAG = "-Dznode.container.checkIntervalMs=2147483647";
@@ -36,7 +36,7 @@ describe("the start script, in a real shell with a fake systemctl", () => {
       const { text, args } = startScript.render(params);
       return { text: text.replaceAll("/run/systemd/system", units), args };
     };
-    const startedWith = await shellHost("zk1", systemctl).exec(
+    const startedWith = await createShellHost("zk1", systemctl).exec(
       { ...startScript, render },
       {
         ...server,
@@ -73,29 +73,29 @@ describe("the start script, in a real shell with a fake systemctl", () => {
 
   test("passes the flag to a start command that is not a unit", async () => {
     const params = { ...server, startCommand: "printenv _JAVA_OPTIONS", suspendsExpiry: true };
-    expect(await shellHost("zk1").exec(startScript, params)).toContain(FLAG);
+    expect(await createShellHost("zk1").exec(startScript, params)).toContain(FLAG);
   });
 });
 
 test("the unit is known for an installed ensemble, and for a discovered one with commands of its own", () => {
   const supervisors = { zk1: { kind: "systemd", unit: "zk.service", restarts: true } } as const;
-  expect(fakeEnsemble("source", ["zk1"], { supervisors }).commandsOn("zk1").systemdUnit).toBe("zk.service");
-  expect(ensembleOf("target", managedArgs({ service: "systemd" })).commandsOn("zk-new1").systemdUnit).toBe(
+  expect(fakeEnsemble("source", ["zk1"], { supervisors }).getCommands("zk1").systemdUnit).toBe("zk.service");
+  expect(toEnsemble("target", managedArgs({ service: "systemd" })).getCommands("zk-new1").systemdUnit).toBe(
     "zookeeper.service",
   );
 });
 
 /** Sets up fake servers zk1, zk2, … that keep their role across a restart. The running servers start with `expiry`. */
-function setUp(states: readonly State[], expiry: Expiry) {
+function setUp(states: readonly FakeServerState[], expiry: Expiry) {
   const names = states.map((_, index) => `zk${index + 1}`);
-  const runtime = new FakeRuntime(names).having({ ensemble: (side) => fakeEnsemble(side, names) });
+  const runtime = new FakeRuntime(names).withArguments({ ensemble: (side) => fakeEnsemble(side, names) });
   const expiries = new Map<string, Expiry>();
   const restarted: string[] = [];
   for (const [index, state] of states.entries()) {
     const host = runtime.host(names[index]!);
     if (state !== "stopped") expiries.set(host.name, expiry);
     host.dial = async () =>
-      answering(!expiries.has(host.name) ? "stopped" : state === "stopped" ? "no quorum" : state);
+      createFakeServerSocket(!expiries.has(host.name) ? "stopped" : state === "stopped" ? "no quorum" : state);
     fakeDataDirectory(host)
       .on(stopScript, () => {
         expiries.delete(host.name);
@@ -120,12 +120,12 @@ test.each<[string, Expiry, boolean, true | undefined]>([
   const { runtime, ensemble, expiries } = setUp(["stopped"], "normal");
   const sums = { znodes: 5, digest: "1", aclDigest: "1", dataBytes: 0, sessions: 0, ephemerals: 0 };
   const distributed = { ...sums, name: "snapshot.1", sha256: "", zxid: "1", hasExpiring };
-  const context = contextOf(startStep(ensemble, { name: "zk1" }, { follows }), runtime);
+  const context = createTestContext(startStep(ensemble, { name: "zk1" }, { isReplicating: follows }), runtime);
   await start.handler.apply({ ...context, has: (id) => id === "distribute", result: () => distributed });
   expect(expiries.get("zk1")).toBe(expected);
 });
 
-test.each<[readonly State[], readonly string[]]>([
+test.each<[readonly FakeServerState[], readonly string[]]>([
   [
     ["leader", "follower", "follower"],
     ["zk2", "zk3", "zk1"],
@@ -142,20 +142,20 @@ test.each<[readonly State[], readonly string[]]>([
   [["leader", "follower", "stopped", "observer", "observer"], []],
 ])("resuming the expiry on %j restarts %j", async (states, expected) => {
   const { ensemble, restarted } = setUp(states, "suspended");
-  await restartFor(ensemble, "normal", () => undefined);
+  await restartWithExpiry(ensemble, "normal", () => undefined);
   expect(restarted).toEqual(expected);
 });
 
 test("a replicating ensemble is restarted even without a server to spare, since it has no clients", async () => {
   const { ensemble, restarted } = setUp(["leader", "follower", "stopped"], "normal");
-  await restartFor(ensemble, "suspended", () => undefined);
+  await restartWithExpiry(ensemble, "suspended", () => undefined);
   expect(restarted).toEqual(["zk2", "zk1"]);
 });
 
 test("restarts that would cost the quorum are postponed with a warning, and stay due", async () => {
   const { runtime, ensemble } = setUp(["leader", "follower", "stopped"], "suspended");
   const say = jest.fn();
-  const context = { ...contextOf(resumeExpiryStep(ensemble, ["zk1", "zk2"]), runtime), say };
+  const context = { ...createTestContext(resumeExpiryStep(ensemble, ["zk1", "zk2"]), runtime), log: say };
   await resumeExpiry.handler.apply(context);
   expect(await resumeExpiry.handler.observe({ ...context, applied: true })).toMatchObject({ done: true });
   expect(say.mock.calls).toEqual([

@@ -2,7 +2,7 @@
 import type { Host } from "../../../core/host/contract";
 import { checkSecurity } from "../../../core/zookeeper/security/check-own";
 import { JAAS } from "../../../core/zookeeper/config/settings";
-import { ensemble, hosts } from "./samples";
+import { buildEnsembleArgs, buildHostArgs } from "./samples";
 
 const MODULE = 'org.apache.zookeeper.server.auth.DigestLoginModule required username="peer" password="x";';
 const jaas = { path: "/etc/jaas.conf", text: `QuorumServer { ${MODULE} }; QuorumLearner { ${MODULE} };` };
@@ -18,8 +18,8 @@ test.each([
   ["3.9.4", { "fips-mode": false }, false],
   ["3.9.4", { "quorum.auth.enableSasl": false }, false],
 ])("%s with %j is refused: %s", async (version, more, isRefused) => {
-  const args = ensemble({
-    hosts: hosts([host.name], "192.0.2.21"),
+  const args = buildEnsembleArgs({
+    hosts: buildHostArgs([host.name], "192.0.2.21"),
     zooCfg: { "quorum.auth.enableSasl": true, ...more },
     jvm: { flags: [`${JAAS}=${jaas.path}`] },
     files: { jaas },

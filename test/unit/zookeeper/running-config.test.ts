@@ -5,22 +5,22 @@ import {
   type ProcessView,
 } from "../../../core/zookeeper/discovery/running-config";
 import { FakeHost } from "../runtime";
-import { ifKnown, whyUnknown } from "../../../core/engine/fact";
+import { getKnownValue, getUnknownReason } from "../../../core/engine/fact";
 import { fakeServerProcess } from "../sockets";
 
-function read(args: readonly string[], files: Readonly<Record<string, string>> = {}, view: ProcessView = {}) {
+function readFakeServerConfig(args: readonly string[], files: Readonly<Record<string, string>> = {}, view: ProcessView = {}) {
   const host = new FakeHost("zk1");
   fakeServerProcess(host, view);
   for (const [path, text] of Object.entries(files)) host.files.set(path, Buffer.from(text));
   return readRunningConfig(host, { pid: 7, args: ["java", ...args] });
 }
 
-async function started(config: string, files: Readonly<Record<string, string>>) {
-  return ifKnown(await read(["QuorumPeerMain", config], files))!;
+async function readConfigFile(config: string, files: Readonly<Record<string, string>>) {
+  return getKnownValue(await readFakeServerConfig(["QuorumPeerMain", config], files))!;
 }
 
 test("trailing whitespace is not part of a value", async () => {
-  const { path, entries } = await started("/etc/zoo.cfg", {
+  const { path, entries } = await readConfigFile("/etc/zoo.cfg", {
     "/etc/zoo.cfg": "dataDir=/data \nserver.1 = a:1:2\t\n",
   });
   expect(path).toBe("/etc/zoo.cfg");
@@ -28,7 +28,7 @@ test("trailing whitespace is not part of a value", async () => {
 });
 
 test("reads members from the dynamic file, and resolves a relative path in the server's working directory", async () => {
-  const { entries } = await started("conf/zoo.cfg", {
+  const { entries } = await readConfigFile("conf/zoo.cfg", {
     "/proc/7/cwd/conf/zoo.cfg": "dataDir=/data\ndynamicConfigFile=/conf/zoo.cfg.dynamic.100\n",
     "/conf/zoo.cfg.dynamic.100": "server.4=zk-new1:2888:3888:participant;2181\n",
   });
@@ -41,15 +41,15 @@ test("the configuration is absent if no server runs", async () => {
 });
 
 test("the file may have any name, and a path that leaves the server's working directory", async () => {
-  const { entries } = await started("../zookeeper.properties", {
+  const { entries } = await readConfigFile("../zookeeper.properties", {
     "/proc/7/cwd/../zookeeper.properties": "dataDir=/data\n",
   });
   expect(entries.get("dataDir")).toBe("/data");
 });
 
 test("reads a server that was started with a port and a directory instead of a file", async () => {
-  const config = ifKnown(
-    await read(["org.apache.zookeeper.server.ZooKeeperServerMain", "2181", "/data", "2000"]),
+  const config = getKnownValue(
+    await readFakeServerConfig(["org.apache.zookeeper.server.ZooKeeperServerMain", "2181", "/data", "2000"]),
   );
   expect(Object.fromEntries(config!.entries)).toEqual({
     clientPort: "2181",
@@ -60,20 +60,20 @@ test("reads a server that was started with a port and a directory instead of a f
 
 test("flags count as settings, also those from the environment, and the file wins", async () => {
   const flags = ["-Dzookeeper.skipACL=yes", "-Dzookeeper.snapCount=1", "QuorumPeerMain", "/zoo.cfg"];
-  const config = ifKnown(
-    await read(flags, { "/zoo.cfg": "dataDir=/d\nsnapCount=2" }, { optionsBefore: ["-Djute.maxbuffer=9"] }),
+  const config = getKnownValue(
+    await readFakeServerConfig(flags, { "/zoo.cfg": "dataDir=/d\nsnapCount=2" }, { optionsBefore: ["-Djute.maxbuffer=9"] }),
   )!;
   expect(Object.fromEntries(config.entries)).toEqual({ skipACL: "yes", snapCount: "2", dataDir: "/d" });
   expect(config.properties.get("jute.maxbuffer")).toBe("9");
 });
 
 test("the configuration is unknown if the server writes its log outside the configured directory", async () => {
-  const config = await read(
+  const config = await readFakeServerConfig(
     ["QuorumPeerMain", "/zoo.cfg"],
     { "/zoo.cfg": "dataDir=/d" },
     { strayLog: "/e/version-2/log.1" },
   );
-  expect(whyUnknown(config)).toContain("writes /e/version-2/log.1");
+  expect(getUnknownReason(config)).toContain("writes /e/version-2/log.1");
 });
 
 test.each<[string, Record<string, string>]>([
@@ -82,7 +82,7 @@ test.each<[string, Record<string, string>]>([
   ["cannot be parsed", { "/zoo.cfg": "dataDir=/data\\uXY" }],
   ["names a dynamic file that is gone", { "/zoo.cfg": "dataDir=/data\ndynamicConfigFile=/zoo.cfg.dynamic" }],
 ])("a file that %s is unreadable, not empty", async (_, files) => {
-  expect(whyUnknown(await read(["QuorumPeerMain", "/zoo.cfg"], files))).toContain("/zoo.cfg");
+  expect(getUnknownReason(await readFakeServerConfig(["QuorumPeerMain", "/zoo.cfg"], files))).toContain("/zoo.cfg");
 });
 
 test("the script's output is parsed, including the kernel's format for routes", () => {
@@ -92,7 +92,7 @@ test("the script's output is parsed, including the kernel's format for routes", 
   ].join("\n");
   expect(inspectProcessScript.parse({ code: 0, stdout, stderr: "" })).toEqual({
     dataDir: "/my data",
-    hiddenFolders: ["dataLogDir"],
+    hiddenDirectories: ["dataLogDir"],
     strayLog: "/e/version-2/log.1",
     optionsBefore: ["-Da=1"],
     optionsAfter: ["-Db=2"],

@@ -3,25 +3,25 @@ import type { EnsembleArgs } from "../../../core/zookeeper/config/args";
 import type { EnsembleInput } from "../inputs";
 import type { Mode } from "../../../core/zookeeper/protocol/four-letter-words";
 import { ensembleSchema } from "../../../core/zookeeper/config/args";
-import type { SeenServer, ServerFacts } from "../../../core/zookeeper/observation/observe";
+import type { ObservedServer, ServerFacts } from "../../../core/zookeeper/observation/observe";
 import type { Ensemble } from "../../../core/zookeeper/server/ensemble";
 import { completeEnsemble } from "../../../core/zookeeper/discovery/complete";
-import { ABSENT, known } from "../../../core/engine/fact";
+import { ABSENT, knownFact } from "../../../core/engine/fact";
 
 export const SHA512 = "ab".repeat(64);
 
 /** Builds hosts with the given names and consecutive addresses that begin at `first`. */
-export function hosts(names: readonly string[], first: string) {
+export function buildHostArgs(names: readonly string[], first: string) {
   const [prefix, last] = [first.replace(/\d+$/, ""), Number(/\d+$/.exec(first)?.[0])];
   return Object.fromEntries(
-    names.map((name, at) => [name, { connection: { host: `${prefix}${last + at}` } }]),
+    names.map((name, index) => [name, { connection: { host: `${prefix}${last + index}` } }]),
   );
 }
 
-export const NEW_HOSTS = hosts(["zk-new1", "zk-new2", "zk-new3"], "10.0.0.21");
-export const OLD_HOSTS = hosts(["zk-old1", "zk-old2", "zk-old3"], "10.0.0.11");
+export const NEW_HOSTS = buildHostArgs(["zk-new1", "zk-new2", "zk-new3"], "10.0.0.21");
+export const OLD_HOSTS = buildHostArgs(["zk-old1", "zk-old2", "zk-old3"], "10.0.0.11");
 
-export function ensembleInput(change: Partial<EnsembleInput> = {}): EnsembleInput {
+export function buildEnsembleInput(change: Partial<EnsembleInput> = {}): EnsembleInput {
   return {
     hosts: NEW_HOSTS,
     distribution: { path: "/srv/apache-zookeeper-3.7.1-bin.tar.gz", sha512: SHA512 },
@@ -29,11 +29,11 @@ export function ensembleInput(change: Partial<EnsembleInput> = {}): EnsembleInpu
   };
 }
 
-export function ensemble(change: Partial<EnsembleInput> = {}): EnsembleArgs {
-  return completeEnsemble(ensembleSchema.parse(ensembleInput(change)));
+export function buildEnsembleArgs(change: Partial<EnsembleInput> = {}): EnsembleArgs {
+  return completeEnsemble(ensembleSchema.parse(buildEnsembleInput(change)));
 }
 
-export const existing = {
+export const EXISTING_ENSEMBLE = {
   hosts: OLD_HOSTS,
   dataDir: "/var/lib/zookeeper",
   start: "zkServer.sh start",
@@ -41,16 +41,16 @@ export const existing = {
 };
 
 /** Builds the facts of a serving server of `side`, with `change` applied. */
-export function serving(
+export function buildServingFacts(
   side: Ensemble,
   name: string,
   mode: Mode,
-  change: Partial<SeenServer> = {},
+  change: Partial<ObservedServer> = {},
 ): ServerFacts {
-  const server = side.servers.find((one) => one.name === name)!;
-  const seen: SeenServer = {
-    process: known({ pid: 4711, args: ["java"] }),
-    config: configOf({}),
+  const server = side.servers.find((candidate) => candidate.name === name)!;
+  const seen: ObservedServer = {
+    process: knownFact({ pid: 4711, args: ["java"] }),
+    config: buildRunningConfig({}),
     supervisor: ABSENT,
     answer: { kind: "serving", mode, version: "3.4.14", zxid: 0x100000005n, nodeCount: 4 },
     snapshots: [],
@@ -61,12 +61,12 @@ export function serving(
 }
 
 /** Builds the observed configuration of a server that runs with these zoo.cfg entries. */
-export function configOf(entries: Readonly<Record<string, string>>, path?: string): SeenServer["config"] {
-  const { dataDir = existing.dataDir, dataLogDir = dataDir } = entries;
-  return known({
+export function buildRunningConfig(entries: Readonly<Record<string, string>>, path?: string): ObservedServer["config"] {
+  const { dataDir = EXISTING_ENSEMBLE.dataDir, dataLogDir = dataDir } = entries;
+  return knownFact({
     path,
     entries: new Map(Object.entries(entries)),
     properties: new Map(),
-    folders: { dataDir, dataLogDir },
+    directories: { dataDir, dataLogDir },
   });
 }

@@ -1,9 +1,9 @@
 /** Tests the parsers for JAAS files, keytabs and client port settings. */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { clientPortsIn } from "../../../core/zookeeper/config/client-ports";
-import { formatJaas, parseJaas, usersOf } from "../../../core/zookeeper/security/jaas";
-import { principalsIn } from "../../../core/zookeeper/security/keytab";
+import { parseClientPorts } from "../../../core/zookeeper/config/client-ports";
+import { formatJaas, parseJaas, listDigestUsers } from "../../../core/zookeeper/security/jaas";
+import { listKeytabPrincipals } from "../../../core/zookeeper/security/keytab";
 import { QUORUM_LOGIN } from "../../../core/zookeeper/security/quorum-login-class";
 
 test("parses a JAAS file with comments, and with punctuation in a password", () => {
@@ -14,7 +14,7 @@ test("parses a JAAS file with comments, and with punctuation in a password", () 
     Client { b.Krb5LoginModule sufficient; };`);
   expect([...sections.keys()]).toEqual(["Server", "Client"]);
   const server = sections.get("Server")!;
-  expect(Object.fromEntries(usersOf(server))).toEqual({ app: 'p//w;{="}', other: "plain" });
+  expect(Object.fromEntries(listDigestUsers(server))).toEqual({ app: 'p//w;{="}', other: "plain" });
   expect(parseJaas(formatJaas("Again", server)).get("Again")).toEqual(server);
 });
 
@@ -25,7 +25,7 @@ test("parses a keytab with a deleted entry, and rejects a truncated keytab and o
     Buffer.of(0, 0, 0, entry.length),
     entry,
   ]);
-  expect([keytab, keytab.subarray(0, 18), Buffer.from("text"), Buffer.of()].map(principalsIn)).toEqual([
+  expect([keytab, keytab.subarray(0, 18), Buffer.from("text"), Buffer.of()].map(listKeytabPrincipals)).toEqual([
     ["zk/h@R"],
     undefined,
     undefined,
@@ -52,7 +52,7 @@ test.each([
   ],
   [{}, undefined],
 ])("parses the client ports of %j", (entries, ports) => {
-  expect(clientPortsIn(new Map(Object.entries(entries)), "1")).toEqual(ports);
+  expect(parseClientPorts(new Map(Object.entries(entries)), "1")).toEqual(ports);
 });
 
 test("the embedded class was compiled from QuorumLogin.java: if not, run npm run quorum-login", () => {

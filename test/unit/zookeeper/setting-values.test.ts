@@ -4,9 +4,9 @@ import {
   isEnabled,
   readInteger,
 } from "../../../core/zookeeper/config/setting-values";
-import { propertiesIn } from "../../../core/zookeeper/config/settings";
+import { parseJvmProperties } from "../../../core/zookeeper/config/settings";
 
-const only = (key: string, value: string | undefined) => new Map(value === undefined ? [] : [[key, value]]);
+const makeSettings = (key: string, value: string | undefined) => new Map(value === undefined ? [] : [[key, value]]);
 
 test.each([
   ["extendedTypesEnabled", "True", true],
@@ -20,7 +20,7 @@ test.each([
   ["skipACL", "true", false],
   ["kerberos.removeHostFromPrincipal", "True", false],
 ] as const)("the switch %s=%s is %s", (key, value, expected) => {
-  expect(isEnabled(only(key, value), key)).toBe(expected);
+  expect(isEnabled(makeSettings(key, value), key)).toBe(expected);
 });
 
 test.each([
@@ -33,11 +33,11 @@ test.each([
   ["maxClientCnxns", "0100", 100],
   ["maxClientCnxns", undefined, 60],
 ] as const)("the integer %s=%s is %s", (key, value, expected) => {
-  expect(readInteger(only(key, value), key)).toBe(expected);
+  expect(readInteger(makeSettings(key, value), key)).toBe(expected);
 });
 
 test("a JVM flag does not set what ZooKeeper reads only from zoo.cfg", () => {
   const keys = ["sslQuorum", "quorum.auth.serverRequireSasl", "client.portUnification"];
-  const { entries } = propertiesIn(keys.map((key) => `-Dzookeeper.${key}=true`));
+  const { entries } = parseJvmProperties(keys.map((key) => `-Dzookeeper.${key}=true`));
   expect([...entries.keys()]).toEqual(["client.portUnification"]);
 });

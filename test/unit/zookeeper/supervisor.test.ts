@@ -6,28 +6,28 @@ import { once } from "node:events";
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { ifKnown } from "../../../core/engine/fact";
-import { commandsOf, supervisorOf } from "../../../core/zookeeper/discovery/supervisor";
-import { shellHost } from "../shell";
+import { getKnownValue } from "../../../core/engine/fact";
+import { buildSupervisorCommands, findSupervisor } from "../../../core/zookeeper/discovery/supervisor";
+import { createShellHost } from "../shell";
 
-let folder: string;
+let directory: string;
 let running: ChildProcess | undefined;
-beforeEach(() => (folder = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-supervisor-"))));
+beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-supervisor-"))));
 afterEach(() => {
   running?.stdin?.end();
   running = undefined;
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 /**
  * Starts a parent process called `name` with one child, which exits when its input is closed. Returns the child's pid.
  */
-async function startUnder(name: string, env: NodeJS.ProcessEnv = {}): Promise<number> {
-  const program = join(folder, name);
+async function startChildProcess(name: string, env: NodeJS.ProcessEnv = {}): Promise<number> {
+  const program = join(directory, name);
   writeFileSync(program, "#!/bin/sh\nexec 3<&0\ncat <&3 & echo $!\nwait\n");
   chmodSync(program, 0o755);
   running = spawn(program, {
-    cwd: folder,
+    cwd: directory,
     env: { ...process.env, ...env },
     stdio: ["pipe", "pipe", "inherit"],
   });
@@ -36,29 +36,29 @@ async function startUnder(name: string, env: NodeJS.ProcessEnv = {}): Promise<nu
 }
 
 test("recognizes runit and supervisord by the parent process", async () => {
-  const host = shellHost("zk1", "stat() { echo owner=root; }");
-  const runit = await supervisorOf(host, await startUnder("runsv"));
-  expect(commandsOf(ifKnown(runit)!).stop).toBe(`sv stop ${folder}`);
+  const host = createShellHost("zk1", "stat() { echo owner=root; }");
+  const runit = await findSupervisor(host, await startChildProcess("runsv"));
+  expect(buildSupervisorCommands(getKnownValue(runit)!).stop).toBe(`sv stop ${directory}`);
   running?.stdin?.end();
   const names = { SUPERVISOR_GROUP_NAME: "zk", SUPERVISOR_PROCESS_NAME: "server" };
-  const supervisord = await supervisorOf(host, await startUnder("supervisord", names));
-  expect(commandsOf(ifKnown(supervisord)!).stop).toBe("supervisorctl stop zk:server");
+  const supervisord = await findSupervisor(host, await startChildProcess("supervisord", names));
+  expect(buildSupervisorCommands(getKnownValue(supervisord)!).stop).toBe("supervisorctl stop zk:server");
 });
 
 test("a process that a user's shell has started has no supervisor", async () => {
-  expect(await supervisorOf(shellHost("zk1"), await startUnder("sh-of-a-user"))).toEqual({ state: "absent" });
+  expect(await findSupervisor(createShellHost("zk1"), await startChildProcess("sh-of-a-user"))).toEqual({ state: "absent" });
 });
 
 test("a name that could be taken for an option or a command is never used", async () => {
   const names = { SUPERVISOR_GROUP_NAME: "zk; reboot", SUPERVISOR_PROCESS_NAME: "server" };
-  const found = await supervisorOf(shellHost("zk1"), await startUnder("supervisord", names));
+  const found = await findSupervisor(createShellHost("zk1"), await startChildProcess("supervisord", names));
   expect(found.state).toBe("unknown");
 });
 
 test("the commands of a supervisor that a user runs have only that user's rights", async () => {
-  const host = shellHost("zk1", "stat() { echo owner=mallory; }");
-  const runit = await supervisorOf(host, await startUnder("runsv"));
-  expect(commandsOf(ifKnown(runit)!).start).toBe(`runuser -u mallory -- sv start ${folder}`);
+  const host = createShellHost("zk1", "stat() { echo owner=mallory; }");
+  const runit = await findSupervisor(host, await startChildProcess("runsv"));
+  expect(buildSupervisorCommands(getKnownValue(runit)!).start).toBe(`runuser -u mallory -- sv start ${directory}`);
 });
 
 describe("a systemd unit, with a fake /proc and a fake systemctl", () => {
@@ -68,24 +68,24 @@ describe("a systemd unit, with a fake /proc and a fake systemctl", () => {
   /** The first process is the unit's main process. */
   async function findStopCommand(processes: readonly Process[], cgroup = "/system.slice/app.service") {
     for (const [pid, parent, program] of processes) {
-      const entry = join(folder, "proc", String(pid));
+      const entry = join(directory, "proc", String(pid));
       mkdirSync(entry, { recursive: true });
       writeFileSync(join(entry, "status"), `PPid:\t${parent}\n`);
       writeFileSync(join(entry, "cgroup"), `0::${cgroup}\n`);
-      writeFileSync(join(folder, program), "");
-      symlinkSync(join(folder, program), join(entry, "exe"));
+      writeFileSync(join(directory, program), "");
+      symlinkSync(join(directory, program), join(entry, "exe"));
     }
     const fakes = `systemctl() { printf 'MainPID=${processes[0]?.[0]}\\nRestart=no\\n'; }; docker() { echo false /db no; }`;
-    const host = shellHost("zk1", fakes);
+    const host = createShellHost("zk1", fakes);
     const runInShell = host.fallback;
     const redirect = (text: string) =>
-      text.replaceAll("/proc/", `${folder}/proc/`).replace("/run/systemd/system", "/");
+      text.replaceAll("/proc/", `${directory}/proc/`).replace("/run/systemd/system", "/");
     host.fallback = (script, params, options) => {
       const { text, args } = script.render(params);
       return runInShell({ ...script, render: () => ({ text: redirect(text), args }) }, params, options);
     };
-    const supervisor = await supervisorOf(host, SERVER_PID);
-    return supervisor.state === "known" ? commandsOf(supervisor.value).stop : supervisor.state;
+    const supervisor = await findSupervisor(host, SERVER_PID);
+    return supervisor.state === "known" ? buildSupervisorCommands(supervisor.value).stop : supervisor.state;
   }
 
   // prettier-ignore
@@ -109,8 +109,8 @@ describe("a systemd unit, with a fake /proc and a fake systemctl", () => {
 
   test("a user's own cgroup is not taken for root's container", async () => {
     const cgroup = `/user.slice/user-1000.slice/user@1000.service/docker-${"a".repeat(64)}.scope`;
-    mkdirSync(join(folder, "proc/20/ns"), { recursive: true });
-    symlinkSync("pid:[2]", join(folder, "proc/20/ns/pid"));
+    mkdirSync(join(directory, "proc/20/ns"), { recursive: true });
+    symlinkSync("pid:[2]", join(directory, "proc/20/ns/pid"));
     // prettier-ignore
     expect(await findStopCommand([[10, 1, "systemd"], [20, 10, "java"]], cgroup)).toBe("absent");
   });

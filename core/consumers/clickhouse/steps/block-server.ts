@@ -1,16 +1,16 @@
 /** Blocks a running server's connections to an ensemble that is serving. Inserts wait, while SELECTs continue. */
 import { z } from "zod";
-import { isTakenOut, MigrationError } from "../../../engine/errors";
+import { isRemovedHostError, MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { sideParam } from "../../../zookeeper/steps/definition/define-step";
 import { runServiceCommand } from "../../steps/service";
-import { serverOf } from "../asked-server";
-import { addBlock, isBlocked, removeBlock, type Block } from "../block";
-import { connected } from "../../connected";
+import { toClickHouseServer } from "../asked-server";
+import { addBlock, isBlocked, removeBlock, type FirewallBlock } from "../block";
+import { observeEnsembleConnections } from "../../connected";
 import type { ReplicaServerFacts } from "../observe";
 import { query } from "../query";
-import { isStopped } from "./stop-server";
+import { observeServerStopped } from "./stop-server";
 import { defineClickHouseStep, type Context, type Subject } from "./define";
 
 /** `uid` is the user that ClickHouse runs as. */
@@ -34,32 +34,32 @@ export const blockServer = defineClickHouseStep({
     return { action: `block ${connections} (firewall)`, undo: `unblock ${connections}` };
   },
   async observe(context) {
-    return (await isBlocked(blockOf(context)))
-      ? disconnected(context)
+    return (await isBlocked(toBlock(context)))
+      ? observeDisconnected(context)
       : { done: false, found: "no firewall rules" };
   },
   async apply(context) {
     const { uid, side } = context.params;
-    await addBlock(blockOf(context), uid, context.runtime.ensemble(side).addresses);
+    await addBlock(toBlock(context), uid, context.runtime.ensemble(side).addresses);
     // Any ZooKeeper request makes the blocked connection fail immediately. The query's result is irrelevant.
-    await query(serverOf(context), "SELECT count() FROM system.zookeeper WHERE path = '/'", 250).catch(
+    await query(toClickHouseServer(context), "SELECT count() FROM system.zookeeper WHERE path = '/'", 250).catch(
       (error: unknown) => {
         if (!(error instanceof MigrationError)) throw error;
       },
     );
-    await waitFor(() => disconnected(context), { timeoutMs: DISCONNECT_TIMEOUT_MS });
+    await waitFor(() => observeDisconnected(context), { timeoutMs: DISCONNECT_TIMEOUT_MS });
   },
   async undo(context) {
     const { host, consumer } = context;
-    await removeBlock(blockOf(context));
+    await removeBlock(toBlock(context));
     // If a reboot cleared the rules, the server was stopped instead and must be started again.
-    if ((await isStopped(context)).done) await runServiceCommand(host, consumer.restart);
+    if ((await observeServerStopped(context)).done) await runServiceCommand(host, consumer.restart);
   },
-  canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
+  canSkipUndo: async ({ step }, failure) => isRemovedHostError(failure, step.host),
 });
 
-async function disconnected({ host, runtime, params: { side, uid } }: Context<Params>): Promise<Observation> {
-  const { isFrom, found } = await connected(
+async function observeDisconnected({ host, runtime, params: { side, uid } }: Context<Params>): Promise<Observation> {
+  const { isFrom, found } = await observeEnsembleConnections(
     host,
     { from: runtime.ensemble(side), to: { addresses: [] } },
     uid,
@@ -67,6 +67,6 @@ async function disconnected({ host, runtime, params: { side, uid } }: Context<Pa
   return { done: !isFrom, found: isFrom ? `still ${found}` : "blocked" };
 }
 
-function blockOf({ host, runtime: { migration }, consumer, params: { side } }: Context<Params>): Block {
+function toBlock({ host, runtime: { migration }, consumer, params: { side } }: Context<Params>): FirewallBlock {
   return { host, migration, consumer: consumer.name, side };
 }

@@ -4,18 +4,18 @@
  * the evidence.
  */
 import { z } from "zod";
-import { namesOf } from "../../../arguments/hosts";
-import { NeedsDecision } from "../../../engine/advice";
+import { listHostNames } from "../../../arguments/hosts";
+import { DecisionRequiredError } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
-import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
-import { ensureServerIsDown, downId } from "./ensure-server-is-down";
+import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
+import { ensureServerIsDown, getDownStepId } from "./ensure-server-is-down";
 import { defineClickHouseStep, type Subject } from "./define";
 
 export function checkNoneWasStartedStep(subject: Subject): Step {
   const { name, hosts } = subject.consumer;
   return checkNoneWasStarted.step(subject, {
     id: `${name} stayed down`,
-    host: namesOf(hosts)[0],
+    host: listHostNames(hosts)[0],
     params: {},
   });
 }
@@ -25,14 +25,14 @@ export const checkNoneWasStarted = defineClickHouseStep({
   role: "check",
   params: z.object({}),
   describe: () => ({ action: "no server was started since the fence" }),
-  observe: runsOnce("all were down", "not checked yet"),
+  observe: alwaysApply("all were down", "not checked yet"),
   async apply({ consumer, result }) {
-    const started = namesOf(consumer.hosts).flatMap((name) => {
-      const { ranOn } = result(ensureServerIsDown, downId(name));
+    const started = listHostNames(consumer.hosts).flatMap((name) => {
+      const { ranOn } = result(ensureServerIsDown, getDownStepId(name));
       return ranOn === undefined ? [] : [`${name} (${ranOn})`];
     });
     if (started.length === 0) return;
-    throw new NeedsDecision(
+    throw new DecisionRequiredError(
       "clickhouse-started-while-fenced",
       `${started.join(", ")} was started after it was fenced, as by its host's boot: found it running on the ` +
         "abandoned ensemble, which keeps serving; expected it down. Its writes since then are not on the " +

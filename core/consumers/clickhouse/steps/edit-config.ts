@@ -5,19 +5,19 @@ import type { ConfigFile } from "../../config-files";
 import type { HostContext } from "../../driver";
 import { defineEditStep } from "../../steps/config-file";
 import { clickhouseSchema, type ClickHouseArgs } from "../args";
-import { serverOf } from "../asked-server";
-import { checkEditable, noPlace } from "../check-configuration";
-import { configFileOf } from "../config-file";
+import { toClickHouseServer } from "../asked-server";
+import { checkEditable, nodesNotFoundProblem } from "../check-configuration";
+import { toConfigFile } from "../config-file";
 import { readConfiguration } from "../configuration";
 import type { ClickHouseFacts, ReplicaServerFacts } from "../observe";
-import { reload } from "../query";
-import { reloadsZooKeeper } from "../version";
+import { reloadConfig } from "../query";
+import { canReloadZooKeeper } from "../version";
 import type { Subject } from "./define";
 
 export function editConfigStep(subject: Subject, server: ReplicaServerFacts): Step {
   const { name, version } = server;
-  const loads = version === undefined ? "unknown" : reloadsZooKeeper(version) ? "atOnce" : "atStart";
-  return editConfig.step(withPaths(subject, server), {
+  const loads = version === undefined ? "unknown" : canReloadZooKeeper(version) ? "atOnce" : "atStart";
+  return editConfig.step(addShownPaths(subject, server), {
     id: `edit ${name}`,
     host: name,
     params: { loads },
@@ -29,29 +29,29 @@ export function editConfigStep(subject: Subject, server: ReplicaServerFacts): St
 
 export const editConfig = defineEditStep("ck.edit", {
   schema: clickhouseSchema,
-  configFiles,
+  configFiles: listConfigFiles,
   formatFiles,
   // A failure is ignored here, because the reconnect step repeats the reload and reports the error.
-  loadNow: (context) => reload(serverOf(context)),
+  loadNow: (context) => reloadConfig(toClickHouseServer(context)),
 });
 
 /**
  * @throws Refusal if called from a step and no file is found or any file is uneditable; nothing is edited in that case
  */
-export async function configFiles(
+export async function listConfigFiles(
   context: HostContext<ClickHouseArgs, ClickHouseFacts>,
 ): Promise<ConfigFile[]> {
   const { name } = context.host;
   const observed = context.facts?.servers.find((server) => server.name === name);
-  if (observed) return observed.configuration?.edited.map(configFileOf) ?? [];
+  if (observed) return observed.configuration?.edited.map(toConfigFile) ?? [];
   const configured = { name, configuration: await readConfiguration(context) };
   const { edited } = configured.configuration;
-  const problems = edited.length === 0 ? [noPlace(configured, "migration")] : checkEditable(configured);
+  const problems = edited.length === 0 ? [nodesNotFoundProblem(configured, "migration")] : checkEditable(configured);
   if (problems.length > 0) throw new Refusal(problems);
-  return edited.map(configFileOf);
+  return edited.map(toConfigFile);
 }
 
-export function withPaths(subject: Subject, { configuration }: ReplicaServerFacts) {
+export function addShownPaths(subject: Subject, { configuration }: ReplicaServerFacts) {
   return { ...subject, shown: configuration?.edited.map(({ path }) => path).join(", ") || undefined };
 }
 

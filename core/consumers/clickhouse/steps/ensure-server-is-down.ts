@@ -13,11 +13,11 @@ import {
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
 import { runServiceCommand } from "../../steps/service";
 import { isBlocked } from "../block";
-import { connected } from "../../connected";
+import { observeEnsembleConnections } from "../../connected";
 import type { ReplicaServerFacts } from "../observe";
-import { reloadsZooKeeper } from "../version";
-import { reconnectId } from "./reconnect";
-import { isStopped } from "./stop-server";
+import { canReloadZooKeeper } from "../version";
+import { getReconnectStepId } from "./reconnect";
+import { observeServerStopped } from "./stop-server";
 import { defineClickHouseStep, type Context, type Subject } from "./define";
 
 const params = z.object({
@@ -37,14 +37,14 @@ export function ensureServerIsDownStep(
   since?: string,
 ): Step {
   return ensureServerIsDown.step(subject, {
-    id: downId(name),
+    id: getDownStepId(name),
     host: name,
-    params: { since, mayBeBlocked: reloadsZooKeeper(version) },
-    holdsUntil: reconnectId(name),
+    params: { since, mayBeBlocked: canReloadZooKeeper(version) },
+    holdsUntil: getReconnectStepId(name),
   });
 }
 
-export function downId(server: string): string {
+export function getDownStepId(server: string): string {
   return `clickhouse ${server} is down`;
 }
 
@@ -57,38 +57,38 @@ export const ensureServerIsDown = defineClickHouseStep({
     action: `make sure that ClickHouse is ${step.params.mayBeBlocked ? "still fenced" : "stopped"}`,
   }),
   async observe(context) {
-    const observation = await isFenced(context);
-    return observation.done ? { ...observation, result: await resultOf(context) } : observation;
+    const observation = await observeFenced(context);
+    return observation.done ? { ...observation, result: await readResult(context) } : observation;
   },
   async apply(context) {
     const { host, consumer, runtime } = context;
-    const { done: isOnJoined, found } = await connected(host, context);
-    if (!isOnJoined) await recordUnexpectedStart(runtime, serverOf(context), found);
+    const { done: isOnJoined, found } = await observeEnsembleConnections(host, context);
+    if (!isOnJoined) await recordUnexpectedStart(runtime, toStoppedServer(context), found);
     await runServiceCommand(host, consumer.stop);
-    return resultOf(context);
+    return readResult(context);
   },
 });
 
-async function isFenced(context: Context<Params>): Promise<Observation<never>> {
+async function observeFenced(context: Context<Params>): Promise<Observation<never>> {
   const {
     host,
     runtime: { migration },
     consumer: { name: consumer },
     from: { side },
   } = context;
-  const stopped = await isStopped(context);
+  const stopped = await observeServerStopped(context);
   if (stopped.done || !context.params.mayBeBlocked) return stopped;
   if (await isBlocked({ host, migration, consumer, side })) return { done: true, found: "blocked" };
   // An earlier attempt may already have repointed the server and removed its rules.
-  const { done, found } = await connected(host, context);
+  const { done, found } = await observeEnsembleConnections(host, context);
   return { done, found };
 }
 
-async function resultOf(context: Context<Params>): Promise<z.output<typeof result>> {
-  const starts = await readUnexpectedStarts(context.runtime, serverOf(context));
+async function readResult(context: Context<Params>): Promise<z.output<typeof result>> {
+  const starts = await readUnexpectedStarts(context.runtime, toStoppedServer(context));
   return starts ? { ranOn: starts.on.join(", then ") } : {};
 }
 
-function serverOf({ host, consumer, params: { since } }: Context<Params>): StoppedConsumerServer {
+function toStoppedServer({ host, consumer, params: { since } }: Context<Params>): StoppedConsumerServer {
   return { host: host.name, consumer: consumer.name, since };
 }

@@ -5,29 +5,29 @@
 import { z } from "zod";
 import { Refusal, MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
-import { orNotYet, waitFor } from "../../../engine/wait";
-import { serverOf } from "../asked-server";
-import { isBlocked, removeBlock, type Block } from "../block";
-import { formatNodes, sidesOfNodes } from "../config-file";
-import { connected } from "../../connected";
-import { elementOf, readLoaded, readSessions, type Loaded } from "../loaded";
+import { observeToleratingErrors, waitFor } from "../../../engine/wait";
+import { toClickHouseServer } from "../asked-server";
+import { isBlocked, removeBlock, type FirewallBlock } from "../block";
+import { formatNodes, createNodeClassifier } from "../config-file";
+import { observeEnsembleConnections } from "../../connected";
+import { toElementPath, readLoadedConfig, readSessions, type LoadedConfig } from "../loaded";
 import type { ReplicaServerFacts } from "../observe";
-import { query, reload, type ClickHouseServer } from "../query";
-import { readVersion, reloadsZooKeeper } from "../version";
+import { query, reloadConfig, type ClickHouseServer } from "../query";
+import { readVersion, canReloadZooKeeper } from "../version";
 import { runServiceCommand, SERVICE_TIMEOUT_MS } from "../../steps/service";
 import { defineClickHouseStep, type Context, type Subject } from "./define";
 
 export function reconnectStep(subject: Subject, { name, version }: ReplicaServerFacts): Step {
   return reconnect.step(subject, {
-    id: reconnectId(name),
+    id: getReconnectStepId(name),
     host: name,
-    params: { canReload: version === undefined ? undefined : reloadsZooKeeper(version) },
+    params: { canReload: version === undefined ? undefined : canReloadZooKeeper(version) },
     pointOfNoReturn: true,
     startsAgain: true,
   });
 }
 
-export function reconnectId(server: string): string {
+export function getReconnectStepId(server: string): string {
   return `repoint ${server}`;
 }
 
@@ -41,9 +41,9 @@ export const reconnect = defineClickHouseStep({
   /** `canReload` is absent if the version was unknown at planning time. The step then queries the version again. */
   params: z.object({ canReload: z.boolean().optional() }),
   describe({ consumer: { fence, restart }, to, params: { canReload } }) {
-    const runs = fence === "readOnly";
-    const either = runs && canReload === undefined ? "reload the configuration, or before 20.10 " : "";
-    const brief = runs && canReload ? "reload the configuration" : `${either}restart (${restart})`;
+    const isRunning = fence === "readOnly";
+    const either = isRunning && canReload === undefined ? "reload the configuration, or before 20.10 " : "";
+    const brief = isRunning && canReload ? "reload the configuration" : `${either}restart (${restart})`;
     return {
       action: `${brief}, connected to the ${to.side === "source" ? "old" : "new"} servers only`,
       brief,
@@ -54,27 +54,27 @@ export const reconnect = defineClickHouseStep({
     if (context.params.canReload && !context.applied && !context.has(context.step.id))
       return { done: false, found: "not reloaded yet" };
     const [observation, ...blocked] = await Promise.all([
-      works(context),
-      ...Object.values(blocksOf(context)).map(isBlocked),
+      observeReconnected(context),
+      ...Object.values(toBlocks(context)).map(isBlocked),
     ]);
     if (!observation.done || !blocked.includes(true)) return observation;
     return { done: false, found: `${observation.found}; its host still has the firewall block` };
   },
   async apply(context) {
-    const server = serverOf(context);
-    const blocks = blocksOf(context);
-    const [version, { done: runs }] = await Promise.all([
+    const server = toClickHouseServer(context);
+    const blocks = toBlocks(context);
+    const [version, { done: isRunning }] = await Promise.all([
       readVersion(server),
-      answers(server),
+      observeResponding(server),
       removeBlock(blocks.to),
     ]);
     // A server that the fence has stopped cannot reload, so it is restarted.
-    const reloads = runs && reloadsZooKeeper(version);
-    await (reloads ? reloadUntilItWorks(context) : restartServer(context));
+    const reloads = isRunning && canReloadZooKeeper(version);
+    await (reloads ? reloadUntilReconnected(context) : restartServer(context));
     const { done } = reloads
       ? { done: true }
-      : await waitFor(() => works(context), { timeoutMs: CONNECT_TIMEOUT_MS });
-    await (done ? removeBlock(blocks.from) : mustAnswer(context));
+      : await waitFor(() => observeReconnected(context), { timeoutMs: CONNECT_TIMEOUT_MS });
+    await (done ? removeBlock(blocks.from) : assertResponding(context));
   },
 });
 
@@ -82,9 +82,9 @@ export const reconnect = defineClickHouseStep({
  * Repeats the reload, because the server does not retry a failed one. A failed reload statement is not fatal: if the
  * user lacks the grant, the server's automatic reload may still succeed.
  */
-async function reloadUntilItWorks(context: Context): Promise<void> {
+async function reloadUntilReconnected(context: Context): Promise<void> {
   const { done, found, failure } = await waitFor(
-    async () => ({ failure: await reload(serverOf(context)), ...(await works(context)) }),
+    async () => ({ failure: await reloadConfig(toClickHouseServer(context)), ...(await observeReconnected(context)) }),
     { timeoutMs: RELOAD_TIMEOUT_MS, everyMs: 300 },
   );
   if (!done)
@@ -99,12 +99,12 @@ async function reloadUntilItWorks(context: Context): Promise<void> {
 
 async function restartServer(context: Context): Promise<void> {
   await runServiceCommand(context.host, context.consumer.restart);
-  await waitFor(() => answers(serverOf(context)), { timeoutMs: SERVICE_TIMEOUT_MS });
+  await waitFor(() => observeResponding(toClickHouseServer(context)), { timeoutMs: SERVICE_TIMEOUT_MS });
 }
 
 /** Reports a server that is down, because "connected to no ZooKeeper server" would suggest the wrong cause. */
-async function mustAnswer(context: Context): Promise<void> {
-  const { done, found } = await answers(serverOf(context));
+async function assertResponding(context: Context): Promise<void> {
+  const { done, found } = await observeResponding(toClickHouseServer(context));
   if (done) return;
   throw new MigrationError(
     "clickhouse-not-restarted",
@@ -116,34 +116,34 @@ async function mustAnswer(context: Context): Promise<void> {
  * Checks both the sessions, which show the current ZooKeeper server, and the loaded configuration, which lists the
  * servers that may be used next.
  */
-function works(context: Context): Promise<Observation> {
+function observeReconnected(context: Context): Promise<Observation> {
   const { host } = context;
-  return orNotYet(async () => {
-    const server = serverOf(context);
+  return observeToleratingErrors(async () => {
+    const server = toClickHouseServer(context);
     const ensembles = [...(await readEnsembles(server))];
-    const sidesOf = await sidesOfNodes(
+    const classifyNodes = await createNodeClassifier(
       host,
       context,
       ensembles.flatMap(([, nodes]) => nodes),
     );
     // Check the configuration first, because querying the sessions would block on the abandoned ensemble.
-    const [stale, nodes = []] = ensembles.find(([, some]) => sidesOf(some).isFrom) ?? [];
+    const [stale, nodes = []] = ensembles.find(([, ensembleNodes]) => classifyNodes(ensembleNodes).isFrom) ?? [];
     if (stale !== undefined)
-      return { done: false, found: `it has loaded ${formatNodes(nodes)} as ${elementOf(stale)}` };
+      return { done: false, found: `it has loaded ${formatNodes(nodes)} as ${toElementPath(stale)}` };
     const sessions = await readSessions(server);
-    if (!sessions) return connected(host, context).then(({ done, found }) => ({ done, found }));
-    const moved = ensembles.flatMap(([name, some]) => (sidesOf(some).isTo ? [name] : []));
-    const sideOf = await sidesOfNodes(
+    if (!sessions) return observeEnsembleConnections(host, context).then(({ done, found }) => ({ done, found }));
+    const moved = ensembles.flatMap(([name, ensembleNodes]) => (classifyNodes(ensembleNodes).isTo ? [name] : []));
+    const classifySessionNodes = await createNodeClassifier(
       host,
       context,
       sessions.map(({ node }) => node),
     );
-    const ours = sessions.filter(
-      ({ ensemble, node }) => moved.includes(ensemble) || Object.values(sideOf([node])).includes(true),
+    const relevantSessions = sessions.filter(
+      ({ ensemble, node }) => moved.includes(ensemble) || Object.values(classifySessionNodes([node])).includes(true),
     );
     return {
-      done: moved.length + ours.length > 0 && ours.every(({ node }) => sideOf([node]).isTo),
-      found: `connected to ${formatNodes(ours.map(({ node }) => node)) || "no server of the migration"}`,
+      done: moved.length + relevantSessions.length > 0 && relevantSessions.every(({ node }) => classifySessionNodes([node]).isTo),
+      found: `connected to ${formatNodes(relevantSessions.map(({ node }) => node)) || "no server of the migration"}`,
     };
   });
 }
@@ -152,28 +152,28 @@ function works(context: Context): Promise<Observation> {
  * Returns an empty map if the loaded configuration is unreadable. A migration is refused earlier in that case, and a
  * rollback relies on the sessions alone.
  */
-async function readEnsembles(server: ClickHouseServer): Promise<Loaded["ensembles"]> {
+async function readEnsembles(server: ClickHouseServer): Promise<LoadedConfig["ensembles"]> {
   try {
-    return (await readLoaded(server)).ensembles;
+    return (await readLoadedConfig(server)).ensembles;
   } catch (error) {
     if (error instanceof Refusal) return new Map();
     throw error;
   }
 }
 
-function blocksOf({
+function toBlocks({
   host,
   runtime: { migration },
   consumer,
   from,
   to,
-}: Context): Record<"from" | "to", Block> {
+}: Context): Record<"from" | "to", FirewallBlock> {
   const block = { host, migration, consumer: consumer.name };
   return { from: { ...block, side: from.side }, to: { ...block, side: to.side } };
 }
 
-function answers(server: ClickHouseServer): Promise<Observation> {
-  return orNotYet(async () => {
+function observeResponding(server: ClickHouseServer): Promise<Observation> {
+  return observeToleratingErrors(async () => {
     await query(server, "SELECT 1");
     return { done: true, found: "ClickHouse answers" };
   });

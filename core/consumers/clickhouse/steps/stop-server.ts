@@ -6,16 +6,16 @@ import type { Observation } from "../../../engine/step";
 import { isListening } from "../../../host/sockets";
 import { defineStopStep } from "../../steps/service";
 import { clickhouseSchema } from "../args";
-import { portOf } from "../asked-server";
+import { getHttpPort } from "../asked-server";
 import type { Context } from "./define";
 
 export const { definition: stopServer, plan: stopServerStep } = defineStopStep("ck.stop", clickhouseSchema, {
   describe: () => ({ action: "stop ClickHouse", undo: "start ClickHouse" }),
-  observeStopped: isStopped,
+  observeStopped: observeServerStopped,
 });
 
-export async function isStopped({ host, consumer }: Context): Promise<Observation<never>> {
-  const server = { host, port: portOf(consumer) };
+export async function observeServerStopped({ host, consumer }: Context): Promise<Observation<never>> {
+  const server = { host, port: getHttpPort(consumer) };
   const done = !(await isListening(server));
   return { done, found: done ? "not running" : `listens on port ${server.port}` };
 }

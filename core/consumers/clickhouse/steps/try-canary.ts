@@ -1,18 +1,18 @@
 /** Creates, fills, reads and drops a replicated table: before the fence, and again after the repointing. */
 import { z } from "zod";
-import { namesOf } from "../../../arguments/hosts";
+import { listHostNames } from "../../../arguments/hosts";
 import type { Step } from "../../../engine/step";
-import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
-import { serverOf } from "../asked-server";
-import { runCanary } from "../canary";
-import { MAIN } from "../loaded";
+import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
+import { toClickHouseServer } from "../asked-server";
+import { runClickHouseCanary } from "../canary";
+import { MAIN_ENSEMBLE } from "../loaded";
 import type { ReplicaServerFacts } from "../observe";
 import { defineClickHouseStep, type Subject } from "./define";
 
 /** Returns no steps if the canary is disabled. */
 export function tryCanarySteps(subject: Subject, servers: readonly ReplicaServerFacts[], id: string): Step[] {
   if (!subject.consumer.canary) return [];
-  const [ensemble] = servers.flatMap(({ moving = [] }) => (moving.includes(MAIN) ? [] : moving));
+  const [ensemble] = servers.flatMap(({ moving = [] }) => (moving.includes(MAIN_ENSEMBLE) ? [] : moving));
   return [tryCanary.step(subject, { id, host: servers[0]?.name, params: { ensemble } })];
 }
 
@@ -36,10 +36,10 @@ export const tryCanary = defineClickHouseStep({
       verifies: "ClickHouse's own work goes through",
     };
   },
-  observe: runsOnce("the canary worked", "not tried yet"),
+  observe: alwaysApply("the canary worked", "not tried yet"),
   async apply({ runtime, consumer, params: { ensemble } }) {
     const { database, cluster } = consumer.query;
-    const asked = namesOf(consumer.hosts).map((name) => serverOf({ host: runtime.host(name), consumer }));
-    return runCanary(asked, { database, cluster, ensemble, migration: runtime.migration });
+    const servers = listHostNames(consumer.hosts).map((name) => toClickHouseServer({ host: runtime.host(name), consumer }));
+    return runClickHouseCanary(servers, { database, cluster, ensemble, migration: runtime.migration });
   },
 });

@@ -6,20 +6,20 @@
 import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { readEdited, rewrite } from "../../../journal/originals";
-import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
-import { noPlace } from "../check-configuration";
-import { readConfiguration, writeRecord } from "../configuration";
+import { readEditedFile, rewriteFile } from "../../../journal/originals";
+import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
+import { nodesNotFoundProblem } from "../check-configuration";
+import { readConfiguration, saveConfigLocations } from "../configuration";
 import type { ReplicaServerFacts } from "../observe";
-import { formatFiles, withPaths } from "./edit-config";
+import { formatFiles, addShownPaths } from "./edit-config";
 import { defineClickHouseStep, type Subject } from "./define";
 
 /** `first` is the trial in the preflight, and `again` is the trial just before the fence. */
-export type When = "first" | "again";
+export type TrialTime = "first" | "again";
 
-export function tryEditStep(subject: Subject, server: ReplicaServerFacts, when: When): Step {
+export function tryEditStep(subject: Subject, server: ReplicaServerFacts, when: TrialTime): Step {
   const id = `try to edit ${subject.consumer.name} ${server.name} ${when}`;
-  return tryEdit.step(withPaths(subject, server), { id, host: server.name, params: {} });
+  return tryEdit.step(addShownPaths(subject, server), { id, host: server.name, params: {} });
 }
 
 export const tryEdit = defineClickHouseStep({
@@ -30,17 +30,17 @@ export const tryEdit = defineClickHouseStep({
   describe: ({ consumer, shown = formatFiles(consumer) }) => ({
     action: `rewrite ${shown} unchanged, to test write access`,
   }),
-  observe: runsOnce("it was written", "not tried yet"),
+  observe: alwaysApply("it was written", "not tried yet"),
   async apply(context) {
     const { host, runtime } = context;
     const configuration = await readConfiguration(context);
     const { unread, edited } = configuration;
     if (unread) throw unread;
-    if (edited.length === 0) throw new Refusal([noPlace({ name: host.name, configuration }, "migration")]);
+    if (edited.length === 0) throw new Refusal([nodesNotFoundProblem({ name: host.name, configuration }, "migration")]);
     for (const { path } of edited) {
       const file = { host, migration: runtime.migration, path };
-      await rewrite(file, await readEdited(file, "ClickHouse's configuration"));
+      await rewriteFile(file, await readEditedFile(file, "ClickHouse's configuration"));
     }
-    await writeRecord(context, edited);
+    await saveConfigLocations(context, edited);
   },
 });

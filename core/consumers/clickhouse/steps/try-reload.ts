@@ -3,16 +3,16 @@
  * that no file is broken. A broken file can go unnoticed, because the server keeps its previous configuration.
  */
 import { z } from "zod";
-import { Refusal, textOf, type MigrationError } from "../../../engine/errors";
+import { Refusal, getErrorText, type MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { isRollback } from "../../driver";
-import { serverOf } from "../asked-server";
+import { toClickHouseServer } from "../asked-server";
 import type { ReplicaServerFacts } from "../observe";
-import { QueryFailed, reload } from "../query";
-import type { When } from "./try-edit";
+import { QueryFailed, reloadConfig } from "../query";
+import type { TrialTime } from "./try-edit";
 import { defineClickHouseStep, type Context, type Subject } from "./define";
 
-export function tryReloadStep(subject: Subject, { name }: ReplicaServerFacts, when: When): Step {
+export function tryReloadStep(subject: Subject, { name }: ReplicaServerFacts, when: TrialTime): Step {
   return tryReload.step(subject, {
     id: `try to reload ${subject.consumer.name} ${name} ${when}`,
     host: name,
@@ -33,11 +33,11 @@ export const tryReload = defineClickHouseStep({
       return { done: context.applied, found: context.applied ? "it has reloaded" : "not tried yet" };
     // On resume, the fence may already have stopped the server, so only an error returned by ClickHouse counts as a
     // failure.
-    const failure = await failureOf(context);
-    return { done: !(failure instanceof QueryFailed), found: failure ? textOf(failure) : "it has reloaded" };
+    const failure = await attemptReload(context);
+    return { done: !(failure instanceof QueryFailed), found: failure ? getErrorText(failure) : "it has reloaded" };
   },
   async apply(context) {
-    const failure = await failureOf(context);
+    const failure = await attemptReload(context);
     if (!failure) return;
     if (!(failure instanceof QueryFailed)) throw failure;
     const fix = isDenied(failure)
@@ -56,8 +56,8 @@ export const tryReload = defineClickHouseStep({
   },
 });
 
-async function failureOf(context: Context): Promise<MigrationError | undefined> {
-  const failure = await reload(serverOf(context));
+async function attemptReload(context: Context): Promise<MigrationError | undefined> {
+  const failure = await reloadConfig(toClickHouseServer(context));
   // A rollback does not require the grant, because it can wait for the server's automatic reload.
   return failure && isDenied(failure) && isRollback(context) ? undefined : failure;
 }

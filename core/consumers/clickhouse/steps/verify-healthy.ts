@@ -4,9 +4,9 @@
  */
 import { z } from "zod";
 import type { Observation, Step } from "../../../engine/step";
-import { orNotYet, waitFor } from "../../../engine/wait";
-import { serverOf } from "../asked-server";
-import { readReplicas, problemsOf } from "../health";
+import { observeToleratingErrors, waitFor } from "../../../engine/wait";
+import { toClickHouseServer } from "../asked-server";
+import { readReplicas, findReplicaProblems } from "../health";
 import type { ReplicaServerFacts } from "../observe";
 import { defineClickHouseStep, type Subject } from "./define";
 import type { ConsumerStepContext } from "../../define-step";
@@ -41,11 +41,11 @@ export const verifyHealthy = defineClickHouseStep({
 function observeHealth(
   context: ConsumerStepContext<ClickHouseArgs, { staying?: readonly string[] }>,
 ): Promise<Observation<never>> {
-  const alone = isRollback(context);
-  return orNotYet(async () => {
-    const replicas = await readReplicas(serverOf(context), context.params.staying);
-    const own = replicas.map((one) => (alone && one.active > 0 ? { ...one, total: one.active } : one));
-    const problems = problemsOf(own).map(({ found }) => found);
+  const ignoresInactive = isRollback(context);
+  return observeToleratingErrors(async () => {
+    const replicas = await readReplicas(toClickHouseServer(context), context.params.staying);
+    const own = replicas.map((replica) => (ignoresInactive && replica.active > 0 ? { ...replica, total: replica.active } : replica));
+    const problems = findReplicaProblems(own).map(({ found }) => found);
     return { done: problems.length === 0, found: problems.join("; ") || "every replicated table works" };
   });
 }

@@ -45,7 +45,7 @@ export class UnreadableAnswer extends MigrationError {
     readonly expected: string,
     readonly found: string,
   ) {
-    super("pegasus-answer-unreadable", `expected ${expected}, found ${shorten(found)}`);
+    super("pegasus-answer-unreadable", `expected ${expected}, found ${shortenToLine(found)}`);
   }
 }
 
@@ -71,7 +71,7 @@ export function formatShellFailure(failure: ShellFailure): string {
 }
 
 /** Puts text on one line of at most 200 characters. */
-export function shorten(text: string): string {
+export function shortenToLine(text: string): string {
   const line = text.trim().replace(/\s+/g, " ");
   if (line === "") return "nothing";
   return line.length > 200 ? `${line.slice(0, 199)}…` : line;

@@ -5,9 +5,9 @@
  */
 import { z } from "zod";
 import { UnreadableAnswer } from "./answer";
-import { count, flag, optionalText, text } from "./fields";
+import { readCount, readFlag, readOptionalText, readText } from "./fields";
 import type { Row } from "./sections";
-import { pairsOf, readSections, rowsOf } from "./sections";
+import { getSectionPairs, readSections, getSectionRows } from "./sections";
 
 export interface App {
   readonly id: number;
@@ -54,11 +54,11 @@ export function readApps(body: string): readonly App[] {
   const sections = readSections(body);
   const healthById = new Map(
     sections.has("healthy_info")
-      ? rowsOf(sections, "healthy_info").map((row) => [count(row, "app_id"), healthFrom(row)])
+      ? getSectionRows(sections, "healthy_info").map((row) => [readCount(row, "app_id"), toAppHealth(row)])
       : [],
   );
-  const apps = rowsOf(sections, "general_info").map((row) => appFrom(row, healthById));
-  const total = count(pairsOf(sections, "summary"), "total_app_count");
+  const apps = getSectionRows(sections, "general_info").map((row) => toApp(row, healthById));
+  const total = readCount(getSectionPairs(sections, "summary"), "total_app_count");
   const dropped = apps.filter(({ status }) => status === "DROPPED").length;
   // `ls -a` lists dropped tables, but 2.6 does not count them.
   if (total !== apps.length && total !== apps.length - dropped)
@@ -69,31 +69,31 @@ export function readApps(body: string): readonly App[] {
   return apps;
 }
 
-function appFrom(row: Row, healthById: ReadonlyMap<number, AppHealth>): App {
-  const id = count(row, "app_id");
+function toApp(row: Row, healthById: ReadonlyMap<number, AppHealth>): App {
+  const id = readCount(row, "app_id");
   return {
     id,
-    name: text(row, "app_name"),
-    status: text(row, "status"),
-    type: text(row, "app_type"),
-    partitions: count(row, "partition_count"),
-    replicas: count(row, "replica_count"),
-    stateful: flag(row, "is_stateful"),
-    created: optionalText(row, "create_time"),
-    dropped: optionalText(row, "drop_time"),
-    dropExpires: optionalText(row, "drop_expire"),
-    envs: count(row, "envs_count"),
-    atomicIdempotent: row["atomic_idempotent"] === undefined ? undefined : flag(row, "atomic_idempotent"),
+    name: readText(row, "app_name"),
+    status: readText(row, "status"),
+    type: readText(row, "app_type"),
+    partitions: readCount(row, "partition_count"),
+    replicas: readCount(row, "replica_count"),
+    stateful: readFlag(row, "is_stateful"),
+    created: readOptionalText(row, "create_time"),
+    dropped: readOptionalText(row, "drop_time"),
+    dropExpires: readOptionalText(row, "drop_expire"),
+    envs: readCount(row, "envs_count"),
+    atomicIdempotent: row["atomic_idempotent"] === undefined ? undefined : readFlag(row, "atomic_idempotent"),
     health: healthById.get(id),
   };
 }
 
-function healthFrom(row: Row): AppHealth {
+function toAppHealth(row: Row): AppHealth {
   return {
-    partitions: count(row, "partition_count"),
-    fullyHealthy: count(row, "fully_healthy"),
-    unhealthy: count(row, "unhealthy"),
-    writeUnhealthy: count(row, "write_unhealthy"),
-    readUnhealthy: count(row, "read_unhealthy"),
+    partitions: readCount(row, "partition_count"),
+    fullyHealthy: readCount(row, "fully_healthy"),
+    unhealthy: readCount(row, "unhealthy"),
+    writeUnhealthy: readCount(row, "write_unhealthy"),
+    readUnhealthy: readCount(row, "read_unhealthy"),
   };
 }

@@ -5,11 +5,11 @@
  * reports the level `steady` and no tables, so this answer alone does not show that the cluster is healthy.
  */
 import { UnreadableAnswer } from "./answer";
-import { address, count, decimal, optionalText, text } from "./fields";
+import { readAddress, readCount, readDecimal, readOptionalText, readText } from "./fields";
 import type { MetaLevel } from "./meta-level";
 import { readLevelName } from "./meta-level";
 import type { Row } from "./sections";
-import { isObject, pairsOf, parseObject, readSections, rowFrom } from "./sections";
+import { isObject, getSectionPairs, parseObject, readSections, toRow } from "./sections";
 
 export interface ClusterInfo {
   readonly metaServers: readonly string[];
@@ -38,46 +38,46 @@ export const CLUSTER_INFO = { command: "cluster_info", read: readClusterInfo };
 
 /** Parses the body of `cluster_info [-j]` or of `/meta/cluster`. */
 export function readClusterInfo(body: string): ClusterInfo {
-  const row = clusterRow(body);
+  const row = readClusterRow(body);
   return {
-    metaServers: text(row, "meta_servers")
+    metaServers: readText(row, "meta_servers")
       .split(",")
       .filter((meta) => meta !== ""),
-    primaryMetaServer: address(row, "primary_meta_server"),
-    zookeeperHosts: text(row, "zookeeper_hosts"),
-    zookeeperRoot: text(row, "zookeeper_root"),
-    level: readLevelName(text(row, "meta_function_level")),
-    balanceOperations: readBalanceOperations(text(row, "balance_operation_count")),
-    primaryReplicaCountStddev: decimal(row, "primary_replica_count_stddev"),
-    totalReplicaCountStddev: decimal(row, "total_replica_count_stddev"),
-    clusterName: optionalText(row, "cluster_name"),
+    primaryMetaServer: readAddress(row, "primary_meta_server"),
+    zookeeperHosts: readText(row, "zookeeper_hosts"),
+    zookeeperRoot: readText(row, "zookeeper_root"),
+    level: readLevelName(readText(row, "meta_function_level")),
+    balanceOperations: readBalanceOperations(readText(row, "balance_operation_count")),
+    primaryReplicaCountStddev: readDecimal(row, "primary_replica_count_stddev"),
+    totalReplicaCountStddev: readDecimal(row, "total_replica_count_stddev"),
+    clusterName: readOptionalText(row, "cluster_name"),
   };
 }
 
-function clusterRow(body: string): Row {
-  if (!body.trimStart().startsWith("{")) return pairsOf(readSections(body), "cluster_info");
+function readClusterRow(body: string): Row {
+  if (!body.trimStart().startsWith("{")) return getSectionPairs(readSections(body), "cluster_info");
   const json = parseObject(body);
-  return rowFrom(json["cluster_info"] ?? json, "cluster_info");
+  return toRow(json["cluster_info"] ?? json, "cluster_info");
 }
 
 /** Parses multi-line JSON (since 2.6) or `move_pri=0,copy_pri=0,copy_sec=0,total=0` (2.5 and earlier). */
 function readBalanceOperations(value: string): BalanceOperations {
-  const row = value.startsWith("{") ? fromJson(value) : fromPairs(value);
+  const row = value.startsWith("{") ? parseJsonCounts(value) : parseKeyValueCounts(value);
   return {
-    movePrimary: count(row, "move_pri"),
-    copyPrimary: count(row, "copy_pri"),
-    copySecondary: count(row, "copy_sec"),
-    total: row["total"] === "-1" ? undefined : count(row, "total"),
+    movePrimary: readCount(row, "move_pri"),
+    copyPrimary: readCount(row, "copy_pri"),
+    copySecondary: readCount(row, "copy_sec"),
+    total: row["total"] === "-1" ? undefined : readCount(row, "total"),
   };
 }
 
-function fromJson(value: string): Row {
+function parseJsonCounts(value: string): Row {
   const json = parseObject(value);
   if (!isObject(json)) throw new UnreadableAnswer("balance_operation_count as an object", value);
   return Object.fromEntries(Object.entries(json).map(([key, operations]) => [key, String(operations)]));
 }
 
-function fromPairs(value: string): Row {
+function parseKeyValueCounts(value: string): Row {
   return Object.fromEntries(
     value.split(",").map((pair) => {
       const [key = "", operations = ""] = pair.split("=");

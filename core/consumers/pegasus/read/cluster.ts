@@ -17,7 +17,7 @@ export interface Cluster {
 /** Each answer begins with a section that the others do not have. */
 const ANSWERS = /^(\[cluster_info\]\n.*?)^(\[details\]\n.*?)^(\[general_info\]\n.*)$/ms;
 
-export const LOOK_AT_CLUSTER = { command: "cluster_info\nnodes -d\nls -a -d", read: readCluster };
+export const CLUSTER_STATE_QUERY = { command: "cluster_info\nnodes -d\nls -a -d", read: readCluster };
 
 /** @throws UnreadableAnswer unless the body has all three answers in order */
 function readCluster(body: string): Cluster {

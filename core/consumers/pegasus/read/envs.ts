@@ -12,14 +12,14 @@ export type Envs = Readonly<z.infer<typeof envsSchema>>;
 const answerSchema = z.strictObject({ app_envs: envsSchema.default({}) });
 
 /** The query's result lists the envs of each table, in the order of `tables`. */
-export function getAppEnvs(tables: readonly string[]) {
+export function buildAppEnvsQuery(tables: readonly string[]) {
   return {
     command: tables.map((name) => `use ${name}\nget_app_envs -j`).join("\n"),
     read(body: string): Envs[] {
       // `use` prints OK on standard error, so the body has that line only if the user's command merges the streams. Each
       // answer starts with a brace in the first column: nested objects are indented, and line breaks in values escaped.
       const answers = body.replace(/^OK$/gm, "").split(/^(?=\{)/m);
-      const envs = answers.flatMap((text) => parseJson(answerSchema, text) ?? []).map((one) => one.app_envs);
+      const envs = answers.flatMap((text) => parseJson(answerSchema, text) ?? []).map((answer) => answer.app_envs);
       if (envs.length === tables.length) return envs;
       throw new UnreadableAnswer(`the envs of ${tables.length} tables as JSON`, `those of ${envs.length}`);
     },

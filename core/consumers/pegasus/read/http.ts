@@ -9,9 +9,9 @@
  * Warning: `/meta/*` crashes a meta that has not finished its ZooKeeper start-up (segmentation fault). Only use it for
  * a meta that is known to lead or to follow. `/version` and `/config` are safe at any time.
  */
-import { UnreadableAnswer, shorten } from "./answer";
-import { text } from "./fields";
-import { parseObject, rowFrom } from "./sections";
+import { UnreadableAnswer, shortenToLine } from "./answer";
+import { readText } from "./fields";
+import { parseObject, toRow } from "./sections";
 import type { Reader } from "./shell";
 
 /** An HTTP reply, with header names in lower case. */
@@ -32,10 +32,10 @@ export type MetaHttpAnswer<T> =
   | { readonly kind: "unreadable"; readonly text: string };
 
 export function readHttp<T>(reply: HttpReply, read: Reader<T>): MetaHttpAnswer<T> {
-  if (reply.status === 307) return redirectFrom(reply);
+  if (reply.status === 307) return parseRedirect(reply);
   const code = /^(ERR_[A-Z_]+)\b/.exec(reply.body.trim())?.[1];
   if (reply.status !== 200 || code !== undefined) {
-    return { kind: "error", status: reply.status, code, text: shorten(reply.body) };
+    return { kind: "error", status: reply.status, code, text: shortenToLine(reply.body) };
   }
   try {
     return { kind: "ok", value: read(reply.body) };
@@ -55,23 +55,23 @@ export interface ConfigOption {
 
 /** Parses the body of `/config?name=<name>`, which reports the loaded value rather than the file's current value. */
 export function readConfigOption(body: string): ConfigOption {
-  const row = rowFrom(parseObject(body), "option");
+  const row = toRow(parseObject(body), "option");
   return {
-    name: text(row, "name"),
-    section: text(row, "section"),
-    type: text(row, "type"),
-    value: text(row, "value"),
+    name: readText(row, "name"),
+    section: readText(row, "section"),
+    type: readText(row, "type"),
+    value: readText(row, "value"),
   };
 }
 
-function redirectFrom(reply: HttpReply): MetaHttpAnswer<never> {
+function parseRedirect(reply: HttpReply): MetaHttpAnswer<never> {
   const location = reply.headers["location"];
   if (location === undefined) return { kind: "unreadable", text: "307 without a Location" };
   // Not parsed as a URL: a meta without a leader sends `http://invalid host_port/…`.
   const match = /^http:\/\/([^/]+)(\/.*)$/.exec(location);
   const [, address, path] = match ?? [];
   if (address === undefined || path === undefined)
-    return { kind: "unreadable", text: `Location: ${shorten(location)}` };
+    return { kind: "unreadable", text: `Location: ${shortenToLine(location)}` };
   if (address.startsWith("invalid ")) return { kind: "no-primary" };
   return { kind: "redirect", address, path };
 }

@@ -11,7 +11,7 @@ import type { ReplicaServer } from "./nodes";
 import type { Recovery, RecoveryHint } from "./recover";
 
 /** Lists the tables that are not fully healthy, including tables whose health was not reported. */
-export function findUnhealthy(apps: readonly App[]): readonly string[] {
+export function findUnhealthyTables(apps: readonly App[]): readonly string[] {
   return apps
     .filter((app) => app.status !== "DROPPED")
     .flatMap((app) => {
@@ -39,10 +39,10 @@ export function findChangedApps(
   before: readonly TableLayout[],
   after: readonly TableLayout[],
 ): readonly string[] {
-  const kept = (apps: readonly TableLayout[]) =>
+  const indexUserTables = (apps: readonly TableLayout[]) =>
     new Map(apps.filter((app) => app.status !== "DROPPED" && !isCanary(app)).map((app) => [app.id, app]));
-  const was = kept(before);
-  const is = kept(after);
+  const was = indexUserTables(before);
+  const is = indexUserTables(after);
   const missing = [...was.values()]
     .filter((app) => !is.has(app.id))
     .map((app) => `table ${app.name} (${app.id}) is gone`);
@@ -51,7 +51,7 @@ export function findChangedApps(
     .map((app) => `table ${app.name} (${app.id}) is new`);
   const changed = [...is.values()].flatMap((app) => {
     const old = was.get(app.id);
-    return old === undefined ? [] : differences(old, app);
+    return old === undefined ? [] : compareTableLayouts(old, app);
   });
   return [...missing, ...added, ...changed];
 }
@@ -84,7 +84,7 @@ export function findClusterDifferences(info: ClusterInfo, expected: ExpectedClus
   return [
     ...(info.primaryMetaServer === undefined ? ["no meta server leads"] : []),
     ...(expected.zookeeperHosts !== undefined &&
-    !sameZooKeeperHosts(info.zookeeperHosts, expected.zookeeperHosts)
+    !isSameHostsList(info.zookeeperHosts, expected.zookeeperHosts)
       ? [`zookeeper_hosts is ${info.zookeeperHosts}, expected ${expected.zookeeperHosts}`]
       : []),
     ...compare("zookeeper_root", info.zookeeperRoot, expected.zookeeperRoot),
@@ -94,19 +94,19 @@ export function findClusterDifferences(info: ClusterInfo, expected: ExpectedClus
 }
 
 /** Whether two lists name the same servers, in any order, under the same chroot, like `a:1,b:2/x` and `b:2, a:1/x`. */
-export function sameZooKeeperHosts(one: string, other: string): boolean {
-  const normal = (hosts: string) => {
+export function isSameHostsList(first: string, second: string): boolean {
+  const normalize = (hosts: string) => {
     const slash = hosts.indexOf("/");
     const servers = (slash < 0 ? hosts : hosts.slice(0, slash)).split(",").map((server) => server.trim());
     const chroot = slash < 0 ? "" : hosts.slice(slash).trim().replace(/\/+$/, "");
     return `${servers.sort().join(",")}${chroot}`;
   };
-  return normal(one) === normal(other);
+  return normalize(first) === normalize(second);
 }
 
 /** Whether a `hosts_list` names these servers, under any chroot. */
-export function namesServers(hostsList: string, servers: string): boolean {
-  return sameZooKeeperHosts(hostsList.replace(/\/.*$/, ""), servers);
+export function hasSameServers(hostsList: string, servers: string): boolean {
+  return isSameHostsList(hostsList.replace(/\/.*$/, ""), servers);
 }
 
 export type RecoveryVerdict =
@@ -122,7 +122,7 @@ export type RecoveryVerdict =
   | { readonly kind: "unknown" }
   | { readonly kind: "failed"; readonly code: string; readonly hints: readonly RecoveryHint[] };
 
-export function judgeRecovery(recovery: Recovery): RecoveryVerdict {
+export function classifyRecovery(recovery: Recovery): RecoveryVerdict {
   const { outcome } = recovery;
   if (outcome.kind === "no-reply") return { kind: "unknown" };
   const { code, hints } = outcome;
@@ -138,7 +138,7 @@ export function judgeRecovery(recovery: Recovery): RecoveryVerdict {
   }
 }
 
-function differences(old: TableLayout, app: TableLayout): readonly string[] {
+function compareTableLayouts(old: TableLayout, app: TableLayout): readonly string[] {
   const name = `table ${app.name} (${app.id})`;
   const compare = (what: string, was: string | number, is: string | number) =>
     was === is ? [] : [`${name}: ${what} was ${was}, is ${is}`];

@@ -5,9 +5,9 @@
  * dead node ends with ERR_TRY_AGAIN.
  */
 import { UnreadableAnswer } from "./answer";
-import { count, optionalCount, text } from "./fields";
+import { readCount, readOptionalCount, readText } from "./fields";
 import type { Row } from "./sections";
-import { pairsOf, readSections, rowsOf } from "./sections";
+import { getSectionPairs, readSections, getSectionRows } from "./sections";
 
 export interface ReplicaServer {
   /** `host:port`, or `ip:port` from servers before 2.6. */
@@ -22,37 +22,37 @@ export interface ReplicaServer {
 /** Returns the replica servers that the primary meta knows. */
 export function readNodes(body: string): readonly ReplicaServer[] {
   const sections = readSections(body);
-  const servers = rowsOf(sections, "details").map(serverFrom);
-  const summary = pairsOf(sections, "summary");
+  const servers = getSectionRows(sections, "details").map(toReplicaServer);
+  const summary = getSectionPairs(sections, "summary");
   const alive = servers.filter((server) => server.alive).length;
-  if (count(summary, "total_node_count") !== servers.length || count(summary, "alive_node_count") !== alive) {
+  if (readCount(summary, "total_node_count") !== servers.length || readCount(summary, "alive_node_count") !== alive) {
     throw new UnreadableAnswer(
-      `${text(summary, "total_node_count")} nodes, ${text(summary, "alive_node_count")} alive, as its summary says`,
+      `${readText(summary, "total_node_count")} nodes, ${readText(summary, "alive_node_count")} alive, as its summary says`,
       `${servers.length} nodes, ${alive} alive`,
     );
   }
   return servers;
 }
 
-export function aliveIn(servers: readonly ReplicaServer[]): string[] {
+export function listAliveAddresses(servers: readonly ReplicaServer[]): string[] {
   return servers.filter((server) => server.alive).map((server) => server.address);
 }
 
 /** Returns the content of the file for `recover -f`: the nodes that are alive, one per line. */
-export function recoverNodeList(servers: readonly ReplicaServer[]): string {
-  return aliveIn(servers)
+export function formatRecoverNodeList(servers: readonly ReplicaServer[]): string {
+  return listAliveAddresses(servers)
     .map((address) => `${address}\n`)
     .join("");
 }
 
-function serverFrom(row: Row): ReplicaServer {
-  const status = text(row, "status");
+function toReplicaServer(row: Row): ReplicaServer {
+  const status = readText(row, "status");
   if (status !== "ALIVE" && status !== "UNALIVE") throw new UnreadableAnswer("ALIVE or UNALIVE", status);
   return {
-    address: text(row, "address"),
+    address: readText(row, "address"),
     alive: status === "ALIVE",
-    replicas: optionalCount(row, "replica_count"),
-    primaries: optionalCount(row, "primary_count"),
-    secondaries: optionalCount(row, "secondary_count"),
+    replicas: readOptionalCount(row, "replica_count"),
+    primaries: readOptionalCount(row, "primary_count"),
+    secondaries: readOptionalCount(row, "secondary_count"),
   };
 }

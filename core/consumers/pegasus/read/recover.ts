@@ -4,7 +4,7 @@
  * Always check the hints, even after ERR_OK: a partition with only two of three replicas is just a warning, but may
  * have lost writes. If the shell gave up waiting, the result is unknown and the meta may still be recovering.
  */
-import { UnreadableAnswer, shorten } from "./answer";
+import { UnreadableAnswer, shortenToLine } from "./answer";
 
 export interface Recovery {
   readonly waitSeconds: number;
@@ -40,38 +40,38 @@ export function readRecover(body: string): Recovery {
   const ruleAfterNodes = lines.indexOf(RULE, rule + 1);
   if (rule < 0 || ruleAfterNodes < 0) throw new UnreadableAnswer("a node list between two rules", body);
   return {
-    waitSeconds: Number(setting(lines, "Wait seconds", /^\d+$/)),
-    skipBadNodes: setting(lines, "Skip bad nodes", /^(true|false)$/) === "true",
-    skipLostPartitions: setting(lines, "Skip lost partitions", /^(true|false)$/) === "true",
+    waitSeconds: Number(readOption(lines, "Wait seconds", /^\d+$/)),
+    skipBadNodes: readOption(lines, "Skip bad nodes", /^(true|false)$/) === "true",
+    skipLostPartitions: readOption(lines, "Skip lost partitions", /^(true|false)$/) === "true",
     nodes: lines.slice(rule + 1, ruleAfterNodes).filter((line) => line !== ""),
-    outcome: outcomeFrom(lines.slice(ruleAfterNodes + 1)),
+    outcome: parseOutcome(lines.slice(ruleAfterNodes + 1)),
   };
 }
 
-function outcomeFrom(lines: readonly string[]): RecoveryOutcome {
-  const at = lines.findIndex((line) => line.startsWith("Recover result: "));
-  if (at < 0) {
+function parseOutcome(lines: readonly string[]): RecoveryOutcome {
+  const index = lines.findIndex((line) => line.startsWith("Recover result: "));
+  if (index < 0) {
     if (lines.some((line) => line.startsWith("Wait recovery failed"))) return { kind: "no-reply" };
     throw new UnreadableAnswer("Recover result: …", lines.join(" "));
   }
-  const code = /^Recover result: (ERR_[A-Z_]+)$/.exec(lines[at] ?? "")?.[1];
-  if (code === undefined) throw new UnreadableAnswer("Recover result: ERR_…", lines[at] ?? "");
-  return { kind: "result", code, hints: hintsFrom(lines.slice(at + 1)) };
+  const code = /^Recover result: (ERR_[A-Z_]+)$/.exec(lines[index] ?? "")?.[1];
+  if (code === undefined) throw new UnreadableAnswer("Recover result: ERR_…", lines[index] ?? "");
+  return { kind: "result", code, hints: parseHints(lines.slice(index + 1)) };
 }
 
 /**
  * Since 2.6, hints about nodes do not end with a line break: the next hint, or the closing rule, follows on
  * the same line.
  */
-function hintsFrom(lines: readonly string[]): readonly RecoveryHint[] {
+function parseHints(lines: readonly string[]): readonly RecoveryHint[] {
   return lines
     .flatMap((line) => line.split(/(?<=\S)(?=(?:ERROR|WARNING): )/))
     .map((line) => line.replace(/={29}$/, "").trim())
     .filter((line) => line !== "")
-    .map(hintFrom);
+    .map(parseHint);
 }
 
-function hintFrom(line: string): RecoveryHint {
+function parseHint(line: string): RecoveryHint {
   const severity = line.startsWith("ERROR: ")
     ? "ERROR"
     : line.startsWith("WARNING: ")
@@ -87,10 +87,10 @@ function hintFrom(line: string): RecoveryHint {
   if (fewer?.[1] !== undefined) {
     return { kind: "fewer-replicas", partition: fewer[1], has: Number(fewer[2]), wants: Number(fewer[3]) };
   }
-  return { kind: "other", severity, text: shorten(line) };
+  return { kind: "other", severity, text: shortenToLine(line) };
 }
 
-function setting(lines: readonly string[], name: string, shape: RegExp): string {
+function readOption(lines: readonly string[], name: string, shape: RegExp): string {
   const value = lines.find((line) => line.startsWith(`${name}: `))?.slice(name.length + 2);
   if (value === undefined || !shape.test(value))
     throw new UnreadableAnswer(`${name}: …`, value ?? lines.join(" "));

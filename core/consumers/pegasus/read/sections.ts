@@ -24,17 +24,17 @@ export type Sections = ReadonlyMap<string, Section>;
 
 /** Reads every section of an answer. @throws UnreadableAnswer if a line belongs to no section */
 export function readSections(body: string): Sections {
-  return body.trimStart().startsWith("{") ? fromJson(parseObject(body)) : fromText(body);
+  return body.trimStart().startsWith("{") ? parseJsonSections(parseObject(body)) : parseTextSections(body);
 }
 
 /** @throws UnreadableAnswer if the section is missing */
-export function rowsOf(sections: Sections, name: string): readonly Row[] {
-  return section(sections, name).rows;
+export function getSectionRows(sections: Sections, name: string): readonly Row[] {
+  return getSection(sections, name).rows;
 }
 
 /** @throws UnreadableAnswer if the section is missing */
-export function pairsOf(sections: Sections, name: string): Row {
-  return section(sections, name).pairs;
+export function getSectionPairs(sections: Sections, name: string): Row {
+  return getSection(sections, name).pairs;
 }
 
 /** Parses JSON that must be an object. */
@@ -50,7 +50,7 @@ export function parseObject(body: string): Readonly<Record<string, unknown>> {
 }
 
 /** @throws UnreadableAnswer unless `value` is an object whose values are all strings */
-export function rowFrom(value: unknown, what: string): Row {
+export function toRow(value: unknown, what: string): Row {
   if (!isObject(value)) throw new UnreadableAnswer(`${what} as an object`, JSON.stringify(value));
   const row: Record<string, string> = {};
   for (const [key, cell] of Object.entries(value)) {
@@ -64,7 +64,7 @@ export function isObject(value: unknown): value is Readonly<Record<string, unkno
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-function section(sections: Sections, name: string): Section {
+function getSection(sections: Sections, name: string): Section {
   const found = sections.get(name);
   if (found === undefined) {
     throw new UnreadableAnswer(
@@ -75,7 +75,7 @@ function section(sections: Sections, name: string): Section {
   return found;
 }
 
-function fromJson(json: Readonly<Record<string, unknown>>): Sections {
+function parseJsonSections(json: Readonly<Record<string, unknown>>): Sections {
   const sections = new Map<string, Section>();
   for (const [name, value] of Object.entries(json)) {
     if (!isObject(value)) throw new UnreadableAnswer(`section ${name} as an object`, JSON.stringify(value));
@@ -84,8 +84,8 @@ function fromJson(json: Readonly<Record<string, unknown>>): Sections {
     sections.set(
       name,
       isGrid
-        ? { pairs: {}, rows: entries.map((entry) => rowFrom(entry, name)) }
-        : { pairs: rowFrom(value, name), rows: [] },
+        ? { pairs: {}, rows: entries.map((entry) => toRow(entry, name)) }
+        : { pairs: toRow(value, name), rows: [] },
     );
   }
   return sections;
@@ -94,34 +94,34 @@ function fromJson(json: Readonly<Record<string, unknown>>): Sections {
 const SECTION_NAME = /^\[([\w.]+)\]$/;
 const PAIR = /^(\S+)\s+:(?: (.*))?$/;
 
-function fromText(body: string): Sections {
+function parseTextSections(body: string): Sections {
   const sections = new Map<string, Section>();
   const lines = body.split("\n").map((line) => line.trimEnd());
-  let at = 0;
-  while (at < lines.length) {
-    if (lines[at] === "") {
-      at++;
+  let index = 0;
+  while (index < lines.length) {
+    if (lines[index] === "") {
+      index++;
       continue;
     }
-    const name = SECTION_NAME.exec(lines[at] ?? "")?.[1];
-    if (name === undefined) throw new UnreadableAnswer("a line [section]", lines[at] ?? "");
+    const name = SECTION_NAME.exec(lines[index] ?? "")?.[1];
+    if (name === undefined) throw new UnreadableAnswer("a line [section]", lines[index] ?? "");
     if (sections.has(name)) throw new UnreadableAnswer(`one section [${name}]`, "two");
-    const start = ++at;
-    while (at < lines.length && lines[at] !== "" && !SECTION_NAME.test(lines[at] ?? "")) at++;
-    sections.set(name, sectionFrom(name, lines.slice(start, at)));
+    const start = ++index;
+    while (index < lines.length && lines[index] !== "" && !SECTION_NAME.test(lines[index] ?? "")) index++;
+    sections.set(name, parseSection(name, lines.slice(start, index)));
   }
   return sections;
 }
 
-function sectionFrom(name: string, lines: readonly string[]): Section {
+function parseSection(name: string, lines: readonly string[]): Section {
   const [first, ...rest] = lines;
   if (first === undefined) throw new UnreadableAnswer(`lines below [${name}]`, "none");
-  if (PAIR.test(first)) return { pairs: pairsFrom(lines), rows: [] };
+  if (PAIR.test(first)) return { pairs: parsePairs(lines), rows: [] };
   const columns = first.split(/\s+/);
-  return { pairs: {}, rows: rest.map((line) => gridRow(name, columns, line)) };
+  return { pairs: {}, rows: rest.map((line) => parseGridRow(name, columns, line)) };
 }
 
-function pairsFrom(lines: readonly string[]): Row {
+function parsePairs(lines: readonly string[]): Row {
   const pairs: Record<string, string> = {};
   let key = "";
   for (const line of lines) {
@@ -136,7 +136,7 @@ function pairsFrom(lines: readonly string[]): Row {
   return pairs;
 }
 
-function gridRow(name: string, columns: readonly string[], line: string): Row {
+function parseGridRow(name: string, columns: readonly string[], line: string): Row {
   const cells = line.trim().split(/\s+/);
   const complete = cells.length === columns.length - 1 && line.startsWith(" ") ? ["", ...cells] : cells;
   if (complete.length !== columns.length) {

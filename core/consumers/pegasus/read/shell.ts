@@ -6,7 +6,7 @@
  * table, and report that there are no nodes.
  */
 import type { Preamble, ShellAnswer, ShellFailure } from "./answer";
-import { UnreadableAnswer, shorten } from "./answer";
+import { UnreadableAnswer, shortenToLine } from "./answer";
 
 /** The exit code and output of the shell. The user's command may have merged both streams into `stdout`. */
 export interface ShellRun {
@@ -23,32 +23,32 @@ export type Reader<T> = (body: string) => T;
  * because of what the shell printed: every outcome is part of {@link ShellAnswer}.
  */
 export function readShell<T>(run: ShellRun, read: Reader<T>): ShellAnswer<T> {
-  const out = clean(run.stdout);
-  const err = clean(run.stderr);
-  const opened = open(out.lines);
-  const asked = opened?.body ?? [];
-  const said = [...err.lines, ...(opened ? asked : out.lines)];
+  const out = stripNoise(run.stdout);
+  const err = stripNoise(run.stderr);
+  const opened = splitPreamble(out.lines);
+  const bodyLines = opened?.body ?? [];
+  const outputLines = [...err.lines, ...(opened ? bodyLines : out.lines)];
 
-  const unknown = said.find((line) => line.startsWith("ERROR: invalid subcommand"));
-  if (unknown !== undefined) return fail({ kind: "unknown-command", text: unknown });
-  if (opened === undefined) return fail({ kind: "not-a-shell", exitCode: run.code, text: tail(said) });
+  const unknown = outputLines.find((line) => line.startsWith("ERROR: invalid subcommand"));
+  if (unknown !== undefined) return toFailedAnswer({ kind: "unknown-command", text: unknown });
+  if (opened === undefined) return toFailedAnswer({ kind: "not-a-shell", exitCode: run.code, text: formatLastLines(outputLines) });
 
   const fatal = [...err.fatal, ...out.fatal][0];
-  const closing = asked.findIndex((line) => CLOSING.test(line));
-  if (run.code !== 0 || fatal !== undefined || asked[closing] !== "dsn exit with code 0") {
-    return fail({ kind: "aborted", exitCode: run.code, text: shorten(fatal ?? tail(said)) });
+  const closing = bodyLines.findIndex((line) => CLOSING.test(line));
+  if (run.code !== 0 || fatal !== undefined || bodyLines[closing] !== "dsn exit with code 0") {
+    return toFailedAnswer({ kind: "aborted", exitCode: run.code, text: shortenToLine(fatal ?? formatLastLines(outputLines)) });
   }
-  const answered = asked.slice(0, closing);
+  const answered = bodyLines.slice(0, closing);
   const failure = findFailure([...err.lines, ...answered]);
-  if (failure !== undefined) return fail(failure);
+  if (failure !== undefined) return toFailedAnswer(failure);
 
   try {
     return { ok: true, value: read(answered.join("\n")), preamble: opened.preamble };
   } catch (error) {
     if (!(error instanceof UnreadableAnswer)) throw error;
     const refused = [...err.lines, ...answered].find((line) => REFUSED_LOCALLY.test(line));
-    if (refused !== undefined) return fail({ kind: "refused-locally", text: refused });
-    return fail({ kind: "unreadable", text: error.text });
+    if (refused !== undefined) return toFailedAnswer({ kind: "refused-locally", text: refused });
+    return toFailedAnswer({ kind: "unreadable", text: error.text });
   }
 }
 
@@ -71,7 +71,7 @@ function findFailure(lines: readonly string[]): ShellFailure | undefined {
   if (usage < 0) return undefined;
   return {
     kind: "usage",
-    text: shorten(lines.slice(0, usage).join(" ").trim() || lines.slice(usage).join(" ")),
+    text: shortenToLine(lines.slice(0, usage).join(" ").trim() || lines.slice(usage).join(" ")),
   };
 }
 
@@ -85,22 +85,22 @@ const PREAMBLE = [
 ];
 
 /** Separates the shell's preamble from the answer, and discards anything that `run.sh` printed before the preamble. */
-function open(lines: readonly string[]): { preamble: Preamble; body: readonly string[] } | undefined {
+function splitPreamble(lines: readonly string[]): { preamble: Preamble; body: readonly string[] } | undefined {
   const banner = lines.findIndex((line) => /^Pegasus Shell \S+$/.test(line));
   if (banner < 0) return undefined;
   let end = banner + 1;
   while (end < lines.length && PREAMBLE.some((known) => known.test(lines[end] ?? ""))) end++;
-  const said = lines.slice(banner, end);
-  const after = (start: string) =>
-    said
+  const preambleLines = lines.slice(banner, end);
+  const readValueAfter = (start: string) =>
+    preambleLines
       .find((line) => line.startsWith(start))
       ?.slice(start.length)
       .trim();
   return {
     preamble: {
-      version: after("Pegasus Shell ") ?? "",
-      clusterName: after("The cluster name is: "),
-      metaServers: (after("The cluster meta list is: ") ?? "").split(",").filter((meta) => meta !== ""),
+      version: readValueAfter("Pegasus Shell ") ?? "",
+      clusterName: readValueAfter("The cluster name is: "),
+      metaServers: (readValueAfter("The cluster meta list is: ") ?? "").split(",").filter((meta) => meta !== ""),
     },
     body: lines.slice(end),
   };
@@ -109,7 +109,7 @@ function open(lines: readonly string[]): { preamble: Preamble; body: readonly st
 const LOG_LINE = /^([DIWEF])\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d+ \(/;
 
 /** Removes colours and log lines. Fatal log lines are kept separately, since they say why the shell ended. */
-function clean(text: string): { lines: readonly string[]; fatal: readonly string[] } {
+function stripNoise(text: string): { lines: readonly string[]; fatal: readonly string[] } {
   // The shell prints errors in bold red even without a terminal. A string keeps control characters out of this file.
   const all = text.replace(new RegExp("\\u001b\\[[0-9;]*m", "g"), "").replace(/\r/g, "").split("\n");
   return {
@@ -118,8 +118,8 @@ function clean(text: string): { lines: readonly string[]; fatal: readonly string
   };
 }
 
-function tail(lines: readonly string[]): string {
-  return shorten(
+function formatLastLines(lines: readonly string[]): string {
+  return shortenToLine(
     lines
       .filter((line) => line.trim() !== "")
       .slice(-3)
@@ -127,6 +127,6 @@ function tail(lines: readonly string[]): string {
   );
 }
 
-function fail<T>(failure: ShellFailure): ShellAnswer<T> {
+function toFailedAnswer<T>(failure: ShellFailure): ShellAnswer<T> {
   return { ok: false, failure };
 }

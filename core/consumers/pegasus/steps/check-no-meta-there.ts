@@ -3,17 +3,17 @@
  * before the first copy, since a meta may have been started after planning.
  */
 import type { Step } from "../../../engine/step";
-import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
-import type { Pegasus } from "../observe";
-import { overwritingOf, overwritingParams, refuseOverwriting } from "../overwriting";
-import { definePegasusStep, clusterOf, clusterParams, metasOf } from "./define";
+import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
+import type { PegasusMove } from "../observe";
+import { toOverwritingParams, overwritingParams, refuseOverwriting } from "../overwriting";
+import { definePegasusStep, toClusterParams, clusterParams, listDeclaredMetas } from "./define";
 
 /** Returns no steps if nothing is overwritten, or if the user accepts the loss. */
-export function checkNoMetaThereSteps(pegasus: Pegasus): Step[] {
-  const params = { ...clusterOf(pegasus), ...overwritingOf(pegasus) };
+export function checkNoMetaOnDestinationSteps(pegasus: PegasusMove): Step[] {
+  const params = { ...toClusterParams(pegasus), ...toOverwritingParams(pegasus) };
   if (!params.copiesOver) return [];
   return [
-    checkNoMetaThere.step(pegasus, {
+    checkNoMetaOnDestination.step(pegasus, {
       id: `nobody of ${pegasus.consumer.name} is there`,
       host: pegasus.facts.shell.on,
       params,
@@ -21,7 +21,7 @@ export function checkNoMetaThereSteps(pegasus: Pegasus): Step[] {
   ];
 }
 
-export const checkNoMetaThere = definePegasusStep({
+export const checkNoMetaOnDestination = definePegasusStep({
   kind: "pg.checkNoMetaJoined",
   role: "check",
   preview: { name: "whether a meta server uses the destination", runs: "always" },
@@ -29,6 +29,6 @@ export const checkNoMetaThere = definePegasusStep({
   describe: ({ to }) => ({
     action: `make sure that no meta works on ${to.connectString}, which is copied over`,
   }),
-  observe: runsOnce("no meta uses it", "not checked yet"),
-  apply: (context) => refuseOverwriting(context, metasOf(context)),
+  observe: alwaysApply("no meta uses it", "not checked yet"),
+  apply: (context) => refuseOverwriting(context, listDeclaredMetas(context)),
 });

@@ -5,30 +5,30 @@
 import { Refusal, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { dumpTree, namespaceOn, removeTree, surveyTree, type Namespace } from "../../../zookeeper/tree";
-import { namesIn } from "../../../zookeeper/server/ensemble";
-import { rootOf } from "../check";
-import { chrootOf, lockPathOf, readSettings } from "../config";
-import { RECOVERING, withEnsemble } from "../metadata";
-import type { Pegasus } from "../observe";
-import { definePegasusStep, recordedOf, recordedParams, rootIn, type Context } from "./define";
-import { digestsIn } from "../../../zookeeper/steps/tree/tree-args";
-import { keepDump } from "../../../zookeeper/steps/tree/keep-dump";
+import { dumpTree, createNamespace, removeTree, surveyTree, type Namespace } from "../../../zookeeper/tree";
+import { listServerNames } from "../../../zookeeper/server/ensemble";
+import { getClusterRoot } from "../check";
+import { parseChroot, readLockPath, readSettings } from "../config";
+import { RECOVERY_MARKER, withEnsemble } from "../metadata";
+import type { PegasusMove } from "../observe";
+import { definePegasusStep, toRecordedParams, recordedParams, getMetadataRoot, type Context } from "./define";
+import { createDigestReader } from "../../../zookeeper/steps/tree/tree-args";
+import { saveDump } from "../../../zookeeper/steps/tree/keep-dump";
 
 /** The lock node of a killed meta lives as long as its session. */
-const SESSIONS_GONE_MS = 120_000;
+const SESSION_EXPIRY_TIMEOUT_MS = 120_000;
 
 type Recorded = Context<typeof recordedParams>;
 
-export function clearRootStep(pegasus: Pegasus): Step {
+export function clearRootStep(pegasus: PegasusMove): Step {
   const { consumer, facts } = pegasus;
   return clearRoot.step(
-    { ...pegasus, shown: rootOf(consumer, facts) },
+    { ...pegasus, shown: getClusterRoot(consumer, facts) },
     {
       id: `empty root of ${consumer.name}`,
       // Run on a meta's host, because those hosts must be reachable while a ZooKeeper host need not be.
       host: facts.metas[0]?.name,
-      params: recordedOf(pegasus),
+      params: toRecordedParams(pegasus),
     },
   );
 }
@@ -41,16 +41,16 @@ export const clearRoot = definePegasusStep({
     action: `back up what ${shown} holds there as a dump beside the journal, and empty it`,
   }),
   async observe(context) {
-    const { namespace, roots } = await rootsOf(context);
+    const { namespace, roots } = await resolveRoots(context);
     const { znodes } = await surveyTree(namespace, roots);
-    const isMarked = await withEnsemble(context.to, (client) => client.exists(markOf(context)));
+    const isMarked = await withEnsemble(context.to, (client) => client.exists(getMarkerPath(context)));
     // An emptied root has two znodes: the root itself and the marker.
     const done = isMarked !== undefined && znodes === 2;
     return { done, found: `${done ? "nothing" : `${znodes} znodes`} below ${roots.join(", ")}` };
   },
   async apply(context) {
-    const { consumer, host, runtime, run, say } = context;
-    const { namespace, roots } = await rootsOf(context);
+    const { consumer, host, runtime, run, log: say } = context;
+    const { namespace, roots } = await resolveRoots(context);
     const observation = await waitFor(
       async () => {
         const { ephemerals, znodes } = await surveyTree(namespace, roots);
@@ -60,28 +60,28 @@ export const clearRoot = definePegasusStep({
           found: `${ephemerals} ephemeral znodes below ${roots.join(", ")}`,
         };
       },
-      { timeoutMs: SESSIONS_GONE_MS, everyMs: 500 },
+      { timeoutMs: SESSION_EXPIRY_TIMEOUT_MS, everyMs: 500 },
     );
-    if (!observation.done) throw usedRoot(namespace.name, observation.found);
-    if (observation.znodes === 0) return mark(context);
+    if (!observation.done) throw rootInUseError(namespace.name, observation.found);
+    if (observation.znodes === 0) return createMarker(context);
     const name = `${consumer.name}-root-${run}`;
-    const { path, bytes, sha256 } = await keepDump(runtime, { host, name }, dumpTree(namespace, roots));
+    const { path, bytes, sha256 } = await saveDump(runtime, { host, name }, dumpTree(namespace, roots));
     const removed = await removeTree(namespace, roots);
-    await mark(context);
+    await createMarker(context);
     say(`${removed} znodes backed up in ${path} and removed`);
     return { dump: path, sha256, bytes, removed };
   },
 });
 
-function markOf(context: Recorded): string {
-  return `${rootIn(context)}/${RECOVERING}`;
+function getMarkerPath(context: Recorded): string {
+  return `${getMetadataRoot(context)}/${RECOVERY_MARKER}`;
 }
 
 /** Also creates the root and its parents, with the same open ACL that a meta would use. */
-function mark(context: Recorded): Promise<void> {
+function createMarker(context: Recorded): Promise<void> {
   return withEnsemble(context.to, async (client) => {
     let path = "";
-    for (const name of markOf(context).split("/").slice(1)) {
+    for (const name of getMarkerPath(context).split("/").slice(1)) {
       path += `/${name}`;
       if (!(await client.exists(path))) await client.create(path, Buffer.alloc(0));
     }
@@ -89,23 +89,23 @@ function mark(context: Recorded): Promise<void> {
 }
 
 /** Returns the subtrees to clear: the cluster's root, and the lock path if it is outside the root. */
-async function rootsOf(context: Recorded): Promise<{ namespace: Namespace; roots: string[] }> {
+async function resolveRoots(context: Recorded): Promise<{ namespace: Namespace; roots: string[] }> {
   const { consumer, host, runtime, to } = context;
   const config = await host.readFile(consumer.configPath);
   if (!config)
     throw new MigrationError("pegasus-config-gone", `${host.name}:${consumer.configPath}: no such file`);
-  const root = rootIn(context);
-  const lock = lockPathOf(config, root);
-  const namespace = namespaceOn({
-    name: namesIn(to).join(", "),
+  const root = getMetadataRoot(context);
+  const lock = readLockPath(config, root);
+  const namespace = createNamespace({
+    name: listServerNames(to).join(", "),
     servers: to.servers,
-    chroot: chrootOf(readSettings(config).hostsList),
-    digest: digestsIn(runtime),
+    chroot: parseChroot(readSettings(config).hostsList),
+    digest: createDigestReader(runtime),
   });
   return { namespace, roots: lock === root || lock.startsWith(`${root}/`) ? [root] : [root, lock] };
 }
 
-function usedRoot(where: string, found: string): Refusal {
+function rootInUseError(where: string, found: string): Refusal {
   return new Refusal([
     {
       code: "pegasus-root-in-use",

@@ -3,17 +3,17 @@
  * accepted writes that the first copy lacks.
  */
 import { z } from "zod";
-import { namesOf } from "../../../arguments/hosts";
-import { NeedsDecision } from "../../../engine/advice";
+import { listHostNames } from "../../../arguments/hosts";
+import { DecisionRequiredError } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
 import { settleUnexpectedStarts } from "../../../journal/unexpected-starts";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
-import type { Pegasus } from "../observe";
-import { namesServers } from "../read/judge";
-import { downId, ensureMetaIsDown } from "./ensure-meta-is-down";
+import type { PegasusMove } from "../observe";
+import { hasSameServers } from "../read/judge";
+import { getDownStepId, ensureMetaIsDown } from "./ensure-meta-is-down";
 import { definePegasusStep, type Context } from "./define";
 import { copyAndVerify } from "../../../zookeeper/steps/tree/verify-copy";
-import { treeOf } from "../../../zookeeper/steps/tree/tree-args";
+import { buildTreeCopy } from "../../../zookeeper/steps/tree/tree-args";
 
 const znode = z.string().startsWith("/");
 
@@ -26,7 +26,7 @@ const params = z.object({
 });
 
 export function copyAgainStep(
-  pegasus: Pegasus,
+  pegasus: PegasusMove,
   znodes: { readonly root: string; readonly queue: string },
 ): Step {
   const { consumer, facts } = pegasus;
@@ -44,7 +44,7 @@ export const copyAgain = definePegasusStep({
   describe: () => ({ action: "copy again, if a meta was started since and wrote there" }),
   async observe(context) {
     if (context.applied) return { done: true, found: "copied again" };
-    const { elsewhere } = startedSince(context);
+    const { elsewhere } = findRestartedMetas(context);
     return elsewhere.length === 0
       ? { done: true, found: "no meta was started since the copy" }
       : { done: false, found: `${elsewhere.join(", ")} was started since the copy` };
@@ -55,27 +55,27 @@ export const copyAgain = definePegasusStep({
       from,
       to,
       runtime,
-      say,
+      log: say,
       params: { root, queue },
     } = context;
-    const { elsewhere, joined } = startedSince(context);
+    const { elsewhere, joined } = findRestartedMetas(context);
     // A run that has started over applies this step without calling `observe` first.
     if (elsewhere.length === 0) return {};
     if (joined.length === 0) {
       say(`${elsewhere.join(", ")} was started since the copy: copying what it may have written`);
       const copied = await copyAndVerify(
-        treeOf(runtime, { from, to, roots: [root], excluded: [queue] }),
+        buildTreeCopy(runtime, { from, to, roots: [root], excluded: [queue] }),
         say,
       );
-      await settle(context);
+      await settleRestarts(context);
       return copied;
     }
     if (consumer.acceptLost) {
       say(`left behind, as accepted: what ${elsewhere.join(", ")} may have written elsewhere`);
-      await settle(context);
+      await settleRestarts(context);
       return { leftBehind: elsewhere };
     }
-    throw new NeedsDecision(
+    throw new DecisionRequiredError(
       "pegasus-two-clusters",
       `${elsewhere.join(", ")} ran on ${from.connectString} and ${joined.join(", ")} on ${to.connectString} at the same time: ` +
         "found two clusters' metadata, expected one. Compare " +
@@ -89,15 +89,15 @@ export const copyAgain = definePegasusStep({
  * Lists the metas that were found running: on the destination (`joined`), or on another or unknown ensemble
  * (`elsewhere`).
  */
-function startedSince({ consumer, to, result }: Context<typeof params>): {
+function findRestartedMetas({ consumer, to, result }: Context<typeof params>): {
   readonly joined: readonly string[];
   readonly elsewhere: readonly string[];
 } {
-  const starts = namesOf(consumer.metas).flatMap((name) => {
-    const { ranOn = [], settled } = result(ensureMetaIsDown, downId(name));
+  const starts = listHostNames(consumer.metas).flatMap((name) => {
+    const { ranOn = [], settled } = result(ensureMetaIsDown, getDownStepId(name));
     return settled === true
       ? []
-      : ranOn.map((on) => ({ name, isJoined: namesServers(on, to.connectString) }));
+      : ranOn.map((on) => ({ name, isJoined: hasSameServers(on, to.connectString) }));
   });
   return {
     joined: starts.filter(({ isJoined }) => isJoined).map(({ name }) => name),
@@ -109,10 +109,10 @@ function startedSince({ consumer, to, result }: Context<typeof params>): {
  * Marks the unexpected starts as resolved. A start on the destination stays recorded until the meta is repointed,
  * because a rollback needs it.
  */
-async function settle({ consumer, to, runtime, params: { since } }: Context<typeof params>): Promise<void> {
-  const isSettled = (on: string) => !namesServers(on, to.connectString);
+async function settleRestarts({ consumer, to, runtime, params: { since } }: Context<typeof params>): Promise<void> {
+  const isSettled = (on: string) => !hasSameServers(on, to.connectString);
   await Promise.all(
-    namesOf(consumer.metas).map((host) =>
+    listHostNames(consumer.metas).map((host) =>
       settleUnexpectedStarts(runtime, { host, consumer: consumer.name, since }, isSettled),
     ),
   );

@@ -2,15 +2,15 @@
 import { z } from "zod";
 import { UnknownHost } from "../../../engine/errors";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
-import { consumerStepDefiner, type ConsumerStepContext } from "../../define-step";
+import { createConsumerStepDefiner, type ConsumerStepContext } from "../../define-step";
 import { pegasusSchema, type PegasusArgs } from "../args";
 import type { Meta } from "../meta-service";
-import type { Pegasus } from "../observe";
-import { recordIn, recordSchema } from "../record";
-import { placeOf, type AskedMeta, type ShellPlace } from "../shell";
-import type { SettingsPlace } from "../table-settings";
+import type { PegasusMove } from "../observe";
+import { requireRecord, recordSchema } from "../record";
+import { toShellLocation, type MetaEndpoint, type ShellLocation } from "../shell";
+import type { SettingsLocation } from "../table-settings";
 
-export const definePegasusStep = consumerStepDefiner(pegasusSchema);
+export const definePegasusStep = createConsumerStepDefiner(pegasusSchema);
 
 /**
  * The observed endpoints of the metas. Ports are stored in the params because they come from each host's config.ini,
@@ -36,25 +36,25 @@ export type Context<Params extends z.ZodType = typeof clusterParams> = ConsumerS
   z.output<Params>
 >;
 
-export function clusterOf({ facts: { shell } }: Pegasus): Cluster {
+export function toClusterParams({ facts: { shell } }: PegasusMove): Cluster {
   return { metas: shell.metas, shellOn: shell.on };
 }
 
-export function recordedOf(pegasus: Pegasus): z.output<typeof recordedParams> {
-  return { ...clusterOf(pegasus), record: pegasus.facts.record };
+export function toRecordedParams(pegasus: PegasusMove): z.output<typeof recordedParams> {
+  return { ...toClusterParams(pegasus), record: pegasus.facts.record };
 }
 
-export function shellOf({ consumer, params }: Context): ShellPlace {
-  return placeOf(consumer, params.metas, params.shellOn);
+export function getShellLocation({ consumer, params }: Context): ShellLocation {
+  return toShellLocation(consumer, params.metas, params.shellOn);
 }
 
 /** Omits the metas that the user has removed from the arguments since planning. */
-export function metasOf({ consumer, params }: Context): AskedMeta[] {
+export function listDeclaredMetas({ consumer, params }: Context): MetaEndpoint[] {
   return params.metas.filter(({ name }) => Object.hasOwn(consumer.metas, name));
 }
 
 /** The meta on the step's host. */
-export function metaOf({ runtime, host, consumer, params }: Context<typeof metaParams>): Meta {
+export function getStepMeta({ runtime, host, consumer, params }: Context<typeof metaParams>): Meta {
   const { start, stop, configPath: path } = consumer;
   const port = params.metas.find(({ name }) => name === host.name)?.port;
   if (port === undefined)
@@ -65,11 +65,11 @@ export function metaOf({ runtime, host, consumer, params }: Context<typeof metaP
   return { runtime, host, args: { port, path, start, stop, comesBack: params.comesBack } };
 }
 
-export function settingsOf(context: Context): SettingsPlace {
-  return { consumer: context.consumer.name, metas: metasOf(context) };
+export function getSettingsLocation(context: Context): SettingsLocation {
+  return { consumer: context.consumer.name, metas: listDeclaredMetas(context) };
 }
 
 /** Path of the metadata below the chroot. */
-export function rootIn({ consumer, params }: Context<typeof recordedParams>): string {
-  return consumer.clusterRoot ?? recordIn(params).root;
+export function getMetadataRoot({ consumer, params }: Context<typeof recordedParams>): string {
+  return consumer.clusterRoot ?? requireRecord(params).root;
 }

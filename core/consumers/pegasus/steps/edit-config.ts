@@ -4,29 +4,29 @@
  * follows each edit.
  */
 import { z } from "zod";
-import { unifiedDiff } from "../../../editors/edit";
-import { lineSecrets } from "../../../editors/secrets";
-import { isTakenOut } from "../../../engine/errors";
+import { formatUnifiedDiff } from "../../../editors/edit";
+import { findLineSecrets } from "../../../editors/secrets";
+import { isRemovedHostError } from "../../../engine/errors";
 import { editResultSchema } from "../../../engine/file-edit";
 import type { Step } from "../../../engine/step";
-import { readCutOff } from "../../../journal/in-place";
-import { keepOriginal, readEdited, readOriginal, replaceContent } from "../../../journal/originals";
+import { readInterruptedWrite } from "../../../journal/in-place";
+import { saveOriginal, readEditedFile, readOriginal, replaceContent } from "../../../journal/originals";
 import type { ConfigFile } from "../../config-files";
 import { isRollback, type HostContext } from "../../driver";
 import { defineTrialWriteStep } from "../../steps/config-file";
 import { pegasusSchema, type PegasusArgs } from "../args";
-import { hostsListFor, readSettings, writeSettings } from "../config";
-import { serversIn } from "../users-config";
-import { editedConfig, isOriginal, type ConfigEdit } from "../edited-config";
-import { joinedEnsemble } from "../joined-ensemble";
-import type { Pegasus, PegasusFacts } from "../observe";
+import { replaceHostsListServers, readSettings, writeSettings } from "../config";
+import { parseHostsList } from "../users-config";
+import { computeEditedConfig, isOriginal, type ConfigEdit } from "../edited-config";
+import { toDestinationEnsemble } from "../joined-ensemble";
+import type { PegasusMove, PegasusFacts } from "../observe";
 import { definePegasusStep, type Context } from "./define";
 
 /**
  * Describes config.ini for the preview. With the method `recover`, the diff shows the file as it is during the
  * recovery.
  */
-export async function configFiles({
+export async function listConfigFiles({
   consumer,
   host,
   facts,
@@ -38,20 +38,20 @@ export async function configFiles({
     path: consumer.configPath,
     content,
     settings: ["hosts_list"],
-    read: (config) => serversIn(readSettings(config).hostsList),
+    read: (config) => parseHostsList(readSettings(config).hostsList),
     write: (config, _, servers) =>
       writeSettings(config, {
-        hostsList: hostsListFor(servers.join(), readSettings(config).hostsList),
+        hostsList: replaceHostsListServers(servers.join(), readSettings(config).hostsList),
         recover,
       }),
-    findSecrets: lineSecrets,
+    findSecrets: findLineSecrets,
   };
   return [file];
 }
 
 export const trialWrite = defineTrialWriteStep("file.rewrite", {
   schema: pegasusSchema,
-  configFiles,
+  configFiles: listConfigFiles,
   formatFiles: ({ configPath }) => configPath,
 });
 
@@ -62,16 +62,16 @@ const params = z.object({ recovery: z.enum(["begins", "ends"]).optional() });
  * Returns one edit step per meta.
  * @param options `recover`: whether the metadata will be rebuilt
  */
-export function editConfigSteps(pegasus: Pegasus, { recover }: { readonly recover: boolean }): Step[] {
-  return stepsOnEach(pegasus, "edit", recover ? { recovery: "begins" } : {});
+export function editConfigSteps(pegasus: PegasusMove, { recover }: { readonly recover: boolean }): Step[] {
+  return planEditPerMeta(pegasus, "edit", recover ? { recovery: "begins" } : {});
 }
 
 /** Returns one step per meta that disables the recovery flag, so that metas load the rebuilt metadata from now on. */
-export function endRecoverySteps(pegasus: Pegasus): Step[] {
-  return stepsOnEach(pegasus, "end recovery in", { recovery: "ends" });
+export function endRecoverySteps(pegasus: PegasusMove): Step[] {
+  return planEditPerMeta(pegasus, "end recovery in", { recovery: "ends" });
 }
 
-function stepsOnEach(pegasus: Pegasus, verb: string, own: z.output<typeof params>): Step[] {
+function planEditPerMeta(pegasus: PegasusMove, verb: string, own: z.output<typeof params>): Step[] {
   return pegasus.facts.metas.map(({ name }) =>
     editConfig.step(pegasus, {
       id: `${verb} ${name}:${pegasus.consumer.configPath}`,
@@ -103,34 +103,34 @@ export const editConfig = definePegasusStep({
   },
   async observe(context) {
     const current = await readConfig(context);
-    const edited = await editedConfig(editOf(context), current);
-    const done = edited.equals(current) && !(await readCutOff(editOf(context)));
+    const edited = await computeEditedConfig(toConfigEdit(context), current);
+    const done = edited.equals(current) && !(await readInterruptedWrite(toConfigEdit(context)));
     return {
       done,
-      where: whereOf(context),
+      where: formatLocation(context),
       found: done ? "as wanted" : `hosts_list ${readSettings(current).hostsList}`,
     };
   },
   async apply(context) {
-    const edit = editOf(context);
+    const edit = toConfigEdit(context);
     const current = await readConfig(context);
-    const edited = await editedConfig(edit, current);
-    if (await isOriginal(edit, current)) await keepOriginal(edit);
+    const edited = await computeEditedConfig(edit, current);
+    if (await isOriginal(edit, current)) await saveOriginal(edit);
     await replaceContent(edit, edited);
     const change = { before: current.toString("utf8"), after: edited.toString("utf8") };
-    return { diffs: [{ where: whereOf(context), diff: unifiedDiff(edit.path, change, lineSecrets) }] };
+    return { diffs: [{ where: formatLocation(context), diff: formatUnifiedDiff(edit.path, change, findLineSecrets) }] };
   },
   async undo(context) {
-    const edit = editOf(context);
+    const edit = toConfigEdit(context);
     // The original is saved before the first edit, so without an original nothing was edited.
     if (!(await readOriginal(edit))) return;
     const back = { ...edit, restore: true, recover: undefined };
-    await replaceContent(edit, await editedConfig(back, await readConfig(context)));
+    await replaceContent(edit, await computeEditedConfig(back, await readConfig(context)));
   },
-  canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
+  canSkipUndo: async ({ step }, failure) => isRemovedHostError(failure, step.host),
 });
 
-function editOf(context: Context<typeof params>): ConfigEdit {
+function toConfigEdit(context: Context<typeof params>): ConfigEdit {
   const {
     consumer,
     host,
@@ -139,13 +139,13 @@ function editOf(context: Context<typeof params>): ConfigEdit {
   } = context;
   const recover =
     recovery === "begins" ? "true" : recovery || consumer.method === "recover" ? "false" : undefined;
-  return { ...joinedEnsemble(context), host, migration: runtime.migration, recover };
+  return { ...toDestinationEnsemble(context), host, migration: runtime.migration, recover };
 }
 
-function whereOf({ host, consumer }: Context<typeof params>): string {
+function formatLocation({ host, consumer }: Context<typeof params>): string {
   return `${host.name}:${consumer.configPath}`;
 }
 
 function readConfig(context: Context<typeof params>): Promise<Buffer> {
-  return readEdited(editOf(context), "the meta server's config.ini");
+  return readEditedFile(toConfigEdit(context), "the meta server's config.ini");
 }

@@ -11,11 +11,11 @@ import {
 } from "../../../journal/unexpected-starts";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
 import { readSettings } from "../config";
-import { joinedEnsemble, namesEnsemble } from "../joined-ensemble";
-import { observeLoaded } from "../loaded";
-import { COMES_BACK, keepStopped, readCameBackWith, stopService } from "../meta-service";
-import type { MetaFacts, Pegasus } from "../observe";
-import { definePegasusStep, clusterOf, metaOf, metaParams, type Context } from "./define";
+import { toDestinationEnsemble, isHostsListOfEnsemble } from "../joined-ensemble";
+import { observeLoadedConfig } from "../loaded";
+import { AUTO_RESTART_NOTE, keepStopped, readAutoRestartHostsList, stopService } from "../meta-service";
+import type { MetaFacts, PegasusMove } from "../observe";
+import { definePegasusStep, toClusterParams, getStepMeta, metaParams, type Context } from "./define";
 
 /** `since` is the id of the move that stopped the meta. */
 const params = metaParams.extend({ since: nameParam.optional() });
@@ -32,19 +32,19 @@ const result = z.object({
  * @param options `until`: the id of the step before which the meta must not run; `comesBack`: see {@link MetaService}
  */
 export function ensureMetaIsDownStep(
-  pegasus: Pegasus,
+  pegasus: PegasusMove,
   meta: MetaFacts,
   { until, comesBack }: { readonly until: string; readonly comesBack: boolean },
 ): Step {
   return ensureMetaIsDown.step(pegasus, {
-    id: downId(meta.name),
+    id: getDownStepId(meta.name),
     host: meta.name,
-    params: { ...clusterOf(pegasus), comesBack, since: pegasus.facts.fencedBy },
+    params: { ...toClusterParams(pegasus), comesBack, since: pegasus.facts.fencedBy },
     holdsUntil: until,
   });
 }
 
-export function downId(meta: string): string {
+export function getDownStepId(meta: string): string {
   return `meta ${meta} is down`;
 }
 
@@ -54,20 +54,20 @@ export const ensureMetaIsDown = definePegasusStep({
   params,
   result,
   describe: ({ consumer, params: { comesBack } }) => ({
-    action: `make sure that it is stopped: ${consumer.stop}${comesBack ? `; ${COMES_BACK}` : ""}`,
+    action: `make sure that it is stopped: ${consumer.stop}${comesBack ? `; ${AUTO_RESTART_NOTE}` : ""}`,
   }),
   async observe(context) {
-    const down = await keepStopped(metaOf(context));
+    const down = await keepStopped(getStepMeta(context));
     if (!down.done) return down;
-    const cameBack = await readCameBackWith(metaOf(context));
+    const cameBack = await readAutoRestartHostsList(getStepMeta(context));
     if (cameBack !== undefined) return { done: false, found: `it has run with hosts_list ${cameBack}` };
-    return { ...down, result: await startsOf(context) };
+    return { ...down, result: await readResult(context) };
   },
   async apply(context) {
-    for (const on of await ensemblesUsed(context))
-      await recordUnexpectedStart(context.runtime, serverOf(context), on);
-    await stopService(metaOf(context));
-    return startsOf(context);
+    for (const on of await findUsedEnsembles(context))
+      await recordUnexpectedStart(context.runtime, toStoppedServer(context), on);
+    await stopService(getStepMeta(context));
+    return readResult(context);
   },
 });
 
@@ -75,35 +75,35 @@ export const ensureMetaIsDown = definePegasusStep({
  * Returns each `hosts_list` that the meta may have used. Any list that names the destination is normalized to the
  * destination's connect string.
  */
-async function ensemblesUsed(context: Context<typeof params>): Promise<string[]> {
+async function findUsedEnsembles(context: Context<typeof params>): Promise<string[]> {
   const { host } = context;
-  const args = { ...metaOf(context).args, ...joinedEnsemble(context) };
+  const args = { ...getStepMeta(context).args, ...toDestinationEnsemble(context) };
   const [loaded, cameBack] = await Promise.all([
-    observeLoaded(host, args),
-    readCameBackWith(metaOf(context)),
+    observeLoadedConfig(host, args),
+    readAutoRestartHostsList(getStepMeta(context)),
   ]);
   const lists = [
-    loaded?.hostsList ?? cameBack ?? (await listInFile(context)),
+    loaded?.hostsList ?? cameBack ?? (await readHostsListFromFile(context)),
     ...(cameBack === undefined ? [] : [cameBack]),
     // The meta may have loaded its file before the edit.
     ...(loaded?.isCertain === false ? [args.left] : []),
   ];
   return Promise.all(
-    lists.map(async (list) => ((await namesEnsemble(list, args, context)) ? args.servers : list)),
+    lists.map(async (list) => ((await isHostsListOfEnsemble(list, args, context)) ? args.servers : list)),
   );
 }
 
 /** The fallback for a meta that has exited since it was observed running. */
-async function listInFile({ host, consumer }: Context<typeof params>): Promise<string> {
+async function readHostsListFromFile({ host, consumer }: Context<typeof params>): Promise<string> {
   const config = await host.readFile(consumer.configPath);
   return config ? readSettings(config).hostsList : "unknown";
 }
 
-async function startsOf(context: Context<typeof params>): Promise<z.output<typeof result>> {
-  const starts = await readUnexpectedStarts(context.runtime, serverOf(context));
+async function readResult(context: Context<typeof params>): Promise<z.output<typeof result>> {
+  const starts = await readUnexpectedStarts(context.runtime, toStoppedServer(context));
   return starts ? { ranOn: starts.on, settled: starts.settled } : {};
 }
 
-function serverOf({ host, consumer, params: { since } }: Context<typeof params>): StoppedConsumerServer {
+function toStoppedServer({ host, consumer, params: { since } }: Context<typeof params>): StoppedConsumerServer {
   return { host: host.name, consumer: consumer.name, since };
 }

@@ -6,34 +6,34 @@ import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { folderOf, makeFolder } from "../../../journal/folder";
-import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
+import { getMigrationDirectory, createMigrationDirectory } from "../../../journal/folder";
+import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
 import type { Host } from "../../../host/contract";
 import type { RuntimeContext } from "../../../zookeeper/steps/definition/runtime";
-import { findTroubles } from "../check";
-import { leaseIn, leaseSchema, observeLeases, withoutMeta } from "../leases";
-import { observeCluster, type ClusterState, type Pegasus } from "../observe";
-import { overwritingOf, overwritingParams, refuseOverwriting } from "../overwriting";
+import { findHealthProblems } from "../check";
+import { readLease, leaseSchema, observeLeases, computeLeaseWindow } from "../leases";
+import { observeCluster, type ClusterState, type PegasusMove } from "../observe";
+import { toOverwritingParams, overwritingParams, refuseOverwriting } from "../overwriting";
 import { formatShellFailure } from "../read/answer";
-import { findMissingNodes, sameZooKeeperHosts } from "../read/judge";
+import { findMissingNodes, isSameHostsList } from "../read/judge";
 import { GET_META_LEVEL, type MetaLevel } from "../read/meta-level";
-import { aliveIn } from "../read/nodes";
+import { listAliveAddresses } from "../read/nodes";
 import { recordSchema, type ClusterRecord } from "../record";
-import { allDown } from "../running";
-import { askShell, type ShellPlace } from "../shell";
+import { areAllMetasDown } from "../running";
+import { queryShell, type ShellLocation } from "../shell";
 import { loadSettings, observeSettings, saveSettings } from "../table-settings";
 import {
   definePegasusStep,
-  clusterOf,
+  toClusterParams,
   clusterParams,
-  metasOf,
-  settingsOf,
-  shellOf,
+  listDeclaredMetas,
+  getSettingsLocation,
+  getShellLocation,
   type Context,
 } from "./define";
 
 /** Allows for ten beacons. A running replica server is normally ALIVE one beacon (3 s) after a meta starts. */
-const REPORTED_MS = 30_000;
+const BEACON_TIMEOUT_MS = 30_000;
 
 const params = clusterParams.extend({
   ...overwritingParams.shape,
@@ -46,22 +46,22 @@ const params = clusterParams.extend({
 });
 type Recording = Context<typeof params>;
 
-export function recordClusterStep(pegasus: Pegasus): Step {
+export function recordClusterStep(pegasus: PegasusMove): Step {
   const { consumer, facts, to } = pegasus;
   return recordCluster.step(pegasus, {
-    id: recordId(consumer.name),
+    id: getRecordStepId(consumer.name),
     host: facts.shell.on,
     params: {
-      ...clusterOf(pegasus),
-      ...overwritingOf(pegasus),
+      ...toClusterParams(pegasus),
+      ...toOverwritingParams(pegasus),
       strict: to.side === "target" && facts.fencedBy === undefined,
       earlier: facts.record,
-      lease: leaseIn(facts.metas.find((meta) => meta.config)?.config),
+      lease: readLease(facts.metas.find((meta) => meta.config)?.config),
     },
   });
 }
 
-export function recordId(consumer: string): string {
+export function getRecordStepId(consumer: string): string {
   return `record ${consumer}`;
 }
 
@@ -73,33 +73,33 @@ export const recordCluster = definePegasusStep({
   describe: () => ({
     action: "back up cluster_info, nodes -d and ls -a -d into the journal, and the envs beside it",
   }),
-  observe: runsOnce("recorded", "not recorded by this process"),
+  observe: alwaysApply("recorded", "not recorded by this process"),
   async apply(context) {
     const { consumer, runtime, run } = context;
     const { earlier, strict, since } = context.params;
-    const metas = metasOf(context);
-    const file = `${folderOf(runtime.migration)}/${consumer.name}-record.json`;
+    const metas = listDeclaredMetas(context);
+    const file = `${getMigrationDirectory(runtime.migration)}/${consumer.name}-record.json`;
     const fileHost = runtime.host(metas[0]?.name ?? context.host.name);
-    const saved = await readSaved(fileHost, file);
+    const saved = await readSavedRecord(fileHost, file);
     const own = saved?.run === run ? saved.record : undefined;
     await refuseOverwriting(context, metas);
-    const withoutAsking = async (last: ClusterRecord) => {
+    const reuseRecord = async (last: ClusterRecord) => {
       if (!own) await recordSettings(context, undefined);
-      return asOfNow(last, context);
+      return refreshRecord(last, context);
     };
     // No meta can be queried, so reuse the record from before the metas stopped.
-    if (await allDown(runtime, metas)) {
+    if (await areAllMetasDown(runtime, metas)) {
       const last = saved?.record ?? earlier;
-      if (last) return withoutAsking(last);
+      if (last) return reuseRecord(last);
       throw new MigrationError(
         "pegasus-no-meta-runs",
         "no meta server runs, and nothing was recorded before. Start the metas, and run the same command again.",
       );
     }
-    const cluster = await observeReported(context);
+    const cluster = await waitForNodeReports(context);
     if (typeof cluster === "string" || (!strict && cluster.primary === undefined)) {
       const last = own ?? earlier;
-      if (!strict && last) return withoutAsking(last);
+      if (!strict && last) return reuseRecord(last);
       throw new MigrationError(
         "pegasus-no-meta-leads",
         typeof cluster === "string" ? cluster : "no meta server leads",
@@ -115,7 +115,7 @@ export const recordCluster = definePegasusStep({
       level: before?.level ?? made.level,
       freezed: made.freezed || before?.freezed === true,
     };
-    await makeFolder(fileHost, runtime.migration);
+    await createMigrationDirectory(fileHost, runtime.migration);
     const text = `${JSON.stringify({ ...record, run }, undefined, 2)}\n`;
     await fileHost.writeFile(file, text, { mode: "0600" });
     return record;
@@ -131,10 +131,10 @@ async function recordSettings(context: Recording, cluster: ClusterState | undefi
     runtime,
     params: { since, earlier, strict },
   } = context;
-  const place = settingsOf(context);
+  const place = getSettingsLocation(context);
   // During an unfinished recovery, a meta reports the stale envs from the replicas' records.
   if (since !== undefined && earlier?.recovers) return;
-  const tables = cluster && (await observeSettings(runtime, shellOf(context), cluster.apps));
+  const tables = cluster && (await observeSettings(runtime, getShellLocation(context), cluster.apps));
   if (typeof tables === "object") return saveSettings(runtime, place, { isCurrent: true, tables });
   if (tables !== undefined && strict)
     throw new MigrationError(
@@ -149,28 +149,28 @@ async function recordSettings(context: Recording, cluster: ClusterState | undefi
  * Observes the cluster once every replica server that was ALIVE is ALIVE again, because servers take time to report to
  * a restarted meta.
  */
-async function observeReported(context: Recording): Promise<ClusterState | string> {
+async function waitForNodeReports(context: Recording): Promise<ClusterState | string> {
   const {
     runtime,
     consumer,
     params: { earlier },
   } = context;
-  const [shell, metas] = [shellOf(context), metasOf(context)];
+  const [shell, metas] = [getShellLocation(context), listDeclaredMetas(context)];
   // A recovery uses only the replica servers that are ALIVE now.
-  const wanted = consumer.method === "recover" ? aliveIn(earlier?.nodes ?? []) : [];
+  const wanted = consumer.method === "recover" ? listAliveAddresses(earlier?.nodes ?? []) : [];
   const { cluster } = await waitFor(
     async () => {
       const cluster = await observeCluster(runtime, shell, metas);
       const missing = typeof cluster === "string" ? [] : findMissingNodes(wanted, cluster.nodes);
       return { done: missing.length === 0, found: missing.join("; "), cluster };
     },
-    { timeoutMs: REPORTED_MS, everyMs: 1000 },
+    { timeoutMs: BEACON_TIMEOUT_MS, everyMs: 1000 },
   );
   return cluster;
 }
 
 /** Reads the record file next to the journal, with the id of the run that wrote it. */
-async function readSaved(
+async function readSavedRecord(
   host: Host,
   file: string,
 ): Promise<{ readonly run: string; readonly record: ClusterRecord } | undefined> {
@@ -184,9 +184,9 @@ async function readSaved(
  * Adapts an earlier record to this move. The record is marked `older` unless it was made on `from` and the metas have
  * not run since.
  */
-function asOfNow(earlier: ClusterRecord, { from, consumer }: Recording): ClusterRecord {
+function refreshRecord(earlier: ClusterRecord, { from, consumer }: Recording): ClusterRecord {
   const recovers = consumer.method === "recover";
-  const made = sameZooKeeperHosts(earlier.hostsList, from.connectString);
+  const made = isSameHostsList(earlier.hostsList, from.connectString);
   return { ...earlier, recovers, older: earlier.older === true || !made };
 }
 
@@ -196,17 +196,17 @@ async function makeRecord(context: Recording, cluster: ClusterState): Promise<Cl
     consumer,
     params: { strict, lease },
   } = context;
-  const [shell, metas] = [shellOf(context), metasOf(context)];
+  const [shell, metas] = [getShellLocation(context), listDeclaredMetas(context)];
   const names = metas.map(({ name }) => name);
-  const troubles = strict ? findTroubles(cluster, names) : [];
-  if (troubles.length > 0) {
+  const problems = strict ? findHealthProblems(cluster, names) : [];
+  if (problems.length > 0) {
     throw new MigrationError(
       "pegasus-unhealthy-at-fence",
-      `${troubles.join("; ")}. Every node must be ALIVE and every partition healthy before the metas stop.`,
+      `${problems.join("; ")}. Every node must be ALIVE and every partition healthy before the metas stop.`,
     );
   }
   const leases = await observeLeases(runtime.host(names[0] ?? ""), cluster.nodes, lease);
-  const level = await levelSet(runtime, shell, cluster.info.level);
+  const level = await readConfiguredLevel(runtime, shell, cluster.info.level);
   return {
     primary: cluster.primary ?? names[0] ?? "",
     level,
@@ -216,7 +216,7 @@ async function makeRecord(context: Recording, cluster: ClusterState): Promise<Cl
     nodes: cluster.nodes,
     apps: cluster.apps,
     recovers: consumer.method === "recover",
-    leaseSeconds: withoutMeta(leases, metas.length).stoppedAfter,
+    leaseSeconds: computeLeaseWindow(leases, metas.length).stoppedAfter,
   };
 }
 
@@ -225,9 +225,9 @@ async function makeRecord(context: Recording, cluster: ClusterState): Promise<Cl
  * only `get_meta_level` reveals the configured level. Source: Pegasus `meta_service::get_function_level` and
  * `on_control_meta_level`.
  */
-async function levelSet(runtime: RuntimeContext, shell: ShellPlace, inForce: MetaLevel): Promise<MetaLevel> {
+async function readConfiguredLevel(runtime: RuntimeContext, shell: ShellLocation, inForce: MetaLevel): Promise<MetaLevel> {
   if (inForce !== "freezed") return inForce;
-  const answer = await askShell(runtime, shell, GET_META_LEVEL);
+  const answer = await queryShell(runtime, shell, GET_META_LEVEL);
   if (!answer.ok)
     throw new MigrationError(
       "pegasus-level-unknown",

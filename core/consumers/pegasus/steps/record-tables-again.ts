@@ -7,24 +7,24 @@
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { znodesOf } from "../check";
-import { readTables, settingsIn, withEnsemble, type TableZnode } from "../metadata";
-import type { Pegasus } from "../observe";
+import { getClusterZnodes } from "../check";
+import { readTables, toTableSettings, withEnsemble, type TableZnode } from "../metadata";
+import type { PegasusMove } from "../observe";
 import { tableLayoutSchema, type TableLayout } from "../read/apps";
 import { saveSettings } from "../table-settings";
-import { clusterOf, clusterParams, definePegasusStep, metasOf, settingsOf, type Context } from "./define";
-import { downId, ensureMetaIsDown } from "./ensure-meta-is-down";
+import { toClusterParams, clusterParams, definePegasusStep, listDeclaredMetas, getSettingsLocation, type Context } from "./define";
+import { getDownStepId, ensureMetaIsDown } from "./ensure-meta-is-down";
 
-export function recordTablesAgainStep(pegasus: Pegasus): Step {
+export function recordTablesAgainStep(pegasus: PegasusMove): Step {
   const { consumer, facts } = pegasus;
   return recordTablesAgain.step(pegasus, {
-    id: recordTablesAgainId(consumer.name),
+    id: getRecordTablesAgainStepId(consumer.name),
     host: facts.shell.on,
-    params: { ...clusterOf(pegasus), root: znodesOf(consumer, facts)?.root },
+    params: { ...toClusterParams(pegasus), root: getClusterZnodes(consumer, facts)?.root },
   });
 }
 
-export function recordTablesAgainId(consumer: string): string {
+export function getRecordTablesAgainStepId(consumer: string): string {
   return `record tables of ${consumer} again`;
 }
 
@@ -51,16 +51,16 @@ export const recordTablesAgain = definePegasusStep({
     // A run that has started over applies every step without observing it first.
     if (root === undefined || !hasMetaRunSinceFence(context)) return {};
     const znodes = await withEnsemble(context.to, (client) => readTables(client, root));
-    const settings = { isCurrent: true, tables: znodes.flatMap(settingsIn) };
-    await saveSettings(context.runtime, settingsOf(context), settings);
+    const settings = { isCurrent: true, tables: znodes.flatMap(toTableSettings) };
+    await saveSettings(context.runtime, getSettingsLocation(context), settings);
     return { tables: znodes.flatMap(toTableLayout) };
   },
 });
 
 /** Whether this run found that a meta server had been started after the fence stopped it. */
 export function hasMetaRunSinceFence(context: Context): boolean {
-  return metasOf(context).some(
-    ({ name }) => context.result(ensureMetaIsDown, downId(name)).ranOn !== undefined,
+  return listDeclaredMetas(context).some(
+    ({ name }) => context.result(ensureMetaIsDown, getDownStepId(name)).ranOn !== undefined,
   );
 }
 

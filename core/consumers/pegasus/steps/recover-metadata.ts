@@ -2,40 +2,40 @@
  * Tells the waiting meta to rebuild the metadata from the replica servers' data. The meta reports losses only once, so
  * every hint must reach the user.
  */
-import { NeedsDecision } from "../../../engine/advice";
+import { DecisionRequiredError } from "../../../engine/advice";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
-import { isFree } from "../../../zookeeper/server/stop-server";
+import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
+import { observePortFree } from "../../../zookeeper/server/stop-server";
 import type { PegasusArgs } from "../args";
-import type { MetaFacts, Pegasus } from "../observe";
+import type { MetaFacts, PegasusMove } from "../observe";
 import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
-import { CANARY_PREFIX, isCanary, judgeRecovery, type RecoveryVerdict } from "../read/judge";
-import { recoverNodeList } from "../read/nodes";
+import { CANARY_PREFIX, isCanary, classifyRecovery, type RecoveryVerdict } from "../read/judge";
+import { formatRecoverNodeList } from "../read/nodes";
 import { readRecover, type RecoveryHint } from "../read/recover";
-import { recordIn, type ClusterRecord } from "../record";
-import { askShell, askShellOnce } from "../shell";
-import { definePegasusStep, metaOf, recordedOf, recordedParams, shellOf, type Context } from "./define";
+import { requireRecord, type ClusterRecord } from "../record";
+import { queryShell, queryShellOnce } from "../shell";
+import { definePegasusStep, getStepMeta, toRecordedParams, recordedParams, getShellLocation, type Context } from "./define";
 
 /** The shell's default for `recover -w`. The shell gets another 30 s to start and exit. */
 const RECOVER_WAIT_SECONDS = 100;
-const TRIES = 3;
+const MAX_ATTEMPTS = 3;
 
 type Recovering = Context<typeof recordedParams>;
 
 /** The step runs on the host of the waiting meta, whose log shows the outcome. */
-export function recoverMetadataStep(pegasus: Pegasus, meta: MetaFacts): Step {
+export function recoverMetadataStep(pegasus: PegasusMove, meta: MetaFacts): Step {
   return recoverMetadata.step(pegasus, {
     id: `recover ${pegasus.consumer.name}`,
     host: meta.name,
-    params: recordedOf(pegasus),
+    params: toRecordedParams(pegasus),
     pointOfNoReturn: true,
   });
 }
 
 /** Each flag has a leading space: ` -b -l`. */
-function flagsOf({ skipBadNodes, skipLostPartitions }: PegasusArgs): string {
+function formatRecoverFlags({ skipBadNodes, skipLostPartitions }: PegasusArgs): string {
   return `${skipBadNodes ? " -b" : ""}${skipLostPartitions ? " -l" : ""}`;
 }
 
@@ -43,24 +43,24 @@ export const recoverMetadata = definePegasusStep({
   kind: "pg.recover",
   role: "copy",
   params: recordedParams,
-  describe: ({ consumer }) => ({ action: `recover -f <the nodes that were ALIVE>${flagsOf(consumer)}` }),
-  observe: runsOnce("recovered", "not asked by this process"),
+  describe: ({ consumer }) => ({ action: `recover -f <the nodes that were ALIVE>${formatRecoverFlags(consumer)}` }),
+  observe: alwaysApply("recovered", "not asked by this process"),
   async apply(context) {
-    const { consumer, params, say } = context;
-    const nodes = recordIn(params).nodes.map((node) => node.address);
-    const verdict = await untilAnswered(context);
+    const { consumer, params, log: say } = context;
+    const nodes = requireRecord(params).nodes.map((node) => node.address);
+    const verdict = await recoverWithRetries(context);
     if (verdict.kind === "complete") return { nodes };
     if (verdict.kind === "complete-with-losses") {
-      const hints = verdict.hints.filter((hint) => !isAboutCanary(hint, recordIn(params)));
+      const hints = verdict.hints.filter((hint) => !isAboutCanary(hint, requireRecord(params)));
       if (hints.length === 0) return { nodes };
       for (const hint of hints) say(formatHint(hint));
-      if (flagsOf(consumer) === "" && !consumer.acceptLost) throw recoveredWithLosses(hints);
+      if (formatRecoverFlags(consumer) === "" && !consumer.acceptLost) throw recoveredWithLossesError(hints);
       return { nodes, hints: hints.map(formatHint) };
     }
     // An earlier run already recovered, but its result was not accepted. Its hints are no longer available.
     if (verdict.kind === "not-waiting" && consumer.acceptLost) return { already: true };
     const text = `recover: ${formatFailure(verdict)}`;
-    if (verdict.kind === "not-waiting") throw new NeedsDecision("pegasus-recovered-already", text);
+    if (verdict.kind === "not-waiting") throw new DecisionRequiredError("pegasus-recovered-already", text);
     throw new MigrationError("pegasus-recovery-failed", text);
   },
 });
@@ -76,7 +76,7 @@ function isAboutCanary(hint: RecoveryHint, { apps }: ClusterRecord): boolean {
   );
 }
 
-const ACCEPT = "set acceptLost: true and run pulumi up.";
+const ACCEPT_LOSS_ADVICE = "set acceptLost: true and run pulumi up.";
 
 function formatFailure(
   verdict: Exclude<RecoveryVerdict, { readonly kind: "complete" | "complete-with-losses" }>,
@@ -91,7 +91,7 @@ function formatFailure(
       return (
         "ERR_SERVICE_ALREADY_RUNNING: an earlier try recovered the tables, but the losses that it reported were " +
         "not accepted or not seen. " +
-        `To recover once more from the start, ${ACCEPT} Or run pulumi up with the other side active.`
+        `To recover once more from the start, ${ACCEPT_LOSS_ADVICE} Or run pulumi up with the other side active.`
       );
     case "unknown":
       return `no answer: the meta has ended, or took longer than ${RECOVER_WAIT_SECONDS} s. Check its log, then run the same command again.`;
@@ -105,49 +105,49 @@ function formatFailure(
  * is already recovering answers ERR_SERVICE_ALREADY_RUNNING. The meta's host is checked first, because the shell takes
  * minutes to give up on a dead meta.
  */
-async function untilAnswered(context: Recovering): Promise<RecoveryVerdict> {
-  for (let tried = 1; ; tried++) {
-    await runsOrFail(context);
-    const verdict = await recover(context);
-    if (verdict.kind !== "unknown" || tried === TRIES) return verdict;
-    await runsOrFail(context);
-    if (!(await stillWaits(context))) return verdict;
-    context.say("recover: no answer came, and the meta still waits for it: asking again");
+async function recoverWithRetries(context: Recovering): Promise<RecoveryVerdict> {
+  for (let attempt = 1; ; attempt++) {
+    await assertMetaRunning(context);
+    const verdict = await runRecoverCommand(context);
+    if (verdict.kind !== "unknown" || attempt === MAX_ATTEMPTS) return verdict;
+    await assertMetaRunning(context);
+    if (!(await isAwaitingRecovery(context))) return verdict;
+    context.log("recover: no answer came, and the meta still waits for it: asking again");
   }
 }
 
-async function recover(context: Recovering): Promise<RecoveryVerdict> {
+async function runRecoverCommand(context: Recovering): Promise<RecoveryVerdict> {
   const { consumer, params, runtime } = context;
-  const answer = await askShellOnce(runtime, shellOf(context), {
-    command: `recover -f FILE -w ${RECOVER_WAIT_SECONDS}${flagsOf(consumer)}`,
-    file: recoverNodeList(recordIn(params).nodes),
+  const answer = await queryShellOnce(runtime, getShellLocation(context), {
+    command: `recover -f FILE -w ${RECOVER_WAIT_SECONDS}${formatRecoverFlags(consumer)}`,
+    file: formatRecoverNodeList(requireRecord(params).nodes),
     read: readRecover,
     timeoutSeconds: RECOVER_WAIT_SECONDS + 30,
   });
-  if (answer.ok) return judgeRecovery(answer.value);
+  if (answer.ok) return classifyRecovery(answer.value);
   throw new MigrationError("pegasus-recovery-unanswered", `recover: ${formatShellFailure(answer.failure)}`);
 }
 
-async function runsOrFail(context: Recovering): Promise<void> {
-  const { host, args } = metaOf(context);
-  if (!(await isFree({ host, port: args.port })).done) return;
+async function assertMetaRunning(context: Recovering): Promise<void> {
+  const { host, args } = getStepMeta(context);
+  if (!(await observePortFree({ host, port: args.port })).done) return;
   throw new MigrationError(
     "pegasus-meta-ended-in-recovery",
     `${host.name}: the meta server that waited for recover has ended. Check its log, then run the same command again.`,
   );
 }
 
-async function stillWaits(context: Recovering): Promise<boolean> {
-  const answer = await askShell(context.runtime, shellOf(context), CLUSTER_INFO);
+async function isAwaitingRecovery(context: Recovering): Promise<boolean> {
+  const answer = await queryShell(context.runtime, getShellLocation(context), CLUSTER_INFO);
   return !answer.ok && answer.failure.kind === "server-error" && answer.failure.code === "ERR_UNDER_RECOVERY";
 }
 
 /** The recovery returned ERR_OK but may have lost data, which only the user can accept. */
-function recoveredWithLosses(hints: readonly RecoveryHint[]): NeedsDecision {
-  return new NeedsDecision(
+function recoveredWithLossesError(hints: readonly RecoveryHint[]): DecisionRequiredError {
+  return new DecisionRequiredError(
     "pegasus-recovered-with-losses",
     `recover: ERR_OK, but ${hints.map(formatHint).join("; ")}. The tables are there, but what was not collected is missing. ` +
-      `To continue without it, ${ACCEPT} The other side would not have it either: going there recovers from the same replica servers.`,
+      `To continue without it, ${ACCEPT_LOSS_ADVICE} The other side would not have it either: going there recovers from the same replica servers.`,
   );
 }
 

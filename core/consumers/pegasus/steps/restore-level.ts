@@ -1,15 +1,15 @@
 /** Restores the cluster's meta level, since a meta starts with the level in its file. */
 import type { Step } from "../../../engine/step";
-import { isLevel, returnToLevel } from "../level";
-import type { Pegasus } from "../observe";
-import { recordIn } from "../record";
-import { definePegasusStep, recordedOf, recordedParams, shellOf } from "./define";
+import { observeMetaLevel, restoreMetaLevel } from "../level";
+import type { PegasusMove } from "../observe";
+import { requireRecord } from "../record";
+import { definePegasusStep, toRecordedParams, recordedParams, getShellLocation } from "./define";
 
-export function restoreLevelStep(pegasus: Pegasus): Step {
+export function restoreLevelStep(pegasus: PegasusMove): Step {
   const { consumer, facts } = pegasus;
   return restoreLevel.step(
     { ...pegasus, shown: facts.cluster?.info.level },
-    { id: `level of ${consumer.name}`, host: facts.shell.on, params: recordedOf(pegasus) },
+    { id: `level of ${consumer.name}`, host: facts.shell.on, params: toRecordedParams(pegasus) },
   );
 }
 
@@ -21,10 +21,10 @@ export const restoreLevel = definePegasusStep({
     action: `set_meta_level ${params.record?.level ?? shown}, unless it starts with that`,
   }),
   async observe(context) {
-    const { level } = recordIn(context.params);
+    const { level } = requireRecord(context.params);
     return context.applied
       ? { done: true, found: `level ${level}` }
-      : isLevel(context.runtime, shellOf(context), level);
+      : observeMetaLevel(context.runtime, getShellLocation(context), level);
   },
-  apply: (context) => returnToLevel(context.runtime, shellOf(context), recordIn(context.params).level),
+  apply: (context) => restoreMetaLevel(context.runtime, getShellLocation(context), requireRecord(context.params).level),
 });

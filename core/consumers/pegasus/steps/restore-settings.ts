@@ -3,23 +3,23 @@
  * has `recover_from_replica_server = true`. The next leader loads the settings and distributes them to the replica
  * servers.
  */
-import { NeedsDecision } from "../../../engine/advice";
+import { DecisionRequiredError } from "../../../engine/advice";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { isDropped, readTables, RECOVERING, withEnsemble, type TableZnode } from "../metadata";
-import type { Pegasus } from "../observe";
+import { isDropped, readTables, RECOVERY_MARKER, withEnsemble, type TableZnode } from "../metadata";
+import type { PegasusMove } from "../observe";
 import { CLUSTER_INFO } from "../read/cluster-info";
 import { isCanary } from "../read/judge";
-import { askShell } from "../shell";
-import { loadSettings, settingsPath, type TableSettings } from "../table-settings";
-import { definePegasusStep, recordedOf, recordedParams, rootIn, settingsOf, shellOf } from "./define";
+import { queryShell } from "../shell";
+import { loadSettings, getSettingsPath, type TableSettings } from "../table-settings";
+import { definePegasusStep, toRecordedParams, recordedParams, getMetadataRoot, getSettingsLocation, getShellLocation } from "./define";
 
-export function restoreTableSettingsStep(pegasus: Pegasus): Step {
+export function restoreTableSettingsStep(pegasus: PegasusMove): Step {
   const id = `restore settings of ${pegasus.consumer.name}`;
   return restoreTableSettings.step(pegasus, {
     id,
     host: pegasus.facts.metas[0]?.name,
-    params: recordedOf(pegasus),
+    params: toRecordedParams(pegasus),
   });
 }
 
@@ -30,33 +30,33 @@ export const restoreTableSettings = definePegasusStep({
   describe: () => ({ action: "restore each table's envs and name in the rebuilt metadata" }),
   async observe(context) {
     const isMarked = await withEnsemble(context.to, (client) =>
-      client.exists(`${rootIn(context)}/${RECOVERING}`),
+      client.exists(`${getMetadataRoot(context)}/${RECOVERY_MARKER}`),
     );
     return { done: !isMarked, found: isMarked ? "the settings of the replicas' records" : "restored" };
   },
   async apply(context) {
-    const { consumer, runtime, say } = context;
+    const { consumer, runtime, log: say } = context;
     // A leading meta would not notice these writes, and would overwrite them.
-    if ((await askShell(runtime, shellOf(context), CLUSTER_INFO)).ok)
+    if ((await queryShell(runtime, getShellLocation(context), CLUSTER_INFO)).ok)
       throw new MigrationError(
         "pegasus-meta-leads-too-early",
         "found a meta server that leads; expected none. Stop it, and run the same command again.",
       );
-    const saved = await loadSettings(runtime, settingsOf(context));
+    const saved = await loadSettings(runtime, getSettingsLocation(context));
     if (!saved) {
       throw new MigrationError(
         "pegasus-saved-envs-missing",
-        `found no ${settingsPath(runtime, settingsOf(context))} on any meta's host; expected the saved envs. ` +
+        `found no ${getSettingsPath(runtime, getSettingsLocation(context))} on any meta's host; expected the saved envs. ` +
           "Put it back and run the same command again, or run pulumi up with the other side active.",
       );
     }
-    const root = rootIn(context);
+    const root = getMetadataRoot(context);
     return withEnsemble(context.to, async (client) => {
-      const { changed, unknown } = restoredTables(await readTables(client, root), saved.tables);
+      const { changed, unknown } = computeRestoredTables(await readTables(client, root), saved.tables);
       if (unknown.length > 0) {
         const found = `no saved envs of ${unknown.join(", ")}`;
         if (!consumer.acceptLost)
-          throw new NeedsDecision("pegasus-envs-not-restorable", `found ${found}; ${EXPECTED}`);
+          throw new DecisionRequiredError("pegasus-envs-not-restorable", `found ${found}; ${MISSING_ENVS_ADVICE}`);
         say(`${found}: they keep those with which their replicas were created`);
       }
       await Promise.all(
@@ -64,13 +64,13 @@ export const restoreTableSettings = definePegasusStep({
           client.setData(path, Buffer.from(JSON.stringify(app)), version),
         ),
       );
-      if (await client.exists(`${root}/${RECOVERING}`)) await client.delete(`${root}/${RECOVERING}`);
+      if (await client.exists(`${root}/${RECOVERY_MARKER}`)) await client.delete(`${root}/${RECOVERY_MARKER}`);
       return { restored: changed.length, unknown };
     });
   },
 });
 
-const EXPECTED =
+const MISSING_ENVS_ADVICE =
   "expected those of every table. To continue with the envs with which their replicas were created, set acceptLost: true and run pulumi up.";
 
 /**
@@ -79,7 +79,7 @@ const EXPECTED =
  * would. Pure.
  * @returns the znodes that must change, and the tables whose settings were not saved
  */
-function restoredTables(rebuilt: readonly TableZnode[], saved: readonly TableSettings[]) {
+function computeRestoredTables(rebuilt: readonly TableZnode[], saved: readonly TableSettings[]) {
   const byId = new Map(saved.map((table) => [table.id, table]));
   const taken = new Set(saved.filter((table) => !table.isDropped).map(({ name }) => name));
   const changed: TableZnode[] = [];

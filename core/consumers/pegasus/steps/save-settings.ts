@@ -3,23 +3,23 @@
  * dropped tables and changes made after the cluster was recorded. If `from` cannot be read, the settings saved from the
  * leading meta are kept. This step is also the last check of what the recovery would lose.
  */
-import { NeedsDecision } from "../../../engine/advice";
+import { DecisionRequiredError } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
-import { readEdited } from "../../../journal/originals";
-import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
-import { namesIn } from "../../../zookeeper/server/ensemble";
-import { lockPathOf } from "../config";
-import { findReturning, observeMetadata } from "../metadata";
-import type { Pegasus } from "../observe";
+import { readEditedFile } from "../../../journal/originals";
+import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
+import { listServerNames } from "../../../zookeeper/server/ensemble";
+import { readLockPath } from "../config";
+import { findResurrectedTables, observeMetadata } from "../metadata";
+import type { PegasusMove } from "../observe";
 import { loadSettings, saveSettings, type SavedSettings, type TableSettings } from "../table-settings";
-import { definePegasusStep, recordedOf, recordedParams, rootIn, settingsOf } from "./define";
+import { definePegasusStep, toRecordedParams, recordedParams, getMetadataRoot, getSettingsLocation } from "./define";
 
-export function saveTableSettingsStep(pegasus: Pegasus): Step {
+export function saveTableSettingsStep(pegasus: PegasusMove): Step {
   const id = `save settings of ${pegasus.consumer.name}`;
   return saveTableSettings.step(pegasus, {
     id,
     host: pegasus.facts.metas[0]?.name,
-    params: recordedOf(pegasus),
+    params: toRecordedParams(pegasus),
   });
 }
 
@@ -28,32 +28,32 @@ export const saveTableSettings = definePegasusStep({
   role: "copy",
   params: recordedParams,
   describe: () => ({ action: "save each table's envs from the abandoned ensemble" }),
-  observe: runsOnce("saved", "not saved by this process"),
+  observe: alwaysApply("saved", "not saved by this process"),
   async apply(context) {
-    const { consumer, from, host, runtime, say } = context;
-    const root = rootIn(context);
-    const config = await readEdited(
+    const { consumer, from, host, runtime, log: say } = context;
+    const root = getMetadataRoot(context);
+    const config = await readEditedFile(
       { host, path: consumer.configPath, migration: runtime.migration },
       "the meta server's config.ini",
     );
     const [left, saved] = await Promise.all([
-      observeMetadata(from, { root, lock: lockPathOf(config, root) }),
-      loadSettings(runtime, settingsOf(context)),
+      observeMetadata(from, { root, lock: readLockPath(config, root) }),
+      loadSettings(runtime, getSettingsLocation(context)),
     ]);
     const read = left?.tables ?? [];
     const isKnown = read.length > 0 || saved?.isCurrent === true;
-    const unknown = `envs that are unknown, since neither a meta server nor ${namesIn(from).join(", ")} reported them`;
-    const lost = [...(left?.lost ?? []), ...findReturning(read), ...(isKnown ? [] : [unknown])];
+    const unknown = `envs that are unknown, since neither a meta server nor ${listServerNames(from).join(", ")} reported them`;
+    const lost = [...(left?.lost ?? []), ...findResurrectedTables(read), ...(isKnown ? [] : [unknown])];
     if (lost.length > 0 && !consumer.acceptLost) {
-      throw new NeedsDecision(
+      throw new DecisionRequiredError(
         "pegasus-recovery-would-lose-at-fence",
         `found ${lost.join("; ")}; expected nothing that a recovery does not bring back. ` +
           "To continue without it, set acceptLost: true and run pulumi up. Or run pulumi up with the other side active.",
       );
     }
     if (read.length === 0) say(formatFallback(saved));
-    const tables = new Map([...stillUsable(saved), ...read].map((table) => [table.id, table]));
-    await saveSettings(runtime, settingsOf(context), { isCurrent: true, tables: [...tables.values()] });
+    const tables = new Map([...selectUsableSettings(saved), ...read].map((table) => [table.id, table]));
+    await saveSettings(runtime, getSettingsLocation(context), { isCurrent: true, tables: [...tables.values()] });
     return { tables: tables.size, fromEnsemble: read.length, lost };
   },
 });
@@ -62,7 +62,7 @@ export const saveTableSettings = definePegasusStep({
  * From an outdated file, keeps only the envs of live tables, because the replicas have newer names and a dropped
  * table's id may be reused.
  */
-function stillUsable(saved: SavedSettings | undefined): TableSettings[] {
+function selectUsableSettings(saved: SavedSettings | undefined): TableSettings[] {
   if (!saved || saved.isCurrent) return saved?.tables ?? [];
   return saved.tables
     .filter(({ isDropped }) => !isDropped)

@@ -4,15 +4,15 @@
  */
 import { ifReachable } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { isLevel, returnToLevel, setLevel } from "../level";
-import type { Pegasus } from "../observe";
-import { overwritingOf, overwritingParams, refuseOverwriting } from "../overwriting";
-import { allDown } from "../running";
-import { recordCluster, recordId } from "./record-cluster";
-import { definePegasusStep, clusterOf, clusterParams, metasOf, shellOf } from "./define";
+import { observeMetaLevel, restoreMetaLevel, setMetaLevel } from "../level";
+import type { PegasusMove } from "../observe";
+import { toOverwritingParams, overwritingParams, refuseOverwriting } from "../overwriting";
+import { areAllMetasDown } from "../running";
+import { recordCluster, getRecordStepId } from "./record-cluster";
+import { definePegasusStep, toClusterParams, clusterParams, listDeclaredMetas, getShellLocation } from "./define";
 
-export function setBlindStep(pegasus: Pegasus): Step {
-  const params = { ...clusterOf(pegasus), ...overwritingOf(pegasus) };
+export function setBlindStep(pegasus: PegasusMove): Step {
+  const params = { ...toClusterParams(pegasus), ...toOverwritingParams(pegasus) };
   return setBlind.step(pegasus, {
     id: `blind ${pegasus.consumer.name}`,
     host: pegasus.facts.shell.on,
@@ -30,26 +30,26 @@ export const setBlind = definePegasusStep({
     // The leading meta has confirmed the level. Skip a second query, because no table can be created until the metas
     // are back.
     if (applied) return { done: true, found: "level blind" };
-    if (await allDown(runtime, metasOf(context))) return { done: true, found: "no meta runs" };
-    return isLevel(runtime, shellOf(context), "blind");
+    if (await areAllMetasDown(runtime, listDeclaredMetas(context))) return { done: true, found: "no meta runs" };
+    return observeMetaLevel(runtime, getShellLocation(context), "blind");
   },
   async apply(context) {
     const { runtime } = context;
     // A run that has started over applies this step without calling `observe` first.
-    if (await allDown(runtime, metasOf(context))) return;
+    if (await areAllMetasDown(runtime, listDeclaredMetas(context))) return;
     // Refuse before fencing if the copy would overwrite a meta's writes. The stop step repeats this check.
-    await refuseOverwriting(context, metasOf(context));
-    await setLevel(runtime, shellOf(context), "blind");
+    await refuseOverwriting(context, listDeclaredMetas(context));
+    await setMetaLevel(runtime, getShellLocation(context), "blind");
   },
   async undo(context) {
     const { runtime, result } = context;
     // With every meta down there is nothing to undo, because a start resets the level. An unreachable meta may still be
     // leading.
-    if ((await ifReachable(allDown(runtime, metasOf(context)))) === true) return;
-    await returnToLevel(
+    if ((await ifReachable(areAllMetasDown(runtime, listDeclaredMetas(context)))) === true) return;
+    await restoreMetaLevel(
       runtime,
-      shellOf(context),
-      result(recordCluster, recordId(context.consumer.name)).level,
+      getShellLocation(context),
+      result(recordCluster, getRecordStepId(context.consumer.name)).level,
     );
   },
 });

@@ -13,18 +13,18 @@ import { MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
-import { accepts } from "../../../host/sockets";
+import { isAcceptingConnections } from "../../../host/sockets";
 import { formatAnswer } from "../../../zookeeper/protocol/srvr";
 import type { Ensemble } from "../../../zookeeper/server/ensemble";
-import { isFree } from "../../../zookeeper/server/stop-server";
-import { joinedEnsemble, namesEnsemble } from "../joined-ensemble";
-import { observeLoaded, type Loaded } from "../loaded";
+import { observePortFree } from "../../../zookeeper/server/stop-server";
+import { toDestinationEnsemble, isHostsListOfEnsemble } from "../joined-ensemble";
+import { observeLoadedConfig, type LoadedMetaConfig } from "../loaded";
 import { LEAD_TIMEOUT_MS, restartService, startService, stopService } from "../meta-service";
-import type { MetaFacts, Pegasus } from "../observe";
+import type { MetaFacts, PegasusMove } from "../observe";
 import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
-import { askShell } from "../shell";
-import { definePegasusStep, clusterOf, clusterParams, metaOf, shellOf, type Context } from "./define";
+import { queryShell } from "../shell";
+import { definePegasusStep, toClusterParams, clusterParams, getStepMeta, getShellLocation, type Context } from "./define";
 
 const params = clusterParams.extend({
   /** The state to wait for: the meta knows the leader (`leads`), or is waiting for `recover` (`waits`). */
@@ -38,11 +38,11 @@ type Starting = Context<typeof params>;
 const HEAD_START_MS = 2000;
 
 /** Starts the first meta. This is the point of no return, because tables may then change on the destination. */
-export function startPrimaryStep(pegasus: Pegasus, meta: MetaFacts): Step {
+export function startPrimaryStep(pegasus: PegasusMove, meta: MetaFacts): Step {
   return startMeta.step(pegasus, {
-    id: startId(meta.name),
+    id: getStartStepId(meta.name),
     host: meta.name,
-    params: { ...clusterOf(pegasus), until: "leads" },
+    params: { ...toClusterParams(pegasus), until: "leads" },
     startsAgain: true,
     pointOfNoReturn: true,
   });
@@ -52,11 +52,11 @@ export function startPrimaryStep(pegasus: Pegasus, meta: MetaFacts): Step {
  * Starts a backup just after the primary, in the same stage. Replica servers try the metas in turn, and each stopped
  * meta costs seconds of their lease, whereas a running backup redirects them to the leader immediately.
  */
-export function startBackupStep(pegasus: Pegasus, meta: MetaFacts, primary: MetaFacts): Step {
+export function startBackupStep(pegasus: PegasusMove, meta: MetaFacts, primary: MetaFacts): Step {
   return startMeta.step(pegasus, {
-    id: startId(meta.name),
+    id: getStartStepId(meta.name),
     host: meta.name,
-    params: { ...clusterOf(pegasus), until: "leads", behind: primary.name },
+    params: { ...toClusterParams(pegasus), until: "leads", behind: primary.name },
     startsAgain: true,
   });
 }
@@ -66,20 +66,20 @@ export function startBackupStep(pegasus: Pegasus, meta: MetaFacts, primary: Meta
  * the run starts over with an empty root.
  * @param recovered the id of the step that follows `recover`
  */
-export function startForRecoveryStep(pegasus: Pegasus, meta: MetaFacts, recovered: string): Step {
+export function startForRecoveryStep(pegasus: PegasusMove, meta: MetaFacts, recovered: string): Step {
   return startMeta.step(pegasus, {
-    id: startForRecoveryId(meta.name),
+    id: getStartForRecoveryStepId(meta.name),
     host: meta.name,
-    params: { ...clusterOf(pegasus), until: "waits" },
+    params: { ...toClusterParams(pegasus), until: "waits" },
     holdsUntil: recovered,
   });
 }
 
-export function startId(meta: string): string {
+export function getStartStepId(meta: string): string {
   return `start meta ${meta}`;
 }
 
-export function startForRecoveryId(meta: string): string {
+export function getStartForRecoveryStepId(meta: string): string {
   return `start for recovery ${meta}`;
 }
 
@@ -96,20 +96,20 @@ export const startMeta = definePegasusStep({
       brief: start,
     };
   },
-  observe: (context) => isUp(context, { isOurs: context.applied }),
+  observe: (context) => observeReady(context, { isOurs: context.applied }),
   async apply(context) {
-    const { host, to, say } = context;
-    const meta = metaOf(context);
-    const [loaded] = await Promise.all([loadedBy(context), letPrimaryGoFirst(context)]);
+    const { host, to, log: say } = context;
+    const meta = getStepMeta(context);
+    const [loaded] = await Promise.all([observeMetaConfig(context), waitForPrimaryToListen(context)]);
     // A reboot or an operator may have started the meta before its file was edited.
-    const isOutdated = loaded && (await findDifference(loaded, context, { isOurs: false })) !== undefined;
+    const isOutdated = loaded && (await findConfigMismatch(loaded, context, { isOurs: false })) !== undefined;
     await (isOutdated ? restartService(meta) : startService(meta));
     let last = "";
     const observation = await waitFor(
       async () => {
-        const state = await isUp(context, { isOurs: true });
-        if (!state.done && (await isFree({ host, port: meta.args.port })).done)
-          throw metaEnded(host.name, state.found, await formatEnsemble(to));
+        const state = await observeReady(context, { isOurs: true });
+        if (!state.done && (await observePortFree({ host, port: meta.args.port })).done)
+          throw metaExitedError(host.name, state.found, await formatEnsemble(to));
         if (state.found !== last && !state.done) say((last = state.found));
         return state;
       },
@@ -121,22 +121,22 @@ export const startMeta = definePegasusStep({
       `${host.name}: ${observation.found} ${LEAD_TIMEOUT_MS / 1000} s after its start. Check its log.`,
     );
   },
-  undo: (context) => stopService(metaOf(context)),
+  undo: (context) => stopService(getStepMeta(context)),
 });
 
-function loadedBy(context: Starting): Promise<Loaded | undefined> {
-  return observeLoaded(context.host, { ...metaOf(context).args, ...joinedEnsemble(context) });
+function observeMetaConfig(context: Starting): Promise<LoadedMetaConfig | undefined> {
+  return observeLoadedConfig(context.host, { ...getStepMeta(context).args, ...toDestinationEnsemble(context) });
 }
 
-async function letPrimaryGoFirst({ params: { metas, behind }, host, runtime }: Starting): Promise<void> {
+async function waitForPrimaryToListen({ params: { metas, behind }, host, runtime }: Starting): Promise<void> {
   const first = metas.find(({ name }) => name === behind);
   if (!first) return;
   const primary = { host, port: first.port, address: runtime.host(first.name).address };
-  const listens = async () => ({ done: await accepts(primary, HEAD_START_MS), found: "" });
-  await waitFor(listens, { timeoutMs: HEAD_START_MS });
+  const observeListening = async () => ({ done: await isAcceptingConnections(primary, HEAD_START_MS), found: "" });
+  await waitFor(observeListening, { timeoutMs: HEAD_START_MS });
 }
 
-interface Whose {
+interface ProcessOrigin {
   /**
    * Whether this run has just started the process. If so, a newer file is tolerated, because the user's start command
    * may rewrite it.
@@ -144,17 +144,17 @@ interface Whose {
   readonly isOurs: boolean;
 }
 
-async function isUp(context: Starting, whose: Whose): Promise<Observation> {
+async function observeReady(context: Starting, origin: ProcessOrigin): Promise<Observation> {
   const {
     host,
     runtime,
     params: { metas, until },
   } = context;
-  const loaded = await loadedBy(context);
-  if (!loaded) return { done: false, found: `nothing listens on ${metaOf(context).args.port}` };
-  const difference = await findDifference(loaded, context, whose);
+  const loaded = await observeMetaConfig(context);
+  if (!loaded) return { done: false, found: `nothing listens on ${getStepMeta(context).args.port}` };
+  const difference = await findConfigMismatch(loaded, context, origin);
   if (difference !== undefined) return { done: false, found: difference };
-  const answer = await askShell(runtime, shellOf(context), { ...CLUSTER_INFO, through: host.name });
+  const answer = await queryShell(runtime, getShellLocation(context), { ...CLUSTER_INFO, through: host.name });
   if (answer.ok) {
     const primary = answer.value.primaryMetaServer;
     // A backup may lead instead if its host boots meanwhile.
@@ -166,12 +166,12 @@ async function isUp(context: Starting, whose: Whose): Promise<Observation> {
 }
 
 /** Describes how the meta's loaded configuration differs from the expected configuration; undefined if it matches. */
-async function findDifference(
-  { hostsList, recover }: Loaded,
+async function findConfigMismatch(
+  { hostsList, recover }: LoadedMetaConfig,
   context: Starting,
-  { isOurs }: Whose,
+  { isOurs }: ProcessOrigin,
 ): Promise<string | undefined> {
-  if (!(await namesEnsemble(hostsList, joinedEnsemble(context), context)))
+  if (!(await isHostsListOfEnsemble(hostsList, toDestinationEnsemble(context), context)))
     return `runs with hosts_list ${hostsList}`;
   if (recover === undefined) return isOurs ? undefined : "was started before its file was last changed";
   if (recover !== (context.params.until === "waits"))
@@ -179,7 +179,7 @@ async function findDifference(
   return undefined;
 }
 
-function metaEnded(host: string, found: string, ensemble: string): MigrationError {
+function metaExitedError(host: string, found: string, ensemble: string): MigrationError {
   return new MigrationError(
     "pegasus-meta-ended",
     `${host}: the meta server ended by itself after it was started (last seen: ${found}). The last lines of its log say why: ` +

@@ -5,23 +5,23 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
-import { keepStopped, readCameBackWith } from "../meta-service";
-import type { MetaFacts, Pegasus } from "../observe";
-import { definePegasusStep, clusterOf, metaOf, metaParams } from "./define";
+import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
+import { keepStopped, readAutoRestartHostsList } from "../meta-service";
+import type { MetaFacts, PegasusMove } from "../observe";
+import { definePegasusStep, toClusterParams, getStepMeta, metaParams } from "./define";
 
 /**
  * @param options `edited`: whether the meta's file was edited before this step; `comesBack`: see {@link MetaService}
  */
 export function stayedDownStep(
-  pegasus: Pegasus,
+  pegasus: PegasusMove,
   meta: MetaFacts,
   { edited, comesBack }: { readonly edited: boolean; readonly comesBack: boolean },
 ): Step {
   return stayedDown.step(pegasus, {
     id: `meta ${meta.name} stayed down ${edited ? "during" : "until"} its edit`,
     host: meta.name,
-    params: { ...clusterOf(pegasus), comesBack, edited },
+    params: { ...toClusterParams(pegasus), comesBack, edited },
   });
 }
 
@@ -32,9 +32,9 @@ export const stayedDown = definePegasusStep({
   describe: ({ params }) => ({
     action: `check that it is still stopped${params.edited ? ", with its new file" : ""}`,
   }),
-  observe: runsOnce("still stopped", "not checked yet"),
+  observe: alwaysApply("still stopped", "not checked yet"),
   async apply(context) {
-    if ((await keepStopped(metaOf(context))).done && (await readCameBackWith(metaOf(context))) === undefined)
+    if ((await keepStopped(getStepMeta(context))).done && (await readAutoRestartHostsList(getStepMeta(context))) === undefined)
       return;
     throw new MigrationError(
       "pegasus-meta-started-after-copy",

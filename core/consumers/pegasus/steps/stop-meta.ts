@@ -3,39 +3,39 @@
  * and waits for a leader, because the cluster must be usable as soon as the undo is reported.
  */
 import { z } from "zod";
-import { HostUnreachable, ifReachable, isTakenOut, MigrationError } from "../../../engine/errors";
+import { HostUnreachable, ifReachable, isRemovedHostError, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import type { Host } from "../../../host/contract";
 import type { RuntimeContext } from "../../../zookeeper/steps/definition/runtime";
-import { joinedEnsemble } from "../joined-ensemble";
-import { observeLoaded } from "../loaded";
+import { toDestinationEnsemble } from "../joined-ensemble";
+import { observeLoadedConfig } from "../loaded";
 import {
-  COMES_BACK,
+  AUTO_RESTART_NOTE,
   keepStopped,
   LEAD_TIMEOUT_MS,
   restartService,
   startService,
   stopService,
 } from "../meta-service";
-import type { MetaFacts, Pegasus } from "../observe";
-import { overwritingOf, overwritingParams, refuseOverwriting } from "../overwriting";
+import type { MetaFacts, PegasusMove } from "../observe";
+import { toOverwritingParams, overwritingParams, refuseOverwriting } from "../overwriting";
 import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
-import { namesServers } from "../read/judge";
-import { askShell, type ShellPlace } from "../shell";
-import { definePegasusStep, clusterOf, metaOf, metaParams, shellOf } from "./define";
+import { hasSameServers } from "../read/judge";
+import { queryShell, type ShellLocation } from "../shell";
+import { definePegasusStep, toClusterParams, getStepMeta, metaParams, getShellLocation } from "./define";
 
 /** @param options `comesBack`: see {@link MetaService} */
 export function stopMetaStep(
-  pegasus: Pegasus,
+  pegasus: PegasusMove,
   meta: MetaFacts,
-  how: { readonly which: "backup" | "primary"; readonly comesBack?: boolean },
+  options: { readonly which: "backup" | "primary"; readonly comesBack?: boolean },
 ): Step {
   return stopMeta.step(pegasus, {
     id: `stop meta ${meta.name}`,
     host: meta.name,
-    params: { ...clusterOf(pegasus), ...overwritingOf(pegasus), ...how },
+    params: { ...toClusterParams(pegasus), ...toOverwritingParams(pegasus), ...options },
     lasting: true,
   });
 }
@@ -44,15 +44,15 @@ export function stopMetaStep(
  * The meta must be restarted after a recovery, because the recovering process never starts duplication or partition
  * split.
  */
-export function stopRecoveredMetaStep(pegasus: Pegasus, meta: MetaFacts): Step {
+export function stopRecoveredMetaStep(pegasus: PegasusMove, meta: MetaFacts): Step {
   return stopMeta.step(pegasus, {
-    id: stopRecoveredMetaId(meta.name),
+    id: getStopRecoveredMetaStepId(meta.name),
     host: meta.name,
-    params: { ...clusterOf(pegasus), copiesOver: false, which: "recovered" },
+    params: { ...toClusterParams(pegasus), copiesOver: false, which: "recovered" },
   });
 }
 
-export function stopRecoveredMetaId(meta: string): string {
+export function getStopRecoveredMetaStepId(meta: string): string {
   return `stop recovered meta ${meta}`;
 }
 
@@ -66,44 +66,44 @@ export const stopMeta = definePegasusStep({
   describe({ consumer: { start, stop }, params: { which, comesBack } }) {
     if (which === "recovered") return { role: "prepare", action: `stop after the recovery: ${stop}` };
     return {
-      action: `stop (${which} meta): ${stop}${comesBack ? `; ${COMES_BACK}` : ""}`,
+      action: `stop (${which} meta): ${stop}${comesBack ? `; ${AUTO_RESTART_NOTE}` : ""}`,
       undo: `start: ${start}`,
     };
   },
-  observe: (context) => keepStopped(metaOf(context)),
+  observe: (context) => keepStopped(getStepMeta(context)),
   async apply(context) {
-    const meta = metaOf(context);
+    const meta = getStepMeta(context);
     // The host may have rebooted and started the meta since the cluster was recorded.
     await refuseOverwriting(context, [{ name: meta.host.name, port: meta.args.port }]);
     await stopService(meta);
   },
   async undo(context) {
     const { host, runtime, to } = context;
-    const meta = metaOf(context);
+    const meta = getStepMeta(context);
     await startService(meta);
     // The host may have started the meta while its file named the destination. The file has been restored since, so
     // restart the meta.
-    const loaded = await observeLoaded(host, { ...meta.args, ...joinedEnsemble(context) });
-    if (loaded && (!loaded.isCertain || namesServers(loaded.hostsList, to.connectString)))
+    const loaded = await observeLoadedConfig(host, { ...meta.args, ...toDestinationEnsemble(context) });
+    if (loaded && (!loaded.isCertain || hasSameServers(loaded.hostsList, to.connectString)))
       await restartService(meta);
-    await waitForLeader(runtime, host, shellOf(context));
+    await waitForLeader(runtime, host, getShellLocation(context));
   },
   /** The undo may skip an unreachable meta as long as another meta leads. */
   async canSkipUndo(context, failure) {
     const { step, runtime } = context;
-    if (isTakenOut(failure, step.host)) return true;
+    if (isRemovedHostError(failure, step.host)) return true;
     if (!(failure instanceof HostUnreachable)) return false;
-    return (await ifReachable(askShell(runtime, shellOf(context), CLUSTER_INFO)))?.ok === true;
+    return (await ifReachable(queryShell(runtime, getShellLocation(context), CLUSTER_INFO)))?.ok === true;
   },
 });
 
 /** A freshly started meta does not know the leader yet. */
-async function waitForLeader(runtime: RuntimeContext, host: Host, shell: ShellPlace): Promise<void> {
+async function waitForLeader(runtime: RuntimeContext, host: Host, shell: ShellLocation): Promise<void> {
   // Add this host as a fallback for the shell, because a failure of the shell's own host may have caused this undo.
   const place = shell.on === undefined ? shell : { ...shell, others: [...(shell.others ?? []), host.name] };
   const observation = await waitFor(
     async () => {
-      const answer = await askShell(runtime, place, CLUSTER_INFO);
+      const answer = await queryShell(runtime, place, CLUSTER_INFO);
       return { done: answer.ok, found: answer.ok ? "a meta leads" : formatShellFailure(answer.failure) };
     },
     { timeoutMs: LEAD_TIMEOUT_MS, everyMs: 500 },

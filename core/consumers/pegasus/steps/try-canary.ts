@@ -1,14 +1,14 @@
 /** Tests the cluster with a canary table, once before the move as a baseline and once after the move. */
 import type { Step } from "../../../engine/step";
-import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
-import { runCanary } from "../canary";
-import type { Pegasus } from "../observe";
-import { definePegasusStep, clusterOf, clusterParams, shellOf } from "./define";
+import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
+import { runPegasusCanary } from "../canary";
+import type { PegasusMove } from "../observe";
+import { definePegasusStep, toClusterParams, clusterParams, getShellLocation } from "./define";
 
 /** Returns no steps if the canary is disabled. */
-export function tryCanarySteps(pegasus: Pegasus, id: string): Step[] {
+export function tryCanarySteps(pegasus: PegasusMove, id: string): Step[] {
   if (!pegasus.consumer.canary) return [];
-  return [tryCanary.step(pegasus, { id, host: pegasus.facts.shell.on, params: clusterOf(pegasus) })];
+  return [tryCanary.step(pegasus, { id, host: pegasus.facts.shell.on, params: toClusterParams(pegasus) })];
 }
 
 export const tryCanary = definePegasusStep({
@@ -21,6 +21,6 @@ export const tryCanary = definePegasusStep({
     brief: "canary",
     verifies: "Pegasus's own work goes through",
   }),
-  observe: runsOnce("the canary worked", "not tried yet"),
-  apply: (context) => runCanary(context.runtime, shellOf(context), context.run),
+  observe: alwaysApply("the canary worked", "not tried yet"),
+  apply: (context) => runPegasusCanary(context.runtime, getShellLocation(context), context.run),
 });

@@ -6,13 +6,13 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { nameParam, runsOnce } from "../../../zookeeper/steps/definition/define-step";
+import { nameParam, alwaysApply } from "../../../zookeeper/steps/definition/define-step";
 import type { Server } from "../../../zookeeper/server/ensemble";
 import { KeeperError } from "../../../zookeeper/protocol/client";
-import { isFree } from "../../../zookeeper/server/stop-server";
-import { znodesOf } from "../check";
-import type { MetaFacts, Pegasus } from "../observe";
-import { definePegasusStep, clusterOf, clusterParams, metasOf, type Context } from "./define";
+import { observePortFree } from "../../../zookeeper/server/stop-server";
+import { getClusterZnodes } from "../check";
+import type { MetaFacts, PegasusMove } from "../observe";
+import { definePegasusStep, toClusterParams, clusterParams, listDeclaredMetas, type Context } from "./define";
 
 const params = clusterParams.extend({
   /** The znode of the queue, with the chroot. Absent if it is not known. */
@@ -21,7 +21,7 @@ const params = clusterParams.extend({
 });
 
 /** Returns no steps if the cluster has no backups. */
-export function unlockBackupsSteps(pegasus: Pegasus, backups: readonly MetaFacts[]): Step[] {
+export function unlockBackupsSteps(pegasus: PegasusMove, backups: readonly MetaFacts[]): Step[] {
   const { consumer, facts } = pegasus;
   if (backups.length === 0) return [];
   return [
@@ -29,8 +29,8 @@ export function unlockBackupsSteps(pegasus: Pegasus, backups: readonly MetaFacts
       id: `unlock backups of ${consumer.name}`,
       host: facts.metas[0]?.name,
       params: {
-        ...clusterOf(pegasus),
-        queue: znodesOf(consumer, facts)?.queue,
+        ...toClusterParams(pegasus),
+        queue: getClusterZnodes(consumer, facts)?.queue,
         backups: backups.map(({ name }) => name),
       },
     }),
@@ -42,11 +42,11 @@ export const unlockBackups = definePegasusStep({
   role: "fence",
   params,
   describe: () => ({ action: "remove the lock nodes that the stopped backups have left" }),
-  observe: runsOnce("tried", "not tried by this process"),
+  observe: alwaysApply("tried", "not tried by this process"),
   async apply(context) {
     const {
       from,
-      say,
+      log: say,
       params: { queue },
     } = context;
     let reason = "their path is not known";
@@ -68,7 +68,7 @@ export const unlockBackups = definePegasusStep({
 
 async function removeLocks(context: Context<typeof params>, queue: string, via: Server): Promise<number> {
   const { runtime } = context;
-  const metas = metasOf(context).filter(({ name }) => context.params.backups.includes(name));
+  const metas = listDeclaredMetas(context).filter(({ name }) => context.params.backups.includes(name));
   const client = await via.connect();
   try {
     let removed = 0;
@@ -76,7 +76,7 @@ async function removeLocks(context: Context<typeof params>, queue: string, via: 
       const owner = String((await client.getData(`${queue}/${child}`)).data);
       const meta = metas.find(({ names }) => names.includes(owner));
       // Check the meta after listing its node, so that the node cannot belong to a meta that has started since.
-      if (!meta || !(await isFree({ host: runtime.host(meta.name), port: meta.port })).done) continue;
+      if (!meta || !(await observePortFree({ host: runtime.host(meta.name), port: meta.port })).done) continue;
       await client.delete(`${queue}/${child}`);
       removed++;
     }

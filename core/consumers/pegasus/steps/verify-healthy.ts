@@ -5,37 +5,37 @@
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { joinedEnsemble } from "../joined-ensemble";
-import type { Pegasus } from "../observe";
-import { verifyCluster, type Expected, type ClusterObservation } from "../verify";
-import { hasMetaRunSinceFence, recordTablesAgain, recordTablesAgainId } from "./record-tables-again";
-import { leasesId, waitForLeases } from "./wait-for-leases";
-import { definePegasusStep, metasOf, recordedOf, recordedParams, shellOf, type Context } from "./define";
+import { toDestinationEnsemble } from "../joined-ensemble";
+import type { PegasusMove } from "../observe";
+import { verifyCluster, type ExpectedClusterState, type ClusterObservation } from "../verify";
+import { hasMetaRunSinceFence, recordTablesAgain, getRecordTablesAgainStepId } from "./record-tables-again";
+import { getLeasesStepId, waitForLeases } from "./wait-for-leases";
+import { definePegasusStep, listDeclaredMetas, toRecordedParams, recordedParams, getShellLocation, type Context } from "./define";
 
 const VERIFIED =
   "every meta with the new hosts_list, one leads, level, nodes, tables and envs as before, every partition fully healthy";
 
 /** How long reads and writes were stopped during a recovery, for the report. */
-type Stopped = {
+type Outage = {
   readonly leases: string;
   readonly takingOver: string;
 };
 
-export function verifyHealthyStep(pegasus: Pegasus): Step {
+export function verifyHealthyStep(pegasus: PegasusMove): Step {
   return verifyHealthy.step(pegasus, {
     id: `healthy ${pegasus.consumer.name}`,
     host: pegasus.facts.shell.on,
-    params: recordedOf(pegasus),
+    params: toRecordedParams(pegasus),
   });
 }
 
-function expectedOf(context: Context<typeof recordedParams>): Expected {
+function toExpectedState(context: Context<typeof recordedParams>): ExpectedClusterState {
   const { name, method, acceptLost, skipBadNodes } = context.consumer;
   return {
-    ...joinedEnsemble(context),
+    ...toDestinationEnsemble(context),
     consumer: name,
-    shell: shellOf(context),
-    metas: metasOf(context),
+    shell: getShellLocation(context),
+    metas: listDeclaredMetas(context),
     record: context.params.record,
     mayReturn: method === "recover" && acceptLost,
     mayChange: method === "copy" ? acceptLost : undefined,
@@ -53,13 +53,13 @@ export const verifyHealthy = definePegasusStep({
     verifies: "the cluster is unchanged",
   }),
   observe: async (context) =>
-    context.applied ? verifyTree(context) : { done: false, found: "not verified yet" },
+    context.applied ? observeVerification(context) : { done: false, found: "not verified yet" },
   async apply(context) {
-    const { consumer, say } = context;
+    const { consumer, log: say } = context;
     let last = "";
     const { found, result, isPermanent } = await waitFor(
       async () => {
-        const observation = await verifyTree(context);
+        const observation = await observeVerification(context);
         if (!observation.done && observation.found !== last) say((last = observation.found));
         // The writers are paused, so stop waiting as soon as a difference is known to be permanent.
         return { ...observation, done: observation.done || observation.isPermanent === true };
@@ -73,19 +73,19 @@ export const verifyHealthy = definePegasusStep({
       throw new MigrationError(
         "pegasus-not-verified",
         `${summary}: ${found}. ` +
-          `Check the metas' logs, and \`ls -d\`, \`nodes -d\`, \`ddd_diagnose\`.${formatMayChange(expectedOf(context))}`,
+          `Check the metas' logs, and \`ls -d\`, \`nodes -d\`, \`ddd_diagnose\`.${formatChangedTablesAdvice(toExpectedState(context))}`,
       );
     }
-    const stopped = stoppedFor(context);
+    const stopped = measureOutage(context);
     if (stopped) say(`reads and writes were stopped ${stopped.leases}, then ${stopped.takingOver}`);
     return { ...result, ...stopped };
   },
 });
 
-function verifyTree(context: Context<typeof recordedParams>): Promise<ClusterObservation> {
-  return verifyCluster(context.runtime, expectedOf(context), {
+function observeVerification(context: Context<typeof recordedParams>): Promise<ClusterObservation> {
+  return verifyCluster(context.runtime, toExpectedState(context), {
     workedSince: hasMetaRunSinceFence(context),
-    recordedAgain: context.resultIfAny(recordTablesAgain, recordTablesAgainId(context.consumer.name))?.tables,
+    recordedAgain: context.resultIfAny(recordTablesAgain, getRecordTablesAgainStepId(context.consumer.name))?.tables,
   });
 }
 
@@ -93,8 +93,8 @@ function verifyTree(context: Context<typeof recordedParams>): Promise<ClusterObs
  * Measures the two parts of a recovery's outage: the wait for the leases to expire, and the time until clients were
  * served again.
  */
-function stoppedFor({ consumer, resultIfAny }: Context): Stopped | undefined {
-  const waited = resultIfAny(waitForLeases, leasesId(consumer.name));
+function measureOutage({ consumer, resultIfAny }: Context): Outage | undefined {
+  const waited = resultIfAny(waitForLeases, getLeasesStepId(consumer.name));
   if (!waited) return undefined;
   const seconds = (new Date().getTime() - Date.parse(waited.endedAt)) / 1000;
   return {
@@ -104,7 +104,7 @@ function stoppedFor({ consumer, resultIfAny }: Context): Stopped | undefined {
 }
 
 /** A copy preserves changes to the tables, and only the operator can decide whether those changes were intended. */
-function formatMayChange({ mayChange }: Expected): string {
+function formatChangedTablesAdvice({ mayChange }: ExpectedClusterState): string {
   if (mayChange === undefined)
     return " If somebody changed a table meanwhile, change it back until the move is done.";
   if (mayChange) return "";

@@ -6,21 +6,21 @@ import { z } from "zod";
 import { setTimeout as pause } from "node:timers/promises";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
+import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
 import type { RuntimeContext } from "../../../zookeeper/steps/definition/runtime";
-import { isFree } from "../../../zookeeper/server/stop-server";
-import type { Pegasus } from "../observe";
+import { observePortFree } from "../../../zookeeper/server/stop-server";
+import type { PegasusMove } from "../observe";
 import type { MetaPort } from "../running";
-import { definePegasusStep, clusterOf, clusterParams, metasOf } from "./define";
+import { definePegasusStep, toClusterParams, clusterParams, listDeclaredMetas } from "./define";
 
-export function waitForLeasesStep(pegasus: Pegasus): Step {
+export function waitForLeasesStep(pegasus: PegasusMove): Step {
   const { consumer, facts } = pegasus;
-  const seconds = facts.record?.leaseSeconds ?? facts.withoutMeta.stoppedAfter;
-  const params = { ...clusterOf(pegasus), seconds };
-  return waitForLeases.step(pegasus, { id: leasesId(consumer.name), host: facts.metas[0]?.name, params });
+  const seconds = facts.record?.leaseSeconds ?? facts.leaseWindow.stoppedAfter;
+  const params = { ...toClusterParams(pegasus), seconds };
+  return waitForLeases.step(pegasus, { id: getLeasesStepId(consumer.name), host: facts.metas[0]?.name, params });
 }
 
-export function leasesId(consumer: string): string {
+export function getLeasesStepId(consumer: string): string {
   return `leases of ${consumer}`;
 }
 
@@ -33,12 +33,12 @@ export const waitForLeases = definePegasusStep({
   describe: ({ params }) => ({
     action: `wait ${params.seconds} s with every meta down: until each replica server's lease has run out`,
   }),
-  observe: runsOnce("every lease has run out", "not waited for"),
+  observe: alwaysApply("every lease has run out", "not waited for"),
   async apply(context) {
     const { seconds } = context.params;
     const until = performance.now() + seconds * 1000;
     for (;;) {
-      await allDownOrFail(context.runtime, metasOf(context));
+      await assertAllMetasDown(context.runtime, listDeclaredMetas(context));
       const left = until - performance.now();
       if (left <= 0) return { seconds, endedAt: new Date().toISOString() };
       await pause(Math.min(left, 1000));
@@ -46,9 +46,9 @@ export const waitForLeases = definePegasusStep({
   },
 });
 
-async function allDownOrFail(runtime: RuntimeContext, metas: readonly MetaPort[]): Promise<void> {
+async function assertAllMetasDown(runtime: RuntimeContext, metas: readonly MetaPort[]): Promise<void> {
   for (const { name, port } of metas) {
-    const observation = await isFree({ host: runtime.host(name), port });
+    const observation = await observePortFree({ host: runtime.host(name), port });
     if (!observation.done)
       throw new MigrationError(
         "pegasus-meta-started-in-lease-wait",

@@ -38,7 +38,7 @@ export type ForwardingState = "kept" | "unkept" | "left" | "none";
  * A client that has sent a request through the host. Without a port, the entry stands for all connections of that
  * address.
  */
-export interface Seen {
+export interface RecentClient {
   readonly address: string;
   readonly port?: number;
   readonly secondsAgo: number;
@@ -59,7 +59,7 @@ export const readForwardingStateScript = defineScript<ForwardingParams>(
 export const listForwardedClientsScript = defineScript<ForwardingParams>(
   __dirname,
   "list-forwarded-clients.sh",
-).returning((output) => output.all("client").map(parseSeen));
+).returning((output) => output.all("client").map(parseRecentClient));
 
 export const hasSystemdScript = defineScript(__dirname, "has-systemd.sh").returning((output) =>
   output.has("systemd"),
@@ -76,7 +76,7 @@ export function renderKeeper(params: ForwardingParams): string {
 const SECONDS_PER_UNIT: Readonly<Record<string, number>> = { d: 86_400, h: 3_600, m: 60, s: 1, ms: 0.001 };
 
 /** @param element of an nftables set, such as `192.0.2.7 . 43210 timeout 10m expires 9m58s12ms` */
-export function parseSeen(element: string): Seen {
+export function parseRecentClient(element: string): RecentClient {
   const [, address = "", port, expires = ""] = /^([\d.]+)(?: \. (\d+))?.* expires (\w+)/.exec(element) ?? [];
   const secondsLeft = [...expires.matchAll(/(\d+)(ms|[dhms]?)/g)].reduce(
     (sum, [, count, unit = ""]) => sum + Number(count) * (SECONDS_PER_UNIT[unit] ?? 1),

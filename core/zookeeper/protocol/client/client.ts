@@ -10,17 +10,17 @@ import type { JuteReader, JuteWriter } from "./jute";
 import {
   AclReader,
   OpCode,
-  createCode,
+  getCreateOpCode,
   endOperations,
   readAcl,
   readBriefStat,
-  readReads,
-  readResults,
+  readMultiReadResults,
+  readMultiResults,
   readStat,
   writeAcl,
   writeCreate,
   writeOperation,
-  writeReads,
+  writeMultiRead,
   type Acl,
   type BriefStat,
   type CreateOptions,
@@ -57,10 +57,10 @@ export class ZooKeeperClient {
 
   /** Returns the path of the new znode, with its sequence number if the mode adds one. */
   async create(path: string, data: Buffer | null, options: CreateOptions = {}): Promise<string> {
-    const call = { type: createCode(options.mode, OpCode.create), operation: "create", path };
+    const call = { type: getCreateOpCode(options.mode, OpCode.create), operation: "create", path };
     const node = { ...options, path: this.resolve(path), data };
     const body = await this.call({ ...call, dataBytes: data?.length }, (to) => writeCreate(to, node));
-    return this.strip(body.string());
+    return this.stripChroot(body.string());
   }
 
   /** Like {@link create}, but also returns the znode's stat. Needs 3.5: a 3.4 server answers `Unimplemented`. */
@@ -69,10 +69,10 @@ export class ZooKeeperClient {
     data: Buffer | null,
     options: CreateOptions = {},
   ): Promise<{ readonly path: string; readonly stat: Stat }> {
-    const call = { type: createCode(options.mode, OpCode.create2), operation: "create2", path };
+    const call = { type: getCreateOpCode(options.mode, OpCode.create2), operation: "create2", path };
     const node = { ...options, path: this.resolve(path), data };
     const body = await this.call({ ...call, dataBytes: data?.length }, (to) => writeCreate(to, node));
-    return { path: this.strip(body.string()), stat: readStat(body) };
+    return { path: this.stripChroot(body.string()), stat: readStat(body) };
   }
 
   /** @param version the expected data version, or −1 for any */
@@ -160,17 +160,17 @@ export class ZooKeeperClient {
    */
   async multi(operations: readonly MultiOp[]): Promise<OperationResult[]> {
     const description = `multi of ${operations.length}`;
-    const size = operations.reduce((sum, each) => sum + 96 + each.path.length + dataLength(each), 0);
+    const size = operations.reduce((sum, item) => sum + 96 + item.path.length + getDataLength(item), 0);
     const encode = (to: JuteWriter) => {
-      for (const each of operations) writeOperation(to, each, (path) => this.resolve(path));
+      for (const item of operations) writeOperation(to, item, (path) => this.resolve(path));
       endOperations(to);
     };
     const request = { type: OpCode.multi, description, expectedBytes: size };
     const { code, body } = await this.session.request(request, encode);
     if (body.atEnd) this.check(code, description, "");
-    const results = readResults(body, operations);
-    if (isCodes(results)) throw this.multiFailed(operations, results);
-    return results.map((each) => (each.kind === "create" ? { ...each, path: this.strip(each.path) } : each));
+    const results = readMultiResults(body, operations);
+    if (isErrorCodes(results)) throw this.toMultiError(operations, results);
+    return results.map((item) => (item.kind === "create" ? { ...item, path: this.stripChroot(item.path) } : item));
   }
 
   /**
@@ -181,11 +181,11 @@ export class ZooKeeperClient {
     const description = `multiRead of ${paths.length}`;
     const size = paths.reduce((sum, path) => sum + 16 + this.chroot.length + path.length, 0);
     const resolved = paths.map((path) => this.resolve(path));
-    const encode = (to: JuteWriter) => writeReads(to, resolved);
+    const encode = (to: JuteWriter) => writeMultiRead(to, resolved);
     const request = { type: OpCode.multiRead, description, expectedBytes: size };
     const { code, body } = await this.session.request(request, encode);
     this.check(code, description, "");
-    return readReads(body);
+    return readMultiReadResults(body);
   }
 
   /** Adds an identity to this session, for example `digest` and `user:password`. */
@@ -214,16 +214,16 @@ export class ZooKeeperClient {
   private async callAll<T>(
     operation: string,
     paths: readonly string[],
-    one: { readonly type: number; encode(to: JuteWriter, path: string): void; read(body: JuteReader): T },
+    codec: { readonly type: number; encode(to: JuteWriter, path: string): void; read(body: JuteReader): T },
   ): Promise<(T | undefined)[]> {
-    const encode = (to: JuteWriter, index: number) => one.encode(to, this.resolve(paths[index] ?? ""));
+    const encode = (to: JuteWriter, index: number) => codec.encode(to, this.resolve(paths[index] ?? ""));
     const count = paths.length;
-    const requests = { type: one.type, description: `${operation} of ${count}`, count };
+    const requests = { type: codec.type, description: `${operation} of ${count}`, count };
     const replies = await this.session.requestAll(requests, encode);
     return replies.map(({ code, body }, index) => {
       if (code === Code.noNode) return undefined;
       this.check(code, operation, paths[index] ?? "");
-      return one.read(body);
+      return codec.read(body);
     });
   }
 
@@ -231,7 +231,7 @@ export class ZooKeeperClient {
     if (code !== Code.ok) throw new KeeperError(this.session.host, { operation, path }, code);
   }
 
-  private multiFailed(operations: readonly MultiOp[], codes: readonly number[]): MultiFailed {
+  private toMultiError(operations: readonly MultiOp[], codes: readonly number[]): MultiFailed {
     // Operations before the failed one have the code ok. Operations after it have RuntimeInconsistency.
     const index = codes.findIndex((code) => code !== Code.ok && code !== Code.runtimeInconsistency);
     const failed = operations[index];
@@ -249,15 +249,15 @@ export class ZooKeeperClient {
     return this.chroot === "" ? path : path === "/" ? this.chroot : this.chroot + path;
   }
 
-  private strip(path: string): string {
+  private stripChroot(path: string): string {
     return path.slice(this.chroot.length) || "/";
   }
 }
 
-function dataLength(operation: MultiOp): number {
+function getDataLength(operation: MultiOp): number {
   return "data" in operation ? (operation.data?.length ?? 0) : 0;
 }
 
-function isCodes(results: OperationResult[] | number[]): results is number[] {
+function isErrorCodes(results: OperationResult[] | number[]): results is number[] {
   return typeof results[0] === "number";
 }

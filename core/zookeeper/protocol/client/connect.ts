@@ -16,7 +16,7 @@ export async function connectZooKeeper(
 }
 
 /** Wraps a bare endpoint as a connectable server, for tools that do not have the ensemble's arguments. */
-export function serverAt(endpoint: Endpoint): {
+export function createConnector(endpoint: Endpoint): {
   connect(options?: ConnectOptions): Promise<ZooKeeperClient>;
 } {
   return { connect: (options) => connectZooKeeper(endpoint, options) };

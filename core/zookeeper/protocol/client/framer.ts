@@ -16,9 +16,9 @@ export class Framer {
     this.size += chunk.length;
     const packets: Buffer[] = [];
     for (;;) {
-      const length = this.nextLength();
+      const length = this.peekPacketLength();
       if (length === undefined || this.size < 4 + length) return packets;
-      const bytes = this.joined();
+      const bytes = this.joinChunks();
       packets.push(bytes.subarray(4, 4 + length));
       const rest = bytes.subarray(4 + length);
       this.chunks = rest.length > 0 ? [rest] : [];
@@ -26,15 +26,15 @@ export class Framer {
     }
   }
 
-  private nextLength(): number | undefined {
+  private peekPacketLength(): number | undefined {
     if (this.size < 4) return undefined;
     const first = this.chunks[0] as Buffer;
-    const length = (first.length >= 4 ? first : this.joined()).readInt32BE(0);
+    const length = (first.length >= 4 ? first : this.joinChunks()).readInt32BE(0);
     if (length < 0 || length > this.limit) throw new RangeError(`a packet of ${length} bytes`);
     return length;
   }
 
-  private joined(): Buffer {
+  private joinChunks(): Buffer {
     const [only, ...others] = this.chunks;
     const bytes = only && others.length === 0 ? only : Buffer.concat(this.chunks, this.size);
     this.chunks = [bytes];

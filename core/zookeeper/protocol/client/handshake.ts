@@ -19,16 +19,16 @@ export interface HandshakeOptions {
   readonly lastZxidSeen?: bigint;
 }
 
-export interface Granted {
+export interface GrantedSession {
   readonly timeoutMs: number;
   readonly sessionId: bigint;
   readonly password: Buffer;
 }
 
 /** An upper bound for a reply, large enough for a list of a million children. */
-export const MAX_ANSWER = 256 * 1024 * 1024;
+export const MAX_REPLY_BYTES = 256 * 1024 * 1024;
 
-export const NEXT_SLOW =
+export const SLOW_SERVER_FIX =
   "The server may be overloaded or stuck. Look at `srvr` (outstanding) and at its log.";
 
 /**
@@ -36,18 +36,18 @@ export const NEXT_SLOW =
  * {@link RequestTimedOut} or {@link SessionExpired}.
  * @param options.requestTimeoutMs milliseconds until the server must have answered
  */
-export async function shakeHands(
+export async function performHandshake(
   socket: Duplex,
   host: string,
   { requestTimeoutMs, ...options }: HandshakeOptions & { readonly requestTimeoutMs: number },
-): Promise<Granted> {
+): Promise<GrantedSession> {
   // This listener is never removed, because an unhandled socket error would crash the process.
   socket.on("error", () => {});
-  const framer = new Framer(MAX_ANSWER);
+  const framer = new Framer(MAX_REPLY_BYTES);
   const listening = new AbortController();
   const deadline = new Deadline(requestTimeoutMs);
   const answered = new Promise<Buffer>((resolve, reject) => {
-    const fail = (reason: string) => reject(notServing(host, reason));
+    const fail = (reason: string) => reject(sessionRefusedError(host, reason));
     const listeners = {
       error: (error: Error) => fail(error.message),
       end: () => fail("the server closed the connection"),
@@ -66,16 +66,16 @@ export async function shakeHands(
       socket.on(event, listener);
       listening.signal.addEventListener("abort", () => socket.removeListener(event, listener));
     }
-    socket.write(request(options));
+    socket.write(encodeConnectRequest(options));
   });
   try {
-    const late = () =>
+    const timeoutError = () =>
       new RequestTimedOut(host, {
         code: "session-timeout",
         reason: `no session within ${formatMs(requestTimeoutMs)}`,
-        fix: NEXT_SLOW,
+        fix: SLOW_SERVER_FIX,
       });
-    return readGrant(await deadline.race(answered, late), host);
+    return readConnectResponse(await deadline.race(answered, timeoutError), host);
   } catch (error) {
     socket.destroy();
     throw error;
@@ -84,7 +84,7 @@ export async function shakeHands(
   }
 }
 
-function request({ sessionTimeoutMs = 30_000, resume, lastZxidSeen = 0n }: HandshakeOptions): Buffer {
+function encodeConnectRequest({ sessionTimeoutMs = 30_000, resume, lastZxidSeen = 0n }: HandshakeOptions): Buffer {
   return new JuteWriter()
     .int(0)
     .long(lastZxidSeen)
@@ -95,7 +95,7 @@ function request({ sessionTimeoutMs = 30_000, resume, lastZxidSeen = 0n }: Hands
     .frame();
 }
 
-function readGrant(packet: Buffer, host: string): Granted {
+function readConnectResponse(packet: Buffer, host: string): GrantedSession {
   const from = new JuteReader(packet);
   from.int();
   const timeoutMs = from.int();
@@ -109,7 +109,7 @@ function readGrant(packet: Buffer, host: string): Granted {
   });
 }
 
-function notServing(host: string, reason: string): ConnectionLost {
+function sessionRefusedError(host: string, reason: string): ConnectionLost {
   return new ConnectionLost(host, {
     code: "session-refused",
     reason: `no session: ${reason}`,

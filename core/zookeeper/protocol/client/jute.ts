@@ -11,27 +11,27 @@ export class JuteWriter {
   private bytes: Buffer;
   /** The offset of the current packet, whose first four bytes are reserved for its length. */
   private begin = 0;
-  private at = 4;
+  private offset = 4;
 
   constructor(expected = 256) {
     this.bytes = Buffer.allocUnsafe(Math.max(64, expected));
   }
 
   int(value: number): this {
-    this.room(4);
-    this.at = this.bytes.writeInt32BE(value, this.at);
+    this.ensureCapacity(4);
+    this.offset = this.bytes.writeInt32BE(value, this.offset);
     return this;
   }
 
   long(value: bigint): this {
-    this.room(8);
-    this.at = this.bytes.writeBigInt64BE(value, this.at);
+    this.ensureCapacity(8);
+    this.offset = this.bytes.writeBigInt64BE(value, this.offset);
     return this;
   }
 
   boolean(value: boolean): this {
-    this.room(1);
-    this.at = this.bytes.writeUInt8(value ? 1 : 0, this.at);
+    this.ensureCapacity(1);
+    this.offset = this.bytes.writeUInt8(value ? 1 : 0, this.offset);
     return this;
   }
 
@@ -41,16 +41,16 @@ export class JuteWriter {
 
   /** Appends bytes that are already encoded. */
   encoded(value: Buffer): this {
-    this.room(value.length);
-    value.copy(this.bytes, this.at);
-    this.at += value.length;
+    this.ensureCapacity(value.length);
+    value.copy(this.bytes, this.offset);
+    this.offset += value.length;
     return this;
   }
 
   string(value: string): this {
     const length = Buffer.byteLength(value);
-    this.int(length).room(length);
-    this.at += this.bytes.write(value, this.at, "utf8");
+    this.int(length).ensureCapacity(length);
+    this.offset += this.bytes.write(value, this.offset, "utf8");
     return this;
   }
 
@@ -62,28 +62,28 @@ export class JuteWriter {
 
   /** Length of the packet, without the frame's own four bytes. */
   get length(): number {
-    return this.at - this.begin - 4;
+    return this.offset - this.begin - 4;
   }
 
   /** Ends this packet and begins the next one. */
-  another(): this {
+  startNextPacket(): this {
     this.bytes.writeInt32BE(this.length, this.begin);
-    this.begin = this.at;
-    this.room(4);
-    this.at += 4;
+    this.begin = this.offset;
+    this.ensureCapacity(4);
+    this.offset += 4;
     return this;
   }
 
   /** Returns all packets, each prefixed with its length. */
   frame(): Buffer {
     this.bytes.writeInt32BE(this.length, this.begin);
-    return this.bytes.subarray(0, this.at);
+    return this.bytes.subarray(0, this.offset);
   }
 
-  private room(size: number): this {
-    if (this.at + size > this.bytes.length) {
-      const grown = Buffer.allocUnsafe(Math.max(this.bytes.length * 2, this.at + size));
-      this.bytes.copy(grown, 0, 0, this.at);
+  private ensureCapacity(size: number): this {
+    if (this.offset + size > this.bytes.length) {
+      const grown = Buffer.allocUnsafe(Math.max(this.bytes.length * 2, this.offset + size));
+      this.bytes.copy(grown, 0, 0, this.offset);
       this.bytes = grown;
     }
     return this;
@@ -92,62 +92,62 @@ export class JuteWriter {
 
 /** Decodes one packet. Methods throw a RangeError if the packet ends too early. */
 export class JuteReader {
-  private at = 0;
+  private offset = 0;
 
   constructor(private readonly bytes: Buffer) {}
 
   get atEnd(): boolean {
-    return this.at >= this.bytes.length;
+    return this.offset >= this.bytes.length;
   }
 
   /** Offset of the next field. */
   get position(): number {
-    return this.at;
+    return this.offset;
   }
 
   /** The bytes from `position` up to the next field. */
-  since(position: number): Buffer {
-    return this.bytes.subarray(position, this.at);
+  sliceFrom(position: number): Buffer {
+    return this.bytes.subarray(position, this.offset);
   }
 
   skip(size: number): this {
-    this.at += size;
+    this.offset += size;
     return this;
   }
 
   /** Skips `bytes` if the packet continues with exactly these bytes, and returns whether it did. */
   skipIf(bytes: Buffer): boolean {
-    const end = this.at + bytes.length;
-    if (end > this.bytes.length || this.bytes.compare(bytes, 0, bytes.length, this.at, end) !== 0)
+    const end = this.offset + bytes.length;
+    if (end > this.bytes.length || this.bytes.compare(bytes, 0, bytes.length, this.offset, end) !== 0)
       return false;
-    this.at = end;
+    this.offset = end;
     return true;
   }
 
   int(): number {
-    const value = this.bytes.readInt32BE(this.at);
-    this.at += 4;
+    const value = this.bytes.readInt32BE(this.offset);
+    this.offset += 4;
     return value;
   }
 
   long(): bigint {
-    const value = this.bytes.readBigInt64BE(this.at);
-    this.at += 8;
+    const value = this.bytes.readBigInt64BE(this.offset);
+    this.offset += 8;
     return value;
   }
 
   boolean(): boolean {
-    return this.bytes.readUInt8(this.at++) !== 0;
+    return this.bytes.readUInt8(this.offset++) !== 0;
   }
 
   /** Returns a view rather than a copy, so the whole packet stays in memory while the result is in use. */
   buffer(): Buffer | null {
     const length = this.int();
     if (length < 0) return null;
-    if (this.at + length > this.bytes.length)
+    if (this.offset + length > this.bytes.length)
       throw new RangeError(`a buffer of ${length} bytes exceeds its packet`);
-    const value = this.bytes.subarray(this.at, this.at + length);
-    this.at += length;
+    const value = this.bytes.subarray(this.offset, this.offset + length);
+    this.offset += length;
     return value;
   }
 

@@ -133,7 +133,7 @@ export class AclReader {
     if (this.last && from.skipIf(this.last.bytes)) return this.last.acl;
     const begin = from.position;
     const acl = readAcl(from);
-    this.last = { bytes: Buffer.from(from.since(begin)), acl };
+    this.last = { bytes: Buffer.from(from.sliceFrom(begin)), acl };
     return acl;
   }
 }
@@ -147,7 +147,7 @@ export function writeAcl(to: JuteWriter, acl: readonly Acl[]): void {
 }
 
 /** Returns the opcode for a create mode. @param plain create or create2, for modes without their own opcode */
-export function createCode(mode: CreateMode | undefined, plain: number): number {
+export function getCreateOpCode(mode: CreateMode | undefined, plain: number): number {
   if (mode === "container") return OpCode.createContainer;
   return typeof mode === "object" ? OpCode.createTTL : plain;
 }
@@ -169,24 +169,24 @@ export function writeCreate(to: JuteWriter, node: NewNode): void {
 /** `resolve` puts the chroot in front of a path. */
 export function writeOperation(to: JuteWriter, operation: MultiOp, resolve: (path: string) => string): void {
   const path = resolve(operation.path);
-  const header = (code: number) => to.int(code).boolean(false).int(-1);
+  const writeHeader = (code: number) => to.int(code).boolean(false).int(-1);
   switch (operation.kind) {
     case "create":
-      header(createCode(operation.mode, OpCode.create));
+      writeHeader(getCreateOpCode(operation.mode, OpCode.create));
       return writeCreate(to, { ...operation, path });
     case "delete":
-      header(OpCode.delete)
+      writeHeader(OpCode.delete)
         .string(path)
         .int(operation.version ?? -1);
       return;
     case "setData":
-      header(OpCode.setData)
+      writeHeader(OpCode.setData)
         .string(path)
         .buffer(operation.data)
         .int(operation.version ?? -1);
       return;
     case "check":
-      header(OpCode.check).string(path).int(operation.version);
+      writeHeader(OpCode.check).string(path).int(operation.version);
       return;
   }
 }
@@ -196,7 +196,7 @@ export function endOperations(to: JuteWriter): void {
 }
 
 /** Reads the reply to a multi: its results or, if an operation failed, the error codes of all operations. */
-export function readResults(from: JuteReader, operations: readonly MultiOp[]): OperationResult[] | number[] {
+export function readMultiResults(from: JuteReader, operations: readonly MultiOp[]): OperationResult[] | number[] {
   const results: OperationResult[] = [];
   const codes: number[] = [];
   for (;;) {
@@ -212,13 +212,13 @@ export function readResults(from: JuteReader, operations: readonly MultiOp[]): O
 }
 
 /** Writes a multiRead: a getData without a watch for each path. */
-export function writeReads(to: JuteWriter, paths: readonly string[]): void {
+export function writeMultiRead(to: JuteWriter, paths: readonly string[]): void {
   for (const path of paths) to.int(OpCode.getData).boolean(false).int(-1).string(path).boolean(false);
   endOperations(to);
 }
 
 /** The answer to a multiRead, in the order of its paths. */
-export function readReads(from: JuteReader): DataResult[] {
+export function readMultiReadResults(from: JuteReader): DataResult[] {
   const results: DataResult[] = [];
   for (;;) {
     const type = from.int();

@@ -12,7 +12,7 @@ import type { Duplex } from "node:stream";
 import { formatMs } from "../../../host/deadline";
 import { ConnectionLost, RequestTimedOut, RequestTooLarge } from "./errors";
 import { Framer } from "./framer";
-import { MAX_ANSWER, NEXT_SLOW, shakeHands, type Granted, type HandshakeOptions } from "./handshake";
+import { MAX_REPLY_BYTES, SLOW_SERVER_FIX, performHandshake, type GrantedSession, type HandshakeOptions } from "./handshake";
 import { JuteReader, JuteWriter } from "./jute";
 import { OpCode } from "./records";
 
@@ -41,7 +41,7 @@ export interface Request {
 }
 
 /** One request, or several of the same type that are sent together. */
-interface Requests extends Request {
+interface RequestBatch extends Request {
   readonly count: number;
   readonly encode: (to: JuteWriter, index: number) => void;
   readonly resolve: (replies: Reply[]) => void;
@@ -49,7 +49,7 @@ interface Requests extends Request {
 }
 
 /** A batch of requests that was sent and is not fully answered. */
-interface Waiting {
+interface PendingBatch {
   /** The xid of the next expected reply. */
   xid: number;
   readonly description: string;
@@ -65,7 +65,7 @@ const PING_XID = -2;
 const AUTH_XID = -4;
 const NOTIFICATION_XID = -1;
 
-type Terms = Granted &
+type SessionParameters = GrantedSession &
   Required<Pick<ClientSessionOptions, "requestTimeoutMs" | "maxInFlight" | "maxRequestBytes">>;
 
 export class ZooKeeperSession {
@@ -77,35 +77,35 @@ export class ZooKeeperSession {
   lastZxid = 0n;
 
   private xid = 0;
-  private readonly inFlight: Waiting[] = [];
+  private readonly inFlight: PendingBatch[] = [];
   /** Number of requests that are sent and not answered. */
   private unanswered = 0;
-  private readonly authentications: Waiting[] = [];
-  private readonly queue: Requests[] = [];
+  private readonly authentications: PendingBatch[] = [];
+  private readonly queue: RequestBatch[] = [];
   private outgoing: Buffer[] = [];
   private lost: ConnectionLost | undefined;
   private closing = false;
-  private heard = performance.now();
-  private sent = performance.now();
-  private readonly framer = new Framer(MAX_ANSWER);
+  private lastReceivedMs = performance.now();
+  private lastSentMs = performance.now();
+  private readonly framer = new Framer(MAX_REPLY_BYTES);
   private readonly clock: NodeJS.Timeout;
 
   private constructor(
     private readonly socket: Duplex,
     readonly host: string,
-    private readonly terms: Terms,
+    private readonly terms: SessionParameters,
   ) {
     this.sessionTimeoutMs = terms.timeoutMs;
     this.sessionId = terms.sessionId;
     this.password = terms.password;
     socket.on("data", (chunk: Buffer) => this.receive(chunk));
-    socket.on("error", (error) => this.lose(error.message));
-    socket.on("end", () => this.lose("the server closed the connection"));
-    socket.on("close", () => this.lose("the connection was closed"));
+    socket.on("error", (error) => this.failConnection(error.message));
+    socket.on("end", () => this.failConnection("the server closed the connection"));
+    socket.on("close", () => this.failConnection("the connection was closed"));
     const intervalMs = Math.max(10, Math.min(terms.timeoutMs / 6, terms.requestTimeoutMs / 4));
-    this.clock = setInterval(() => this.tick(), intervalMs);
+    this.clock = setInterval(() => this.checkTimeoutsAndPing(), intervalMs);
     // The socket may have closed between the handshake and the registration of these listeners.
-    if (socket.destroyed || socket.readableEnded) this.lose("the server closed the connection");
+    if (socket.destroyed || socket.readableEnded) this.failConnection("the server closed the connection");
   }
 
   /**
@@ -118,7 +118,7 @@ export class ZooKeeperSession {
     options: ClientSessionOptions = {},
   ): Promise<ZooKeeperSession> {
     const { requestTimeoutMs = 15_000, maxInFlight = 1000, maxRequestBytes = 1_048_575 } = options;
-    const granted = await shakeHands(socket, host, { ...options, requestTimeoutMs });
+    const granted = await performHandshake(socket, host, { ...options, requestTimeoutMs });
     return new ZooKeeperSession(socket, host, { ...granted, requestTimeoutMs, maxInFlight, maxRequestBytes });
   }
 
@@ -152,24 +152,24 @@ export class ZooKeeperSession {
     const answered = new Promise<Reply[]>((resolve, reject) => this.send({ ...request, resolve, reject }));
     this.closing = true;
     await answered.catch(() => {});
-    this.lose("the session was closed");
+    this.failConnection("the session was closed");
   }
 
   /** Closes the connection but not the session, which the server keeps until it times out. */
   abandon(): void {
-    this.lose("the connection was closed");
+    this.failConnection("the connection was closed");
   }
 
-  private enqueue(requests: Requests): void {
+  private enqueue(requests: RequestBatch): void {
     if (this.queue.length === 0 && this.hasRoomFor(requests)) this.send(requests);
     else this.queue.push(requests);
   }
 
-  private hasRoomFor({ count }: Requests): boolean {
+  private hasRoomFor({ count }: RequestBatch): boolean {
     return this.unanswered === 0 || this.unanswered + count <= this.terms.maxInFlight;
   }
 
-  private send(requests: Requests): void {
+  private send(requests: RequestBatch): void {
     const { type, description, count, expectedBytes = 128, resolve, reject } = requests;
     if (this.lost) return reject(this.lost);
     if (this.closing)
@@ -177,18 +177,18 @@ export class ZooKeeperSession {
         new ConnectionLost(this.host, {
           code: "session-closed",
           reason: "the session was closed",
-          fix: NEXT_LOST,
+          fix: CONNECTION_LOST_FIX,
         }),
       );
     const authenticates = type === OpCode.auth;
-    const first = authenticates ? AUTH_XID : xidAfter(this.xid);
+    const first = authenticates ? AUTH_XID : nextXid(this.xid);
     let last = first;
     try {
       const packets = new JuteWriter(count * (expectedBytes + 16));
       for (let index = 0; index < count; index++) {
         if (index > 0) {
-          last = xidAfter(last);
-          packets.another();
+          last = nextXid(last);
+          packets.startNextPacket();
         }
         requests.encode(packets.int(last).int(type), index);
         this.refuseTooLarge(packets.length);
@@ -203,7 +203,7 @@ export class ZooKeeperSession {
       this.unanswered += count;
     }
     const due = performance.now() + this.terms.requestTimeoutMs;
-    const waiting: Waiting = {
+    const waiting: PendingBatch = {
       xid: first,
       description,
       count,
@@ -229,22 +229,22 @@ export class ZooKeeperSession {
 
   private flush(): void {
     if (this.lost) return;
-    this.sent = performance.now();
+    this.lastSentMs = performance.now();
     const [only, ...others] = this.outgoing;
     this.socket.write(others.length === 0 && only ? only : Buffer.concat(this.outgoing));
     this.outgoing = [];
   }
 
   private receive(chunk: Buffer): void {
-    this.heard = performance.now();
+    this.lastReceivedMs = performance.now();
     try {
-      for (const packet of this.framer.push(chunk)) this.answer(new JuteReader(packet));
+      for (const packet of this.framer.push(chunk)) this.handleReply(new JuteReader(packet));
     } catch (error) {
-      this.lose(`received an answer that is not from ZooKeeper: ${(error as Error).message}`);
+      this.failConnection(`received an answer that is not from ZooKeeper: ${(error as Error).message}`);
     }
   }
 
-  private answer(packet: JuteReader): void {
+  private handleReply(packet: JuteReader): void {
     const xid = packet.int();
     const zxid = packet.long();
     const code = packet.int();
@@ -255,7 +255,7 @@ export class ZooKeeperSession {
     // The request stays in the list, so `failConnection` rejects it together with the other pending requests.
     if (waiting?.xid !== xid) throw new RangeError(`answer ${xid}, expected ${waiting?.xid ?? "none"}`);
     if (due === this.inFlight) this.unanswered--;
-    waiting.xid = xidAfter(xid);
+    waiting.xid = nextXid(xid);
     if (waiting.replies.push({ code, body: packet }) < waiting.count) return;
     due.shift();
     waiting.settled = true;
@@ -270,31 +270,31 @@ export class ZooKeeperSession {
     }
   }
 
-  private tick(): void {
+  private checkTimeoutsAndPing(): void {
     const now = performance.now();
-    this.expire(this.authentications, now);
-    this.expire(this.inFlight, now);
-    const silence = now - this.heard;
+    this.rejectLateRequests(this.authentications, now);
+    this.rejectLateRequests(this.inFlight, now);
+    const silence = now - this.lastReceivedMs;
     if (silence > (this.sessionTimeoutMs * 2) / 3)
-      this.lose(`nothing was heard for ${formatMs(Math.round(silence))}`);
-    else if (now - this.sent > this.sessionTimeoutMs / 3) this.write(PING);
+      this.failConnection(`nothing was heard for ${formatMs(Math.round(silence))}`);
+    else if (now - this.lastSentMs > this.sessionTimeoutMs / 3) this.write(PING);
   }
 
   /** Rejects requests that are late. They stay in the list, because their answers may still come, in the same order. */
-  private expire(waitings: readonly Waiting[], now: number): void {
-    for (const waiting of waitings) {
+  private rejectLateRequests(batches: readonly PendingBatch[], now: number): void {
+    for (const waiting of batches) {
       // All requests have the same timeout, so the list is ordered by deadline.
       if (waiting.due > now) return;
       if (waiting.settled) continue;
       waiting.settled = true;
       const reason = `no answer to ${waiting.description} within ${formatMs(this.terms.requestTimeoutMs)}`;
-      waiting.reject(new RequestTimedOut(this.host, { code: "request-timeout", reason, fix: NEXT_SLOW }));
+      waiting.reject(new RequestTimedOut(this.host, { code: "request-timeout", reason, fix: SLOW_SERVER_FIX }));
     }
   }
 
-  private lose(reason: string): void {
+  private failConnection(reason: string): void {
     if (this.lost) return;
-    this.lost = new ConnectionLost(this.host, { code: "session-connection-lost", reason, fix: NEXT_LOST });
+    this.lost = new ConnectionLost(this.host, { code: "session-connection-lost", reason, fix: CONNECTION_LOST_FIX });
     clearInterval(this.clock);
     this.socket.destroy();
     for (const waiting of [...this.inFlight.splice(0), ...this.authentications.splice(0)]) {
@@ -305,10 +305,10 @@ export class ZooKeeperSession {
 }
 
 /** Xids start at 1 and wrap around to 1 after the largest int32. */
-function xidAfter(xid: number): number {
+function nextXid(xid: number): number {
   return (xid % 0x7fffffff) + 1;
 }
 
 const PING = new JuteWriter().int(PING_XID).int(OpCode.ping).frame();
-const NEXT_LOST =
+const CONNECTION_LOST_FIX =
   "The open requests may or may not have been carried out: read the data before you write again.";

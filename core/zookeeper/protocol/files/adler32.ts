@@ -8,7 +8,7 @@
  */
 const BASE = 65521;
 /** Largest multiple of 8 with 255·n·(n+1)/2 + (n+1)·(BASE−1) below 2^31. */
-const BLOCK = 3800;
+const BLOCK_BYTES = 3800;
 
 /** The checksum of empty input. */
 export const ADLER32_START = 1;
@@ -21,21 +21,21 @@ export function adler32(checksum: number, bytes: Uint8Array): number {
   let a = checksum & 0xffff;
   let b = checksum >>> 16;
   const end = bytes.length;
-  let at = 0;
-  while (at < end) {
-    const stop = Math.min(at + BLOCK, end);
-    const unrolled = stop - ((stop - at) & 7);
-    for (; at < unrolled; at += 8) {
-      b += a += bytes[at]!;
-      b += a += bytes[at + 1]!;
-      b += a += bytes[at + 2]!;
-      b += a += bytes[at + 3]!;
-      b += a += bytes[at + 4]!;
-      b += a += bytes[at + 5]!;
-      b += a += bytes[at + 6]!;
-      b += a += bytes[at + 7]!;
+  let offset = 0;
+  while (offset < end) {
+    const stop = Math.min(offset + BLOCK_BYTES, end);
+    const unrolled = stop - ((stop - offset) & 7);
+    for (; offset < unrolled; offset += 8) {
+      b += a += bytes[offset]!;
+      b += a += bytes[offset + 1]!;
+      b += a += bytes[offset + 2]!;
+      b += a += bytes[offset + 3]!;
+      b += a += bytes[offset + 4]!;
+      b += a += bytes[offset + 5]!;
+      b += a += bytes[offset + 6]!;
+      b += a += bytes[offset + 7]!;
     }
-    for (; at < stop; at++) b += a += bytes[at]!;
+    for (; offset < stop; offset++) b += a += bytes[offset]!;
     a %= BASE;
     b %= BASE;
   }

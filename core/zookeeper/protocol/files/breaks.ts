@@ -6,12 +6,12 @@
  * that already holds them (`FileTxnSnapLog.processTransaction`). This holds only if the repeat omits nothing, adds
  * nothing, and reaches the highest zxid that was logged before.
  */
-import type { LogVerdict, ZxidStep } from "./log";
+import type { LogVerdict, ZxidJump } from "./log";
 
-export function breaksIn({ firstZxid = 0n, lastZxid = 0n, steps }: LogVerdict): ZxidStep[] {
-  const breaks: ZxidStep[] = [];
+export function findSequenceBreaks({ firstZxid = 0n, lastZxid = 0n, steps }: LogVerdict): ZxidJump[] {
+  const breaks: ZxidJump[] = [];
   /** The forward jumps, in the order in which they were first logged. */
-  const jumps: ZxidStep[] = [];
+  const jumps: ZxidJump[] = [];
   let highest = firstZxid;
   const wasLogged = (zxid: bigint) =>
     firstZxid <= zxid && zxid <= highest && !jumps.some(({ after, found }) => after < zxid && zxid < found);

@@ -9,11 +9,11 @@
 import { MigrationError } from "../../../engine/errors";
 
 /** Why a file cannot be used: it is truncated, has the wrong magic number or checksum, or cannot be decoded. */
-export type Breakage = "truncated" | "bad-magic" | "bad-checksum" | "bad-structure" | "bad-compression";
+export type DamageKind = "truncated" | "bad-magic" | "bad-checksum" | "bad-structure" | "bad-compression";
 
-export interface BrokenPlace {
+export interface DamageDetails {
   readonly file: string;
-  readonly kind: Breakage;
+  readonly kind: DamageKind;
   /** Bytes from the start of the (uncompressed) file. */
   readonly offset: number;
   readonly found: string;
@@ -21,11 +21,11 @@ export interface BrokenPlace {
 }
 
 /** A file whose content is not what ZooKeeper writes. */
-export class BrokenFile extends MigrationError {
-  readonly kind: Breakage;
+export class BrokenFileError extends MigrationError {
+  readonly kind: DamageKind;
   readonly offset: number;
 
-  constructor({ file, kind, offset, found, expected }: BrokenPlace) {
+  constructor({ file, kind, offset, found, expected }: DamageDetails) {
     super("data-file-broken", `${file}: ${kind} at byte ${offset}: found ${found}; expected ${expected}`);
     this.kind = kind;
     this.offset = offset;

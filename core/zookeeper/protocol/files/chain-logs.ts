@@ -7,10 +7,10 @@
  * log is accepted only if the next log continues with exactly the next zxid, because then nothing can be missing.
  */
 import type { Problem } from "../../../engine/errors";
-import { breaksIn } from "./breaks";
-import { showZxid, zxidOf } from "./file-name";
+import { findSequenceBreaks } from "./breaks";
+import { formatZxid, parseFileZxid } from "./file-name";
 import type { LogVerdict } from "./log";
-import { counterOf, zxidOrder } from "./zxid-order";
+import { getZxidCounter, classifyZxidOrder } from "./zxid-order";
 
 export interface LogFacts {
   readonly name: string;
@@ -30,7 +30,7 @@ export interface TornTail {
   readonly droppedBytes: number;
 }
 
-export interface Chain {
+export interface LogChain {
   readonly logs: readonly ChainedLog[];
   /** The last transaction covered by the snapshot and the logs together. */
   readonly lastZxid: bigint;
@@ -48,15 +48,15 @@ export function chainLogs(
   where: string,
   start: { readonly name: string; readonly zxid: bigint },
   logs: readonly LogFacts[],
-): Chain {
-  const from = logs.findLastIndex((log) => zxidOf(log.name) <= start.zxid + 1n);
-  const chain = new Chaining(where, start);
+): LogChain {
+  const from = logs.findLastIndex((log) => parseFileZxid(log.name) <= start.zxid + 1n);
+  const chain = new LogChainBuilder(where, start);
   const wanted = logs.slice(Math.max(0, from));
   for (const log of wanted) chain.add(log);
   return chain.end(from >= 0);
 }
 
-class Chaining {
+class LogChainBuilder {
   private readonly logs: ChainedLog[] = [];
   private readonly notes: string[] = [];
   private readonly problems: Problem[] = [];
@@ -82,7 +82,7 @@ class Chaining {
   add({ name, verdict }: LogFacts): void {
     const { firstZxid, lastZxid, end } = verdict;
     if (end.kind === "corrupt") {
-      this.check(name, end.broken.text, "a log without damage");
+      this.reportBreak(name, end.broken.text, "a log without damage");
       return;
     }
     if (firstZxid === undefined || lastZxid === undefined) {
@@ -90,16 +90,16 @@ class Chaining {
       this.doubtful ??= name;
       return;
     }
-    if (firstZxid !== zxidOf(name)) {
-      this.check(name, `${showZxid(firstZxid)} as its first transaction`, "the one in its name");
+    if (firstZxid !== parseFileZxid(name)) {
+      this.reportBreak(name, `${formatZxid(firstZxid)} as its first transaction`, "the one in its name");
       return;
     }
-    this.join(name, firstZxid, lastZxid);
-    for (const step of breaksIn(verdict)) {
+    this.checkContinuity(name, firstZxid, lastZxid);
+    for (const step of findSequenceBreaks(verdict)) {
       const harmless = (step.after > step.found ? step.after : step.found) <= this.start.zxid + 1n;
       if (harmless) continue;
-      const found = `${showZxid(step.found)} directly after ${showZxid(step.after)} at byte ${step.offset}`;
-      this.check(name, found, "zxids without a gap");
+      const found = `${formatZxid(step.found)} directly after ${formatZxid(step.after)} at byte ${step.offset}`;
+      this.reportBreak(name, found, "zxids without a gap");
     }
     this.logs.push({ name, firstZxid, lastZxid, usedBytes: verdict.usedBytes });
     for (const type of verdict.types) this.types.add(type);
@@ -113,12 +113,12 @@ class Chaining {
     this.doubtful = name;
   }
 
-  end(hasEarlierLog: boolean): Chain {
+  end(hasEarlierLog: boolean): LogChain {
     const { logs, notes, problems, torn, reached, start } = this;
-    if (hasEarlierLog && logs.length > 0 && this.logged < start.zxid && counterOf(start.zxid) !== 0n) {
-      this.check(
+    if (hasEarlierLog && logs.length > 0 && this.logged < start.zxid && getZxidCounter(start.zxid) !== 0n) {
+      this.reportBreak(
         start.name,
-        `logs that end at ${showZxid(this.logged)}, before the snapshot`,
+        `logs that end at ${formatZxid(this.logged)}, before the snapshot`,
         "a log that holds its zxid",
       );
     }
@@ -126,27 +126,27 @@ class Chaining {
   }
 
   /** Checks that a log which starts at `first` continues what is covered so far. */
-  private join(name: string, first: bigint, last: bigint): void {
+  private checkContinuity(name: string, first: bigint, last: bigint): void {
     const doubtful = this.doubtful;
     this.doubtful = undefined;
     this.torn = undefined;
     if (this.logs.length === 0 && first <= this.start.zxid) return;
     if (last <= this.start.zxid) return;
-    const kind = zxidOrder(this.reached, first);
+    const kind = classifyZxidOrder(this.reached, first);
     if (kind === "next") return;
     if (kind === "new-epoch" && doubtful === undefined) {
       this.notes.push(
-        `${this.reachedIn} ends at ${showZxid(this.reached)} and ${name} begins a new epoch at ${showZxid(first)}: ` +
+        `${this.reachedIn} ends at ${formatZxid(this.reached)} and ${name} begins a new epoch at ${formatZxid(first)}: ` +
           "compare with another server that nothing was written in between",
       );
       return;
     }
-    const found = `${showZxid(first)} as the next transaction after ${showZxid(this.reached)} in ${this.reachedIn}`;
+    const found = `${formatZxid(first)} as the next transaction after ${formatZxid(this.reached)} in ${this.reachedIn}`;
     const why = doubtful === undefined ? "" : `; ${doubtful} between them is torn or empty`;
-    this.check(name, found + why, showZxid(this.reached + 1n));
+    this.reportBreak(name, found + why, formatZxid(this.reached + 1n));
   }
 
-  private check(name: string, found: string, expected: string): void {
+  private reportBreak(name: string, found: string, expected: string): void {
     this.problems.push({
       code: "log-chain-broken",
       where: `${this.where}/${name}`,

@@ -11,10 +11,10 @@
  * itself produces, and report them in `notes`.
  */
 import type { Problem } from "../../../engine/errors";
-import type { BrokenFile } from "./broken-file";
+import type { BrokenFileError } from "./broken-file";
 import { chainLogs, type ChainedLog, type LogFacts, type TornTail } from "./chain-logs";
-import { parseFileName, showZxid, zxidOf } from "./file-name";
-import { counterOf } from "./zxid-order";
+import { parseFileName, formatZxid, parseFileZxid } from "./file-name";
+import { getZxidCounter } from "./zxid-order";
 
 /** The result of validating a snapshot. */
 export type SnapshotFacts =
@@ -25,10 +25,10 @@ export type SnapshotFacts =
       /** The uncompressed size up to the end of the seal that follows the tree. */
       readonly treeBytes: number;
     }
-  | { readonly name: string; readonly whole: false; readonly broken: BrokenFile };
+  | { readonly name: string; readonly whole: false; readonly broken: BrokenFileError };
 
 /** The files in a server's `version-2` directories, under both `dataDir` and `dataLogDir`. */
-export interface Listing {
+export interface DataFileListing {
   /** The location for error messages, such as `zk-old2:/var/lib/zookeeper`. */
   readonly where: string;
   /** The validated snapshots, from the newest back to the first intact snapshot. */
@@ -66,27 +66,27 @@ export type FileSetChoice =
  * @param minZxid the highest zxid that the server is known to have reached (`srvr`), if any. Without this bound, a
  * missing newest log goes unnoticed.
  */
-export function chooseSet(listing: Listing, atLeast: bigint | undefined): FileSetChoice {
-  const unknown = badNames(listing);
+export function chooseFileSet(listing: DataFileListing, minZxid: bigint | undefined): FileSetChoice {
+  const unknown = checkFileNames(listing);
   if (unknown.length > 0) return { ok: false, problems: unknown };
-  const snapshots = byZxid(listing.snapshots).reverse();
-  const logs = byZxid(listing.logs);
+  const snapshots = sortByZxid(listing.snapshots).reverse();
+  const logs = sortByZxid(listing.logs);
   const best = snapshots.findIndex((snapshot) => snapshot.whole);
   const broken = snapshots.slice(0, best < 0 ? undefined : best);
   const notes = broken.flatMap((file) => (file.whole ? [] : [`skipped ${file.broken.text}`]));
   const snapshot = snapshots[best];
-  if (!snapshot?.whole) return fromNothing({ ...listing, logs }, notes, atLeast);
+  if (!snapshot?.whole) return chooseLogsWithoutSnapshot({ ...listing, logs }, notes, minZxid);
 
-  const zxid = zxidOf(snapshot.name);
+  const zxid = parseFileZxid(snapshot.name);
   const chain = chainLogs(listing.where, { name: snapshot.name, zxid }, logs);
   const problems = [
     ...chain.problems,
-    ...reachesTree(listing.where, snapshot, chain.lastZxid),
-    ...reachesServer(listing.where, chain.lastZxid, atLeast),
+    ...checkLogsReachSnapshot(listing.where, snapshot, chain.lastZxid),
+    ...checkLogsReachServer(listing.where, chain.lastZxid, minZxid),
   ];
   if (problems.length > 0)
-    return { ok: false, problems: [...problems, ...problemFor(listing.where, broken)] };
-  if (atLeast === undefined && chain.logs.length === 0) {
+    return { ok: false, problems: [...problems, ...listBrokenSnapshotProblems(listing.where, broken)] };
+  if (minZxid === undefined && chain.logs.length === 0) {
     notes.push(
       `no log belongs to ${snapshot.name}: the files do not show whether anything was written after it`,
     );
@@ -110,27 +110,27 @@ export function chooseSet(listing: Listing, atLeast: bigint | undefined): FileSe
  * Chooses logs without a snapshot. That works only if they start at the very first transaction (a young 3.4 server).
  * @param listing its logs must be sorted by zxid
  */
-function fromNothing(listing: Listing, notes: readonly string[], atLeast: bigint | undefined): FileSetChoice {
+function chooseLogsWithoutSnapshot(listing: DataFileListing, notes: readonly string[], minZxid: bigint | undefined): FileSetChoice {
   const { where, logs } = listing;
   const fix =
     "Take the files of another server of this ensemble, or restart this one so that it writes a snapshot.";
   const first = logs.find((log) => log.verdict.records > 0)?.verdict.firstZxid;
-  if (first === undefined || !beginsHistory(first, listing)) {
+  if (first === undefined || !isStartOfHistory(first, listing)) {
     const found =
       first === undefined
         ? "neither snapshot nor log that can be read"
-        : `no whole snapshot, and logs from ${showZxid(first)} on`;
+        : `no whole snapshot, and logs from ${formatZxid(first)} on`;
     const expected = "a whole snapshot, or logs from 0x1 or 0x100000001 on";
     return {
       ok: false,
       problems: [
         { code: "snapshot-missing", where, found, expected, fix },
-        ...problemFor(where, listing.snapshots),
+        ...listBrokenSnapshotProblems(where, listing.snapshots),
       ],
     };
   }
   const chain = chainLogs(where, { name: "an empty tree", zxid: first - 1n }, logs);
-  const problems = [...chain.problems, ...reachesServer(where, chain.lastZxid, atLeast)];
+  const problems = [...chain.problems, ...checkLogsReachServer(where, chain.lastZxid, minZxid)];
   if (problems.length > 0) return { ok: false, problems };
   const { logs: chained, lastZxid, torn, types } = chain;
   const set = { snapshot: undefined, logs: chained, lastZxid, trustEmpty: true, torn, types };
@@ -138,18 +138,18 @@ function fromNothing(listing: Listing, notes: readonly string[], atLeast: bigint
 }
 
 /** Whether logs that begin at `firstZxid` can be replayed without a snapshot. */
-export function beginsHistory(
+export function isStartOfHistory(
   firstZxid: bigint,
-  { isEmptyTree = false }: Pick<Listing, "isEmptyTree">,
+  { isEmptyTree = false }: Pick<DataFileListing, "isEmptyTree">,
 ): boolean {
-  return FIRST_EVER.has(firstZxid) || (isEmptyTree && counterOf(firstZxid) === 1n);
+  return INITIAL_ZXIDS.has(firstZxid) || (isEmptyTree && getZxidCounter(firstZxid) === 1n);
 }
 
 /** The first zxid of a standalone server, and of an ensemble in its first epoch. */
-const FIRST_EVER: ReadonlySet<bigint> = new Set([0x1n, 0x1_0000_0001n]);
+const INITIAL_ZXIDS: ReadonlySet<bigint> = new Set([0x1n, 0x1_0000_0001n]);
 
 /** Snapshots are fuzzy: they are taken while writes go on, so they may hold writes after the zxid in their name. */
-function reachesTree(
+function checkLogsReachSnapshot(
   where: string,
   { name, maxZxid }: { readonly name: string; readonly maxZxid: bigint },
   lastZxid: bigint,
@@ -159,36 +159,36 @@ function reachesTree(
     {
       code: "logs-end-before-snapshot",
       where: `${where}/${name}`,
-      found: `a tree with changes up to ${showZxid(maxZxid)}, and logs that end at ${showZxid(lastZxid)}`,
-      expected: `logs up to ${showZxid(maxZxid)} at least: the snapshot was taken while they were written`,
+      found: `a tree with changes up to ${formatZxid(maxZxid)}, and logs that end at ${formatZxid(lastZxid)}`,
+      expected: `logs up to ${formatZxid(maxZxid)} at least: the snapshot was taken while they were written`,
       fix: "Look for newer logs in dataLogDir, or take the files of another server of this ensemble.",
     },
   ];
 }
 
 /** Reports a problem if the logs end before the last zxid that the server has reached. */
-export function reachesServer(
+export function checkLogsReachServer(
   where: string,
   lastZxid: bigint,
-  atLeast: bigint | undefined,
+  minZxid: bigint | undefined,
 ): readonly Problem[] {
-  if (atLeast === undefined || atLeast <= lastZxid) return [];
-  if ((atLeast & 0xffff_ffffn) === 0n && atLeast >> 32n > lastZxid >> 32n) return [];
+  if (minZxid === undefined || minZxid <= lastZxid) return [];
+  if ((minZxid & 0xffff_ffffn) === 0n && minZxid >> 32n > lastZxid >> 32n) return [];
   return [
     {
       code: "logs-end-before-server",
       where,
-      found: `transactions up to ${showZxid(lastZxid)}`,
-      expected: `${showZxid(atLeast)}, which the server has reached`,
+      found: `transactions up to ${formatZxid(lastZxid)}`,
+      expected: `${formatZxid(minZxid)}, which the server has reached`,
       fix: "Check that dataLogDir is the folder that the server really writes to, and copy again once it has stopped.",
     },
   ];
 }
 
-function badNames(listing: Listing): readonly Problem[] {
+function checkFileNames(listing: DataFileListing): readonly Problem[] {
   const seen = new Set<string>();
   const problems: Problem[] = [];
-  const check = (name: string, kind: "snapshot" | "log"): void => {
+  const checkName = (name: string, kind: "snapshot" | "log"): void => {
     const where = `${listing.where}/${name}`;
     if (parseFileName(name)?.kind !== kind) {
       const fix = "Leave other files out of the listing.";
@@ -212,12 +212,12 @@ function badNames(listing: Listing): readonly Problem[] {
     }
     seen.add(name);
   };
-  for (const { name } of listing.snapshots) check(name, "snapshot");
-  for (const { name } of listing.logs) check(name, "log");
+  for (const { name } of listing.snapshots) checkName(name, "snapshot");
+  for (const { name } of listing.logs) checkName(name, "log");
   return problems;
 }
 
-function problemFor(where: string, snapshots: readonly SnapshotFacts[]): readonly Problem[] {
+function listBrokenSnapshotProblems(where: string, snapshots: readonly SnapshotFacts[]): readonly Problem[] {
   return snapshots.flatMap((file) =>
     file.whole
       ? []
@@ -233,6 +233,6 @@ function problemFor(where: string, snapshots: readonly SnapshotFacts[]): readonl
   );
 }
 
-function byZxid<T extends { readonly name: string }>(files: readonly T[]): T[] {
-  return [...files].sort((a, b) => (zxidOf(a.name) < zxidOf(b.name) ? -1 : 1));
+function sortByZxid<T extends { readonly name: string }>(files: readonly T[]): T[] {
+  return [...files].sort((a, b) => (parseFileZxid(a.name) < parseFileZxid(b.name) ? -1 : 1));
 }

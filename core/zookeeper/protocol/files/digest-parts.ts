@@ -11,7 +11,7 @@ import type { ZnodeView } from "./znode";
 export const DIGEST_STAT_BYTES = 60;
 
 /** Offsets of the fields in a digested stat. */
-export const IN_DIGEST = {
+export const DIGEST_STAT_OFFSETS = {
   czxid: 0,
   mzxid: 8,
   pzxid: 16,
@@ -24,27 +24,27 @@ export const IN_DIGEST = {
 } as const;
 
 const PZXID_IN_STAT = 52;
-const ZOOKEEPER = Buffer.from("/zookeeper/");
+const INTERNAL_PREFIX = Buffer.from("/zookeeper/");
 /** The ACL with the key −1: one entry, all permissions, world:anyone. */
-export const OPEN_ACL = Buffer.from("\0\0\0\x01\0\0\0\x1f\0\0\0\x05world\0\0\0\x06anyone", "latin1");
+export const ENCODED_OPEN_ACL = Buffer.from("\0\0\0\x01\0\0\0\x1f\0\0\0\x05world\0\0\0\x06anyone", "latin1");
 
 /** Puts a znode's stat into `target`, in the order of the digest. */
 export function copyDigestStat({ buffer, dataEnd }: ZnodeView, target: Buffer): void {
   const stat = dataEnd + 8;
   buffer.copy(target, 0, stat, stat + 16);
-  buffer.copy(target, IN_DIGEST.pzxid, stat + PZXID_IN_STAT, stat + PZXID_IN_STAT + 8);
-  buffer.copy(target, IN_DIGEST.ctime, stat + 16, stat + PZXID_IN_STAT);
+  buffer.copy(target, DIGEST_STAT_OFFSETS.pzxid, stat + PZXID_IN_STAT, stat + PZXID_IN_STAT + 8);
+  buffer.copy(target, DIGEST_STAT_OFFSETS.ctime, stat + 16, stat + PZXID_IN_STAT);
 }
 
 /** The CRC of path and data, the first part of the digest. Null data counts as empty. */
-export function contentCrc(path: Buffer, data: Buffer | null): number {
+export function computeContentCrc(path: Buffer, data: Buffer | null): number {
   const crc = crc32(path);
   return data && data.length > 0 ? crc32(data, crc) : crc;
 }
 
 /** Whether the path is below /zookeeper/. Each ensemble writes these znodes itself, so digests exclude them. */
-export function isZooKeepersOwn(path: Buffer): boolean {
+export function isInternalZnode(path: Buffer): boolean {
   return (
-    path.length > ZOOKEEPER.length && path.compare(ZOOKEEPER, 0, ZOOKEEPER.length, 0, ZOOKEEPER.length) === 0
+    path.length > INTERNAL_PREFIX.length && path.compare(INTERNAL_PREFIX, 0, INTERNAL_PREFIX.length, 0, INTERNAL_PREFIX.length) === 0
   );
 }

@@ -4,13 +4,13 @@
  * The log is read twice, and the snapshot once in between. The first pass collects the paths that the log changes, so
  * that the whole snapshot need not be kept in memory.
  */
-import { BrokenFile } from "./broken-file";
+import { BrokenFileError } from "./broken-file";
 import { drain } from "./drain";
 import type { Bytes } from "./jute-stream";
-import { unread, walkLog } from "./log";
-import { parentOf, ReplayedTree, type ReplayedSums, type TreeSums } from "./replayed-tree";
+import { createEmptyVerdict, walkLog } from "./log";
+import { getParentPath, ReplayedTree, type ReplayedSums, type TreeSums } from "./replayed-tree";
 import { readSnapshot } from "./snapshot";
-import { changesOf, txnOf, type Txn } from "./txn";
+import { listTxnChanges, parseTxn, type Txn } from "./txn";
 
 /** A file that can be opened and read from its start repeatedly. */
 export interface ReadableFile {
@@ -23,14 +23,14 @@ export interface ReadableFile {
  * @param before the snapshot's sums
  * @throws BrokenFile if one of the files is damaged, or the log does not continue from the snapshot
  */
-export async function computeTree(
+export async function computeExpectedTree(
   snapshot: ReadableFile,
   before: TreeSums,
   log: ReadableFile,
 ): Promise<ReplayedSums> {
   const touched = new Set<string>();
   await readLog(log, (txn) => {
-    for (const { path } of changesOf(log.file, txn)) touched.add(path).add(parentOf(path));
+    for (const { path } of listTxnChanges(log.file, txn)) touched.add(path).add(getParentPath(path));
   });
   const tree = new ReplayedTree(log.file, touched, before);
   await readSnapshot(snapshot.file, await snapshot.open(), tree);
@@ -39,11 +39,11 @@ export async function computeTree(
 }
 
 async function readLog({ file, open }: ReadableFile, visit: (txn: Txn) => void): Promise<void> {
-  const walk = walkLog(unread(file), await open(), (payload) => visit(txnOf(payload)));
+  const walk = walkLog(createEmptyVerdict(file), await open(), (payload) => visit(parseTxn(payload)));
   const { end, usedBytes } = await drain(walk);
   if (end.kind === "clean") return;
   if (end.kind === "corrupt") throw end.broken;
-  throw new BrokenFile({
+  throw new BrokenFileError({
     file,
     kind: "truncated",
     offset: usedBytes,

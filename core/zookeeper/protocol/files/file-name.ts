@@ -25,7 +25,7 @@ export const BACKUP_PREFIX = `${VERSION_DIR}.aside-`;
  */
 export const BACKUP_NAME_REGEX = `${VERSION_DIR}[.]aside-[[:alnum:]-]+([.][0-9]+)?`;
 
-const GRAMMAR = /^(snapshot|log)\.([0-9a-f]{1,16})(?:\.(gz|snappy))?$/;
+const FILE_NAME_PATTERN = /^(snapshot|log)\.([0-9a-f]{1,16})(?:\.(gz|snappy))?$/;
 /**
  * No ensemble ever reaches this zxid. A file named after it ({@link NO_LOG}) is a marker that keeps a server from
  * starting.
@@ -39,7 +39,7 @@ export const NO_LOG_PATTERN = `${NO_LOG.slice(0, -1)}[ef]`;
 
 /** @returns undefined for every name that no server writes: temporary files, backups, currentEpoch, … */
 export function parseFileName(name: string): FileName | undefined {
-  const match = GRAMMAR.exec(name);
+  const match = FILE_NAME_PATTERN.exec(name);
   if (!match) return undefined;
   const [, kind, digits, ending] = match;
   const zxid = BigInt(`0x${digits}`);
@@ -54,11 +54,11 @@ export function parseFileName(name: string): FileName | undefined {
 }
 
 /** The zxid in the name of a snapshot or log. Any other name gives -1, which sorts before every zxid. */
-export function zxidOf(name: string): bigint {
+export function parseFileZxid(name: string): bigint {
   return parseFileName(name)?.zxid ?? -1n;
 }
 
 /** Formats a zxid as ZooKeeper prints it, such as `0x100000001`. */
-export function showZxid(zxid: bigint): string {
+export function formatZxid(zxid: bigint): string {
   return `0x${BigInt.asUintN(64, zxid).toString(16)}`;
 }

@@ -3,15 +3,15 @@
  *
  *     int = 4 bytes, long = 8 bytes, both big-endian · buffer, ustring = int length (−1: null), bytes
  *
- * If all bytes of a record have arrived, it is read without waiting. The caller checks with {@link JuteStream.have} (or
- * awaits {@link JuteStream.need}), reads fields at offsets, then calls {@link JuteStream.skip}. With one await per
+ * If all bytes of a record have arrived, it is read without waiting. The caller checks with {@link JuteStream.hasBytes} (or
+ * awaits {@link JuteStream.requireBytes}), reads fields at offsets, then calls {@link JuteStream.skip}. With one await per
  * chunk instead of one per field, 300 000 znodes take half a second.
  *
  * We allocate memory for bytes that have arrived, never for a length that was read. So a length of 2 GB in a damaged
  * file is an error, not an allocation.
  */
 import { ADLER32_START, adler32 } from "./adler32";
-import { BrokenFile, type Breakage, type BrokenPlace } from "./broken-file";
+import { BrokenFileError, type DamageKind, type DamageDetails } from "./broken-file";
 
 /** The bytes of one file, in order, for example a `Readable`. */
 export type Bytes = AsyncIterable<Buffer>;
@@ -48,14 +48,14 @@ export class JuteStream {
   }
 
   /** Whether `bytes` more bytes can be read without waiting. */
-  have(bytes: number): boolean {
+  hasBytes(bytes: number): boolean {
     return this.buffer.length - this.at >= bytes;
   }
 
   /** Waits until `bytes` bytes have arrived. @returns false if the file ends first */
   async fill(bytes: number): Promise<boolean> {
-    if (this.have(bytes)) return true;
-    this.sum();
+    if (this.hasBytes(bytes)) return true;
+    this.updateChecksum();
     const parts = this.at < this.buffer.length ? [this.buffer.subarray(this.at)] : [];
     this.base += this.at;
     let size = this.buffer.length - this.at;
@@ -75,14 +75,14 @@ export class JuteStream {
   }
 
   /** As {@link fill}, but an early end is an error. @throws BrokenFile `truncated` */
-  async need(bytes: number, what: string): Promise<void> {
+  async requireBytes(bytes: number, description: string): Promise<void> {
     if (await this.fill(bytes)) return;
     const left = this.buffer.length - this.at;
-    throw new BrokenFile({
+    throw new BrokenFileError({
       file: this.file,
       kind: "truncated",
       offset: this.base + this.buffer.length,
-      found: `the end of the file after ${left} of ${bytes} bytes of ${what}`,
+      found: `the end of the file after ${left} of ${bytes} bytes of ${description}`,
       expected: `${bytes - left} more bytes`,
     });
   }
@@ -99,11 +99,11 @@ export class JuteStream {
    * The length of a buffer or string, checked: −1 (null) to {@link MAX_FIELD_BYTES}.
    * @throws BrokenFile `bad-structure`
    */
-  length(offset: number, what: string): number {
+  length(offset: number, description: string): number {
     const length = this.int(offset);
     if (length < -1 || length > MAX_FIELD_BYTES) {
-      throw this.broken("bad-structure", {
-        found: `${length} as the length of ${what}`,
+      throw this.createError("bad-structure", {
+        found: `${length} as the length of ${description}`,
         expected: `0 to ${MAX_FIELD_BYTES}`,
         offset,
       });
@@ -117,21 +117,21 @@ export class JuteStream {
   }
 
   /** Adler-32 of everything consumed so far. */
-  adler(): number {
-    this.sum();
+  getChecksum(): number {
+    this.updateChecksum();
     return this.checksum;
   }
 
   /** Creates an error located `offset` bytes after the current position. */
-  broken(
-    kind: Breakage,
+  createError(
+    kind: DamageKind,
     {
       found,
       expected,
       offset = 0,
-    }: Omit<BrokenPlace, "file" | "kind" | "offset"> & { readonly offset?: number },
-  ): BrokenFile {
-    return new BrokenFile({ file: this.file, kind, offset: this.position + offset, found, expected });
+    }: Omit<DamageDetails, "file" | "kind" | "offset"> & { readonly offset?: number },
+  ): BrokenFileError {
+    return new BrokenFileError({ file: this.file, kind, offset: this.position + offset, found, expected });
   }
 
   /** Closes the stream. Otherwise a reader that stops early would keep its connection open. */
@@ -140,7 +140,7 @@ export class JuteStream {
     this.ended = true;
   }
 
-  private sum(): void {
+  private updateChecksum(): void {
     this.checksum = adler32(this.checksum, this.buffer.subarray(this.summed, this.at));
     this.summed = this.at;
   }

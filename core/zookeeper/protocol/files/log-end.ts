@@ -6,7 +6,7 @@
  * torn end is therefore accepted only after the whole rest of the file has been inspected.
  */
 import { ADLER32_START, adler32 } from "./adler32";
-import type { BrokenFile } from "./broken-file";
+import type { BrokenFileError } from "./broken-file";
 import type { JuteStream } from "./jute-stream";
 
 /** Bytes before a record's payload: its Adler-32 and its length. */
@@ -23,7 +23,7 @@ export type LogEnd =
   | { readonly kind: "torn"; readonly offset: number; readonly droppedBytes: number }
   /** Shorter than a file header, for example empty. A server does not start with such a log. */
   | { readonly kind: "no-header" }
-  | { readonly kind: "corrupt"; readonly broken: BrokenFile };
+  | { readonly kind: "corrupt"; readonly broken: BrokenFileError };
 
 const ZEROS = Buffer.alloc(64 * 1024);
 
@@ -31,32 +31,32 @@ const ZEROS = Buffer.alloc(64 * 1024);
  * Classifies the bytes that follow the last valid record.
  * @param maxTornBytes how many bytes may belong to a partial record; all later bytes must be zero
  */
-export async function endOf(reader: JuteStream, broken: number): Promise<LogEnd> {
+export async function classifyLogEnd(reader: JuteStream, maxTornBytes: number): Promise<LogEnd> {
   const offset = reader.position;
   const rest = reader.buffer.subarray(reader.at);
   const inside = findRecord(rest);
   if (inside >= 0) {
-    return corrupt(
-      reader.broken("bad-structure", {
+    return toCorruptEnd(
+      reader.createError("bad-structure", {
         found: `a damaged record, and a good one ${inside} bytes on`,
         expected: "good records",
       }),
     );
   }
-  const droppedBytes = lengthWithoutZeros(rest);
-  if (droppedBytes > broken) return corruptPadding(reader, broken);
+  const droppedBytes = measureUnpaddedLength(rest);
+  if (droppedBytes > maxTornBytes) return toCorruptPaddingEnd(reader, maxTornBytes);
   reader.skip(rest.length);
   while (await reader.fill(1)) {
     const chunk = reader.buffer.subarray(reader.at);
-    if (lengthWithoutZeros(chunk) > 0) return corruptPadding(reader, 0);
+    if (measureUnpaddedLength(chunk) > 0) return toCorruptPaddingEnd(reader, 0);
     reader.skip(chunk.length);
   }
   return droppedBytes === 0 ? { kind: "clean" } : { kind: "torn", offset, droppedBytes };
 }
 
-function corruptPadding(reader: JuteStream, offset: number): LogEnd {
-  return corrupt(
-    reader.broken("bad-structure", {
+function toCorruptPaddingEnd(reader: JuteStream, offset: number): LogEnd {
+  return toCorruptEnd(
+    reader.createError("bad-structure", {
       found: "data behind the end of the log",
       expected: "zeros or the end of the file",
       offset,
@@ -64,12 +64,12 @@ function corruptPadding(reader: JuteStream, offset: number): LogEnd {
   );
 }
 
-export function corrupt(broken: BrokenFile): LogEnd {
+export function toCorruptEnd(broken: BrokenFileError): LogEnd {
   return { kind: "corrupt", broken };
 }
 
 /** Returns the length without trailing zeros. */
-function lengthWithoutZeros(bytes: Buffer): number {
+function measureUnpaddedLength(bytes: Buffer): number {
   let end = bytes.length;
   while (end >= ZEROS.length && bytes.compare(ZEROS, 0, ZEROS.length, end - ZEROS.length, end) === 0)
     end -= ZEROS.length;
@@ -79,15 +79,15 @@ function lengthWithoutZeros(bytes: Buffer): number {
 
 /** Returns the offset of the first valid record after byte 0, or −1. A torn end contains no valid record. */
 export function findRecord(bytes: Buffer): number {
-  const last = lengthWithoutZeros(bytes) - FRAME_BYTES - TXN_HEADER_BYTES - 1;
-  for (let at = 1; at <= last; at++) {
+  const last = measureUnpaddedLength(bytes) - FRAME_BYTES - TXN_HEADER_BYTES - 1;
+  for (let offset = 1; offset <= last; offset++) {
     // An Adler-32 in a long: four zero bytes, then the sum, which is never zero.
-    if (bytes[at] !== 0 || bytes.readUInt32BE(at) !== 0) continue;
-    const length = bytes.readInt32BE(at + 8);
-    const end = at + FRAME_BYTES + length;
+    if (bytes[offset] !== 0 || bytes.readUInt32BE(offset) !== 0) continue;
+    const length = bytes.readInt32BE(offset + 8);
+    const end = offset + FRAME_BYTES + length;
     if (length < TXN_HEADER_BYTES || end >= bytes.length || bytes[end] !== END_OF_RECORD) continue;
-    if (adler32(ADLER32_START, bytes.subarray(at + FRAME_BYTES, end)) === bytes.readUInt32BE(at + 4))
-      return at;
+    if (adler32(ADLER32_START, bytes.subarray(offset + FRAME_BYTES, end)) === bytes.readUInt32BE(offset + 4))
+      return offset;
   }
   return -1;
 }

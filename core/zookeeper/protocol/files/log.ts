@@ -9,19 +9,19 @@
  * continues with the next file. That is correct after a power cut, but loses writes anywhere else. The end therefore
  * counts as `torn` only if the last valid record is followed by one partial record and then only zeros.
  *
- * A later read can continue from a verdict ({@link continueLog}). If a log was validated while the server was still
+ * A later read can continue from a verdict ({@link continueLogValidation}). If a log was validated while the server was still
  * writing it, we need to read only its tail once the server has stopped.
  */
 import { ADLER32_START, adler32 } from "./adler32";
 import { drain } from "./drain";
 import { JuteStream, MAX_FIELD_BYTES, type Bytes } from "./jute-stream";
-import { corrupt, END_OF_RECORD, endOf, FRAME_BYTES, TXN_HEADER_BYTES, type LogEnd } from "./log-end";
-import { zxidIn } from "./txn";
+import { toCorruptEnd, END_OF_RECORD, classifyLogEnd, FRAME_BYTES, TXN_HEADER_BYTES, type LogEnd } from "./log-end";
+import { readTxnZxid } from "./txn";
 import { collectTypes } from "./txn-types";
-import { zxidOrder, type ZxidOrder } from "./zxid-order";
+import { classifyZxidOrder, type ZxidOrder } from "./zxid-order";
 
 /** A place where a zxid is not the previous zxid plus 1. */
-export interface ZxidStep {
+export interface ZxidJump {
   readonly kind: Exclude<ZxidOrder, "next">;
   readonly offset: number;
   readonly after: bigint;
@@ -39,37 +39,37 @@ export interface LogVerdict {
   /** Offset of the end of the last good record. Nothing after it needs to be copied. */
   readonly usedBytes: number;
   readonly end: LogEnd;
-  readonly steps: readonly ZxidStep[];
+  readonly steps: readonly ZxidJump[];
   /** The transaction types in the log, including the types inside multis. */
   readonly types: readonly number[];
 }
 
-export const HEADER_BYTES = 16;
+export const LOG_HEADER_BYTES = 16;
 const MAGIC = Buffer.from("ZKLG");
 
 /** Receives every valid record, in order. The payload may be used only until the walk continues. */
 export type RecordVisitor = (payload: Buffer, offset: number) => void;
 
 /** Validates a whole log. Damage is reported in the verdict; only a failure of the stream itself throws. */
-export async function judgeLog(file: string, bytes: Bytes): Promise<LogVerdict> {
-  return continueLog(unread(file), bytes);
+export async function validateLog(file: string, bytes: Bytes): Promise<LogVerdict> {
+  return continueLogValidation(createEmptyVerdict(file), bytes);
 }
 
 /**
  * Continues from an earlier verdict.
  * @param tail the file's bytes from `earlier.usedBytes` on
  */
-export async function continueLog(earlier: LogVerdict, tail: Bytes): Promise<LogVerdict> {
+export async function continueLogValidation(earlier: LogVerdict, tail: Bytes): Promise<LogVerdict> {
   return drain(walkLog(earlier, tail, () => undefined));
 }
 
 /** Creates the initial verdict for a log that is to be read from the record at offset `from`. */
-export function unread(file: string, from = 0): LogVerdict {
+export function createEmptyVerdict(file: string, from = 0): LogVerdict {
   const nothing = { firstZxid: undefined, lastZxid: undefined, lastOffset: undefined };
   return { file, ...nothing, records: 0, usedBytes: from, end: { kind: "clean" }, steps: [], types: [] };
 }
 
-/** Like {@link continueLog}, but yields before it waits for input, so that the caller sets the pace. */
+/** Like {@link continueLogValidation}, but yields before it waits for input, so that the caller sets the pace. */
 export async function* walkLog(
   earlier: LogVerdict,
   tail: Bytes,
@@ -78,8 +78,8 @@ export async function* walkLog(
   const reader = new JuteStream(earlier.file, tail, earlier.usedBytes);
   const log = new LogState(earlier);
   try {
-    const bad = earlier.usedBytes < HEADER_BYTES ? await readHeader(reader, log) : undefined;
-    return log.verdict(bad ?? (yield* readRecords(reader, log, visit)));
+    const bad = earlier.usedBytes < LOG_HEADER_BYTES ? await readHeader(reader, log) : undefined;
+    return log.toVerdict(bad ?? (yield* readRecords(reader, log, visit)));
   } finally {
     await reader.close();
   }
@@ -87,20 +87,20 @@ export async function* walkLog(
 
 /** @returns undefined if the header is good, otherwise what is wrong with the file */
 async function readHeader(reader: JuteStream, log: LogState): Promise<LogEnd | undefined> {
-  if (!(await reader.fill(HEADER_BYTES))) return { kind: "no-header" };
+  if (!(await reader.fill(LOG_HEADER_BYTES))) return { kind: "no-header" };
   const magic = reader.buffer.subarray(reader.at, reader.at + 4);
   if (!magic.equals(MAGIC)) {
     const found = JSON.stringify(magic.toString("latin1"));
-    return { kind: "corrupt", broken: reader.broken("bad-magic", { found, expected: '"ZKLG"' }) };
+    return { kind: "corrupt", broken: reader.createError("bad-magic", { found, expected: '"ZKLG"' }) };
   }
   if (reader.int(4) !== 2) {
     return {
       kind: "corrupt",
-      broken: reader.broken("bad-structure", { found: `version ${reader.int(4)}`, expected: "2", offset: 4 }),
+      broken: reader.createError("bad-structure", { found: `version ${reader.int(4)}`, expected: "2", offset: 4 }),
     };
   }
-  reader.skip(HEADER_BYTES);
-  log.usedBytes = HEADER_BYTES;
+  reader.skip(LOG_HEADER_BYTES);
+  log.usedBytes = LOG_HEADER_BYTES;
   return undefined;
 }
 
@@ -110,33 +110,33 @@ async function* readRecords(
   visit: RecordVisitor,
 ): AsyncGenerator<void, LogEnd, void> {
   for (;;) {
-    if (!reader.have(FRAME_BYTES)) {
+    if (!reader.hasBytes(FRAME_BYTES)) {
       yield;
-      if (!(await reader.fill(FRAME_BYTES))) return endOf(reader, Infinity);
+      if (!(await reader.fill(FRAME_BYTES))) return classifyLogEnd(reader, Infinity);
     }
     const length = reader.int(8);
-    if (length === 0) return endOf(reader, reader.long() === 0n ? 0 : FRAME_BYTES);
+    if (length === 0) return classifyLogEnd(reader, reader.long() === 0n ? 0 : FRAME_BYTES);
     if (length < 0 || length > MAX_FIELD_BYTES) {
-      return corrupt(
-        reader.broken("bad-structure", {
+      return toCorruptEnd(
+        reader.createError("bad-structure", {
           found: `a record of ${length} bytes`,
           expected: `1 to ${MAX_FIELD_BYTES}`,
         }),
       );
     }
     const size = FRAME_BYTES + length + 1;
-    if (!reader.have(size)) {
+    if (!reader.hasBytes(size)) {
       yield;
-      if (!(await reader.fill(size))) return endOf(reader, Infinity);
+      if (!(await reader.fill(size))) return classifyLogEnd(reader, Infinity);
     }
     const start = reader.at + FRAME_BYTES;
     const payload = reader.buffer.subarray(start, start + length);
-    if (reader.buffer[start + length] !== END_OF_RECORD) return endOf(reader, size);
+    if (reader.buffer[start + length] !== END_OF_RECORD) return classifyLogEnd(reader, size);
     const checksum = adler32(ADLER32_START, payload.subarray(0, length));
     if (reader.long() !== BigInt(checksum)) {
       const found = `a record with Adler-32 ${checksum.toString(16)}`;
-      return corrupt(
-        reader.broken("bad-checksum", {
+      return toCorruptEnd(
+        reader.createError("bad-checksum", {
           found,
           expected: `${reader.long().toString(16)}, as written with it`,
         }),
@@ -144,7 +144,7 @@ async function* readRecords(
     }
     if (length < TXN_HEADER_BYTES) {
       const found = `a transaction of ${length} bytes`;
-      return corrupt(reader.broken("bad-structure", { found, expected: `${TXN_HEADER_BYTES} or more` }));
+      return toCorruptEnd(reader.createError("bad-structure", { found, expected: `${TXN_HEADER_BYTES} or more` }));
     }
     log.add(reader.position, payload);
     visit(payload, reader.position);
@@ -161,7 +161,7 @@ class LogState {
   private lastZxid: bigint | undefined;
   private lastOffset: number | undefined;
   private records: number;
-  private readonly steps: ZxidStep[];
+  private readonly steps: ZxidJump[];
   private readonly types: Set<number>;
 
   constructor(earlier: LogVerdict) {
@@ -176,9 +176,9 @@ class LogState {
   }
 
   add(offset: number, payload: Buffer): void {
-    const found = zxidIn(payload);
+    const found = readTxnZxid(payload);
     const after = this.lastZxid;
-    const kind = after === undefined ? "next" : zxidOrder(after, found);
+    const kind = after === undefined ? "next" : classifyZxidOrder(after, found);
     if (after !== undefined && kind !== "next") this.steps.push({ kind, offset, after, found });
     this.firstZxid ??= found;
     this.lastZxid = found;
@@ -187,7 +187,7 @@ class LogState {
     collectTypes(payload.readInt32BE(28), payload.subarray(TXN_HEADER_BYTES), this.types);
   }
 
-  verdict(end: LogEnd): LogVerdict {
+  toVerdict(end: LogEnd): LogVerdict {
     const { file, firstZxid, lastZxid, lastOffset, records, usedBytes, steps } = this;
     const types = [...this.types].sort((a, b) => a - b);
     return { file, firstZxid, lastZxid, lastOffset, records, usedBytes, end, steps, types };

@@ -7,33 +7,33 @@
 import { JuteWriter } from "../client/jute";
 import { encodeInt } from "./jute-stream";
 import { TXN_HEADER_BYTES } from "./log-end";
-import { decodeTxn, txnOf, type TxnPart } from "./txn";
+import { decodeTxn, parseTxn, type TxnPart } from "./txn";
 import { OpCode } from "./txn-types";
 
 /**
  * @param unknown the types that the server does not know, or must not see
  * @returns the payload of a record; the same buffer if nothing has to change
  */
-export function inOlderTerms(file: string, payload: Buffer, unknown: ReadonlySet<number>): Buffer {
-  const txn = txnOf(payload);
-  const older = txn.type === OpCode.multi ? olderMulti(file, txn, unknown) : olderPart(file, txn, unknown);
+export function downgradeTxn(file: string, payload: Buffer, unknown: ReadonlySet<number>): Buffer {
+  const txn = parseTxn(payload);
+  const older = txn.type === OpCode.multi ? downgradeMulti(file, txn, unknown) : downgradePart(file, txn, unknown);
   if (!older) return payload;
   const header = Buffer.from(payload.subarray(0, TXN_HEADER_BYTES));
   header.writeInt32BE(older.type, TXN_HEADER_BYTES - 4);
   return Buffer.concat([header, older.body]);
 }
 
-function olderMulti(file: string, multi: TxnPart, unknown: ReadonlySet<number>): TxnPart | undefined {
+function downgradeMulti(file: string, multi: TxnPart, unknown: ReadonlySet<number>): TxnPart | undefined {
   const { parts } = decodeTxn(file, multi);
   if (!parts.some(({ type }) => unknown.has(type))) return undefined;
   const encoded = parts.flatMap((part) => {
-    const { type, body } = olderPart(file, part, unknown) ?? part;
+    const { type, body } = downgradePart(file, part, unknown) ?? part;
     return [encodeInt(type), encodeInt(body.length), body];
   });
   return { type: OpCode.multi, body: Buffer.concat([encodeInt(parts.length), ...encoded]) };
 }
 
-function olderPart(file: string, { type, body }: TxnPart, unknown: ReadonlySet<number>): TxnPart | undefined {
+function downgradePart(file: string, { type, body }: TxnPart, unknown: ReadonlySet<number>): TxnPart | undefined {
   if (!unknown.has(type)) return undefined;
   switch (type) {
     case OpCode.create2:
@@ -45,14 +45,14 @@ function olderPart(file: string, { type, body }: TxnPart, unknown: ReadonlySet<n
       return { type: OpCode.error, body: encodeInt(0) };
     case OpCode.createContainer:
     case OpCode.createTTL:
-      return { type: OpCode.create, body: asPersistent(file, { type, body }) };
+      return { type: OpCode.create, body: toPersistentCreate(file, { type, body }) };
     default:
       throw new Error(`${file}: no older form of transactions of type ${type}`);
   }
 }
 
 /** Encodes the body of a create transaction that makes the same znode as a persistent znode. */
-function asPersistent(file: string, create: TxnPart): Buffer {
+function toPersistentCreate(file: string, create: TxnPart): Buffer {
   const { path, data, acl, parentCversion } = decodeTxn(file, create);
   const writer = new JuteWriter(create.body.length + 8);
   return writer.buffer(path).buffer(data).encoded(acl).boolean(false).int(parentCversion).frame().subarray(4);

@@ -5,16 +5,16 @@
  * sessions (`tail-writer.ts`), except in a live move. We seal the output only after the input's own seals have been
  * verified, so a truncated copy can never become a snapshot that loads.
  */
-import { RefitWriter, type Refitted, type RefitOptions } from "./refit-writer";
+import { SnapshotRewriter, type RewriteResult, type RewriteOptions } from "./refit-writer";
 import { walkSnapshot, readSnapshot, type SnapshotSeal } from "./snapshot";
-import { Summariser, type TreeSummary } from "./tree-summary";
+import { TreeSummarizer, type TreeSummary } from "./tree-summary";
 import type { Bytes } from "./jute-stream";
 
 /** A snapshot that is being rewritten. Consume `bytes` to the end, then ask for the result. */
-export interface RefitSnapshot {
+export interface SnapshotRewrite {
   readonly bytes: AsyncGenerator<Buffer, void, void>;
   /** @throws Error when asked before `bytes` were consumed to the end */
-  result(): Refitted;
+  result(): RewriteResult;
 }
 
 export interface SnapshotDescription {
@@ -27,7 +27,7 @@ export interface SnapshotDescription {
  * @throws BrokenFile if the snapshot is damaged
  */
 export async function describeSnapshot(file: string, bytes: Bytes): Promise<SnapshotDescription> {
-  const summary = new Summariser();
+  const summary = new TreeSummarizer();
   const seal = await readSnapshot(file, bytes, summary);
   return { summary: summary.result(), seal };
 }
@@ -36,26 +36,26 @@ export async function describeSnapshot(file: string, bytes: Bytes): Promise<Snap
  * @param file name of the input for error messages
  * @throws BrokenFile (from `bytes`) if the input is damaged, or a node's ACL is not in it
  */
-export function refitSnapshot(file: string, bytes: Bytes, options: RefitOptions = {}): RefitSnapshot {
-  let refitted: Refitted | undefined;
+export function rewriteSnapshot(file: string, bytes: Bytes, options: RewriteOptions = {}): SnapshotRewrite {
+  let rewritten: RewriteResult | undefined;
   const run = async function* (): AsyncGenerator<Buffer, void, void> {
-    refitted = yield* rewrite(file, bytes, options);
+    rewritten = yield* generateRewrittenBytes(file, bytes, options);
   };
   return {
     bytes: run(),
     result: () => {
-      if (!refitted) throw new Error(`${file}: the refitted snapshot was not read to its end`);
-      return refitted;
+      if (!rewritten) throw new Error(`${file}: the refitted snapshot was not read to its end`);
+      return rewritten;
     },
   };
 }
 
-async function* rewrite(
+async function* generateRewrittenBytes(
   file: string,
   bytes: Bytes,
-  options: RefitOptions,
-): AsyncGenerator<Buffer, Refitted, void> {
-  const writer = new RefitWriter(file, options);
+  options: RewriteOptions,
+): AsyncGenerator<Buffer, RewriteResult, void> {
+  const writer = new SnapshotRewriter(file, options);
   for await (const _ of walkSnapshot(file, bytes, writer)) yield* writer.take();
   writer.finish();
   yield* writer.take();

@@ -7,13 +7,13 @@
  * (`snapshot.ts`).
  */
 import { ADLER32_START, adler32 } from "./adler32";
-import { BrokenFile } from "./broken-file";
+import { BrokenFileError } from "./broken-file";
 import { encodeInt } from "./jute-stream";
 import type { SnapshotVisitor } from "./snapshot";
-import { Summariser, type TreeSummary } from "./tree-summary";
+import { TreeSummarizer, type TreeSummary } from "./tree-summary";
 import { type ZnodeKind, ZnodeView } from "./znode";
 
-export interface RefitOptions {
+export interface RewriteOptions {
   /**
    * Kinds of znodes that the servers would delete when they load the snapshot, which would also cut off their children.
    * We write them as persistent znodes instead. They keep their data, but are no longer deleted automatically.
@@ -26,7 +26,7 @@ export interface RefitOptions {
   readonly mapSessionTimeout?: (timeoutMs: number) => number;
 }
 
-export interface Refitted {
+export interface RewriteResult {
   /** Describes the tree as written. */
   readonly written: TreeSummary;
   /** Znodes that were made persistent. */
@@ -39,7 +39,7 @@ export interface Refitted {
  * The membership znode. The leader serves it as loaded, whereas the other servers overwrite it with their own
  * configuration (`Learner.syncWithLeader`). Digests exclude it.
  */
-const CONFIG = Buffer.from("/zookeeper/config");
+const CONFIG_PATH = Buffer.from("/zookeeper/config");
 /** The first byte of a TTL znode's ephemeralOwner (`EphemeralType`). */
 const TTL_MARK = 0xff;
 
@@ -47,9 +47,9 @@ const TTL_MARK = 0xff;
  * A visitor that rewrites one snapshot. Call {@link take} periodically for the output so far, and once more after
  * {@link finish}.
  */
-export class RefitWriter implements SnapshotVisitor {
-  private readonly summary = new Summariser();
-  private readonly kept: Buffer[] = [header()];
+export class SnapshotRewriter implements SnapshotVisitor {
+  private readonly summary = new TreeSummarizer();
+  private readonly output: Buffer[] = [encodeFileHeader()];
   private run: { readonly buffer: Buffer; readonly start: number; end: number } | undefined;
   private checksum = ADLER32_START;
   private written = 0;
@@ -59,11 +59,11 @@ export class RefitWriter implements SnapshotVisitor {
 
   constructor(
     private readonly file: string,
-    private readonly options: RefitOptions,
+    private readonly options: RewriteOptions,
   ) {}
 
   onSessionCount(sessions: number): void {
-    this.kept.push(encodeInt(sessions));
+    this.output.push(encodeInt(sessions));
   }
 
   onSession(id: bigint, timeoutMs: number): void {
@@ -71,23 +71,23 @@ export class RefitWriter implements SnapshotVisitor {
     const session = Buffer.alloc(12);
     session.writeBigInt64BE(id);
     session.writeInt32BE(this.options.mapSessionTimeout?.(timeoutMs) ?? timeoutMs, 8);
-    this.kept.push(session);
+    this.output.push(session);
   }
 
   onAclCount(lists: number): void {
-    this.kept.push(encodeInt(lists));
+    this.output.push(encodeInt(lists));
   }
 
   onAcl(key: number, list: Buffer, record: Buffer): void {
     this.acls.add(key);
     this.summary.onAcl(key, list);
-    this.kept.push(record);
+    this.output.push(record);
   }
 
   onNode(found: ZnodeView): void {
-    const node = this.fitted(found);
+    const node = this.convertNode(found);
     if (!this.acls.has(node.aclKey)) {
-      throw this.broken(
+      throw this.createError(
         `ACL key ${node.aclKey} of ${node.path}, which is not in the file`,
         "a key in the file",
       );
@@ -104,60 +104,60 @@ export class RefitWriter implements SnapshotVisitor {
   /** Ends the tree and seals it. */
   finish(): void {
     this.endRun();
-    this.kept.push(string("/"));
-    const pending = this.kept.reduce((sum, part) => adler32(sum, part), this.checksum);
+    this.output.push(encodeString("/"));
+    const pending = this.output.reduce((sum, part) => adler32(sum, part), this.checksum);
     const seal = Buffer.alloc(13);
     seal.writeBigInt64BE(BigInt(pending));
-    string("/").copy(seal, 8);
-    this.kept.push(seal);
+    encodeString("/").copy(seal, 8);
+    this.output.push(seal);
   }
 
   /** Removes and returns the output produced so far. */
   take(): Buffer[] {
     this.endRun();
-    for (const part of this.kept) {
+    for (const part of this.output) {
       this.checksum = adler32(this.checksum, part);
       this.written += part.length;
     }
-    return this.kept.splice(0);
+    return this.output.splice(0);
   }
 
-  result(): Refitted {
+  result(): RewriteResult {
     const { madePersistent, membershipBefore } = this;
     return { written: this.summary.result(), madePersistent, membershipBefore };
   }
 
-  private fitted(node: ZnodeView): ZnodeView {
-    if (node.pathBytes.equals(CONFIG)) {
+  private convertNode(node: ZnodeView): ZnodeView {
+    if (node.pathBytes.equals(CONFIG_PATH)) {
       this.membershipBefore = node.data?.toString();
       const { membership } = this.options;
       return membership === undefined ? node : withData(node, Buffer.from(membership));
     }
     if (this.options.asPersistent?.has(node.kind)) {
       this.madePersistent++;
-      return copyOf(node, (owner) => owner.fill(0));
+      return copyWithOwner(node, (owner) => owner.fill(0));
     }
     // Only servers that emulate 3.5.3 recognize that release's TTL marker, so it is replaced with the current marker.
-    return node.kind === "ttl353" ? copyOf(node, (owner) => owner.writeUInt8(TTL_MARK)) : node;
+    return node.kind === "ttl353" ? copyWithOwner(node, (owner) => owner.writeUInt8(TTL_MARK)) : node;
   }
 
   private endRun(): void {
-    if (this.run) this.kept.push(this.run.buffer.subarray(this.run.start, this.run.end));
+    if (this.run) this.output.push(this.run.buffer.subarray(this.run.start, this.run.end));
     this.run = undefined;
   }
 
-  private broken(found: string, expected: string): BrokenFile {
-    return new BrokenFile({ file: this.file, kind: "bad-structure", offset: this.written, found, expected });
+  private createError(found: string, expected: string): BrokenFileError {
+    return new BrokenFileError({ file: this.file, kind: "bad-structure", offset: this.written, found, expected });
   }
 }
 
 /**
  * Changes the owner in a copy of the record, because the input's checksum is still computed over the original bytes.
  */
-function copyOf({ buffer, start, end }: ZnodeView, change: (ephemeralOwner: Buffer) => void): ZnodeView {
+function copyWithOwner({ buffer, start, end }: ZnodeView, change: (ephemeralOwner: Buffer) => void): ZnodeView {
   const copy = new ZnodeView();
   const record = Buffer.from(buffer.subarray(start, end));
-  copy.move(record, 0);
+  copy.moveTo(record, 0);
   change(record.subarray(copy.dataEnd + 52, copy.dataEnd + 60));
   return copy;
 }
@@ -170,12 +170,12 @@ function withData({ buffer, start, pathEnd, dataEnd, end }: ZnodeView, data: Buf
     buffer.subarray(dataEnd, end),
   ];
   const copy = new ZnodeView();
-  copy.move(Buffer.concat(record), 0);
+  copy.moveTo(Buffer.concat(record), 0);
   return copy;
 }
 
 /** Encodes the snapshot header with dbid −1, as every server writes it. */
-function header(): Buffer {
+function encodeFileHeader(): Buffer {
   const bytes = Buffer.alloc(16);
   bytes.write("ZKSN", "latin1");
   bytes.writeInt32BE(2, 4);
@@ -183,6 +183,6 @@ function header(): Buffer {
   return bytes;
 }
 
-function string(text: string): Buffer {
+function encodeString(text: string): Buffer {
   return Buffer.concat([encodeInt(Buffer.byteLength(text)), Buffer.from(text)]);
 }

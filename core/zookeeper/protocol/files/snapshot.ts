@@ -11,7 +11,7 @@
  * (`FileSnap`, `SnapStream`, `DataTree.serialize`.) Visitors are called before the seal is checked. Do not trust what
  * they have collected until the walk has ended without an error.
  */
-import { BrokenFile } from "./broken-file";
+import { BrokenFileError } from "./broken-file";
 import { drain } from "./drain";
 import { JuteStream, type Bytes } from "./jute-stream";
 import { ZNODE_TAIL_BYTES, ZnodeView } from "./znode";
@@ -41,7 +41,7 @@ export interface SnapshotSeal {
 
 export type SnapshotVerdict =
   | { readonly complete: true; readonly seal: SnapshotSeal }
-  | { readonly complete: false; readonly broken: BrokenFile };
+  | { readonly complete: false; readonly broken: BrokenFileError };
 
 const MAGIC = Buffer.from("ZKSN");
 const VERSION = 2;
@@ -62,7 +62,7 @@ export async function readSnapshot(
 }
 
 /** Checks whether a server would accept this snapshot: every section has its seal, and every Adler-32 matches. */
-export async function judgeSnapshot(
+export async function validateSnapshot(
   file: string,
   bytes: Bytes,
   visitor: SnapshotVisitor = {},
@@ -70,7 +70,7 @@ export async function judgeSnapshot(
   try {
     return { complete: true, seal: await readSnapshot(file, bytes, visitor) };
   } catch (error) {
-    if (error instanceof BrokenFile) return { complete: false, broken: error };
+    if (error instanceof BrokenFileError) return { complete: false, broken: error };
     throw error;
   }
 }
@@ -105,7 +105,7 @@ export async function* walkTree(
  * The sessions in a snapshot, in the order of the file. Reads only the head of the file.
  * @throws BrokenFile if the head is damaged
  */
-export async function sessionsIn(file: string, bytes: Bytes): Promise<bigint[]> {
+export async function readSessionIds(file: string, bytes: Bytes): Promise<bigint[]> {
   const reader = new JuteStream(file, bytes);
   const sessions: bigint[] = [];
   try {
@@ -121,11 +121,11 @@ async function readHeader(reader: JuteStream): Promise<void> {
   await reader.fill(16);
   const magic = reader.buffer.subarray(0, 4);
   if (magic.length === 4 && !magic.equals(MAGIC)) {
-    throw reader.broken("bad-magic", { found: JSON.stringify(magic.toString("latin1")), expected: '"ZKSN"' });
+    throw reader.createError("bad-magic", { found: JSON.stringify(magic.toString("latin1")), expected: '"ZKSN"' });
   }
-  await reader.need(16, "the file header");
+  await reader.requireBytes(16, "the file header");
   if (reader.int(4) !== VERSION)
-    throw reader.broken("bad-structure", {
+    throw reader.createError("bad-structure", {
       found: `version ${reader.int(4)}`,
       expected: `${VERSION}`,
       offset: 4,
@@ -137,7 +137,7 @@ async function readSessions(reader: JuteStream, visitor: SnapshotVisitor): Promi
   const sessions = await readCount(reader, "sessions");
   visitor.onSessionCount?.(sessions);
   for (let left = sessions; left > 0; left--) {
-    if (!reader.have(12)) await reader.need(12, "a session");
+    if (!reader.hasBytes(12)) await reader.requireBytes(12, "a session");
     visitor.onSession?.(reader.long(), reader.int(8));
     reader.skip(12);
   }
@@ -156,10 +156,10 @@ async function readAcls(reader: JuteStream, visitor: SnapshotVisitor): Promise<v
 
 /** Returns the size in bytes of the next ACL record (key and list), after waiting for the whole record to arrive. */
 async function measureAcl(reader: JuteStream): Promise<number> {
-  await reader.need(12, "an ACL list");
+  await reader.requireBytes(12, "an ACL list");
   const entries = reader.int(8);
   if (entries < 0)
-    throw reader.broken("bad-structure", {
+    throw reader.createError("bad-structure", {
       found: `an ACL list of ${entries} entries`,
       expected: "0 or more",
       offset: 8,
@@ -167,19 +167,19 @@ async function measureAcl(reader: JuteStream): Promise<number> {
   let size = 12;
   for (let left = entries; left > 0; left--) {
     size += 4;
-    for (const what of ["an ACL's scheme", "an ACL's id"]) {
-      await reader.need(size + 4, what);
-      size += 4 + Math.max(0, reader.length(size, what));
+    for (const description of ["an ACL's scheme", "an ACL's id"]) {
+      await reader.requireBytes(size + 4, description);
+      size += 4 + Math.max(0, reader.length(size, description));
     }
-    await reader.need(size, "an ACL");
+    await reader.requireBytes(size, "an ACL");
   }
   return size;
 }
 
-async function readCount(reader: JuteStream, what: string): Promise<number> {
-  await reader.need(4, `the number of ${what}`);
+async function readCount(reader: JuteStream, description: string): Promise<number> {
+  await reader.requireBytes(4, `the number of ${description}`);
   const count = reader.int();
-  if (count < 0) throw reader.broken("bad-structure", { found: `${count} ${what}`, expected: "0 or more" });
+  if (count < 0) throw reader.createError("bad-structure", { found: `${count} ${description}`, expected: "0 or more" });
   reader.skip(4);
   return count;
 }
@@ -188,36 +188,36 @@ async function readCount(reader: JuteStream, what: string): Promise<number> {
 async function* readNodes(reader: JuteStream, visitor: SnapshotVisitor): AsyncGenerator<void, void, void> {
   const view = new ZnodeView();
   for (;;) {
-    const missing = readBuffered(reader, visitor, view);
+    const missing = readBufferedNodes(reader, visitor, view);
     if (missing === 0) return;
     yield;
-    await reader.need(missing, "a znode");
+    await reader.requireBytes(missing, "a znode");
   }
 }
 
 /** Visits every fully buffered znode. @returns the number of bytes needed to continue, or 0 after the last znode */
-function readBuffered(reader: JuteStream, visitor: SnapshotVisitor, view: ZnodeView): number {
+function readBufferedNodes(reader: JuteStream, visitor: SnapshotVisitor, view: ZnodeView): number {
   for (;;) {
-    if (!reader.have(4)) return 4;
+    if (!reader.hasBytes(4)) return 4;
     const pathBytes = reader.length(0, "a path");
-    if (pathBytes < 0) throw reader.broken("bad-structure", { found: "a null path", expected: "a path" });
-    if (!reader.have(4 + pathBytes)) return 4 + pathBytes;
+    if (pathBytes < 0) throw reader.createError("bad-structure", { found: "a null path", expected: "a path" });
+    if (!reader.hasBytes(4 + pathBytes)) return 4 + pathBytes;
     const slash = pathBytes > 0 && reader.buffer[reader.at + 4] === 0x2f;
     if (pathBytes === 1 && slash) {
       reader.skip(5);
       return 0;
     }
     if (pathBytes > 0 && !slash)
-      throw reader.broken("bad-structure", {
+      throw reader.createError("bad-structure", {
         found: "a path without a leading /",
         expected: "a path",
         offset: 4,
       });
-    if (!reader.have(8 + pathBytes)) return 8 + pathBytes;
+    if (!reader.hasBytes(8 + pathBytes)) return 8 + pathBytes;
     const dataBytes = reader.length(4 + pathBytes, "a znode's data");
     const size = 8 + pathBytes + Math.max(0, dataBytes) + ZNODE_TAIL_BYTES;
-    if (!reader.have(size)) return size;
-    view.move(reader.buffer, reader.at);
+    if (!reader.hasBytes(size)) return size;
+    view.moveTo(reader.buffer, reader.at);
     visitor.onNode?.(view);
     reader.skip(size);
   }
@@ -228,12 +228,12 @@ async function readSeals(reader: JuteStream): Promise<SnapshotSeal> {
   const treeBytes = reader.position;
   const treeDigest = (await reader.fill(ZXID_BYTES + SEAL_BYTES + 1)) ? await readDigest(reader) : undefined;
   if (await reader.fill(1)) {
-    await reader.need(ZXID_BYTES, "the last processed zxid");
+    await reader.requireBytes(ZXID_BYTES, "the last processed zxid");
     reader.skip(ZXID_BYTES);
     await readSeal(reader);
   }
   if (await reader.fill(1))
-    throw reader.broken("bad-structure", {
+    throw reader.createError("bad-structure", {
       found: "more bytes after the last seal",
       expected: "the end of the file",
     });
@@ -242,10 +242,10 @@ async function readSeals(reader: JuteStream): Promise<SnapshotSeal> {
 
 /** Reads the tree digest, which is present if the file holds more than the last processed zxid and its seal. */
 async function readDigest(reader: JuteStream): Promise<SnapshotSeal["treeDigest"]> {
-  await reader.need(DIGEST_BYTES, "the tree digest");
+  await reader.requireBytes(DIGEST_BYTES, "the tree digest");
   const version = reader.int(8);
   if (version !== 2)
-    throw reader.broken("bad-structure", { found: `digest version ${version}`, expected: "2", offset: 8 });
+    throw reader.createError("bad-structure", { found: `digest version ${version}`, expected: "2", offset: 8 });
   const treeDigest = { zxid: reader.long(), version, digest: reader.long(12) };
   reader.skip(DIGEST_BYTES);
   await readSeal(reader);
@@ -253,17 +253,17 @@ async function readDigest(reader: JuteStream): Promise<SnapshotSeal["treeDigest"
 }
 
 async function readSeal(reader: JuteStream): Promise<void> {
-  const found = BigInt(reader.adler());
-  await reader.need(SEAL_BYTES, "the seal");
+  const found = BigInt(reader.getChecksum());
+  await reader.requireBytes(SEAL_BYTES, "the seal");
   const written = reader.long();
   if (written !== found) {
-    throw reader.broken("bad-checksum", {
+    throw reader.createError("bad-checksum", {
       found: `content with Adler-32 ${found.toString(16)}`,
       expected: `${written.toString(16)}, as sealed`,
     });
   }
   if (reader.int(8) !== 1 || reader.buffer[reader.at + 12] !== 0x2f) {
-    throw reader.broken("bad-structure", {
+    throw reader.createError("bad-structure", {
       found: "something else behind the checksum",
       expected: '"/"',
       offset: 8,

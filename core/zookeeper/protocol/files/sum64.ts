@@ -4,7 +4,7 @@ export class Sum64 {
   private low = 0;
 
   /** @param text as {@link toString} writes it */
-  static of(text: string): Sum64 {
+  static parse(text: string): Sum64 {
     const value = BigInt.asUintN(64, BigInt(text));
     const sum = new Sum64();
     sum.high = Number(value >> 32n);

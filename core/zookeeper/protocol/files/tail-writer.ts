@@ -7,11 +7,11 @@
  */
 import { ADLER32_START, adler32 } from "./adler32";
 import { END_OF_RECORD, FRAME_BYTES } from "./log-end";
-import { inOlderTerms } from "./older-txn";
-import { changesOf, endOfSession, txnOf, type Txn } from "./txn";
+import { downgradeTxn } from "./older-txn";
+import { listTxnChanges, encodeCloseSession, parseTxn, type Txn } from "./txn";
 import { OpCode } from "./txn-types";
 import type { Sample } from "./tree-summary";
-import { kindOf, type ZnodeKind } from "./znode";
+import { classifyZnode, type ZnodeKind } from "./znode";
 
 export interface TailOptions {
   /** The last transaction in the snapshot. */
@@ -40,10 +40,10 @@ export interface WrittenTail {
   readonly created: Readonly<Record<"container" | "ttl", Sample>>;
 }
 
-const SAMPLES = 5;
+const MAX_SAMPLE_PATHS = 5;
 
 export class TailWriter {
-  private readonly kept: Buffer[] = [];
+  private readonly output: Buffer[] = [];
   private readonly open: Set<bigint>;
   private readonly created = { container: new Set<string>(), ttl: new Set<string>() };
   private first: bigint | undefined;
@@ -68,12 +68,12 @@ export class TailWriter {
 
   /** Adds a record from an input log, unless the snapshot already contains the transaction. */
   add(payload: Buffer): void {
-    const txn = txnOf(payload);
+    const txn = parseTxn(payload);
     if (txn.zxid <= this.last) return;
     if (txn.type === OpCode.createSession) this.open.add(txn.clientId);
     if (txn.type === OpCode.closeSession) this.open.delete(txn.clientId);
-    this.survey(txn, payload.length);
-    this.write(txn.zxid, inOlderTerms(this.file, payload, this.options.unknown));
+    this.recordStatistics(txn, payload.length);
+    this.write(txn.zxid, downgradeTxn(this.file, payload, this.options.unknown));
     this.originZxid = txn.zxid;
     this.records++;
   }
@@ -82,7 +82,7 @@ export class TailWriter {
   finish(): void {
     for (const session of [...this.open].sort((a, b) => (a < b ? -1 : 1))) {
       const zxid = this.last + 1n;
-      this.write(zxid, endOfSession({ clientId: session, zxid, time: BigInt(this.options.now) }));
+      this.write(zxid, encodeCloseSession({ clientId: session, zxid, time: BigInt(this.options.now) }));
       this.closedSessions++;
     }
     this.open.clear();
@@ -90,46 +90,46 @@ export class TailWriter {
 
   /** Removes and returns the output produced so far. */
   take(): Buffer[] {
-    return this.kept.splice(0);
+    return this.output.splice(0);
   }
 
   result(): WrittenTail {
     const { first, originZxid, last, records, closedSessions, largest } = this;
-    const created = { container: sampleOf(this.created.container), ttl: sampleOf(this.created.ttl) };
+    const created = { container: toSample(this.created.container), ttl: toSample(this.created.ttl) };
     return { firstZxid: first, originZxid, lastZxid: last, records, closedSessions, largest, created };
   }
 
   private write(zxid: bigint, payload: Buffer): void {
-    if (this.first === undefined) this.kept.push(fileHeader());
+    if (this.first === undefined) this.output.push(encodeFileHeader());
     this.first ??= zxid;
     this.last = zxid;
     const frame = Buffer.alloc(FRAME_BYTES);
     frame.writeBigInt64BE(BigInt(adler32(ADLER32_START, payload)));
     frame.writeInt32BE(payload.length, 8);
-    this.kept.push(frame, payload, Buffer.from([END_OF_RECORD]));
+    this.output.push(frame, payload, Buffer.from([END_OF_RECORD]));
   }
 
-  private survey(txn: Txn, bytes: number): void {
-    const changes = changesOf(this.file, txn);
+  private recordStatistics(txn: Txn, bytes: number): void {
+    const changes = listTxnChanges(this.file, txn);
     if (bytes > this.largest.bytes) this.largest = { path: changes[0]?.path ?? "", bytes };
     for (const change of changes) {
       if (change.kind !== "create") continue;
-      const kind = kindOfOwner(change.ephemeralOwner);
+      const kind = classifyOwner(change.ephemeralOwner);
       if (kind === "container" || kind === "ttl") this.created[kind].add(change.path);
     }
   }
 }
 
-function kindOfOwner(owner: bigint): ZnodeKind {
-  return kindOf(Number(owner >> 32n), Number(BigInt.asIntN(32, owner)));
+function classifyOwner(owner: bigint): ZnodeKind {
+  return classifyZnode(Number(owner >> 32n), Number(BigInt.asIntN(32, owner)));
 }
 
-function sampleOf(paths: ReadonlySet<string>): Sample {
-  return { count: paths.size, paths: [...paths].slice(0, SAMPLES) };
+function toSample(paths: ReadonlySet<string>): Sample {
+  return { count: paths.size, paths: [...paths].slice(0, MAX_SAMPLE_PATHS) };
 }
 
 /** Encodes the log header as `FileTxnLog` writes it: version 2, database 0. */
-function fileHeader(): Buffer {
+function encodeFileHeader(): Buffer {
   const header = Buffer.alloc(16);
   header.write("ZKLG", "latin1");
   header.writeInt32BE(2, 4);

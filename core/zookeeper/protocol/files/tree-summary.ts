@@ -8,7 +8,7 @@
  */
 import { crc32 } from "node:zlib";
 import { JuteReader } from "../client/jute";
-import { contentCrc, copyDigestStat, DIGEST_STAT_BYTES, isZooKeepersOwn, OPEN_ACL } from "./digest-parts";
+import { computeContentCrc, copyDigestStat, DIGEST_STAT_BYTES, isInternalZnode, ENCODED_OPEN_ACL } from "./digest-parts";
 import type { SnapshotVisitor } from "./snapshot";
 import { Sum64 } from "./sum64";
 import type { ZnodeView, ZnodeKind } from "./znode";
@@ -45,12 +45,12 @@ export interface TreeSummary {
   readonly aclSchemes: ReadonlyMap<string, Sample>;
 }
 
-const SAMPLES = 5;
+const MAX_SAMPLE_PATHS = 5;
 /** ACL schemes that work on every server and from every client address. */
 const USUAL_SCHEMES: ReadonlySet<string> = new Set(["world", "auth", "digest"]);
 
 /** Visits a snapshot and summarises it. ACL lists must come first. Nodes may come in any order. */
-export class Summariser implements SnapshotVisitor {
+export class TreeSummarizer implements SnapshotVisitor {
   private znodes = 0;
   private dataBytes = 0;
   private sessions = 0;
@@ -59,7 +59,7 @@ export class Summariser implements SnapshotVisitor {
   private maxHigh = 0;
   private maxLow = 0;
   private largest = { path: "/", bytes: 0 };
-  private readonly acls = new Map<number, number>([[-1, crc32(OPEN_ACL)]]);
+  private readonly acls = new Map<number, number>([[-1, crc32(ENCODED_OPEN_ACL)]]);
   private readonly kinds: Record<ZnodeKind, MutableSample> = {
     persistent: new MutableSample(0),
     ephemeral: new MutableSample(),
@@ -81,7 +81,7 @@ export class Summariser implements SnapshotVisitor {
 
   onAcl(key: number, list: Buffer): void {
     this.acls.set(key, crc32(list));
-    const unusual = schemesIn(list).filter((scheme) => !USUAL_SCHEMES.has(scheme));
+    const unusual = parseAclSchemes(list).filter((scheme) => !USUAL_SCHEMES.has(scheme));
     if (unusual.length > 0) this.unusualSchemes.set(key, unusual);
   }
 
@@ -90,15 +90,15 @@ export class Summariser implements SnapshotVisitor {
     this.dataBytes += node.dataBytes;
     if (node.dataBytes > this.largest.bytes) this.largest = { path: node.path, bytes: node.dataBytes };
     this.kinds[node.kind].add(node);
-    this.seeZxids(node);
+    this.updateMaxZxid(node);
     const { aclKey } = node;
     const acl = this.acls.get(aclKey);
     if (acl === undefined) this.missing.add(node);
     if (this.unusualSchemes.size > 0) this.countSchemes(node, aclKey);
     const path = node.pathBytes;
-    if (isZooKeepersOwn(path)) return;
+    if (isInternalZnode(path)) return;
     copyDigestStat(node, this.stat);
-    this.digest.add(crc32(this.stat, contentCrc(path, node.data)));
+    this.digest.add(crc32(this.stat, computeContentCrc(path, node.data)));
     if (acl !== undefined) this.aclDigest.add(crc32(path, acl));
   }
 
@@ -128,12 +128,12 @@ export class Summariser implements SnapshotVisitor {
     }
   }
 
-  private seeZxids(node: ZnodeView): void {
-    const at = node.dataEnd + 8;
-    for (const offset of ZXIDS) {
-      const high = node.buffer.readInt32BE(at + offset);
+  private updateMaxZxid(node: ZnodeView): void {
+    const statOffset = node.dataEnd + 8;
+    for (const offset of ZXID_OFFSETS) {
+      const high = node.buffer.readInt32BE(statOffset + offset);
       if (high < this.maxHigh) continue;
-      const low = node.buffer.readUInt32BE(at + offset + 4);
+      const low = node.buffer.readUInt32BE(statOffset + offset + 4);
       if (high === this.maxHigh && low <= this.maxLow) continue;
       this.maxHigh = high;
       this.maxLow = low;
@@ -143,10 +143,10 @@ export class Summariser implements SnapshotVisitor {
 
 const PZXID = 52;
 /** The offsets of czxid, mzxid and pzxid within a stat. */
-const ZXIDS = [0, 8, PZXID] as const;
+const ZXID_OFFSETS = [0, 8, PZXID] as const;
 
 /** Returns the distinct schemes in an encoded ACL list: `int n, n × {int permissions, ustring scheme, ustring id}`. */
-function schemesIn(list: Buffer): string[] {
+function parseAclSchemes(list: Buffer): string[] {
   const fields = new JuteReader(list);
   const schemes = new Set<string>();
   for (let left = fields.int(); left > 0; left--) {
@@ -160,7 +160,7 @@ class MutableSample {
   private count = 0;
   private readonly paths: string[] = [];
 
-  constructor(private readonly keep = SAMPLES) {}
+  constructor(private readonly keep = MAX_SAMPLE_PATHS) {}
 
   add(node: ZnodeView): void {
     if (this.count++ < this.keep) this.paths.push(node.path);
@@ -172,6 +172,6 @@ class MutableSample {
 }
 
 /** Whether the tree has containers or TTL znodes, which a leader deletes on its own timer. */
-export function hasExpiring({ containers, ttls, ttls353 }: TreeSummary): boolean {
+export function hasExpiringZnodes({ containers, ttls, ttls353 }: TreeSummary): boolean {
   return containers.count + ttls.count + ttls353.count > 0;
 }

@@ -42,7 +42,7 @@ const NAMES = new Map<number, string>(
 );
 
 /** Returns ZooKeeper's name for a transaction type, or `type N` for an unknown type. */
-export function txnName(type: number): string {
+export function getTxnTypeName(type: number): string {
   return NAMES.get(type) ?? `type ${type}`;
 }
 
@@ -62,9 +62,9 @@ export const UNKNOWN_TO_34: ReadonlySet<number> = new Set([
 export function collectTypes(type: number, txn: Buffer, types: Set<number>): void {
   types.add(type);
   if (type !== OpCode.multi || txn.length < 4) return;
-  let at = 4;
-  for (let left = txn.readInt32BE(); left > 0 && at + 8 <= txn.length; left--) {
-    types.add(txn.readInt32BE(at));
-    at += 8 + Math.max(0, txn.readInt32BE(at + 4));
+  let offset = 4;
+  for (let left = txn.readInt32BE(); left > 0 && offset + 8 <= txn.length; left--) {
+    types.add(txn.readInt32BE(offset));
+    offset += 8 + Math.max(0, txn.readInt32BE(offset + 4));
   }
 }

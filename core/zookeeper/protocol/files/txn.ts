@@ -7,9 +7,9 @@
  * nothing (`DataTree.processTxn`).
  */
 import { JuteReader } from "../client/jute";
-import { BrokenFile } from "./broken-file";
+import { BrokenFileError } from "./broken-file";
 import { TXN_HEADER_BYTES } from "./log-end";
-import { OpCode, TXN_LAYOUTS, txnName } from "./txn-types";
+import { OpCode, TXN_LAYOUTS, getTxnTypeName } from "./txn-types";
 
 export interface Txn {
   readonly clientId: bigint;
@@ -44,7 +44,7 @@ export interface TxnFields {
   byteLength: number;
 }
 
-export type Change =
+export type TreeChange =
   | {
       readonly kind: "create";
       readonly path: string;
@@ -65,7 +65,7 @@ export type Change =
   | { readonly kind: "setACL"; readonly path: string; readonly acl: Buffer; readonly version: number };
 
 /** The payload that a leader writes when a session ends. */
-export function endOfSession({ clientId, zxid, time }: Pick<Txn, "clientId" | "zxid" | "time">): Buffer {
+export function encodeCloseSession({ clientId, zxid, time }: Pick<Txn, "clientId" | "zxid" | "time">): Buffer {
   const payload = Buffer.alloc(TXN_HEADER_BYTES);
   payload.writeBigInt64BE(clientId);
   payload.writeBigInt64BE(zxid, 12);
@@ -75,14 +75,14 @@ export function endOfSession({ clientId, zxid, time }: Pick<Txn, "clientId" | "z
 }
 
 /** The zxid of a transaction, without decoding the rest. */
-export function zxidIn(payload: Buffer): bigint {
+export function readTxnZxid(payload: Buffer): bigint {
   return payload.readBigInt64BE(12);
 }
 
-export function txnOf(payload: Buffer): Txn {
+export function parseTxn(payload: Buffer): Txn {
   return {
     clientId: payload.readBigInt64BE(0),
-    zxid: zxidIn(payload),
+    zxid: readTxnZxid(payload),
     time: payload.readBigInt64BE(20),
     type: payload.readInt32BE(28),
     body: payload.subarray(TXN_HEADER_BYTES),
@@ -93,11 +93,11 @@ export function txnOf(payload: Buffer): Txn {
  * Lists the changes that a transaction makes to the tree, in order. Creating or closing a session yields no change.
  * @throws BrokenFile if the body does not match its type
  */
-export function changesOf(file: string, txn: Txn): readonly Change[] {
-  if (txn.type !== OpCode.multi) return listOf(changeOf(file, txn));
+export function listTxnChanges(file: string, txn: Txn): readonly TreeChange[] {
+  if (txn.type !== OpCode.multi) return toList(decodeChange(file, txn));
   const parts = decodeTxn(file, txn).parts;
   if (parts.some(({ type }) => type === OpCode.error)) return [];
-  return parts.flatMap((part) => listOf(changeOf(file, { ...txn, ...part })));
+  return parts.flatMap((part) => toList(decodeChange(file, { ...txn, ...part })));
 }
 
 /**
@@ -111,7 +111,7 @@ export function decodeTxn(file: string, { type, body }: TxnPart): Readonly<TxnFi
     // Compared by name, because under Jest, Buffer's RangeError comes from another realm and fails instanceof.
     if ((error as Error).name !== "RangeError") throw error;
     const found = `a transaction of ${body.length} bytes that ends early`;
-    throw new BrokenFile({ file, kind: "bad-structure", offset: 0, found, expected: "all of its fields" });
+    throw new BrokenFileError({ file, kind: "bad-structure", offset: 0, found, expected: "all of its fields" });
   }
 }
 
@@ -153,7 +153,7 @@ function readEncodedAcl(reader: JuteReader): Buffer {
     reader.buffer();
     reader.buffer();
   });
-  return reader.since(start);
+  return reader.sliceFrom(start);
 }
 
 /** `EphemeralType.CONTAINER_EPHEMERAL_OWNER`. */
@@ -169,7 +169,7 @@ const WITHOUT_CHANGE: ReadonlySet<number> = new Set([
   OpCode.error,
 ]);
 
-function changeOf(file: string, txn: Omit<Txn, "zxid" | "time">): Change | undefined {
+function decodeChange(file: string, txn: Omit<Txn, "zxid" | "time">): TreeChange | undefined {
   const { type, clientId } = txn;
   if (WITHOUT_CHANGE.has(type)) return undefined;
   const fields = decodeTxn(file, txn);
@@ -199,8 +199,8 @@ function changeOf(file: string, txn: Omit<Txn, "zxid" | "time">): Change | undef
     case OpCode.setACL:
       return { kind: "setACL", path, acl, version };
     default: {
-      const found = `a transaction of ${txnName(type)}`;
-      throw new BrokenFile({
+      const found = `a transaction of ${getTxnTypeName(type)}`;
+      throw new BrokenFileError({
         file,
         kind: "bad-structure",
         offset: 0,
@@ -211,6 +211,6 @@ function changeOf(file: string, txn: Omit<Txn, "zxid" | "time">): Change | undef
   }
 }
 
-function listOf(change: Change | undefined): Change[] {
+function toList(change: TreeChange | undefined): TreeChange[] {
   return change ? [change] : [];
 }

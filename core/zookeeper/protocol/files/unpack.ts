@@ -10,16 +10,16 @@
 import { Readable } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { uncompress } from "snappyjs";
-import { BrokenFile } from "./broken-file";
+import { BrokenFileError } from "./broken-file";
 import { JuteStream, type Bytes } from "./jute-stream";
 
 /**
  * @param file name for error messages; its extension, as the server wrote it, says how the file is compressed
  * @throws BrokenFile `bad-compression` or `truncated`, while a damaged file is read
  */
-export function unpacked(file: string, bytes: Bytes): Bytes {
+export function decompressSnapshot(file: string, bytes: Bytes): Bytes {
   if (file.endsWith(".gz")) return gunzip(file, bytes);
-  return file.endsWith(".snappy") ? unsnap(file, bytes) : bytes;
+  return file.endsWith(".snappy") ? decompressSnappy(file, bytes) : bytes;
 }
 
 async function* gunzip(file: string, bytes: Bytes): AsyncGenerator<Buffer> {
@@ -36,7 +36,7 @@ async function* gunzip(file: string, bytes: Bytes): AsyncGenerator<Buffer> {
   } catch (error) {
     const code = typeof error === "object" && error !== null && "code" in error ? error.code : undefined;
     if (code === "Z_BUF_ERROR") {
-      throw new BrokenFile({
+      throw new BrokenFileError({
         file,
         kind: "truncated",
         offset,
@@ -45,7 +45,7 @@ async function* gunzip(file: string, bytes: Bytes): AsyncGenerator<Buffer> {
       });
     }
     if (typeof code !== "string" || !code.startsWith("Z_")) throw error;
-    throw new BrokenFile({
+    throw new BrokenFileError({
       file,
       kind: "bad-compression",
       offset,
@@ -63,21 +63,21 @@ const SNAPPY_HEADER_BYTES = 16;
 /** A generous upper bound, since servers write blocks of 32 KiB. */
 const MAX_BLOCK_BYTES = 16 * 1024 * 1024;
 
-async function* unsnap(file: string, bytes: Bytes): AsyncGenerator<Buffer> {
+async function* decompressSnappy(file: string, bytes: Bytes): AsyncGenerator<Buffer> {
   const reader = new JuteStream(file, bytes);
-  const broken = (found: string, expected: string) => reader.broken("bad-compression", { found, expected });
+  const createError = (found: string, expected: string) => reader.createError("bad-compression", { found, expected });
   try {
-    await reader.need(SNAPPY_HEADER_BYTES, "the header of snappy");
+    await reader.requireBytes(SNAPPY_HEADER_BYTES, "the header of snappy");
     if (!reader.buffer.subarray(reader.at, reader.at + SNAPPY_MAGIC.length).equals(SNAPPY_MAGIC))
-      throw broken("a different beginning", "the header of snappy");
+      throw createError("a different beginning", "the header of snappy");
     reader.skip(SNAPPY_HEADER_BYTES);
     while (await reader.fill(1)) {
-      await reader.need(4, "the length of a block");
+      await reader.requireBytes(4, "the length of a block");
       const length = reader.int();
       if (length <= 0 || length > MAX_BLOCK_BYTES)
-        throw broken(`a block of ${length} bytes`, `1 to ${MAX_BLOCK_BYTES}`);
-      await reader.need(4 + length, "a block");
-      yield plainBlock(reader.buffer.subarray(reader.at + 4, reader.at + 4 + length), broken);
+        throw createError(`a block of ${length} bytes`, `1 to ${MAX_BLOCK_BYTES}`);
+      await reader.requireBytes(4 + length, "a block");
+      yield decompressBlock(reader.buffer.subarray(reader.at + 4, reader.at + 4 + length), createError);
       reader.skip(4 + length);
     }
   } finally {
@@ -85,10 +85,10 @@ async function* unsnap(file: string, bytes: Bytes): AsyncGenerator<Buffer> {
   }
 }
 
-function plainBlock(block: Buffer, broken: (found: string, expected: string) => BrokenFile): Buffer {
+function decompressBlock(block: Buffer, createError: (found: string, expected: string) => BrokenFileError): Buffer {
   try {
     return uncompress(block, MAX_BLOCK_BYTES);
   } catch (error) {
-    throw broken(`a block that snappy refuses (${(error as Error).message})`, "snappy data");
+    throw createError(`a block that snappy refuses (${(error as Error).message})`, "snappy data");
   }
 }

@@ -43,7 +43,7 @@ export class ZnodeView {
   end = 0;
 
   /** Moves to the record that begins at `start`. All of it must be in the buffer. */
-  move(buffer: Buffer, start: number): void {
+  moveTo(buffer: Buffer, start: number): void {
     this.buffer = buffer;
     this.start = start;
     this.pathEnd = start + 4 + buffer.readInt32BE(start);
@@ -81,7 +81,7 @@ export class ZnodeView {
 
   get kind(): ZnodeKind {
     const owner = this.dataEnd + 52;
-    return kindOf(this.buffer.readInt32BE(owner), this.buffer.readInt32BE(owner + 4));
+    return classifyZnode(this.buffer.readInt32BE(owner), this.buffer.readInt32BE(owner + 4));
   }
 
   get stat(): StatPersisted {
@@ -109,7 +109,7 @@ export class ZnodeView {
  * start with the server's id. We need no flag, because bits 40 to 55 differ: they are zero in every TTL below 34 years,
  * and hold the upper digits of the login time in a session id.
  */
-export function kindOf(high: number, low: number): ZnodeKind {
+export function classifyZnode(high: number, low: number): ZnodeKind {
   if (high === 0 && low === 0) return "persistent";
   if (high === -0x8000_0000 && low === 0) return "container";
   if ((high & 0x00ff_ff00) === 0) {

@@ -5,25 +5,25 @@
  * a log record. A new leader starts a new epoch at counter 1. The files of one server cannot show whether the end of an
  * epoch is missing, so we report every change of epoch.
  */
-import { showZxid } from "./file-name";
+import { formatZxid } from "./file-name";
 
-const COUNTER = 0xffff_ffffn;
+const COUNTER_MASK = 0xffff_ffffn;
 
-export function epochOf(zxid: bigint): bigint {
+export function getEpoch(zxid: bigint): bigint {
   return zxid >> 32n;
 }
 
-export function counterOf(zxid: bigint): bigint {
-  return zxid & COUNTER;
+export function getZxidCounter(zxid: bigint): bigint {
+  return zxid & COUNTER_MASK;
 }
 
 /** How `next` relates to `previous`, the transaction before it (read, or covered by a snapshot). */
 export type ZxidOrder = "next" | "new-epoch" | "gap" | "backwards";
 
-export function zxidOrder(previous: bigint, next: bigint): ZxidOrder {
+export function classifyZxidOrder(previous: bigint, next: bigint): ZxidOrder {
   if (next === previous + 1n) return "next";
   if (next <= previous) return "backwards";
-  return epochOf(next) > epochOf(previous) && counterOf(next) === 1n ? "new-epoch" : "gap";
+  return getEpoch(next) > getEpoch(previous) && getZxidCounter(next) === 1n ? "new-epoch" : "gap";
 }
 
 /** What the rest of a server's files show about the end of an epoch. */
@@ -50,17 +50,17 @@ export function findGap(
   { snapshotZxids, strict }: EpochEvidence,
 ): string | undefined {
   if (next !== undefined) {
-    const order = zxidOrder(last, next);
-    if (order === "gap") return `${showZxid(next)} as the next transaction`;
+    const order = classifyZxidOrder(last, next);
+    if (order === "gap") return `${formatZxid(next)} as the next transaction`;
     if (order !== "new-epoch") return undefined;
   }
-  if (strict && !strict.hasLast && counterOf(last) !== 0n && !snapshotZxids.includes(last))
+  if (strict && !strict.hasLast && getZxidCounter(last) !== 0n && !snapshotZxids.includes(last))
     return "a log that does not have that one";
   // A counter of 0 begins an epoch and is no transaction, but such a snapshot may still replace the end of a log.
   const skipped = snapshotZxids.find(
-    (zxid) => zxid > last && (next === undefined || zxid < next) && (strict || counterOf(zxid) > 0n),
+    (zxid) => zxid > last && (next === undefined || zxid < next) && (strict || getZxidCounter(zxid) > 0n),
   );
-  if (skipped !== undefined) return `a snapshot of ${showZxid(skipped)}, and no log up to it`;
+  if (skipped !== undefined) return `a snapshot of ${formatZxid(skipped)}, and no log up to it`;
   // The snapshot that would show the gap may have been purged.
   if (strict && snapshotZxids.length > 0 && snapshotZxids.every((zxid) => zxid > last))
     return "only later snapshots";

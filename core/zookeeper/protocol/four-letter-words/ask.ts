@@ -9,9 +9,9 @@ import type { Duplex } from "node:stream";
 import { HostUnreachable, MigrationError } from "../../../engine/errors";
 import { DialFailed, formatEndpoint, type Endpoint } from "../../../host/contract";
 import { Deadline, formatMs } from "../../../host/deadline";
-import { dialWithin } from "../../../host/dial-within";
+import { dialWithDeadline } from "../../../host/dial-within";
 
-export type Word = "srvr" | "mntr" | "cons" | "conf" | "ruok" | "isro" | "hash" | "dump" | "stat" | "envi";
+export type FourLetterWord = "srvr" | "mntr" | "cons" | "conf" | "ruok" | "isro" | "hash" | "dump" | "stat" | "envi";
 
 /**
  * - `answered`: the server's text.
@@ -41,17 +41,17 @@ export interface AskOptions {
 }
 
 /** An upper bound for an answer. `cons` with 60 000 clients is about 15 MiB. */
-const LIMIT = 64 * 1024 * 1024;
+const MAX_ANSWER_BYTES = 64 * 1024 * 1024;
 
 /**
  * Rejects with {@link HostUnreachable} when the host cannot be reached or the server does not answer in time, and with
  * {@link DialFailed} when the network blocks the connection.
  */
-export async function ask(endpoint: Endpoint, word: Word, options: AskOptions = {}): Promise<Answer> {
+export async function sendFourLetterWord(endpoint: Endpoint, word: FourLetterWord, options: AskOptions = {}): Promise<Answer> {
   const { name } = endpoint.host;
   const deadline = new Deadline(options.timeoutMs ?? 10_000);
   const place = `${name}: ${formatEndpoint(endpoint)}`;
-  const late = () =>
+  const timeoutError = () =>
     new HostUnreachable(name, {
       code: "four-letter-word-timeout",
       reason: `no answer to \`${word}\` from ${place} within ${formatMs(deadline.ms)}`,
@@ -59,7 +59,7 @@ export async function ask(endpoint: Endpoint, word: Word, options: AskOptions = 
     });
   let socket: Duplex;
   try {
-    socket = await dialWithin(endpoint, deadline, late);
+    socket = await dialWithDeadline(endpoint, deadline, timeoutError);
   } catch (error) {
     if (error instanceof DialFailed && error.kind === "refused") return { kind: "refused" };
     throw error;
@@ -68,7 +68,7 @@ export async function ask(endpoint: Endpoint, word: Word, options: AskOptions = 
   options.signal?.addEventListener("abort", stop, { once: true });
   if (options.signal?.aborted) stop();
   try {
-    return judge(await deadline.race(readAll(socket, word, place), late));
+    return classifyAnswer(await deadline.race(sendAndReadAnswer(socket, word, place), timeoutError));
   } finally {
     options.signal?.removeEventListener("abort", stop);
     socket.on("error", () => {});
@@ -76,7 +76,7 @@ export async function ask(endpoint: Endpoint, word: Word, options: AskOptions = 
   }
 }
 
-export function judge(text: string): Answer {
+export function classifyAnswer(text: string): Answer {
   if (text.trim() === "") return { kind: "silent" };
   if (/^This ZooKeeper instance is not currently serving requests/.test(text)) return { kind: "notServing" };
   if (/^\w{4} is not executed because it is not (in|on) the whitelist\.?\s*$/.test(text)) {
@@ -85,16 +85,16 @@ export function judge(text: string): Answer {
   return { kind: "answered", text };
 }
 
-async function readAll(socket: Duplex, word: Word, place: string): Promise<string> {
+async function sendAndReadAnswer(socket: Duplex, word: FourLetterWord, place: string): Promise<string> {
   const chunks: Buffer[] = [];
   let size = 0;
   socket.on("data", (chunk: Buffer) => {
     size += chunk.length;
-    if (size > LIMIT)
+    if (size > MAX_ANSWER_BYTES)
       socket.destroy(
         new MigrationError(
           "four-letter-word-answer-too-large",
-          `${place}: more than ${LIMIT} bytes in answer to ${word}`,
+          `${place}: more than ${MAX_ANSWER_BYTES} bytes in answer to ${word}`,
         ),
       );
     chunks.push(chunk);

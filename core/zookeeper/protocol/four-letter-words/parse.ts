@@ -24,7 +24,7 @@ export interface Srvr {
 }
 
 export function parseSrvr(text: string): Srvr {
-  const lines = fields(text, /^([^:]+):\s*(.*)$/);
+  const lines = parseFields(text, /^([^:]+):\s*(.*)$/);
   const build = lines.get("Zookeeper version");
   const latency = (lines.get("Latency min/avg/max") ?? "").split("/").map(Number);
   const [min, avg, max] = latency;
@@ -32,13 +32,13 @@ export function parseSrvr(text: string): Srvr {
   return {
     version: build?.match(/^\d+\.\d+\.\d+(?:-(?:alpha|beta|rc\d*))?/)?.[0],
     build,
-    mode: modeOf(lines.get("Mode")),
+    mode: parseMode(lines.get("Mode")),
     zxid: zxid ? BigInt(`0x${zxid[1]}`) : undefined,
-    nodeCount: count(lines.get("Node count")),
-    connections: count(lines.get("Connections")),
-    outstanding: count(lines.get("Outstanding")),
-    received: count(lines.get("Received")),
-    sent: count(lines.get("Sent")),
+    nodeCount: parseCount(lines.get("Node count")),
+    connections: parseCount(lines.get("Connections")),
+    outstanding: parseCount(lines.get("Outstanding")),
+    received: parseCount(lines.get("Received")),
+    sent: parseCount(lines.get("Sent")),
     latency: min === undefined || avg === undefined || max === undefined ? undefined : { min, avg, max },
   };
 }
@@ -64,27 +64,27 @@ export interface Mntr {
 }
 
 export function parseMntr(text: string): Mntr {
-  const lines = fields(text, /^(zk_[^\t\s{]+(?:\{[^}]*\})?)\s+(.*)$/);
+  const lines = parseFields(text, /^(zk_[^\t\s{]+(?:\{[^}]*\})?)\s+(.*)$/);
   const numbers = new Map<string, number>();
   for (const [key, value] of lines) {
-    const number = numberOf(value);
+    const number = parseNumber(value);
     if (number !== undefined) numbers.set(key, number);
   }
-  const whole = (...keys: string[]) =>
-    keys.map((key) => finite(numbers.get(key))).find((each) => each !== undefined);
+  const readMetric = (...keys: string[]) =>
+    keys.map((key) => toNonNegativeFinite(numbers.get(key))).find((value) => value !== undefined);
   return {
     version: lines.get("zk_version")?.match(/^\d+\.\d+\.\d+/)?.[0],
-    state: modeOf(lines.get("zk_server_state")),
+    state: parseMode(lines.get("zk_server_state")),
     numbers,
-    znodeCount: whole("zk_znode_count"),
-    ephemeralsCount: whole("zk_ephemerals_count"),
-    approximateDataSize: whole("zk_approximate_data_size"),
-    outstandingRequests: whole("zk_outstanding_requests"),
-    aliveConnections: whole("zk_num_alive_connections"),
-    followers: whole("zk_learners", "zk_followers"),
-    syncedFollowers: whole("zk_synced_followers"),
-    quorumSize: whole("zk_quorum_size"),
-    digestMismatches: whole("zk_digest_mismatches_count"),
+    znodeCount: readMetric("zk_znode_count"),
+    ephemeralsCount: readMetric("zk_ephemerals_count"),
+    approximateDataSize: readMetric("zk_approximate_data_size"),
+    outstandingRequests: readMetric("zk_outstanding_requests"),
+    aliveConnections: readMetric("zk_num_alive_connections"),
+    followers: readMetric("zk_learners", "zk_followers"),
+    syncedFollowers: readMetric("zk_synced_followers"),
+    quorumSize: readMetric("zk_quorum_size"),
+    digestMismatches: readMetric("zk_digest_mismatches_count"),
   };
 }
 
@@ -112,18 +112,18 @@ export function parseCons(text: string): Client[] {
     const pairs = new Map(
       inside.split(",").map((pair) => [pair.split("=")[0] ?? "", pair.split("=")[1] ?? ""]),
     );
-    const sid = hex(pairs.get("sid"));
+    const sid = parseHex(pairs.get("sid"));
     return [
       {
         address: address.replace(/^.*\//, "").replace(/^\[|\]$/g, ""),
         port: Number(port),
         sessionId: sid && BigInt.asIntN(64, sid),
-        timeout: count(pairs.get("to")),
-        queued: count(pairs.get("queued")),
-        received: count(pairs.get("recved")),
-        sent: count(pairs.get("sent")),
+        timeout: parseCount(pairs.get("to")),
+        queued: parseCount(pairs.get("queued")),
+        received: parseCount(pairs.get("recved")),
+        sent: parseCount(pairs.get("sent")),
         lastOperation: pairs.get("lop"),
-        lastZxid: hex(pairs.get("lzxid")),
+        lastZxid: parseHex(pairs.get("lzxid")),
       },
     ];
   });
@@ -131,11 +131,11 @@ export function parseCons(text: string): Client[] {
 
 const MODES: readonly Mode[] = ["leader", "follower", "observer", "standalone", "read-only"];
 
-function modeOf(text: string | undefined): Mode | undefined {
+function parseMode(text: string | undefined): Mode | undefined {
   return MODES.find((mode) => mode === text?.trim());
 }
 
-function fields(text: string, pattern: RegExp): Map<string, string> {
+function parseFields(text: string, pattern: RegExp): Map<string, string> {
   const found = text.split("\n").flatMap((line) => {
     const match = pattern.exec(line.trimEnd());
     return match ? [[match[1] ?? "", (match[2] ?? "").trim()] as const] : [];
@@ -144,19 +144,19 @@ function fields(text: string, pattern: RegExp): Map<string, string> {
 }
 
 /** Parses a non-negative count, which the Prometheus provider prints as `7.0`. */
-function count(text: string | undefined): number | undefined {
-  return text === undefined ? undefined : finite(numberOf(text));
+function parseCount(text: string | undefined): number | undefined {
+  return text === undefined ? undefined : toNonNegativeFinite(parseNumber(text));
 }
 
-function numberOf(text: string): number | undefined {
+function parseNumber(text: string): number | undefined {
   if (text === "NaN") return NaN;
   return /^-?\d+(\.\d+)?([eE][+-]?\d+)?$/.test(text) ? Number(text) : undefined;
 }
 
-function finite(value: number | undefined): number | undefined {
+function toNonNegativeFinite(value: number | undefined): number | undefined {
   return value !== undefined && Number.isFinite(value) && value >= 0 ? value : undefined;
 }
 
-function hex(text: string | undefined): bigint | undefined {
+function parseHex(text: string | undefined): bigint | undefined {
   return text !== undefined && /^0x[0-9a-f]+$/i.test(text) ? BigInt(text) : undefined;
 }

@@ -5,10 +5,10 @@
  */
 import type { Host } from "../../../host/contract";
 import { BACKUP_PREFIX } from "../../protocol/files/file-name";
-import type { Folders } from "./data-directory";
+import type { DataDirectories } from "./data-directory";
 import { defineScript } from "../../../host/script";
 
-export interface Backup extends Folders {
+export interface Backup extends DataDirectories {
   /** Id of the run that makes the backup. The backup directories are named `version-2.aside-RUN`. */
   readonly run: string;
 }
@@ -17,12 +17,12 @@ export interface Backup extends Folders {
  * Moves `version-2` to the backup and leaves empty directories in its place. An existing backup of the same run is
  * kept.
  */
-export async function backUp(host: Host, backup: Backup): Promise<void> {
+export async function backUpVersionDirs(host: Host, backup: Backup): Promise<void> {
   await host.exec(backUpScript, toParams(backup));
 }
 
 /** Does nothing if there is no backup. */
-export async function restore(host: Host, backup: Backup): Promise<void> {
+export async function restoreVersionDirs(host: Host, backup: Backup): Promise<void> {
   await host.exec(restoreScript, toParams(backup));
 }
 
@@ -38,7 +38,7 @@ export async function observeBackup(host: Host, backup: Backup): Promise<string>
   return host.query(observeBackupScript, toParams(backup));
 }
 
-type BackupParams = Folders & { readonly backup: string };
+type BackupParams = DataDirectories & { readonly backup: string };
 
 export const backUpScript = defineScript<BackupParams>(__dirname, "scripts/back-up.sh");
 export const restoreScript = defineScript<BackupParams>(__dirname, "scripts/restore.sh");

@@ -6,9 +6,9 @@
  */
 import type { Host } from "../../../host/contract";
 import { defineScript } from "../../../host/script";
-import { parseFileName, VERSION_DIR, zxidOf, type FileName } from "../../protocol/files/file-name";
+import { parseFileName, VERSION_DIR, parseFileZxid, type FileName } from "../../protocol/files/file-name";
 
-export interface Folders {
+export interface DataDirectories {
   readonly dataDir: string;
   readonly dataLogDir: string;
 }
@@ -25,21 +25,21 @@ export interface DataFiles {
 }
 
 /** @param directory a `dataDir` or `dataLogDir` */
-export function versionDir(folder: string): string {
-  return `${folder}/${VERSION_DIR}`;
+export function getVersionDir(directory: string): string {
+  return `${directory}/${VERSION_DIR}`;
 }
 
 /** A server's `version-2` directories: one if `dataDir` and `dataLogDir` are equal, otherwise two. */
-export function versionDirs({ dataDir, dataLogDir }: Folders): string[] {
-  return [...new Set([dataDir, dataLogDir])].map(versionDir);
+export function listVersionDirs({ dataDir, dataLogDir }: DataDirectories): string[] {
+  return [...new Set([dataDir, dataLogDir])].map(getVersionDir);
 }
 
 /** @param directory the `dataDir` for a snapshot, the `dataLogDir` for a transaction log */
-export function dataFilePath(folder: string, name: string): string {
-  return `${versionDir(folder)}/${name}`;
+export function getDataFilePath(directory: string, name: string): string {
+  return `${getVersionDir(directory)}/${name}`;
 }
 
-export const listFilesScript = defineScript<Folders>(__dirname, "scripts/list-files.sh").returning(
+export const listFilesScript = defineScript<DataDirectories>(__dirname, "scripts/list-files.sh").returning(
   (output): DataFiles => ({
     snapshots: selectFiles(output.all("data").map(parseSizeAndName), "snapshot"),
     logs: selectFiles(output.all("log").map(parseSizeAndName), "log"),
@@ -47,7 +47,7 @@ export const listFilesScript = defineScript<Folders>(__dirname, "scripts/list-fi
 );
 
 /** Lists the files whose names a server would write, and ignores all others. A missing directory counts as empty. */
-export function listFiles(host: Pick<Host, "query">, { dataDir, dataLogDir }: Folders): Promise<DataFiles> {
+export function listServerFiles(host: Pick<Host, "query">, { dataDir, dataLogDir }: DataDirectories): Promise<DataFiles> {
   return host.query(listFilesScript, { dataDir, dataLogDir });
 }
 
@@ -55,9 +55,9 @@ export function listFiles(host: Pick<Host, "query">, { dataDir, dataLogDir }: Fo
  * Selects the logs that a server would replay after `zxid`: the last log that begins at or before `zxid + 1`, and all
  * later logs.
  */
-export function logsFrom(logs: readonly NamedFile[], zxid: bigint): string[] {
-  const first = logs.findLast(({ name }) => zxidOf(name) <= zxid + 1n);
-  return logs.filter((log) => log === first || zxidOf(log.name) > zxid + 1n).map(({ name }) => name);
+export function selectLogsToReplay(logs: readonly NamedFile[], zxid: bigint): string[] {
+  const first = logs.findLast(({ name }) => parseFileZxid(name) <= zxid + 1n);
+  return logs.filter((log) => log === first || parseFileZxid(log.name) > zxid + 1n).map(({ name }) => name);
 }
 
 function parseSizeAndName(line: string): NamedFile {
@@ -68,5 +68,5 @@ function parseSizeAndName(line: string): NamedFile {
 function selectFiles(files: readonly NamedFile[], kind: FileName["kind"]): NamedFile[] {
   return files
     .filter(({ name }) => parseFileName(name)?.kind === kind)
-    .sort((a, b) => (zxidOf(a.name) < zxidOf(b.name) ? -1 : 1));
+    .sort((a, b) => (parseFileZxid(a.name) < parseFileZxid(b.name) ? -1 : 1));
 }

@@ -4,59 +4,59 @@
  */
 import { Refusal } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
-import { BrokenFile } from "../../protocol/files/broken-file";
+import { BrokenFileError } from "../../protocol/files/broken-file";
 import type { LogFacts } from "../../protocol/files/chain-logs";
-import type { FileSet, Listing, SnapshotFacts } from "../../protocol/files/choose-set";
-import { chooseSet } from "../../protocol/files/choose-set";
-import { zxidOf } from "../../protocol/files/file-name";
+import type { FileSet, DataFileListing, SnapshotFacts } from "../../protocol/files/choose-set";
+import { chooseFileSet } from "../../protocol/files/choose-set";
+import { parseFileZxid } from "../../protocol/files/file-name";
 import type { LogVerdict } from "../../protocol/files/log";
-import { judgeLog } from "../../protocol/files/log";
-import { judgeSnapshot } from "../../protocol/files/snapshot";
+import { validateLog } from "../../protocol/files/log";
+import { validateSnapshot } from "../../protocol/files/snapshot";
 import type { TreeSummary } from "../../protocol/files/tree-summary";
-import { Summariser } from "../../protocol/files/tree-summary";
-import { unpacked } from "../../protocol/files/unpack";
+import { TreeSummarizer } from "../../protocol/files/tree-summary";
+import { decompressSnapshot } from "../../protocol/files/unpack";
 import { tee } from "./tee";
-import { dataFilePath, listFiles, logsFrom, type DataFiles, type Folders } from "./data-directory";
+import { getDataFilePath, listServerFiles, selectLogsToReplay, type DataFiles, type DataDirectories } from "./data-directory";
 
 /**
  * Receives the content of every file that is validated, with snapshots decompressed. `total` is the file's size in
  * bytes, if known.
  */
-export type Tap = (
+export type FileTap = (
   kind: "snapshot" | "log",
   file: { readonly name: string; readonly total?: number },
   bytes: AsyncIterable<Buffer>,
 ) => Promise<void>;
 
-export interface JudgedFiles extends Listing {
+export interface InspectedFiles extends DataFileListing {
   /** Summary of the newest complete snapshot. */
   readonly tree: TreeSummary | undefined;
 }
 
-export async function judgeServer(host: Host, folders: Folders, tap?: Tap): Promise<JudgedFiles> {
-  const where = `${host.name}:${folders.dataDir}`;
+export async function inspectDataFiles(host: Host, directories: DataDirectories, tap?: FileTap): Promise<InspectedFiles> {
+  const where = `${host.name}:${directories.dataDir}`;
   const snapshots: SnapshotFacts[] = [];
-  const named = await listFiles(host, folders);
+  const named = await listServerFiles(host, directories);
   let from = 0n;
   let tree: TreeSummary | undefined;
   for (const { name, bytes: total } of [...named.snapshots].reverse()) {
-    const { facts, summary } = await readSnapshotFacts({ host, folder: folders.dataDir, name, total }, tap);
+    const { facts, summary } = await readSnapshotFacts({ host, folder: directories.dataDir, name, total }, tap);
     snapshots.push(facts);
     if (!facts.whole) continue;
     tree = summary;
-    from = zxidOf(name);
+    from = parseFileZxid(name);
     break;
   }
   const logs: LogFacts[] = [];
   // The logs are listed again, because the server may have started a new log while a large snapshot was being read.
-  const { logs: present } = await listFiles(host, folders);
-  for (const name of logsFrom(present, from)) {
-    logs.push({ name, verdict: await readLog({ host, folder: folders.dataLogDir, name }, tap) });
+  const { logs: present } = await listServerFiles(host, directories);
+  for (const name of selectLogsToReplay(present, from)) {
+    logs.push({ name, verdict: await readLog({ host, folder: directories.dataLogDir, name }, tap) });
   }
   return { where, snapshots, logs, tree };
 }
 
-export type Usable =
+export type FileUsability =
   | { readonly kind: "usable"; readonly lastZxid: bigint; readonly set: FileSet }
   | { readonly kind: "unusable"; readonly why: string };
 
@@ -64,14 +64,14 @@ export type Usable =
  * Checks whether a complete tree can be rebuilt from a server's files. The server may be running.
  * @param listed the files that an earlier observation found on the server
  */
-export async function judgeFiles(
+export async function checkFilesUsable(
   host: Host,
-  folders: Folders,
+  directories: DataDirectories,
   listed: DataFiles | undefined,
-): Promise<Usable> {
+): Promise<FileUsability> {
   if (!listed || (listed.snapshots.length === 0 && listed.logs.length === 0))
     return { kind: "unusable", why: "no snapshot and no log" };
-  const chosen = chooseSet(await judgeServer(host, folders), undefined);
+  const chosen = chooseFileSet(await inspectDataFiles(host, directories), undefined);
   if (chosen.ok) return { kind: "usable", lastZxid: chosen.set.lastZxid, set: chosen.set };
   return {
     kind: "unusable",
@@ -89,44 +89,44 @@ interface ServerFile {
 
 async function readSnapshotFacts(
   { host, folder, name, total }: ServerFile,
-  tap: Tap | undefined,
+  tap: FileTap | undefined,
 ): Promise<{ facts: SnapshotFacts; summary: TreeSummary }> {
-  const summary = new Summariser();
+  const summary = new TreeSummarizer();
   let facts: SnapshotFacts | undefined;
-  const judge = async (content: AsyncIterable<Buffer>) => {
-    const verdict = await judgeSnapshot(name, content, summary);
+  const validate = async (content: AsyncIterable<Buffer>) => {
+    const verdict = await validateSnapshot(name, content, summary);
     facts = verdict.complete
       ? { name, whole: true, maxZxid: summary.result().maxZxid, treeBytes: verdict.seal.treeBytes }
       : { name, whole: false, broken: verdict.broken };
   };
-  const source = await host.readStream(dataFilePath(folder, name));
+  const source = await host.readStream(getDataFilePath(folder, name));
   try {
-    const plain = unpacked(name, source as AsyncIterable<Buffer>);
-    await tee(plain, tap ? [judge, (content) => tap("snapshot", { name, total }, content)] : [judge]);
+    const plain = decompressSnapshot(name, source as AsyncIterable<Buffer>);
+    await tee(plain, tap ? [validate, (content) => tap("snapshot", { name, total }, content)] : [validate]);
   } catch (error) {
     // A damaged compressed file fails the stream for every reader.
-    if (!(error instanceof BrokenFile)) throw error;
+    if (!(error instanceof BrokenFileError)) throw error;
     facts = { name, whole: false, broken: error };
   }
   if (!facts) throw new Error(`${name} was not validated`);
   return { facts, summary: summary.result() };
 }
 
-async function readLog({ host, folder, name }: ServerFile, tap: Tap | undefined): Promise<LogVerdict> {
+async function readLog({ host, folder, name }: ServerFile, tap: FileTap | undefined): Promise<LogVerdict> {
   let verdict: LogVerdict | undefined;
-  const judge = async (content: AsyncIterable<Buffer>) => {
-    verdict = await judgeLog(name, content);
+  const validate = async (content: AsyncIterable<Buffer>) => {
+    verdict = await validateLog(name, content);
   };
-  const path = dataFilePath(folder, name);
+  const path = getDataFilePath(folder, name);
   const source = await host.readStream(path, { withoutPadding: true });
-  await tee(source, tap ? [judge, (content) => tap("log", { name }, content)] : [judge]);
+  await tee(source, tap ? [validate, (content) => tap("log", { name }, content)] : [validate]);
   if (!verdict) throw new Error(`${name} was not validated`);
   return verdict;
 }
 
 /** @throws Refusal if the files are not a usable set */
-export function requireSet(listing: Listing): FileSet {
-  const chosen = chooseSet(listing, undefined);
+export function requireUsableSet(listing: DataFileListing): FileSet {
+  const chosen = chooseFileSet(listing, undefined);
   if (chosen.ok) return chosen.set;
   throw new Refusal(chosen.problems);
 }

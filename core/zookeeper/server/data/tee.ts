@@ -10,24 +10,24 @@ export async function tee(
   readers: readonly ((bytes: AsyncIterable<Buffer>) => Promise<void>)[],
 ): Promise<void> {
   const pipes = readers.map(() => new PassThrough({ highWaterMark: 1 << 20 }).on("error", () => undefined));
-  const pump = async () => {
+  const pumpChunks = async () => {
     for await (const chunk of source) {
-      await Promise.all(pipes.map((pipe) => send(pipe, chunk)));
+      await Promise.all(pipes.map((pipe) => writeChunk(pipe, chunk)));
     }
     for (const pipe of pipes) if (!pipe.destroyed) pipe.end();
   };
-  const stop = (error: unknown) => {
+  const destroyPipes = (error: unknown) => {
     for (const pipe of pipes) pipe.destroy(error instanceof Error ? error : new Error(String(error)));
     throw error;
   };
-  const all = [pump(), ...readers.map((reader, index) => reader(pipes[index] as PassThrough))];
-  const settled = await Promise.allSettled(all.map((task) => task.catch(stop)));
+  const all = [pumpChunks(), ...readers.map((reader, index) => reader(pipes[index] as PassThrough))];
+  const settled = await Promise.allSettled(all.map((task) => task.catch(destroyPipes)));
   // The first failure is reported, because it caused the others.
   const failed = settled.find((outcome): outcome is PromiseRejectedResult => outcome.status === "rejected");
   if (failed) throw failed.reason;
 }
 
-async function send(pipe: PassThrough, chunk: Buffer): Promise<void> {
+async function writeChunk(pipe: PassThrough, chunk: Buffer): Promise<void> {
   failIfErrored(pipe);
   if (pipe.destroyed || pipe.write(chunk)) return;
   // `events.once` would leak: only one of the two events fires, and the other listener would remain after each chunk.

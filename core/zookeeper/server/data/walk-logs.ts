@@ -2,10 +2,10 @@
 import type { Host } from "../../../host/contract";
 import type { LogFacts } from "../../protocol/files/chain-logs";
 import { drain } from "../../protocol/files/drain";
-import { zxidOf } from "../../protocol/files/file-name";
-import { unread, walkLog } from "../../protocol/files/log";
-import { txnOf, type Txn } from "../../protocol/files/txn";
-import { dataFilePath, logsFrom, type NamedFile } from "./data-directory";
+import { parseFileZxid } from "../../protocol/files/file-name";
+import { createEmptyVerdict, walkLog } from "../../protocol/files/log";
+import { parseTxn, type Txn } from "../../protocol/files/txn";
+import { getDataFilePath, selectLogsToReplay, type NamedFile } from "./data-directory";
 
 /** The position up to which a server's logs were read. */
 export interface LogPosition {
@@ -31,10 +31,10 @@ export async function walkLogs(
   { dataLogDir, logs, after, end }: Logs,
   visit: (txn: Txn, file: string, payload: Buffer) => void,
 ): Promise<boolean> {
-  const files = { dataLogDir, names: logsFrom(logs, after), start: end };
+  const files = { dataLogDir, names: selectLogsToReplay(logs, after), start: end };
   const read = await drain(
     streamLogs(host, files, (payload, file) => {
-      const txn = txnOf(payload);
+      const txn = parseTxn(payload);
       if (txn.zxid > after) visit(txn, file, payload);
     }),
   );
@@ -64,8 +64,8 @@ export async function* streamLogs(
   for (const name of names) {
     // The first record is skipped when reading begins in the middle, so the file name stands in for its zxid.
     const skipped =
-      name === start?.log ? { ...unread(name, start.bytes), firstZxid: zxidOf(name) } : unread(name);
-    const bytes = await host.readStream(dataFilePath(dataLogDir, name), {
+      name === start?.log ? { ...createEmptyVerdict(name, start.bytes), firstZxid: parseFileZxid(name) } : createEmptyVerdict(name);
+    const bytes = await host.readStream(getDataFilePath(dataLogDir, name), {
       start: skipped.usedBytes,
       withoutPadding: true,
     });

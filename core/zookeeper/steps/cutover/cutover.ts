@@ -7,24 +7,24 @@
  */
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineMoveStep, runsOnce } from "../definition/define-step";
-import { knowsContainers } from "../../server/ensemble";
-import { reachesServer } from "../../protocol/files/choose-set";
+import { defineMoveStep, alwaysApply } from "../definition/define-step";
+import { hasContainerSupport } from "../../server/ensemble";
+import { checkLogsReachServer } from "../../protocol/files/choose-set";
 import { fencedLogsParams, toFencedLogsParams, withFencedLogsCheck } from "../fence/fenced-logs";
 import type { MoveArgs, MoveFacts } from "../definition/move";
-import { fencedByParam, fenceIds, reachedBefore, tail, tailResult } from "../tail/tail";
-import { keptIn } from "./kept-sessions";
+import { fencedByParam, listFenceStepIds, findHighestReportedZxid, tail, tailResultSchema } from "../tail/tail";
+import { buildKeptSessionFilter } from "./kept-sessions";
 import { ensureRelay, relayParams, retireRelay } from "./running";
-import { showZxid } from "../../protocol/files/file-name";
+import { formatZxid } from "../../protocol/files/file-name";
 
 export function cutoverStep(move: MoveArgs, facts: MoveFacts): Step {
-  const { donor, compactOn } = facts;
+  const { donor, compactionHost: compactOn } = facts;
   return cutover.step(move, {
     host: compactOn,
     params: {
       donor,
-      knowsContainers: knowsContainers(move.to),
-      fencedBy: fenceIds(move, facts),
+      supportsContainers: hasContainerSupport(move.to),
+      fencedBy: listFenceStepIds(move, facts),
       ...toFencedLogsParams(move, facts),
     },
   });
@@ -35,28 +35,28 @@ export const cutover = defineMoveStep({
   id: tail.id,
   role: "copy",
   params: relayParams.extend({ fencedBy: fencedByParam, ...fencedLogsParams.shape }),
-  result: tailResult,
+  result: tailResultSchema,
   describe: ({ params }) => ({
     action: `replay the last transactions of ${params.donor}; end the consumers' old sessions`,
     verifies: "each transaction since the snapshot came out the same",
   }),
-  observe: runsOnce("nothing is missing", "no cutover yet"),
+  observe: alwaysApply("nothing is missing", "no cutover yet"),
   async apply(context) {
-    const { runtime, from, params, say } = context;
+    const { runtime, from, params, log: say } = context;
     const relay = await ensureRelay(context);
     const leader = from.server(params.donor);
     const { lastZxid, end } = await withFencedLogsCheck(context, async () => {
       const finished = await relay.finish(leader);
-      const where = `${leader.name}:${leader.folders.log}`;
-      const problems = reachesServer(where, finished.lastZxid, reachedBefore(params.fencedBy, context));
+      const where = `${leader.name}:${leader.directories.log}`;
+      const problems = checkLogsReachServer(where, finished.lastZxid, findHighestReportedZxid(params.fencedBy, context));
       if (problems.length > 0) throw new Refusal(problems);
       return finished;
     });
-    const ended = await relay.endSessions(keptIn(context));
+    const ended = await relay.endSessions(buildKeptSessionFilter(context));
     say(`${relay.progress().verified} transactions came out the same; ${ended.sessions} sessions ended`);
     for (const id of ended.brokers)
       say(
-        `session ${showZxid(id)} is ended: its Kafka broker registered during the move, and registers again`,
+        `session ${formatZxid(id)} is ended: its Kafka broker registered during the move, and registers again`,
       );
     await retireRelay(runtime, relay);
     return { lastZxid: lastZxid.toString(), zxid: ended.zxid.toString(), end };

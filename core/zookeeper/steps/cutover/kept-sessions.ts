@@ -15,9 +15,9 @@
  */
 import { z } from "zod";
 import { ifReachable } from "../../../engine/errors";
-import { whyUnknown } from "../../../engine/fact";
+import { getUnknownReason } from "../../../engine/fact";
 import type { JsonObject, Step } from "../../../engine/step";
-import { allPortsOf } from "../../config/client-ports";
+import { listClientPorts } from "../../config/client-ports";
 import {
   identifyConnections,
   scanHosts,
@@ -28,21 +28,21 @@ import { parseCons } from "../../protocol/four-letter-words";
 import {
   defineServerStep,
   nameParam,
-  runsOnce,
+  alwaysApply,
   zxidParam,
-  type ContextOf,
+  type StepContextFor,
   type StepContext,
 } from "../definition/define-step";
-import { knowsContainers, type Ensemble, type EnsembleTraits, type Server } from "../../server/ensemble";
+import { hasContainerSupport, type Ensemble, type EnsembleTraits, type Server } from "../../server/ensemble";
 import { isLoopback } from "../../../host/addresses";
 import type { RuntimeContext } from "../definition/runtime";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 
-const askedParam = z.enum(["before it follows", "before the pause", "before it stops"]);
+const queryTimeParam = z.enum(["before it follows", "before the pause", "before it stops"]);
 
-type Asked = z.output<typeof askedParam>;
+type QueryTime = z.output<typeof queryTimeParam>;
 
-const ACTIONS: Readonly<Record<Asked, string>> = {
+const ACTIONS: Readonly<Record<QueryTime, string>> = {
   "before it follows": "list the sessions to keep: all clients that are not consumers",
   "before the pause": "list the sessions opened during replication",
   "before it stops": "list newly opened sessions",
@@ -79,25 +79,25 @@ const answerSchema = z.object({
 export type SessionsAnswer = z.output<typeof answerSchema>;
 
 export function keepSessionsStep(
-  { from, to, consumersAt = [], writersAt }: MoveArgs,
+  { from, to, consumerAddresses: consumersAt = [], writerAddresses: writersAt }: MoveArgs,
   { donor }: MoveFacts,
-  asked: Asked,
+  asked: QueryTime,
 ): Step {
-  const params = { asked, consumersAt, writersAt, lingers: keepsDeadSessions(to) || undefined };
-  return keepSessions.step({ server: from.server(donor) }, { id: idOf(asked), params });
+  const params = { asked, consumerAddresses: consumersAt, writerAddresses: writersAt, lingers: canKeepDeadSessions(to) || undefined };
+  return keepSessions.step({ server: from.server(donor) }, { id: toStepId(asked), params });
 }
 
-const idOf = (asked: Asked) => `sessions ${asked}`;
+const toStepId = (asked: QueryTime) => `sessions ${asked}`;
 
 const paramsSchema = z.object({
-  asked: askedParam,
+  asked: queryTimeParam,
   /**
    * The addresses that consumers and their writers were found to connect from. They are only compared, never connected
    * to.
    */
-  consumersAt: z.array(z.string()).readonly(),
+  consumerAddresses: z.array(z.string()).readonly(),
   /** The declared addresses of the writers. */
-  writersAt: z.array(z.string()).readonly().optional(),
+  writerAddresses: z.array(z.string()).readonly().optional(),
   /** Whether {@link canKeepDeadSessions} is true of the destination. */
   lingers: z.literal(true).optional(),
 });
@@ -108,9 +108,9 @@ export const keepSessions = defineServerStep({
   params: paramsSchema,
   result: answerSchema,
   describe: ({ params }) => ({ action: ACTIONS[params.asked] }),
-  observe: runsOnce("found", "not listed yet"),
+  observe: alwaysApply("found", "not listed yet"),
   async apply(context): Promise<SessionsAnswer> {
-    const { runtime, server, params, say: log } = context;
+    const { runtime, server, params, log: log } = context;
     const { ensemble } = server;
     const keepers = runtime.consumerHosts().filter(({ keepsSession }) => keepsSession);
     const needsAnswer =
@@ -118,7 +118,7 @@ export const keepSessions = defineServerStep({
     if (params.asked === "before it stops" && !needsAnswer) return { sessions: [], allBut: [] };
 
     const { clients, silent } = await listSessions(ensemble);
-    const earlier = collectAnswers(context);
+    const earlier = collectSessionAnswers(context);
     const ofConsumers = await attributeSessions(context, clients, earlier);
     const connected = Object.fromEntries(clients.map(({ session, peer }) => [session, peer.address]));
     const found = { connected, silent, ofConsumers };
@@ -139,7 +139,7 @@ export const keepSessions = defineServerStep({
     }
     if (silent.length > 0)
       log(`${silent.join(", ")}: no answer to cons, so no further sessions of its clients are kept`);
-    const others = clients.filter(({ peer }) => !params.writersAt?.includes(peer.address));
+    const others = clients.filter(({ peer }) => !params.writerAddresses?.includes(peer.address));
     const owned = [...earlier, found].flatMap((answer) => answer.ofConsumers ?? []);
     const ownedIds = new Set(owned.map(({ session }) => session));
     return { ...found, sessions: others.map(({ session }) => session).filter((id) => !ownedIds.has(id)) };
@@ -149,13 +149,13 @@ export const keepSessions = defineServerStep({
 type Results = Pick<StepContext<unknown>, "resultIfAny">;
 
 /** Returns the results of the session queries so far, oldest first. */
-export function collectAnswers({ resultIfAny }: Results): SessionsAnswer[] {
-  return askedParam.options.flatMap((asked) => resultIfAny(keepSessions, idOf(asked)) ?? []);
+export function collectSessionAnswers({ resultIfAny }: Results): SessionsAnswer[] {
+  return queryTimeParam.options.flatMap((asked) => resultIfAny(keepSessions, toStepId(asked)) ?? []);
 }
 
 /** Returns a predicate that tells whether a session is kept, according to all queries so far. */
-export function keptIn(results: Results): (session: bigint) => boolean {
-  const answers = collectAnswers(results);
+export function buildKeptSessionFilter(results: Results): (session: bigint) => boolean {
+  const answers = collectSessionAnswers(results);
   const keepsOthers = answers.some(({ allBut }) => allBut);
   const named = new Set(answers.flatMap(({ sessions, allBut }) => allBut ?? sessions).map(BigInt));
   return (session) => named.has(session) !== keepsOthers;
@@ -168,9 +168,9 @@ export function keptIn(results: Results): (session: bigint) => boolean {
 export function findSessionsClosedOnRestart(
   lastDone: (step: string) => { readonly result: JsonObject } | undefined,
 ): ConsumerSession[] {
-  const sessions = askedParam.options.flatMap((asked) => {
-    const done = lastDone(idOf(asked));
-    return (done && keepSessions.resultOf(done).closedOnRestart) ?? [];
+  const sessions = queryTimeParam.options.flatMap((asked) => {
+    const done = lastDone(toStepId(asked));
+    return (done && keepSessions.parseResult(done).closedOnRestart) ?? [];
   });
   return [...new Map(sessions.map((owned) => [owned.session, owned])).values()];
 }
@@ -180,12 +180,12 @@ export function findSessionsClosedOnRestart(
  * Before 3.5, `SessionTrackerImpl.touchSession` ignores a touch that would shorten it. An unknown version counts as
  * older than 3.5.
  */
-export function keepsDeadSessions(ensemble: Pick<EnsembleTraits, "version">): boolean {
-  return !knowsContainers(ensemble);
+export function canKeepDeadSessions(ensemble: Pick<EnsembleTraits, "version">): boolean {
+  return !hasContainerSupport(ensemble);
 }
 
 /** Returns the preview's warning about {@link canKeepDeadSessions}. @param move a noun phrase such as `the rollback` */
-export function warnOfDeadSessions(move: string): string {
+export function formatDeadSessionsWarning(move: string): string {
   return (
     `ZooKeeper 3.4 cannot shorten a session's deadline: a client that dies or is restarted soon after ${move} may keep ` +
     "its ephemerals and locks for about ten minutes. Only the old sessions of the consumers that are repointed are closed"
@@ -231,31 +231,31 @@ export async function listSessions({
 }
 
 async function attributeSessions(
-  { runtime, server: { ensemble }, params, say: log }: ContextOf<typeof paramsSchema, { server: Server }>,
+  { runtime, server: { ensemble }, params, log: log }: StepContextFor<typeof paramsSchema, { server: Server }>,
   clients: readonly SessionConnection[],
   earlier: readonly SessionsAnswer[],
 ): Promise<ConsumerSession[]> {
   // Listing processes takes a round trip and a walk through /proc, so the write pause skips it unless a consumer may
   // have a new session.
   const isPaused = params.asked === "before it stops";
-  const mayBeNewOfConsumer = ({ session, peer: { address } }: SessionConnection) =>
+  const isPossiblyNewConsumerSession = ({ session, peer: { address } }: SessionConnection) =>
     !earlier.some(({ connected }) => connected?.[session] !== undefined) &&
-    (params.consumersAt.includes(address) || isLoopback(address));
-  if (isPaused ? !clients.some(mayBeNewOfConsumer) : clients.length === 0) return [];
+    (params.consumerAddresses.includes(address) || isLoopback(address));
+  if (isPaused ? !clients.some(isPossiblyNewConsumerSession) : clients.length === 0) return [];
 
-  const places = runtime.consumerHosts();
-  const hosts = places.map(({ host }) => runtime.host(host));
+  const consumerHosts = runtime.consumerHosts();
+  const hosts = consumerHosts.map(({ host }) => runtime.host(host));
   const scans = await scanHosts(hosts, listDialledPorts(runtime, ensemble));
   for (const { host, programs } of scans) {
-    const failure = programs ? whyUnknown(programs) : "no answer";
+    const failure = programs ? getUnknownReason(programs) : "no answer";
     if (failure) log(`${host}: found ${failure}, so its consumers' old sessions are left to expire`);
   }
   const identified = identifyConnections(clients, scans);
-  const owned = places.flatMap((place) =>
-    selectConsumerClients(runtime, place, identified).map(({ session, program: { pid, name, user } }) => ({
+  const owned = consumerHosts.flatMap((consumerHost) =>
+    selectConsumerClients(runtime, consumerHost, identified).map(({ session, program: { pid, name, user } }) => ({
       session,
-      consumer: place.consumer,
-      host: place.host,
+      consumer: consumerHost.consumer,
+      host: consumerHost.host,
       pid,
       program: `${name} ${user}`,
     })),
@@ -273,5 +273,5 @@ function listDialledPorts(runtime: RuntimeContext, ensemble: Ensemble): number[]
   const ensembles = ensemble.mayForward
     ? [runtime.ensemble("source"), runtime.ensemble("target")]
     : [ensemble];
-  return [...new Set(ensembles.flatMap(allPortsOf))];
+  return [...new Set(ensembles.flatMap(listClientPorts))];
 }

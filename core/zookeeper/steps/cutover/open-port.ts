@@ -1,18 +1,18 @@
 /** Opens a client port that `close-port.ts` has closed. */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { defineServerStep, isAhead, NOT_YET } from "../definition/define-step";
-import { startsOnlyWhileClosed, unmarkClosed } from "../../server/disable";
+import { defineServerStep, isAboutToApply, NOT_APPLIED_YET } from "../definition/define-step";
+import { isEnabledOnlyWhilePortClosed, unmarkPortClosed } from "../../server/disable";
 import type { Server } from "../../server/ensemble";
 import type { MoveArgs } from "../definition/move";
-import { observationOf, isPortClosed, letIn, ruleOf } from "../../server/port-rule";
-import { formatPorts } from "../../config/client-ports";
+import { toPortObservation, isPortClosed, openClientPort, buildPortRule } from "../../server/port-rule";
+import { formatClientPorts } from "../../config/client-ports";
 
 /**
  * Opens the client port of a destination server. From then on, clients that know both ensembles may write to it, and
  * the files of `from` become outdated.
  */
-export function openPortStep({ consumersAt }: MoveArgs, server: Server): Step {
+export function openPortStep({ consumerAddresses: consumersAt }: MoveArgs, server: Server): Step {
   return openPort.step(
     { server },
     { id: `open ${server.name}`, params: {}, pointOfNoReturn: consumersAt ? true : undefined },
@@ -37,18 +37,18 @@ export const openPort = defineServerStep({
   describe: ({ server, params }) => ({
     action: params.silent
       ? "let waiting clients reconnect"
-      : `open client port ${formatPorts(server.ensemble)}`,
+      : `open client port ${formatClientPorts(server.ensemble)}`,
   }),
   async observe(context) {
     const { server, params } = context;
-    const { host, endpoint, folders } = server;
-    if (isAhead(context)) return NOT_YET;
-    const isLinked = !params.silent && startsOnlyWhileClosed(host, folders.log);
+    const { host, endpoint, directories: folders } = server;
+    if (isAboutToApply(context)) return NOT_APPLIED_YET;
+    const isLinked = !params.silent && isEnabledOnlyWhilePortClosed(host, folders.log);
     const closed = await Promise.all([isPortClosed(endpoint), isLinked]);
-    return observationOf(closed.includes(true), false);
+    return toPortObservation(closed.includes(true), false);
   },
   async apply({ server, params: { silent } }) {
-    const opened = letIn(server.host, ruleOf(server, silent));
-    await Promise.all([opened, !silent && unmarkClosed(server.endpoint, server.folders.log)]);
+    const opened = openClientPort(server.host, buildPortRule(server, silent));
+    await Promise.all([opened, !silent && unmarkPortClosed(server.endpoint, server.directories.log)]);
   },
 });

@@ -9,16 +9,16 @@ import { MigrationError } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { defineEnsembleStep, nameParam, runsOnce, zxidParam } from "../definition/define-step";
+import { defineEnsembleStep, nameParam, alwaysApply, zxidParam } from "../definition/define-step";
 import type { Ensemble } from "../../server/ensemble";
-import { showZxid } from "../../protocol/files/file-name";
+import { formatZxid } from "../../protocol/files/file-name";
 import { OpCode } from "../../protocol/files/txn-types";
-import { isLead } from "../../protocol/srvr";
+import { isLeaderMode } from "../../protocol/srvr";
 import { cutover } from "./cutover";
-import { collectAnswers, keepSessions, keptIn, listSessions } from "./kept-sessions";
+import { collectSessionAnswers, keepSessions, buildKeptSessionFilter, listSessions } from "./kept-sessions";
 import { LogReader } from "../../relay/log-reader";
-import { headerOf } from "../../protocol/mark";
-import { handOverSessions } from "./timeout-steps";
+import { parseTxnHeader } from "../../protocol/mark";
+import { detachSessions } from "./timeout-steps";
 
 /** Some libraries pause for a third of their session timeout before they try their addresses again. */
 const RECONNECT_TIMEOUT_MS = 20_000;
@@ -56,8 +56,8 @@ type ReconnectResult = z.output<typeof resultSchema>;
  * @returns undefined if the move kept no client's session
  */
 export function checkReconnectedStep(move: Run, ensemble: Ensemble): Step | undefined {
-  const clients = listPromisedClients(move);
-  const cutoverZxid = clients.length > 0 ? cutover.resultIn(move)?.zxid : undefined;
+  const clients = listKeptClients(move);
+  const cutoverZxid = clients.length > 0 ? cutover.findResult(move)?.zxid : undefined;
   return cutoverZxid === undefined
     ? undefined
     : checkReconnected.step({ ensemble }, { params: { clients, cutoverZxid } });
@@ -75,13 +75,13 @@ export const checkReconnected = defineEnsembleStep({
   describe: () => ({
     action: `wait up to ${RECONNECT_TIMEOUT_MS / 1000} s for the clients that have kept their sessions`,
   }),
-  observe: runsOnce("checked", "not checked yet"),
+  observe: alwaysApply("checked", "not checked yet"),
   async apply({ ensemble, params: { clients, cutoverZxid } }) {
     const deadline = AbortSignal.timeout(RECONNECT_TIMEOUT_MS);
     const log = new SessionLog(ensemble, BigInt(cutoverZxid));
     const connected = new Set<string>();
-    const isBack = (session: string) => connected.has(session) || log.active.has(session);
-    const isAwaited = ({ session }: { session: string }) => !isBack(session) && !log.expired.has(session);
+    const hasReconnected = (session: string) => connected.has(session) || log.active.has(session);
+    const isAwaited = ({ session }: { session: string }) => !hasReconnected(session) && !log.expired.has(session);
     const observe = async () => {
       const { clients: listed, silent } = await listSessions(ensemble);
       for (const { session } of listed) connected.add(session);
@@ -94,7 +94,7 @@ export const checkReconnected = defineEnsembleStep({
       };
     };
     const { silent } = await waitFor(observe, { timeoutMs: RECONNECT_TIMEOUT_MS, everyMs: POLL_INTERVAL_MS });
-    const absent = clients.filter(({ session }) => !isBack(session));
+    const absent = clients.filter(({ session }) => !hasReconnected(session));
     return {
       reconnected: clients.length - absent.length,
       expired: absent.filter((client) => !isAwaited(client)),
@@ -112,21 +112,21 @@ export function describeReconnected({ reconnected, expired, missing, silent }: R
   if (expired.length + missing.length === 0)
     return [`verified: ${reconnected} of ${reconnected} clients whose sessions were kept have reconnected`];
   const advice = "Check that they run and can reach the new servers.";
-  const ofMissing =
+  const missingWarning =
     silent.length > 0
       ? `it is unknown whether these clients have reconnected, because ${silent.join(", ")} did not answer cons ` +
         `(4lw.commands.whitelist): ${formatClients(missing)}.`
       : `these clients have not reconnected since the cutover: ${formatClients(missing)}. ${advice}`;
-  const ofExpired =
+  const expiredWarning =
     "these clients did not reconnect in time, or have died since, and their sessions and ephemerals are gone: " +
     `${formatClients(expired)}. ${advice}`;
-  const warnings = [...(expired.length > 0 ? [ofExpired] : []), ...(missing.length > 0 ? [ofMissing] : [])];
+  const warnings = [...(expired.length > 0 ? [expiredWarning] : []), ...(missing.length > 0 ? [missingWarning] : [])];
   return warnings.map((warning) => `warning: ${warning}`);
 }
 
 function formatClients(clients: ReconnectResult["missing"]): string {
   const named = clients.slice(0, MAX_NAMED_CLIENTS).map(({ session, address }) => {
-    const name = `session ${showZxid(BigInt(session))}`;
+    const name = `session ${formatZxid(BigInt(session))}`;
     return address === undefined ? name : `${address} (${name})`;
   });
   const more = clients.length - named.length;
@@ -137,21 +137,21 @@ function formatClients(clients: ReconnectResult["missing"]): string {
  * Lists the clients whose sessions were kept. Consumers and their writers are excluded, because they are restarted and
  * have their own checks.
  */
-function listPromisedClients(move: Run): ReconnectResult["missing"] {
-  if (!handOverSessions.isIn(move.plan)) return [];
-  const results: Parameters<typeof keptIn>[0] = { resultIfAny: (kind, id) => kind.resultIn(move, id) };
-  const answers = collectAnswers(results);
+function listKeptClients(move: Run): ReconnectResult["missing"] {
+  if (!detachSessions.isIn(move.plan)) return [];
+  const results: Parameters<typeof buildKeptSessionFilter>[0] = { resultIfAny: (kind, id) => kind.findResult(move, id) };
+  const answers = collectSessionAnswers(results);
   const addresses = new Map(answers.flatMap(({ connected = {} }) => Object.entries(connected)));
   const ofConsumers = new Set(
     answers.flatMap(({ ofConsumers: owned = [] }) => owned.map(({ session }) => session)),
   );
-  const writers = keepSessions.paramsIn(move.plan)?.writersAt ?? [];
+  const writers = keepSessions.findParams(move.plan)?.writerAddresses ?? [];
 
   // A kept session may have had no connected client, which only a query that all servers answered can show.
   const complete = answers.findLast(({ silent }) => silent?.length === 0)?.connected;
-  const survivors = handOverSessions.resultIn(move)?.sessions;
+  const survivors = detachSessions.findResult(move)?.sessions;
   const survived = survivors && new Set(survivors);
-  const isKept = keptIn(results);
+  const isKept = buildKeptSessionFilter(results);
   return (complete ? Object.keys(complete) : (survivors ?? [...addresses.keys()]))
     .filter((session) => (survived?.has(session) ?? isKept(BigInt(session))) && !ofConsumers.has(session))
     .map((session) => ({ session, address: addresses.get(session) }))
@@ -180,14 +180,14 @@ class SessionLog {
   async catchUp(signal: AbortSignal): Promise<void> {
     const statuses = await this.ensemble.status({ quick: true });
     const [leader] = statuses.flatMap(({ server, answer }) =>
-      answer?.kind === "serving" && isLead(answer.mode) ? { server, zxid: answer.zxid } : [],
+      answer?.kind === "serving" && isLeaderMode(answer.mode) ? { server, zxid: answer.zxid } : [],
     );
     if (!leader) return;
     if (this.reader?.server.name !== leader.server.name)
       this.reader = new LogReader(leader.server, this.reader?.last ?? this.cutoverZxid);
     try {
       for await (const transactions of this.reader.upTo(leader.zxid, signal)) {
-        for (const { clientId, cxid, type } of transactions.map(headerOf)) {
+        for (const { clientId, cxid, type } of transactions.map(parseTxnHeader)) {
           if (cxid > 0) this.active.add(`${clientId}`);
           else if (type === OpCode.closeSession) this.expired.add(`${clientId}`);
         }

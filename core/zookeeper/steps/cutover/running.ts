@@ -6,22 +6,22 @@
 import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { RuntimeContext } from "../definition/runtime";
-import { nameParam, type ContextOf } from "../definition/define-step";
+import { nameParam, type StepContextFor } from "../definition/define-step";
 import { readMyid } from "../../server/disable";
-import type { Ensemble, FromTo } from "../../server/ensemble";
+import type { Ensemble, EnsemblePair } from "../../server/ensemble";
 import { observeEnsemble } from "../../observation/observe";
-import { quorumAddressOf } from "../../relay/served-tree";
+import { findQuorumAddress } from "../../relay/served-tree";
 import { stage } from "../seed/stage";
 import type { Peer } from "../../relay/peers";
 import { Relay } from "../../relay/relay";
-import { restartFor } from "../../server/expiry";
+import { restartWithExpiry } from "../../server/expiry";
 
 /** The params that all steps of the relay share. */
 export const relayParams = z.object({
   /** The leader of `from`, which is stopped last. */
   donor: nameParam,
   /** Whether the destination runs 3.5 or later. */
-  knowsContainers: z.boolean(),
+  supportsContainers: z.boolean(),
 });
 
 const relays = new WeakMap<AbortSignal, Relay>();
@@ -29,10 +29,10 @@ const relays = new WeakMap<AbortSignal, Relay>();
  * Relays that are past their cutover and only keep sessions alive. They are held separately so that no later step
  * mistakes one for a running relay.
  */
-const holders = new WeakMap<AbortSignal, Relay>();
+const retiredRelays = new WeakMap<AbortSignal, Relay>();
 
 /** Returns the running relay, or undefined if none was started or it has failed. */
-export function runningRelay({ ending }: Pick<RuntimeContext, "ending">): Relay | undefined {
+export function getRunningRelay({ ending }: Pick<RuntimeContext, "ending">): Relay | undefined {
   return relays.get(ending);
 }
 
@@ -40,28 +40,28 @@ export function runningRelay({ ending }: Pick<RuntimeContext, "ending">): Relay 
  * Returns the running relay, or starts a new relay.
  * @throws Refusal if the relay cannot join the destination, or if the two ensembles have diverged
  */
-export async function ensureRelay(context: ContextOf<typeof relayParams, FromTo>): Promise<Relay> {
-  const { runtime, params, result, from, to, say } = context;
-  const running = runningRelay(runtime);
+export async function ensureRelay(context: StepContextFor<typeof relayParams, EnsemblePair>): Promise<Relay> {
+  const { runtime, params, result, from, to, log: say } = context;
+  const running = getRunningRelay(runtime);
   if (running) return running;
   await endRelay(runtime);
   const { lastZxid, last } = result(stage);
   const relay = await Relay.start({
     from: from.servers,
-    to: await peersOf(to),
+    to: await findPeers(to),
     seed: BigInt(lastZxid),
     bookmark: last && { server: params.donor, log: last.log, bytes: last.offset },
-    knowsContainers: params.knowsContainers,
-    suspendExpiry: params.knowsContainers ? () => restartFor(to, "suspended", say) : undefined,
+    supportsContainers: params.supportsContainers,
+    suspendExpiry: params.supportsContainers ? () => restartWithExpiry(to, "suspended", say) : undefined,
   });
   relays.set(runtime.ending, relay);
-  relay.ended().catch(() => relays.get(runtime.ending) === relay && relays.delete(runtime.ending));
+  relay.waitUntilEnded().catch(() => relays.get(runtime.ending) === relay && relays.delete(runtime.ending));
   runtime.ending.addEventListener("abort", () => void relay.stop(), { once: true });
   return relay;
 }
 
 export async function endRelay(runtime: RuntimeContext): Promise<void> {
-  for (const registry of [relays, holders]) {
+  for (const registry of [relays, retiredRelays]) {
     await registry.get(runtime.ending)?.stop();
     registry.delete(runtime.ending);
   }
@@ -72,20 +72,20 @@ export async function endRelay(runtime: RuntimeContext): Promise<void> {
  */
 export async function retireRelay(runtime: RuntimeContext, relay: Relay): Promise<void> {
   relays.delete(runtime.ending);
-  holders.set(runtime.ending, relay);
+  retiredRelays.set(runtime.ending, relay);
   if (relay.openSessions.length === 0) await relay.stop();
 }
 
 /** @returns the sessions that survived the cutover, or undefined if another process ran the cutover */
 export async function releaseSessions({ ending }: RuntimeContext): Promise<bigint[] | undefined> {
-  const relay = holders.get(ending);
-  holders.delete(ending);
+  const relay = retiredRelays.get(ending);
+  retiredRelays.delete(ending);
   await relay?.releaseSessions();
   return relay?.openSessions;
 }
 
 /** Finds the quorum address of each server in its own configuration, or, for a stopped server, in another server's. */
-async function peersOf(ensemble: Ensemble): Promise<Peer[]> {
+async function findPeers(ensemble: Ensemble): Promise<Peer[]> {
   const { servers } = await observeEnsemble(ensemble);
   const config = servers.find(({ seen }) => seen?.config.state === "known")?.seen?.config;
   return Promise.all(
@@ -94,16 +94,16 @@ async function peersOf(ensemble: Ensemble): Promise<Peer[]> {
       // If the ensemble is down, a placeholder is returned, and the relay then reports that there is no leader.
       if (!config && seen?.config.state !== "unknown")
         return { server, quorum: { address: server.address, port: 0 } };
-      const id = await readMyid(server.host, server.folders.data);
+      const id = await readMyid(server.host, server.directories.data);
       const own = config && seen && seen.config.state !== "known" ? { ...seen, config } : seen;
-      const quorum = quorumAddressOf({ server, seen: own }, id);
-      if (!quorum) throw closed(server.name);
+      const quorum = findQuorumAddress({ server, seen: own }, id);
+      if (!quorum) throw buildStandaloneRefusal(server.name);
       return { server, quorum };
     }),
   );
 }
 
-function closed(server: string): Refusal {
+function buildStandaloneRefusal(server: string): Refusal {
   return new Refusal([
     {
       code: "live-cannot-join",

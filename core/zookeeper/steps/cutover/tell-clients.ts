@@ -4,22 +4,22 @@
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { defineServerStep, runsOnce } from "../definition/define-step";
+import { defineServerStep, alwaysApply } from "../definition/define-step";
 import type { Server } from "../../server/ensemble";
-import { endConnections } from "../../server/port-rule";
+import { resetClientConnections } from "../../server/port-rule";
 
-export function tellClientsStep(server: Server): Step {
-  return tellClients.step({ server }, { id: `reset connections ${server.name}`, params: {} });
+export function resetConnectionsStep(server: Server): Step {
+  return resetConnectionsDefinition.step({ server }, { id: `reset connections ${server.name}`, params: {} });
 }
 
-export const tellClients = defineServerStep({
+export const resetConnectionsDefinition = defineServerStep({
   kind: "zk.resetConnections",
   role: "resume",
   params: z.object({}),
   describe: () => ({ action: "reset the waiting clients' connections" }),
-  observe: runsOnce("reset", "not reset yet"),
+  observe: alwaysApply("reset", "not reset yet"),
   async apply({ server }) {
     // The server was killed, but its connections may linger while the kernel frees its memory.
-    await endConnections(server, "connected");
+    await resetClientConnections(server, "connected");
   },
 });

@@ -6,14 +6,14 @@
 import { z } from "zod";
 import { defineProblem, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineMoveStep, runsOnce, zxidParam } from "../definition/define-step";
-import { formatServers, type FromTo } from "../../server/ensemble";
-import { keptIn } from "./kept-sessions";
-import { releaseSessions, runningRelay } from "./running";
+import { defineMoveStep, alwaysApply, zxidParam } from "../definition/define-step";
+import { formatServers, type EnsemblePair } from "../../server/ensemble";
+import { buildKeptSessionFilter } from "./kept-sessions";
+import { releaseSessions, getRunningRelay } from "./running";
 
 const RESTORE_TIMEOUT_MS = 60_000;
 
-export function restoreTimeoutsStep(move: FromTo): Step {
+export function restoreTimeoutsStep(move: EnsemblePair): Step {
   return restoreTimeouts.step(move, { params: {} });
 }
 
@@ -27,30 +27,30 @@ export const restoreTimeouts = defineMoveStep({
   role: "prepare",
   params: z.object({}),
   describe: () => ({ action: "restore the original timeouts of the kept sessions" }),
-  observe: runsOnce("restored", "not restored yet"),
+  observe: alwaysApply("restored", "not restored yet"),
   async apply(context) {
-    const relay = runningRelay(context.runtime);
-    if (relay && !(await relay.restoreTimeouts(keptIn(context), RESTORE_TIMEOUT_MS)))
-      throw new Refusal([timeoutsNotRestored(formatServers(context.to))]);
+    const relay = getRunningRelay(context.runtime);
+    if (relay && !(await relay.restoreTimeouts(buildKeptSessionFilter(context), RESTORE_TIMEOUT_MS)))
+      throw new Refusal([timeoutsNotRestoredProblem(formatServers(context.to))]);
   },
 });
 
-const timeoutsNotRestored = defineProblem("live-timeouts-not-restored", (servers: string) => ({
+const timeoutsNotRestoredProblem = defineProblem("live-timeouts-not-restored", (servers: string) => ({
   where: servers,
   found: `no leader that confirmed the sessions' timeouts within ${RESTORE_TIMEOUT_MS / 1000} s`,
   expected: "an ensemble that commits the relay's requests",
   fix: "Look at `srvr` and the log of each of these servers, and run the same command again.",
 }));
 
-export function handOverSessionsStep(move: FromTo): Step {
-  return handOverSessions.step(move, { params: {} });
+export function detachSessionsStep(move: EnsemblePair): Step {
+  return detachSessions.step(move, { params: {} });
 }
 
 /**
  * Stops the relay from keeping the sessions alive. Runs once the client port is open and the clients can ping for
  * themselves.
  */
-export const handOverSessions = defineMoveStep({
+export const detachSessions = defineMoveStep({
   kind: "zk.detachSessions",
   id: "detach sessions",
   role: "cleanup",
@@ -58,6 +58,6 @@ export const handOverSessions = defineMoveStep({
   /** The sessions that survived the cutover, in decimal. Absent if another process has run the cutover. */
   result: z.object({ sessions: z.array(zxidParam).optional() }),
   describe: () => ({ action: "stop keeping the clients' sessions alive" }),
-  observe: runsOnce("detached", "not detached yet"),
+  observe: alwaysApply("detached", "not detached yet"),
   apply: async ({ runtime }) => ({ sessions: (await releaseSessions(runtime))?.map(String) }),
 });

@@ -2,34 +2,34 @@
 import type { ActiveSide } from "../../../engine/operation";
 import type { EnsembleArgs } from "../../config/args";
 import type { Ensemble } from "../../server/ensemble";
-import { ensembleOf } from "../../server/ensemble-of";
+import { toEnsemble } from "../../server/ensemble-of";
 import type { Arguments } from "./runtime";
 import type { HostsByName } from "../../../host/contract";
 
 export const NO_ARGUMENTS: Arguments = {
-  ensemble: none,
-  installed: none,
-  treeRoots: none,
-  consumer: none,
+  ensemble: throwMissingArgument,
+  installed: throwMissingArgument,
+  treeRoots: throwMissingArgument,
+  consumer: throwMissingArgument,
   consumerHosts: () => [],
-  verifyCommands: none,
+  verifyCommands: throwMissingArgument,
 };
 
-function none(): never {
+function throwMissingArgument(): never {
   throw new Error("a step has asked for an argument that this operation does not have");
 }
 
-export function argumentsOfInstall(args: EnsembleArgs): Arguments {
-  const target = ensembleOf("target", args);
+export function buildInstallArguments(args: EnsembleArgs): Arguments {
+  const target = toEnsemble("target", args);
   return {
     ...NO_ARGUMENTS,
-    ensemble: (side) => (side === "target" ? target : none()),
+    ensemble: (side) => (side === "target" ? target : throwMissingArgument()),
     installed: () => args,
   };
 }
 
 /** Returns the same arguments with their ensembles connected to the given hosts. */
-export function argumentsOn(args: Arguments, hosts: () => HostsByName): Arguments {
-  const made: Partial<Record<ActiveSide, Ensemble>> = {};
-  return { ...args, ensemble: (side) => (made[side] ??= args.ensemble(side).on(hosts())) };
+export function bindArgumentsToHosts(args: Arguments, hosts: () => HostsByName): Arguments {
+  const cache: Partial<Record<ActiveSide, Ensemble>> = {};
+  return { ...args, ensemble: (side) => (cache[side] ??= args.ensemble(side).withHosts(hosts())) };
 }

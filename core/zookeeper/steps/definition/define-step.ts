@@ -17,12 +17,12 @@ import type {
   Role,
   Step,
   HandlerContext,
-  Texts,
+  StepTexts,
 } from "../../../engine/step";
-import { stepsOf } from "../../../engine/step";
+import { listSteps } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
 import type { Arguments, RuntimeContext } from "./runtime";
-import type { Ensemble, Server, FromTo } from "../../server/ensemble";
+import type { Ensemble, Server, EnsemblePair } from "../../server/ensemble";
 
 /** An object that can be stored as JSON. For example, a zxid must be a string rather than a bigint. */
 type Storable<T> = { readonly [Key in keyof T]: StorableValue<T[Key]> };
@@ -42,19 +42,19 @@ export interface StepContext<Params> extends Omit<HandlerContext<RuntimeContext>
    * @param id required if a plan has several steps of that kind
    * @throws Error if that step is not done, which means that the plan is in the wrong order
    */
-  result<Result>(of: Returning<Result>, id?: string): Result;
+  result<Result>(source: ResultSource<Result>, id?: string): Result;
   /** Like `result`, but returns undefined if there is no result. */
-  resultIfAny<Result>(of: Returning<Result>, id?: string): Result | undefined;
+  resultIfAny<Result>(source: ResultSource<Result>, id?: string): Result | undefined;
 }
 
 /** The part of a step definition that is needed to read the step's result. */
-interface Returning<Result> {
+interface ResultSource<Result> {
   readonly kind: string;
   readonly id?: string;
   /** Returns the result of this kind's step in a run. @param id required if the definition has no fixed id */
-  resultIn(run: Pick<Run, "results"> | undefined, id?: string): Result | undefined;
+  findResult(run: Pick<Run, "results"> | undefined, id?: string): Result | undefined;
   /** Validates and returns the result in a journal entry of a step of this kind. */
-  resultOf(done: { readonly result: JsonObject }): Result;
+  parseResult(done: { readonly result: JsonObject }): Result;
 }
 
 /** The name of a host, a consumer or the like, in a step's params. */
@@ -130,40 +130,40 @@ export interface StepDefinition<Params, Result, Subject> {
 }
 
 /** The fields of a step that a planner sets. The definition supplies the rest. */
-type Planning<Params> = Omit<Step, "id" | "kind" | "host" | "params" | keyof Texts> & {
+type StepOptions<Params> = Omit<Step, "id" | "kind" | "host" | "params" | keyof StepTexts> & {
   readonly id?: string;
   readonly host?: string;
   readonly params: Params;
 };
 
 /** The fields of a step that are read back from the journal. */
-type Stored = Pick<Step, "id" | "host" | "params">;
+type StoredStep = Pick<Step, "id" | "host" | "params">;
 
 export interface DefinedHandler extends Handler<RuntimeContext> {
   readonly preview?: PreviewCheck;
   /** @throws MigrationError if the params do not match the schema, or name something that is not in the arguments */
-  describe(step: Stored, args: Arguments): Texts;
+  describe(step: StoredStep, args: Arguments): StepTexts;
   /** Whether a step of this kind could have returned `result`. */
   isResult(result: JsonObject): boolean;
 }
 
-export interface DefinedStep<Params, Result, Subject> extends Returning<Result> {
+export interface DefinedStep<Params, Result, Subject> extends ResultSource<Result> {
   readonly handler: DefinedHandler;
   /** Creates a step of this kind for a plan. */
-  step(subject: Subject, planning: Planning<Params>): Step;
+  step(subject: Subject, planning: StepOptions<Params>): Step;
   isIn(plan: Pick<Plan, "stages">): boolean;
   /**
    * Returns the params of the plan's first step of this kind, or undefined if there is no such step or its params are
    * invalid.
    */
-  paramsIn(plan: Pick<Plan, "stages">): Params | undefined;
+  findParams(plan: Pick<Plan, "stages">): Params | undefined;
 }
 
 /** The context type for a step's helper functions: `StepContextFor<typeof params, { server: Server }>`. */
-export type ContextOf<Params extends z.ZodType, Subject> = StepContext<z.output<Params>> & Subject;
+export type StepContextFor<Params extends z.ZodType, Subject> = StepContext<z.output<Params>> & Subject;
 
 /** Creates a function, such as {@link defineServerStep}, that defines steps for one type of subject. */
-export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>(
+export function createStepDefiner<Names extends z.ZodRawShape, Subject extends object>(
   scope: Scope<Names, Subject>,
 ) {
   return <Params extends Storable<Params>, Result extends Storable<Result> = JsonObject>(
@@ -171,67 +171,67 @@ export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>
   ): DefinedStep<Params, Result, Subject> => {
     const { kind, id, role, observe, apply, undo, canSkipUndo, canResumeWithoutHost } = definition;
     const all = z.strictObject({ ...scope.names.shape, ...definition.params.shape });
-    const read = (step: Stored, args: Arguments) => {
-      const stored = parse(all, step.params, `the params of ${JSON.stringify(step.id)}`);
+    const resolveStoredStep = (step: StoredStep, args: Arguments) => {
+      const stored = parseJournalValue(all, step.params, `the params of ${JSON.stringify(step.id)}`);
       const subject = scope.find(scope.names.parse(stored), args, step.host);
       return { ...subject, params: definition.params.parse(stored) as Params };
     };
-    const textsOf = (step: Subject & { readonly params: Params }, hostName: string): Texts => {
+    const buildTexts = (step: Subject & { readonly params: Params }, hostName: string): StepTexts => {
       const { action, undo: undoes, brief, verifies, ...own } = definition.describe({ ...step, hostName });
       return {
         role: own.role ?? role,
         description: action,
-        ...defined({ undo: undoes, brief, verifies: verifies }),
+        ...omitUndefined({ undo: undoes, brief, verifies: verifies }),
       };
     };
     // `Object.assign` is used instead of a spread, so that `host` stays a getter.
-    const contextOf = (context: HandlerContext<RuntimeContext>) => {
-      const found = read(context.step, context.runtime);
+    const buildContext = (context: HandlerContext<RuntimeContext>) => {
+      const found = resolveStoredStep(context.step, context.runtime);
       const checkHost = () => scope.checkHost?.(found, context.step.host);
-      return Object.assign(commonContext(context, checkHost), found);
+      return Object.assign(buildCommonContext(context, checkHost), found);
     };
-    const resultOf = ({ result }: { readonly result: JsonObject }) =>
-      definition.result ? parse(definition.result, result, `a result of ${kind}`) : (result as Result);
-    const firstIn = (plan: Pick<Plan, "stages">) => stepsOf(plan).find((step) => step.kind === kind);
+    const parseResult = ({ result }: { readonly result: JsonObject }) =>
+      definition.result ? parseJournalValue(definition.result, result, `a result of ${kind}`) : (result as Result);
+    const findFirstStep = (plan: Pick<Plan, "stages">) => listSteps(plan).find((step) => step.kind === kind);
     return {
       kind,
       id,
       handler: {
         preview: definition.preview,
-        describe: (step, args) => textsOf(read(step, args), step.host),
+        describe: (step, args) => buildTexts(resolveStoredStep(step, args), step.host),
         isResult: (result) => isEmpty(result) || !definition.result?.safeParse(result).error,
-        observe: async (context) => observe(contextOf(context)),
-        apply: async (context) => apply(contextOf(context)),
-        undo: undo && (async (context) => undo(contextOf(context))),
-        canSkipUndo: canSkipUndo && (async (context, failure) => canSkipUndo(contextOf(context), failure)),
+        observe: async (context) => observe(buildContext(context)),
+        apply: async (context) => apply(buildContext(context)),
+        undo: undo && (async (context) => undo(buildContext(context))),
+        canSkipUndo: canSkipUndo && (async (context, failure) => canSkipUndo(buildContext(context), failure)),
         canResumeWithoutHost:
-          canResumeWithoutHost && (async (context) => canResumeWithoutHost(contextOf(context))),
+          canResumeWithoutHost && (async (context) => canResumeWithoutHost(buildContext(context))),
       },
       step(subject, { params, host = scope.host?.(subject) ?? "ops", ...flags }) {
         return {
           ...flags,
-          id: idOf({ kind, id: flags.id ?? id }),
+          id: requireStepId({ kind, id: flags.id ?? id }),
           kind,
           host,
           // Invalid params fail here, during planning, rather than when the journal is read back.
-          params: defined(all.parse({ ...scope.name(subject), ...params })) as JsonObject,
-          ...textsOf({ ...subject, params }, host),
+          params: omitUndefined(all.parse({ ...scope.name(subject), ...params })) as JsonObject,
+          ...buildTexts({ ...subject, params }, host),
         };
       },
-      isIn: (plan) => firstIn(plan) !== undefined,
-      paramsIn: (plan) => definition.params.safeParse(firstIn(plan)?.params).data,
-      resultIn(run, stepId = idOf({ kind, id })) {
+      isIn: (plan) => findFirstStep(plan) !== undefined,
+      findParams: (plan) => definition.params.safeParse(findFirstStep(plan)?.params).data,
+      findResult(run, stepId = requireStepId({ kind, id })) {
         const result = run?.results.get(stepId);
         const isNone = result && isEmpty(result) && definition.result?.safeParse(result).error;
-        return result && !isNone ? resultOf({ result }) : undefined;
+        return result && !isNone ? parseResult({ result }) : undefined;
       },
-      resultOf,
+      parseResult,
     };
   };
 }
 
 /** Defines a step on one server. `side` is added to the params, and the step's host identifies the server. */
-export const defineServerStep = stepDefiner({
+export const defineServerStep = createStepDefiner({
   names: z.object({ side: sideParam }),
   name: ({ server }: { readonly server: Server }) => ({ side: server.ensemble.side }),
   host: ({ server }) => server.name,
@@ -241,7 +241,7 @@ export const defineServerStep = stepDefiner({
 /**
  * Defines a step on one ensemble. `side` is added to the params, and the host defaults to the ensemble's first server.
  */
-export const defineEnsembleStep = stepDefiner({
+export const defineEnsembleStep = createStepDefiner({
   names: z.object({ side: sideParam }),
   name: ({ ensemble }: { readonly ensemble: Ensemble }) => ({ side: ensemble.side }),
   host: ({ ensemble }) => ensemble.servers[0]?.name,
@@ -252,9 +252,9 @@ export const defineEnsembleStep = stepDefiner({
  * Defines a step on both ensembles. `to` is added to the params, and the host defaults to the destination's first
  * server.
  */
-export const defineMoveStep = stepDefiner({
+export const defineMoveStep = createStepDefiner({
   names: z.object({ to: sideParam }),
-  name: ({ to }: FromTo) => ({ to: to.side }),
+  name: ({ to }: EnsemblePair) => ({ to: to.side }),
   host: ({ to }) => to.servers[0]?.name,
   find: ({ to }, args) => ({
     from: args.ensemble(to === "target" ? "source" : "target"),
@@ -262,7 +262,7 @@ export const defineMoveStep = stepDefiner({
   }),
 });
 
-function parse<Value>(schema: z.ZodType<Value>, stored: unknown, what: string): Value {
+function parseJournalValue<Value>(schema: z.ZodType<Value>, stored: unknown, what: string): Value {
   const { data, error } = schema.safeParse(stored);
   if (!error) return data;
   const fields = error.issues.flatMap((issue) =>
@@ -280,13 +280,13 @@ function isEmpty(result: JsonObject): boolean {
   return Object.keys(result).length === 0;
 }
 
-function defined<Some extends object>(object: Some): Partial<Some> {
+function omitUndefined<Fields extends object>(object: Fields): Partial<Fields> {
   return Object.fromEntries(
     Object.entries(object).filter(([, value]) => value !== undefined),
-  ) as Partial<Some>;
+  ) as Partial<Fields>;
 }
 
-export function handlersOf(
+export function indexHandlersByKind(
   kinds: readonly { kind: string; handler: DefinedHandler }[],
 ): Readonly<Record<string, DefinedHandler>> {
   return Object.fromEntries(kinds.map(({ kind, handler }) => [kind, handler]));
@@ -296,7 +296,7 @@ export function handlersOf(
  * Creates the `observe` of a step that leaves no trace on its host. Such a step counts as done only right after this
  * process has applied it, so a resumed run applies it again.
  */
-export function runsOnce(done: string, notYet: string) {
+export function alwaysApply(done: string, notYet: string) {
   return async ({ applied }: { readonly applied: boolean }): Promise<Observation<never>> => ({
     done: applied,
     found: applied ? done : notYet,
@@ -307,7 +307,7 @@ export function runsOnce(done: string, notYet: string) {
  * Whether the step has not been applied yet. An idempotent step can then skip its observation, which shortens the write
  * pause.
  */
-export function isAhead({
+export function isAboutToApply({
   applied,
   has,
   step,
@@ -315,15 +315,15 @@ export function isAhead({
   return !applied && !has(step.id);
 }
 
-export const NOT_YET: Observation<never> = { done: false, found: "not run by this process" };
+export const NOT_APPLIED_YET: Observation<never> = { done: false, found: "not run by this process" };
 
-function commonContext(
+function buildCommonContext(
   context: HandlerContext<RuntimeContext>,
   checkHost: () => void,
 ): Omit<StepContext<never>, "params"> {
   const { step, runtime, has, result } = context;
-  const resultIfAny = <Result>(of: Returning<Result>, id = idOf(of)) =>
-    has(id) ? of.resultIn({ results: new Map([[id, result(id)]]) }, id) : undefined;
+  const resultIfAny = <Result>(source: ResultSource<Result>, id = requireStepId(source)) =>
+    has(id) ? source.findResult({ results: new Map([[id, result(id)]]) }, id) : undefined;
   return {
     ...context,
     // A getter, because a step on the machine that runs Pulumi has no host to connect to.
@@ -331,12 +331,12 @@ function commonContext(
       checkHost();
       return runtime.host(step.host);
     },
-    result: (of, id = idOf(of)) => of.resultOf({ result: result(id) }),
+    result: (source, id = requireStepId(source)) => source.parseResult({ result: result(id) }),
     resultIfAny,
   };
 }
 
-function idOf({ kind, id }: { readonly kind: string; readonly id?: string }): string {
+function requireStepId({ kind, id }: { readonly kind: string; readonly id?: string }): string {
   if (id !== undefined) return id;
   throw new Error(`steps of kind "${kind}" have no id of their own: name the one that is meant`);
 }

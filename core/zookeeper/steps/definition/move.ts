@@ -2,10 +2,10 @@
 import type { Route } from "../../../engine/route";
 import type { Stage, Step } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
-import type { Ensemble, FromTo } from "../../server/ensemble";
+import type { Ensemble, EnsemblePair } from "../../server/ensemble";
 import type { Donor } from "../../observation/donor";
 
-export interface MoveArgs extends FromTo {
+export interface MoveArgs extends EnsemblePair {
   readonly route: Route;
   /** The stages that stop the consumers from writing. Undoing them lets the consumers resume. */
   readonly consumerFence: readonly Stage[];
@@ -14,9 +14,9 @@ export interface MoveArgs extends FromTo {
    * The addresses of the consumers and their writers. Set only if other clients are accepted or forwarded, in which
    * case a live move keeps the other clients' sessions.
    */
-  readonly consumersAt?: readonly string[];
+  readonly consumerAddresses?: readonly string[];
   /** The addresses from which, according to the arguments, only the consumers' writers connect. @default none */
-  readonly writersAt?: readonly string[];
+  readonly writerAddresses?: readonly string[];
 }
 
 /** The names of the servers that a move can reach. */
@@ -33,27 +33,27 @@ export interface MoveFacts extends ReachableHosts, Donor {
   /** The last zxid of `to` that `from` also has, in decimal. Absent if there is none, or if data loss is accepted. */
   readonly toUnchangedSince?: string;
   /** The target server whose host compacts the files. The target is used because it has the newer ZooKeeper version. */
-  readonly compactOn: string;
+  readonly compactionHost: string;
   /** In a rollback, the content of the source's /zookeeper/config before the migration, if known. */
   readonly membership?: string;
 }
 
 /** Whether `to` replicates `from`, sessions included, before the fence. */
-export function follows({ route }: Pick<MoveArgs, "route">): boolean {
+export function isLiveMove({ route }: Pick<MoveArgs, "route">): boolean {
   return route.strategy === "live";
 }
 
-export function targetOf({ from, to }: FromTo): Ensemble {
+export function getTarget({ from, to }: EnsemblePair): Ensemble {
   return to.side === "target" ? to : from;
 }
 
 /** Returns the host and path of the staging directory, for a step that runs on the compaction host. */
-export function stagingOf(context: FromTo & { readonly step: Step }): { host: Host; folder: string } {
-  const { host, folders } = targetOf(context).server(context.step.host);
+export function locateStaging(context: EnsemblePair & { readonly step: Step }): { host: Host; folder: string } {
+  const { host, directories: folders } = getTarget(context).server(context.step.host);
   return { host, folder: `${folders.data}/.pulumi-zookeeper-staging` };
 }
 
 /** @throws UnknownHost if a name is not a server of the ensemble */
-export function hostsOf(ensemble: Ensemble, names: readonly string[]): Host[] {
+export function getServerHosts(ensemble: Ensemble, names: readonly string[]): Host[] {
   return names.map((name) => ensemble.server(name).host);
 }

@@ -17,4 +17,4 @@ export const limitsParam = z.object({
 });
 
 /** The stored form of `TreeSums`. */
-export const treeSums = z.object({ znodes: z.number(), digest: z.string(), aclDigest: z.string() });
+export const treeSumsSchema = z.object({ znodes: z.number(), digest: z.string(), aclDigest: z.string() });

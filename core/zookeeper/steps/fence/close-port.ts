@@ -2,11 +2,11 @@
 import { z } from "zod";
 import { HostUnreachable, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineServerStep, isAhead } from "../definition/define-step";
-import { isMarkedClosed, markClosed, unmarkClosed } from "../../server/disable";
+import { defineServerStep, isAboutToApply } from "../definition/define-step";
+import { isPortMarkedClosed, markPortClosed, unmarkPortClosed } from "../../server/disable";
 import type { Server } from "../../server/ensemble";
-import { close, endConnections, observationOf, isPortClosed, letIn, ruleOf } from "../../server/port-rule";
-import { formatPorts } from "../../config/client-ports";
+import { closeClientPort, resetClientConnections, toPortObservation, isPortClosed, openClientPort, buildPortRule } from "../../server/port-rule";
+import { formatClientPorts } from "../../config/client-ports";
 
 export function closePortStep(server: Server): Step {
   return closePort.step(
@@ -25,7 +25,7 @@ export const closePort = defineServerStep({
   /** Holds clients instead of refusing them. See `PortRule`. */
   params: z.object({ silent: z.literal(true).optional() }),
   describe({ server, params }) {
-    const port = formatPorts(server.ensemble);
+    const port = formatClientPorts(server.ensemble);
     return params.silent
       ? { action: `hold clients on port ${port} (firewall)`, undo: "release them" }
       : { action: `refuse clients on port ${port} until the cutover (firewall)`, undo: "open the port" };
@@ -33,15 +33,15 @@ export const closePort = defineServerStep({
   async observe(context) {
     const { endpoint } = context.server;
     // The silent rule is not queried, because it only delays clients and the query would lengthen their pause.
-    if (context.params.silent) return observationOf(!isAhead(context), true);
-    return observationOf(
-      (await Promise.all([isPortClosed(endpoint), isMarkedClosed(endpoint)])).every(Boolean),
+    if (context.params.silent) return toPortObservation(!isAboutToApply(context), true);
+    return toPortObservation(
+      (await Promise.all([isPortClosed(endpoint), isPortMarkedClosed(endpoint)])).every(Boolean),
       true,
     );
   },
   async apply({ server, host, params }) {
-    await close(host, ruleOf(server, params.silent));
-    if (!params.silent) await markClosed(server.endpoint);
+    await closeClientPort(host, buildPortRule(server, params.silent));
+    if (!params.silent) await markPortClosed(server.endpoint);
   },
   async undo({ server, host, params }) {
     // The replicating server should be stopped by now. If it still runs, opening the port would let clients write to
@@ -51,9 +51,9 @@ export const closePort = defineServerStep({
         "port-rule-still-needed",
         `${host.name}: ZooKeeper still runs there, so its port stays closed. Stop it.`,
       );
-    if (!params.silent) await unmarkClosed(server.endpoint);
-    await letIn(host, ruleOf(server, params.silent));
-    if (params.silent) await endConnections(server, "fin-wait-1");
+    if (!params.silent) await unmarkPortClosed(server.endpoint);
+    await openClientPort(host, buildPortRule(server, params.silent));
+    if (params.silent) await resetClientConnections(server, "fin-wait-1");
   },
   // The host may be gone for good, and a reboot removes the rule anyway. `stop.ts` checks that the other servers serve.
   canSkipUndo: async ({ params }, failure) => params.silent === true && failure instanceof HostUnreachable,

@@ -7,10 +7,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
 import { defineProblem, MigrationError, Refusal } from "../../../engine/errors";
-import type { ContextOf } from "../definition/define-step";
-import { namesIn, observersIn, type Server, type FromTo } from "../../server/ensemble";
-import { showZxid } from "../../protocol/files/file-name";
-import { stopId } from "../service/stop";
+import type { StepContextFor } from "../definition/define-step";
+import { listServerNames, listObserverNames, type Server, type EnsemblePair } from "../../server/ensemble";
+import { formatZxid } from "../../protocol/files/file-name";
+import { getStopStepId } from "../service/stop";
 import { readLastLoggedZxid } from "../../server/last-logged";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
@@ -25,7 +25,7 @@ export const fencedLogsParams = z.object({
   chosenByFiles: z.enum(["complete", "lossAccepted"]).optional(),
 });
 
-type Context = Pick<ContextOf<typeof fencedLogsParams, FromTo>, "from" | "params" | "has"> & {
+type Context = Pick<StepContextFor<typeof fencedLogsParams, EnsemblePair>, "from" | "params" | "has"> & {
   readonly params: { readonly donor: string };
 };
 
@@ -39,7 +39,7 @@ export function toFencedLogsParams(
   { from, acceptDataLoss }: MoveArgs,
   { donorLeads }: MoveFacts,
 ): z.output<typeof fencedLogsParams> {
-  const observers = observersIn(from);
+  const observers = listObserverNames(from);
   return {
     ...(observers.length > 0 && { fromObservers: observers }),
     ...(!donorLeads && { chosenByFiles: acceptDataLoss ? "lossAccepted" : "complete" }),
@@ -60,7 +60,7 @@ export async function withFencedLogsCheck<Copied extends { readonly lastZxid: bi
   if (params.chosenByFiles === "lossAccepted") return copy();
   const { servers, quorum } = from.with({ observers: params.fromObservers }).voters;
   const others = servers.filter(({ name }) => name !== params.donor);
-  const stopped = others.filter((server) => has(stopId(server)));
+  const stopped = others.filter((server) => has(getStopStepId(server)));
   const [copied, ends] = await Promise.all([copy(), readLogEnds(stopped, others.length - quorum + 1)]);
 
   const { lastZxid } = copied;
@@ -70,8 +70,8 @@ export async function withFencedLogsCheck<Copied extends { readonly lastZxid: bi
   const mayBeAcknowledged = ahead.length + unknown.length >= quorum;
   // In a broken ensemble, a minority with damaged files may be ahead for good, and must not prevent the rollback.
   if (ahead.length > 0 && (mayBeAcknowledged || !params.chosenByFiles))
-    throw new Refusal([donorBehind(params.donor, lastZxid, ahead)]);
-  if (mayBeAcknowledged) throw new Refusal([logsUnreadable(namesIn({ servers: unknown }), params.donor)]);
+    throw new Refusal([donorBehindProblem(params.donor, lastZxid, ahead)]);
+  if (mayBeAcknowledged) throw new Refusal([logsUnreadableProblem(listServerNames({ servers: unknown }), params.donor)]);
   return copied;
 }
 
@@ -95,17 +95,17 @@ async function readLogEnds(servers: readonly Server[], needed: number): Promise<
   return ends;
 }
 
-const donorBehind = defineProblem(
+const donorBehindProblem = defineProblem(
   "donor-log-behind",
   (donor: string, lastZxid: bigint, ahead: readonly (readonly [string, bigint])[]) => ({
     where: donor,
-    found: `a log that ends at ${showZxid(lastZxid)}, while ${ahead.map(([name, zxid]) => `${name} logged up to ${showZxid(zxid)}`).join(" and ")}`,
+    found: `a log that ends at ${formatZxid(lastZxid)}, while ${ahead.map(([name, zxid]) => `${name} logged up to ${formatZxid(zxid)}`).join(" and ")}`,
     expected: "every transaction that the stopped servers logged, because clients may have seen them succeed",
     fix: `Check whether the log disk of ${donor} is slow or full, and run the same command again.`,
   }),
 );
 
-const logsUnreadable = defineProblem(
+const logsUnreadableProblem = defineProblem(
   "fenced-logs-unreadable",
   (servers: readonly string[], donor: string) => ({
     where: servers.join(", "),

@@ -7,15 +7,15 @@ import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { formatAnswer } from "../../protocol/srvr";
-import { defineServerStep, runsOnce, zxidParam } from "../definition/define-step";
-import { showZxid } from "../../protocol/files/file-name";
+import { defineServerStep, alwaysApply, zxidParam } from "../definition/define-step";
+import { formatZxid } from "../../protocol/files/file-name";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 
-export function noWritesStep({ from }: MoveArgs, { donor }: MoveFacts): Step {
-  return noWrites.step({ server: from.server(donor) }, { params: { unchangedMs: 2000, timeoutMs: 60_000 } });
+export function awaitNoWritesStep({ from }: MoveArgs, { donor }: MoveFacts): Step {
+  return awaitNoWrites.step({ server: from.server(donor) }, { params: { unchangedMs: 2000, timeoutMs: 60_000 } });
 }
 
-export const noWrites = defineServerStep({
+export const awaitNoWrites = defineServerStep({
   kind: "zk.awaitNoWrites",
   id: "await no writes",
   role: "fence",
@@ -27,7 +27,7 @@ export const noWrites = defineServerStep({
   /** The zxid of the last write. */
   result: z.object({ zxid: zxidParam }),
   describe: () => ({ action: "wait until the zxid stops changing" }),
-  observe: runsOnce("the zxid stood still", "not watched yet"),
+  observe: alwaysApply("the zxid stood still", "not watched yet"),
   async apply({ server, host, params }) {
     let last: { zxid: bigint; since: number } | undefined;
     const observation = await waitFor(
@@ -41,7 +41,7 @@ export const noWrites = defineServerStep({
         const { zxid } = answer;
         if (last?.zxid !== zxid) last = { zxid, since: performance.now() };
         const done = performance.now() - last.since >= params.unchangedMs;
-        return { done, found: `zxid ${showZxid(zxid)}` };
+        return { done, found: `zxid ${formatZxid(zxid)}` };
       },
       { timeoutMs: params.timeoutMs },
     );

@@ -3,25 +3,25 @@
  * still point to it would then write data that the destination lacks.
  */
 import { z } from "zod";
-import { NeedsDecision } from "../../../engine/advice";
+import { DecisionRequiredError } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
-import { highestZxid } from "../../protocol/srvr";
+import { findHighestZxid } from "../../protocol/srvr";
 import { defineEnsembleStep } from "../definition/define-step";
-import { disableByHand } from "../../server/disable";
+import { formatDisableCommand } from "../../server/disable";
 import { type Ensemble, formatServers } from "../../server/ensemble";
-import { showZxid } from "../../protocol/files/file-name";
-import { askEverywhere } from "../../server/stopped";
-import { commandsOf, formatSupervisor, supervisorOf } from "../../discovery/supervisor";
+import { formatZxid } from "../../protocol/files/file-name";
+import { probeAllAddresses } from "../../server/stopped";
+import { buildSupervisorCommands, formatSupervisor, findSupervisor } from "../../discovery/supervisor";
 import { ifReachable } from "../../../engine/errors";
-import { ifKnown } from "../../../engine/fact";
-import { mayBeZooKeeper, processesOf } from "../../discovery/process";
+import { getKnownValue } from "../../../engine/fact";
+import { canBeZooKeeper, findServerProcesses } from "../../discovery/process";
 
 /** @param until the step after which no consumer points to `from` any more */
-export function stayedFencedStep(from: Ensemble, until: string | undefined): Step {
-  return stayedFenced.step({ ensemble: from }, { params: {}, holdsUntil: until });
+export function checkFencedStep(from: Ensemble, until: string | undefined): Step {
+  return checkFenced.step({ ensemble: from }, { params: {}, holdsUntil: until });
 }
 
-export const stayedFenced = defineEnsembleStep({
+export const checkFenced = defineEnsembleStep({
   kind: "zk.checkFenced",
   id: "check fenced",
   role: "check",
@@ -33,11 +33,11 @@ export const stayedFenced = defineEnsembleStep({
     // Other hosts probe too, because a server may still serve clients although its own host is unreachable or cannot
     // connect to it.
     const [own, ...replies] = await Promise.all([
-      ensemble.status().then(highestZxid),
-      ...ensemble.servers.map(({ endpoint }) => askEverywhere(runtime, endpoint)),
+      ensemble.status().then(findHighestZxid),
+      ...ensemble.servers.map(({ endpoint }) => probeAllAddresses(runtime, endpoint)),
     ]);
     const zxid = own ?? replies.flat().find((reply) => reply.zxid !== undefined)?.zxid;
-    const found = zxid === undefined ? "does not serve" : `serves, at zxid ${showZxid(zxid)}`;
+    const found = zxid === undefined ? "does not serve" : `serves, at zxid ${formatZxid(zxid)}`;
     return { done: zxid === undefined, found };
   },
   async apply({ ensemble }) {
@@ -46,19 +46,19 @@ export const stayedFenced = defineEnsembleStep({
     const undo =
       "If no consumer was repointed yet and nobody has used the target, set active: source and run pulumi up instead: " +
       "the source then continues with all of its data.";
-    throw new NeedsDecision(
+    throw new DecisionRequiredError(
       "fenced-ensemble-serves",
       `${formatServers(ensemble)}: found the ensemble serving, expected it stopped since the fence: somebody has enabled its ` +
-        `servers again. ${supervisors}${stopAgainByHand(ensemble)} What clients have written there since is not on the ` +
+        `servers again. ${supervisors}${formatStopInstructions(ensemble)} What clients have written there since is not on the ` +
         `${to}. It stays in the files on those hosts.${to === "target" ? ` ${undo}` : ""}`,
     );
   },
 });
 
 /** Returns the instructions for stopping an abandoned ensemble that is serving again. */
-export function stopAgainByHand({ servers, commandsOn, dataLogDir }: Ensemble): string {
+export function formatStopInstructions({ servers, getCommands: commandsOn, dataLogDir }: Ensemble): string {
   const stop = [...new Set(servers.map(({ name }) => commandsOn(name).stop))].join(" or ");
-  return `Stop it again, on each of its hosts: ${disableByHand(dataLogDir)}; ${stop}; then run the same command again.`;
+  return `Stop it again, on each of its hosts: ${formatDisableCommand(dataLogDir)}; ${stop}; then run the same command again.`;
 }
 
 /**
@@ -66,11 +66,11 @@ export function stopAgainByHand({ servers, commandsOn, dataLogDir }: Ensemble): 
  * server for good.
  */
 export async function formatSupervisors(ensemble: Ensemble): Promise<string> {
-  const told = ensemble.servers.map(async ({ host, endpoint }) => {
-    const process = (await ifReachable(processesOf(endpoint)))?.find(mayBeZooKeeper);
-    const supervisor = ifKnown(process && (await ifReachable(supervisorOf(host, process.pid))));
+  const sentences = ensemble.servers.map(async ({ host, endpoint }) => {
+    const process = (await ifReachable(findServerProcesses(endpoint)))?.find(canBeZooKeeper);
+    const supervisor = getKnownValue(process && (await ifReachable(findSupervisor(host, process.pid))));
     if (!supervisor) return "";
-    return `${host.name} is run by ${formatSupervisor(supervisor)}: stop it by ${commandsOf(supervisor).stop}. `;
+    return `${host.name} is run by ${formatSupervisor(supervisor)}: stop it by ${buildSupervisorCommands(supervisor).stop}. `;
   });
-  return (await Promise.all(told)).join("");
+  return (await Promise.all(sentences)).join("");
 }

@@ -9,10 +9,10 @@ import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { formatEach, isLead, isLed, runs, type Answered } from "../../protocol/srvr";
-import { defineServerStep, type ContextOf } from "../definition/define-step";
-import { observersIn, type Server } from "../../server/ensemble";
-import { stopId } from "../service/stop";
+import { formatServerAnswers, isLeaderMode, hasLeader, isProcessUp, type NamedSrvrAnswer } from "../../protocol/srvr";
+import { defineServerStep, type StepContextFor } from "../definition/define-step";
+import { listObserverNames, type Server } from "../../server/ensemble";
+import { getStopStepId } from "../service/stop";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
 
@@ -22,35 +22,35 @@ const params = z.object({
   observers: namesParam,
 });
 
-type Context = ContextOf<typeof params, { readonly server: Server }>;
+type Context = StepContextFor<typeof params, { readonly server: Server }>;
 
-export function stillLeadsStep({ from }: MoveArgs, { donor, reachableFrom: servers }: MoveFacts): Step {
+export function checkLeaderStep({ from }: MoveArgs, { donor, reachableFrom: servers }: MoveFacts): Step {
   const server = from.server(donor);
-  return stillLeads.step(
+  return checkLeader.step(
     { server },
     {
       id: `${donor} still leads`,
-      params: { servers, observers: observersIn(from) },
-      holdsUntil: stopId(server),
+      params: { servers, observers: listObserverNames(from) },
+      holdsUntil: getStopStepId(server),
     },
   );
 }
 
 /** Long enough for an election or a busy server, but no longer, because the writers are paused. */
-const PATIENCE_MS = 10_000;
+const ELECTION_TIMEOUT_MS = 10_000;
 
-export const stillLeads = defineServerStep({
+export const checkLeader = defineServerStep({
   kind: "zk.checkLeader",
   role: "check",
   preview: { name: "whether the leader has changed", runs: "always" },
   params,
   describe: () => ({ action: "check that it is still leader" }),
   async observe(context) {
-    const { held, found } = await leadOf(context);
+    const { held, found } = await observeLeadership(context);
     return { done: held, found };
   },
   async apply(context) {
-    const { held, found } = await waitFor(() => leadOf(context), { timeoutMs: PATIENCE_MS });
+    const { held, found } = await waitFor(() => observeLeadership(context), { timeoutMs: ELECTION_TIMEOUT_MS });
     if (held) return;
     const { name } = context.server;
     throw new Refusal([
@@ -66,18 +66,18 @@ export const stillLeads = defineServerStep({
 });
 
 /** The result is `done` once no election is under way, and `held` if this server leads or no server can. */
-async function leadOf({
+async function observeLeadership({
   server,
   params: { servers, observers },
 }: Context): Promise<Observation & { readonly held: boolean }> {
   const whole = server.ensemble.with({ observers });
   const answers = await whole.only(servers).voters.status();
-  const isMost = (some: readonly Answered[]) => some.length >= whole.quorum;
-  const leads = ({ answer }: Answered) => answer?.kind === "serving" && isLead(answer.mode);
-  const serving = answers.filter(isLed);
-  const moved = serving.some((one) => leads(one) !== (one.name === server.name));
+  const isQuorum = (statuses: readonly NamedSrvrAnswer[]) => statuses.length >= whole.quorum;
+  const isLeader = ({ answer }: NamedSrvrAnswer) => answer?.kind === "serving" && isLeaderMode(answer.mode);
+  const serving = answers.filter(hasLeader);
+  const hasLeaderChanged = serving.some((status) => isLeader(status) !== (status.name === server.name));
   // A leader that has just lost its followers still answers as leader, so a serving quorum is required too.
-  const leadsMost = serving.some(leads) && isMost(serving);
-  const held = !moved && (leadsMost || !isMost(answers.filter(runs)));
-  return { done: moved || held, held, found: formatEach(answers) };
+  const hasLeaderWithQuorum = serving.some(isLeader) && isQuorum(serving);
+  const held = !hasLeaderChanged && (hasLeaderWithQuorum || !isQuorum(answers.filter(isProcessUp)));
+  return { done: hasLeaderChanged || held, held, found: formatServerAnswers(answers) };
 }

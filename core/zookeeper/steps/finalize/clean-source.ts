@@ -5,9 +5,9 @@ import type { Step } from "../../../engine/step";
 import { defineServerStep } from "../definition/define-step";
 import type { Server } from "../../server/ensemble";
 import { BACKUP_PREFIX } from "../../protocol/files/file-name";
-import { PATIENCE_MS } from "../../server/stopped";
+import { STOP_PROBE_TIMEOUT_MS } from "../../server/stopped";
 import { defineScript } from "../../../host/script";
-import type { Folders } from "../../server/data/data-directory";
+import type { DataDirectories } from "../../server/data/data-directory";
 
 export function cleanSourceStep(server: Server): Step {
   return cleanSource.step({ server }, { id: `clean ${server.name}`, params: {}, pointOfNoReturn: true });
@@ -17,7 +17,7 @@ export const cleanSource = defineServerStep({
   kind: "zk.cleanSource",
   role: "cleanup",
   params: z.object({}),
-  describe: ({ server: { folders } }) => ({
+  describe: ({ server: { directories: folders } }) => ({
     action: `remove the old ensemble's data: version-2 and our ${BACKUP_PREFIX}… in ${[...new Set([folders.data, folders.log])].join(" and ")}`,
   }),
   async observe({ server }) {
@@ -25,8 +25,8 @@ export const cleanSource = defineServerStep({
     return { done: paths.length === 0, found: paths.join(", ") || "no data" };
   },
   async apply({ server }) {
-    const { host, folders } = server;
-    const { done, found } = await server.observeStopped(PATIENCE_MS.preview);
+    const { host, directories: folders } = server;
+    const { done, found } = await server.observeStopped(STOP_PROBE_TIMEOUT_MS.preview);
     if (!done) {
       throw new MigrationError(
         "source-started-before-cleanup",
@@ -38,11 +38,11 @@ export const cleanSource = defineServerStep({
 });
 
 /** Lists, in sorted order, the directories whose content {@link cleanSource} would delete on a server's host. */
-export async function listSourceData({ host, folders }: Server): Promise<string[]> {
+export async function listSourceData({ host, directories: folders }: Server): Promise<string[]> {
   return host.query(listSourceDataScript, { dataDir: folders.data, dataLogDir: folders.log });
 }
 
-export const listSourceDataScript = defineScript<Folders>(__dirname, "scripts/list-source-data.sh").returning(
+export const listSourceDataScript = defineScript<DataDirectories>(__dirname, "scripts/list-source-data.sh").returning(
   (output) => [...new Set(output.all("data"))].sort(),
 );
-const removeSourceDataScript = defineScript<Folders>(__dirname, "scripts/remove-source-data.sh");
+const removeSourceDataScript = defineScript<DataDirectories>(__dirname, "scripts/remove-source-data.sh");

@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { FINALIZED_MARK, makeFolder } from "../../../journal/folder";
+import { FINALIZED_MARKER_FILE, createMigrationDirectory } from "../../../journal/folder";
 import type { Host } from "../../../host/contract";
 import { defineServerStep } from "../definition/define-step";
 import type { Server } from "../../server/ensemble";
@@ -19,13 +19,13 @@ export const markFinalized = defineServerStep({
   params: z.object({}),
   describe: () => ({ action: "mark the rollback as closed" }),
   async observe({ host }) {
-    const done = (await host.readFile(FINALIZED_MARK)) !== undefined;
+    const done = (await host.readFile(FINALIZED_MARKER_FILE)) !== undefined;
     return { done, found: done ? "marked" : "not marked" };
   },
   apply: ({ runtime, host }) => writeFinalizedMark(host, runtime.migration),
 });
 
 export async function writeFinalizedMark(host: Host, migration: string): Promise<void> {
-  const mark = { migration, journal: await makeFolder(host, migration) };
-  await host.writeFile(FINALIZED_MARK, `${JSON.stringify(mark)}\n`, { mode: "0600" });
+  const mark = { migration, journal: await createMigrationDirectory(host, migration) };
+  await host.writeFile(FINALIZED_MARKER_FILE, `${JSON.stringify(mark)}\n`, { mode: "0600" });
 }

@@ -2,12 +2,12 @@
 import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
-import { defineMoveStep, defineServerStep, handlersOf, runsOnce } from "../definition/define-step";
-import { formatServers, type Server, type FromTo } from "../../server/ensemble";
-import { forwardingFrom, partnerOf, portPairsOf } from "../../server/forwarding-pairs";
+import { defineMoveStep, defineServerStep, indexHandlersByKind, alwaysApply } from "../definition/define-step";
+import { formatServers, type Server, type EnsemblePair } from "../../server/ensemble";
+import { buildForwarding, getForwardingPartner, listPortPairs } from "../../server/forwarding-pairs";
 import {
   beginForwarding,
-  forwardingOf,
+  readForwardingState,
   keepForwarding,
   removeForwarding,
   stopForwarding,
@@ -18,18 +18,18 @@ import { tryForwarding } from "./try-forwarding";
 
 const params = z.object({});
 
-export function tryForwardingStep(move: FromTo): Step {
-  return trial.step(move, { params: {} });
+export function tryForwardingStep(move: EnsemblePair): Step {
+  return tryForwardingDefinition.step(move, { params: {} });
 }
 
-const trial = defineMoveStep({
+const tryForwardingDefinition = defineMoveStep({
   kind: "zk.tryForwarding",
   id: "try forwarding",
   role: "check",
   preview: { name: "a trial of the forwarding", runs: "always" },
   params,
   describe: ({ from }) => ({ action: `try the forwarding from ${formatServers(from)}, on a spare port` }),
-  observe: runsOnce("it works", "not tried yet"),
+  observe: alwaysApply("it works", "not tried yet"),
   async apply(move) {
     const { to, run } = move;
     const backup = { dataDir: to.dataDir, dataLogDir: to.dataLogDir, run };
@@ -42,7 +42,7 @@ const trial = defineMoveStep({
 });
 
 /** Must run after the destination is open, and before the waiting clients' connections are reset. */
-export function forwardStep(move: FromTo, { name }: Server): Step {
+export function forwardStep(move: EnsemblePair, { name }: Server): Step {
   return forward.step(move, { id: `forward ${name}`, host: name, params: {} });
 }
 
@@ -51,19 +51,19 @@ const forward = defineMoveStep({
   role: "resume",
   params,
   describe: ({ hostName, ...move }) => ({
-    action: `forward port ${portPairsOf(move)
+    action: `forward port ${listPortPairs(move)
       .map(([port]) => port)
-      .join(" and ")} to ${partnerOf(move, hostName).name} (firewall)`,
+      .join(" and ")} to ${getForwardingPartner(move, hostName).name} (firewall)`,
   }),
-  observe: runsOnce("forwarded", "not forwarded yet"),
-  apply: (context) => beginForwarding(forwardingFrom(context, context.step.host)),
+  observe: alwaysApply("forwarded", "not forwarded yet"),
+  apply: (context) => beginForwarding(buildForwarding(context, context.step.host)),
 });
 
 export function keepForwardingStep(server: Server): Step {
-  return keep.step({ server }, { id: `keep forwarding ${server.name}`, params: {} });
+  return keepForwardingDefinition.step({ server }, { id: `keep forwarding ${server.name}`, params: {} });
 }
 
-const keep = defineServerStep({
+const keepForwardingDefinition = defineServerStep({
   kind: "zk.keepForwarding",
   role: "cleanup",
   params,
@@ -76,23 +76,23 @@ const keep = defineServerStep({
 
 /** Stops the forwarding on a host whose own server is about to accept clients again. */
 export function stopForwardingStep(server: Server): Step {
-  return stop.step({ server }, { id: `stop forwarding ${server.name}`, params: {}, pointOfNoReturn: true });
+  return stopForwardingDefinition.step({ server }, { id: `stop forwarding ${server.name}`, params: {}, pointOfNoReturn: true });
 }
 
-const stop = defineServerStep({
+const stopForwardingDefinition = defineServerStep({
   kind: "zk.stopForwarding",
   role: "resume",
   params,
   describe: ({ server }) => ({ action: `stop forwarding port ${server.ensemble.clientPort}` }),
-  observe: runsOnce("not forwarded", "perhaps forwarded"),
+  observe: alwaysApply("not forwarded", "perhaps forwarded"),
   apply: ({ server }) => stopForwarding(server.endpoint),
 });
 
 export function removeForwardingStep(server: Server): Step {
-  return remove.step({ server }, { id: `remove forwarding ${server.name}`, params: {} });
+  return removeForwardingDefinition.step({ server }, { id: `remove forwarding ${server.name}`, params: {} });
 }
 
-const remove = defineServerStep({
+const removeForwardingDefinition = defineServerStep({
   kind: "zk.removeForwarding",
   role: "cleanup",
   params,
@@ -102,8 +102,8 @@ const remove = defineServerStep({
 });
 
 async function observeForwarding({ endpoint }: Server, wanted: ForwardingState): Promise<Observation<never>> {
-  const state = await forwardingOf(endpoint);
+  const state = await readForwardingState(endpoint);
   return { done: state === wanted, found: `forwarding: ${state}` };
 }
 
-export const forwardingHandlers = handlersOf([trial, forward, keep, stop, remove]);
+export const forwardingHandlers = indexHandlersByKind([tryForwardingDefinition, forward, keepForwardingDefinition, stopForwardingDefinition, removeForwardingDefinition]);

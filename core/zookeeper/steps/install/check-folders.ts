@@ -8,9 +8,9 @@ import type { Host } from "../../../host/contract";
 import { quote } from "../../../host/quote";
 import { defineScript } from "../../../host/script";
 import type { EnsembleArgs } from "../../config/args";
-import { homeOf } from "../../config/args";
-import type { FolderArgument } from "../../config/own-folders";
-import { FOLDER_ARGUMENTS, isIn, isSystemFolder, OWN_NAMES } from "../../config/own-folders";
+import { getReleaseDirectory } from "../../config/args";
+import type { DirectoryArgument } from "../../config/own-folders";
+import { DIRECTORY_ARGUMENTS, containsPath, isSystemDirectory, OWN_NAME_PATTERNS } from "../../config/own-folders";
 
 const resolveDirectoriesScript = defineScript<{
   home: string;
@@ -33,8 +33,8 @@ const listDirectoryScript = defineScript<{ directory: string; args: readonly str
  * already names are skipped, because they already belong to that user and a refusal would only prevent repairs.
  * @param host must be connected as root
  */
-export async function checkFolders(host: Host, args: EnsembleArgs): Promise<Problem[]> {
-  const given = [homeOf(args), ...FOLDER_ARGUMENTS.map((argument) => args[argument])];
+export async function checkInstallDirectories(host: Host, args: EnsembleArgs): Promise<Problem[]> {
+  const given = [getReleaseDirectory(args), ...DIRECTORY_ARGUMENTS.map((argument) => args[argument])];
   const lines = [
     `dataDir=${args.dataDir}`,
     `dataLogDir=${args.dataLogDir}`,
@@ -42,20 +42,20 @@ export async function checkFolders(host: Host, args: EnsembleArgs): Promise<Prob
   ];
   const { dataDir, dataLogDir, logDir } = args;
   const { realPaths, installedLines } = await host.query(resolveDirectoriesScript, {
-    home: homeOf(args),
+    home: getReleaseDirectory(args),
     dataDir,
     dataLogDir,
     logDir,
     args: lines,
   });
-  const [home = homeOf(args), ...real] = given.map((path, at) => realPaths[at] || path);
-  const folders = FOLDER_ARGUMENTS.map((argument, at) => ({ argument, real: real[at] ?? args[argument] }));
-  const fresh = folders.filter((_, at) => !installedLines.includes(lines[at] ?? ""));
+  const [home = getReleaseDirectory(args), ...real] = given.map((path, index) => realPaths[index] || path);
+  const directories = DIRECTORY_ARGUMENTS.map((argument, index) => ({ argument, real: real[index] ?? args[argument] }));
+  const fresh = directories.filter((_, index) => !installedLines.includes(lines[index] ?? ""));
   const found = await Promise.all(
-    fresh.map(async (folder): Promise<Problem[]> => {
-      const reason = whyMisplaced(folder, home, folders) ?? (await othersIn(host, folder, { home, folders }));
+    fresh.map(async (directory): Promise<Problem[]> => {
+      const reason = describeMisplacement(directory, home, directories) ?? (await describeForeignFiles(host, directory, { home, directories }));
       if (reason === undefined) return [];
-      const { argument } = folder;
+      const { argument } = directory;
       return [
         {
           code: "folder-not-exclusive",
@@ -70,15 +70,15 @@ export async function checkFolders(host: Host, args: EnsembleArgs): Promise<Prob
   return found.flat();
 }
 
-interface Folder {
-  readonly argument: FolderArgument;
+interface ResolvedDirectory {
+  readonly argument: DirectoryArgument;
   /** The path with all symbolic links resolved. */
   readonly real: string;
 }
 
-function whyMisplaced({ real }: Folder, home: string, all: readonly Folder[]): string | undefined {
-  if (isSystemFolder(real)) return `the system directory ${real}`;
-  if (isIn(home, real)) return `${real}, inside the release, which is replaced and removed`;
+function describeMisplacement({ real }: ResolvedDirectory, home: string, all: readonly ResolvedDirectory[]): string | undefined {
+  if (isSystemDirectory(real)) return `the system directory ${real}`;
+  if (containsPath(home, real)) return `${real}, inside the release, which is replaced and removed`;
   const data = all.find((other) => /^(version-2|myid)/.test(posix.relative(other.real, real)));
   return data && `${real}, inside ZooKeeper's own files in ${data.argument}, which a move replaces`;
 }
@@ -87,13 +87,13 @@ function whyMisplaced({ real }: Folder, home: string, all: readonly Folder[]): s
  * Describes the unrelated files in a directory. Another of the ensemble's directories, or the release, may be nested in
  * it, and the directories in between are accepted if they hold nothing else.
  */
-async function othersIn(
+async function describeForeignFiles(
   host: Host,
-  { real }: Folder,
-  { home, folders }: { readonly home: string; readonly folders: readonly Folder[] },
+  { real }: ResolvedDirectory,
+  { home, directories }: { readonly home: string; readonly directories: readonly ResolvedDirectory[] },
 ): Promise<string | undefined> {
-  const inside = [home, ...folders.map((other) => other.real)].filter((path) => path !== real);
-  const names = folders.filter((other) => other.real === real).flatMap(({ argument }) => OWN_NAMES[argument]);
+  const inside = [home, ...directories.map((other) => other.real)].filter((path) => path !== real);
+  const names = directories.filter((other) => other.real === real).flatMap(({ argument }) => OWN_NAME_PATTERNS[argument]);
   const skipped = [
     ...inside,
     ...[...names, "lost+found"].map((name) => posix.join(real, name)),
@@ -104,6 +104,6 @@ async function othersIn(
     directory: real,
     args: skipped.flatMap((path) => ["-o", "-path", path]),
   });
-  const others = paths.filter((path) => !inside.some((own) => isIn(path, own)));
+  const others = paths.filter((path) => !inside.some((own) => containsPath(path, own)));
   return others.length === 0 ? undefined : `unrelated files, such as ${others.slice(0, 3).join(", ")}`;
 }

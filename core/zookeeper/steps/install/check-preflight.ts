@@ -2,53 +2,53 @@
 import { defineProblem, type Problem } from "../../../engine/errors";
 import type { Listener } from "../../../host/sockets";
 import type { EnsembleArgs } from "../../config/args";
-import { foldersInHome, homeOf } from "../../config/args";
-import { isOurs, portsOf, type HostFacts, type SeenHost } from "./preflight";
-import { settingsOf } from "../../config/config-files";
+import { findDirectoriesInRelease, getReleaseDirectory } from "../../config/args";
+import { isManagedServer, listRequiredPorts, type HostFacts, type ObservedHost } from "./preflight";
+import { getConfiguredSettings } from "../../config/config-files";
 import { MAIN_CLASS } from "../../discovery/process";
 import { isEnabled } from "../../config/setting-values";
 
 /** Free disk space for the release and some snapshots and logs. With less, the installation would fail later anyway. */
-const NEEDED_KIB = 1024 * 1024;
+const MIN_FREE_DISK_KIB = 1024 * 1024;
 /** With a larger clock offset, the times in the journal and in the servers' logs can no longer be compared. */
 const CLOCK_TOLERANCE_MS = 30_000;
 
 /** Returns the problems of all hosts that prevent the installation. */
 export function checkPreflight(args: EnsembleArgs, facts: readonly HostFacts[]): Problem[] {
   const hosts = facts.flatMap(({ name, seen, unreachable }) =>
-    seen ? checkHost(args, name, seen) : [unreachableHost(name, unreachable ?? "no answer")],
+    seen ? checkHost(args, name, seen) : [unreachableHostProblem(name, unreachable ?? "no answer")],
   );
   return [
-    ...foldersInHome(args).map((argument) => checkFolder(args, argument)),
-    ...(isEnabled(settingsOf(args), "leaderServes") ? [] : [targetLeaderHidden()]),
+    ...findDirectoriesInRelease(args).map((argument) => directoryInReleaseProblem(args, argument)),
+    ...(isEnabled(getConfiguredSettings(args), "leaderServes") ? [] : [leaderServesProblem()]),
     ...hosts,
   ];
 }
 
-const checkFolder = defineProblem(
+const directoryInReleaseProblem = defineProblem(
   "folder-inside-release",
   (args: EnsembleArgs, argument: "dataDir" | "dataLogDir" | "logDir") => ({
     where: argument,
     found: args[argument],
-    expected: `a directory outside of ${homeOf(args)}, which is replaced and removed with its release`,
+    expected: `a directory outside of ${getReleaseDirectory(args)}, which is replaced and removed with its release`,
     fix: `Choose another ${argument}.`,
   }),
 );
 
-const unreachableHost = defineProblem("install-host-unreachable", (name: string, why: string) => ({
+const unreachableHostProblem = defineProblem("install-host-unreachable", (name: string, reason: string) => ({
   where: name,
-  found: `no SSH connection: ${why}`,
+  found: `no SSH connection: ${reason}`,
   expected: "every host of the ensemble reachable over SSH",
   fix: `Check hosts.${name}.connection for a typo, and the host itself.`,
 }));
 
-function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] {
+function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Problem[] {
   const problems: Problem[] = [];
-  const check = (problem: Omit<Problem, "where"> & { readonly where?: string }) =>
+  const report = (problem: Omit<Problem, "where"> & { readonly where?: string }) =>
     problems.push({ where: name, ...problem });
   if (!seen.isRoot) {
     // The remaining checks are skipped, because other users see less: the programs in sbin are not on their PATH.
-    check({
+    report({
       code: "install-needs-root",
       found: "a login that is not root",
       expected: "root, or a user with sudo",
@@ -60,7 +60,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
   const occupied = seen.otherVersion === undefined ? checkOtherServers(args, name, seen) : [];
   if (occupied.length > 0) return occupied;
   if (seen.missingTools.length > 0) {
-    check({
+    report({
       code: "install-tools-missing",
       found: `no ${seen.missingTools.join(", ")}`,
       expected: "coreutils, tar and util-linux installed",
@@ -68,7 +68,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
     });
   }
   if (args.service === "systemd" && seen.runsSystemd === false) {
-    check({
+    report({
       code: "systemd-missing",
       found: "a host that does not run systemd",
       expected: "systemd, since service is systemd",
@@ -76,7 +76,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
     });
   }
   if (args.service === "systemd" && seen.otherUnit !== undefined) {
-    check({
+    report({
       code: "unit-name-taken",
       found: `another zookeeper.service, ${seen.otherUnit}`,
       expected: "no unit of that name, since ours would replace it",
@@ -84,21 +84,21 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
     });
   }
   if (seen.javaError !== undefined) {
-    check({
+    report({
       code: "java-broken",
       found: `a Java that does not start: ${seen.javaError}`,
       expected: "that java -version works",
       fix: "Repair it. Look at JAVA_HOME and JAVA_TOOL_OPTIONS of the login, too.",
     });
   } else if (!seen.java) {
-    check({
+    report({
       code: "java-missing",
       found: `no java on the PATH${args.service === "systemd" ? " of systemd's units" : ""}`,
       expected: "a Java 8, 11 or 17 runtime",
       fix: "Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/getting-started.md.",
     });
   } else if (seen.java.major < 8) {
-    check({
+    report({
       code: "java-too-old",
       found: `Java ${seen.java.version}`,
       expected: "Java 8 or newer",
@@ -106,7 +106,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
     });
   }
   if (seen.otherVersion !== undefined) {
-    check({
+    report({
       code: "other-version-installed",
       found: `ZooKeeper ${seen.otherVersion} installed, with this dataDir`,
       expected: `${args.version}, or none: an ensemble cannot change its version`,
@@ -116,7 +116,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
     });
   }
   if (seen.java && seen.refusedFlags !== undefined) {
-    check({
+    report({
       code: "jvm-flags-refused",
       found: `jvm.flags with which Java ${seen.java.version} does not start: ${seen.refusedFlags}`,
       expected: "flags that it knows",
@@ -124,7 +124,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
     });
   }
   for (const [path, owner] of seen.foreignFiles) {
-    check({
+    report({
       code: "old-data-owner-differs",
       found: `older data that belongs to ${owner}`,
       expected: `${args.runAs}, as whom the server runs and reads it`,
@@ -133,13 +133,13 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
     });
   }
   // A directory inside the release, or in use by another version, has already been refused for that reason.
-  if (foldersInHome(args).length === 0 && seen.otherVersion === undefined)
-    problems.push(...(seen.folders ?? []));
+  if (findDirectoriesInRelease(args).length === 0 && seen.otherVersion === undefined)
+    problems.push(...(seen.directories ?? []));
   // Ports are not checked if another version is installed, because that version's server may be the listener.
-  for (const [argument, port] of seen.otherVersion === undefined ? portsOf(args) : []) {
+  for (const [argument, port] of seen.otherVersion === undefined ? listRequiredPorts(args) : []) {
     const listener = seen.listeners.get(port);
-    if (listener && !isOurs(args, listener)) {
-      check({
+    if (listener && !isManagedServer(args, listener)) {
+      report({
         code: "port-taken",
         found: `port ${port} taken by ${formatListener(listener)}`,
         expected: `${argument} free`,
@@ -150,18 +150,18 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
     }
   }
   for (const [dir, free] of seen.freeKiB) {
-    if (free < NEEDED_KIB) {
-      check({
+    if (free < MIN_FREE_DISK_KIB) {
+      report({
         code: "install-disk-full",
         found: `${Math.floor(free / 1024)} MiB free`,
-        expected: `at least ${NEEDED_KIB / 1024} MiB`,
+        expected: `at least ${MIN_FREE_DISK_KIB / 1024} MiB`,
         fix: "Free some space, or choose another directory.",
         where: `${name}:${dir}`,
       });
     }
   }
-  if (seen.memoryKiB < kibibytesOf(args.jvm.maxHeap)) {
-    check({
+  if (seen.memoryKiB < parseHeapKiB(args.jvm.maxHeap)) {
+    report({
       code: "heap-too-large",
       found: `${Math.floor(seen.memoryKiB / 1024)} MiB of memory`,
       expected: `more than jvm.maxHeap, which is ${args.jvm.maxHeap}`,
@@ -169,7 +169,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
     });
   }
   if (Math.abs(seen.clockOffsetMs) > CLOCK_TOLERANCE_MS) {
-    check({
+    report({
       code: "clock-offset",
       found: `a clock ${Math.round(seen.clockOffsetMs / 1000)} s away from the operator's`,
       expected: `within ${CLOCK_TOLERANCE_MS / 1000} s`,
@@ -182,18 +182,18 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
 function checkOtherServers(
   args: EnsembleArgs,
   name: string,
-  { otherServer, dataUsers = [] }: SeenHost,
+  { otherServer, dataUsers = [] }: ObservedHost,
 ): Problem[] {
   const pids = dataUsers.filter((pid) => pid !== otherServer?.pid);
   return [
-    ...(otherServer ? [hostServesAnother(name, args.clientPort, otherServer)] : []),
-    ...pids.map((pid) => dataInUse(name, pid)),
+    ...(otherServer ? [hostServesAnotherProblem(name, args.clientPort, otherServer)] : []),
+    ...pids.map((pid) => dataInUseProblem(name, pid)),
   ];
 }
 
-const hostServesAnother = defineProblem(
+const hostServesAnotherProblem = defineProblem(
   "host-serves-another-ensemble",
-  (name: string, port: number, { pid, znodes }: NonNullable<SeenHost["otherServer"]>) => ({
+  (name: string, port: number, { pid, znodes }: NonNullable<ObservedHost["otherServer"]>) => ({
     where: name,
     found: `another ZooKeeper on port ${port} (pid ${pid}${znodes === undefined ? "" : `, ${znodes} znodes`})`,
     expected: "a host for the new ensemble",
@@ -203,14 +203,14 @@ const hostServesAnother = defineProblem(
   }),
 );
 
-const dataInUse = defineProblem("data-directory-in-use", (name: string, pid: number) => ({
+const dataInUseProblem = defineProblem("data-directory-in-use", (name: string, pid: number) => ({
   where: name,
   found: `a running ZooKeeper (pid ${pid}) that keeps its data in dataDir or dataLogDir`,
   expected: "directories that no other server uses, because an existing ensemble cannot be adopted",
   fix: "Leave that server and its files as they are. Choose other directories or hosts, and migrate the data to them.",
 }));
 
-const targetLeaderHidden = defineProblem("leader-serves-unsupported", () => ({
+const leaderServesProblem = defineProblem("leader-serves-unsupported", () => ({
   where: "zooCfg",
   found: "leaderServes=no, with which the leader reports neither its role nor its last zxid",
   expected: "leaderServes=yes, which is ZooKeeper's default",
@@ -218,7 +218,7 @@ const targetLeaderHidden = defineProblem("leader-serves-unsupported", () => ({
 }));
 
 /** Converts a JVM heap size to KiB: `5120m` → 5242880. */
-export function kibibytesOf(heap: string): number {
+export function parseHeapKiB(heap: string): number {
   const unit = { k: 1, m: 2 ** 10, g: 2 ** 20 }[heap.slice(-1).toLowerCase()] ?? NaN;
   return parseInt(heap) * unit;
 }

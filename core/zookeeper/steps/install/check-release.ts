@@ -7,7 +7,7 @@ import { readFile } from "node:fs/promises";
 import { constants, gunzipSync } from "node:zlib";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
-import { localPath } from "../../../host/local-path";
+import { resolveLocalPath } from "../../../host/local-path";
 import { defineScript } from "../../../host/script";
 import type { EnsembleArgs } from "../../config/args";
 
@@ -28,7 +28,7 @@ const downloadHeadScript = defineScript<{ url: string; bytes: number }>(
 export async function checkRelease(release: Release, hosts: readonly Host[]): Promise<Problem[]> {
   const { url, path = "" } = release.distribution;
   if (hosts.length === 0) return [];
-  if (url === undefined) return checkFile(release, localPath(path));
+  if (url === undefined) return checkFile(release, resolveLocalPath(path));
   return (await Promise.all(hosts.map((host) => checkUrl(release, url, host)))).flat();
 }
 
@@ -36,7 +36,7 @@ async function checkFile(release: Release, path: string): Promise<Problem[]> {
   const wanted = release.distribution.sha512.toLowerCase();
   const archive = await readFile(path).catch(() => undefined);
   const sum = archive && createHash("sha512").update(archive).digest("hex");
-  if (archive && sum === wanted) return checkHead(release, path, archive.subarray(0, HEAD_BYTES));
+  if (archive && sum === wanted) return checkArchiveHead(release, path, archive.subarray(0, HEAD_BYTES));
   return [
     {
       code: "release-file-invalid",
@@ -54,7 +54,7 @@ async function checkUrl(release: Release, url: string, host: Host): Promise<Prob
     { url, bytes: HEAD_BYTES },
     { timeoutMs: 120_000 },
   );
-  if (head.length > 0) return checkHead(release, url, head);
+  if (head.length > 0) return checkArchiveHead(release, url, head);
   return [
     {
       code: "release-url-fails",
@@ -70,18 +70,18 @@ async function checkUrl(release: Release, url: string, host: Host): Promise<Prob
  * Checks the version in the first file name, which fills the first 100 bytes of a tar archive:
  * `apache-zookeeper-3.7.1-bin/…`.
  */
-function checkHead({ version }: Release, origin: string, head: Buffer): Problem[] {
+function checkArchiveHead({ version }: Release, origin: string, head: Buffer): Problem[] {
   let first: string;
   try {
     first = gunzipSync(head, { finishFlush: constants.Z_SYNC_FLUSH }).toString("latin1", 0, 100);
   } catch {
-    return [otherRelease(`${origin}, which is not a .tar.gz`, version)];
+    return [wrongReleaseProblem(`${origin}, which is not a .tar.gz`, version)];
   }
   const named = /zookeeper-(\d+\.\d+\.\d+(?:-alpha|-beta)?)/.exec(first)?.[1] ?? version;
-  return named === version ? [] : [otherRelease(`ZooKeeper ${named} in ${origin}`, version)];
+  return named === version ? [] : [wrongReleaseProblem(`ZooKeeper ${named} in ${origin}`, version)];
 }
 
-const otherRelease = defineProblem("release-differs", (found: string, version: string) => ({
+const wrongReleaseProblem = defineProblem("release-differs", (found: string, version: string) => ({
   where: "distribution",
   found,
   expected: `the binary release of version ${version}`,

@@ -2,11 +2,11 @@
 import { posix } from "node:path";
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { configFiles, encodingOf, UNIT_PATH, type ConfigFile } from "../../config/config-files";
+import { renderConfigFiles, getFileEncoding, UNIT_PATH, type ConfigFile } from "../../config/config-files";
 import type { EnsembleArgs } from "../../config/args";
 import { nameParam } from "../definition/define-step";
 import { defineInstallStep } from "./define";
-import { openAmong, type ServerState } from "./observe";
+import { findExposedSecrets, type ServerState } from "./observe";
 import { makeDirectories } from "../../../host/safe-paths";
 import { defineScript } from "../../../host/script";
 
@@ -26,7 +26,7 @@ export function configureStep(
   { name, javaMajor }: ServerState,
   differing: readonly ConfigFile[],
 ): Step {
-  const files = differing.map(nameOf);
+  const files = differing.map(getConfigFileName);
   return configure.step({ installed }, { id: `configure ${name}`, host: name, params: { files, javaMajor } });
 }
 
@@ -36,23 +36,23 @@ export const configure = defineInstallStep({
   params,
   describe: ({ params: { files } }) => ({ action: `write ${files.join(", ")}` }),
   async observe({ host, installed, params: which }) {
-    for (const file of filesOf(installed, host.name, which)) {
+    for (const file of selectConfigFiles(installed, host.name, which)) {
       const found = await host.readFile(file.path);
       const isSame =
-        found?.toString(encodingOf(file)) === file.content && (await openAmong(host, [file])).length === 0;
+        found?.toString(getFileEncoding(file)) === file.content && (await findExposedSecrets(host, [file])).length === 0;
       if (!isSame) return { done: false, found: `${file.path} is different` };
     }
     return { done: true, found: "the files are as they should be" };
   },
   async apply({ host, installed, params: which }) {
     const { runAs, dataDir, dataLogDir, logDir } = installed;
-    const files = filesOf(installed, host.name, which);
+    const files = selectConfigFiles(installed, host.name, which);
     await host.exec(createDirectoriesScript, { user: runAs, args: [dataDir, dataLogDir, logDir] });
     const parents = files.flatMap(({ path, secret }) => (secret ? posix.dirname(path) : []));
     if (parents.length > 0) await makeDirectories(host, parents);
     await Promise.all(
       files.map((file) =>
-        host.writeFile(file.path, Buffer.from(file.content, encodingOf(file)), {
+        host.writeFile(file.path, Buffer.from(file.content, getFileEncoding(file)), {
           mode: file.mode,
           owner: file.owner,
         }),
@@ -65,10 +65,10 @@ export const configure = defineInstallStep({
   },
 });
 
-function filesOf(installed: EnsembleArgs, name: string, { files, javaMajor }: z.output<typeof params>) {
-  return configFiles(installed, name, javaMajor).filter((file) => files.includes(nameOf(file)));
+function selectConfigFiles(installed: EnsembleArgs, name: string, { files, javaMajor }: z.output<typeof params>) {
+  return renderConfigFiles(installed, name, javaMajor).filter((file) => files.includes(getConfigFileName(file)));
 }
 
-function nameOf({ path, secret }: ConfigFile): string {
+function getConfigFileName({ path, secret }: ConfigFile): string {
   return secret ?? posix.basename(path);
 }

@@ -4,10 +4,10 @@ import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
-import { localPath } from "../../../host/local-path";
-import { homeOf, type EnsembleArgs } from "../../config/args";
+import { resolveLocalPath } from "../../../host/local-path";
+import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
 import { defineInstallStep } from "./define";
-import { archiveOf, isUnpacked } from "./release";
+import { getArchivePath, isUnpacked } from "./release";
 import { makeDirectories, removePath } from "../../../host/safe-paths";
 import { defineScript } from "../../../host/script";
 
@@ -31,18 +31,18 @@ export const fetchRelease = defineInstallStep({
     return { action: `${url === undefined ? `receive ${path}` : `fetch ${url}`}, check its SHA-512` };
   },
   async observe({ host, installed }) {
-    const home = homeOf(installed);
+    const home = getReleaseDirectory(installed);
     if (await isUnpacked(host, home)) return { done: true, found: `${home} is there` };
-    return archiveIs(host, installed);
+    return observeArchive(host, installed);
   },
   async apply({ host, installed }) {
     const { url, path = "", sha512 } = installed.distribution;
-    const archive = archiveOf(installed);
+    const archive = getArchivePath(installed);
     await makeDirectories(host, [installed.installDir]);
     if (url !== undefined)
       await host.exec(downloadArchiveScript, { url, destination: archive }, { timeoutMs: FETCH_TIMEOUT_MS });
-    else await host.writeStream(archive, createReadStream(localPath(path)), { mode: "0600" });
-    const observation = await archiveIs(host, installed);
+    else await host.writeStream(archive, createReadStream(resolveLocalPath(path)), { mode: "0600" });
+    const observation = await observeArchive(host, installed);
     if (observation.done) return;
     await removePath(host, archive);
     throw new Refusal([
@@ -57,8 +57,8 @@ export const fetchRelease = defineInstallStep({
   },
 });
 
-async function archiveIs(host: Host, installed: EnsembleArgs): Promise<Observation<never>> {
-  const { code, stdout } = await host.run(["sha512sum", archiveOf(installed)], {
+async function observeArchive(host: Host, installed: EnsembleArgs): Promise<Observation<never>> {
+  const { code, stdout } = await host.run(["sha512sum", getArchivePath(installed)], {
     accept: "any",
     timeoutMs: 120_000,
   });

@@ -8,30 +8,30 @@
 import { defineProblem } from "../../../engine/errors";
 import { ifReachable, Refusal } from "../../../engine/errors";
 import { findReachable } from "../../../host/reachable";
-import { runs } from "../../protocol/srvr";
+import { isProcessUp } from "../../protocol/srvr";
 import type { Ensemble, Server } from "../../server/ensemble";
 
 /** @throws Refusal if a server still runs on a host that SSH cannot reach */
-export async function findGone({ servers }: Ensemble): Promise<readonly Server[]> {
+export async function findLostServers({ servers }: Ensemble): Promise<readonly Server[]> {
   const reachable = await findReachable(servers.map(({ host }) => host));
   const gone = servers.filter(({ name }) => !reachable.has(name));
   const others = servers.filter((server) => !gone.includes(server));
   const problems = await Promise.all(
     gone.map(async (server) => {
-      const seenBy = await Promise.all(others.map((other) => sees(other, server)));
+      const seenBy = await Promise.all(others.map((other) => canReachServer(other, server)));
       const names = others.filter((_, index) => seenBy[index]).map(({ name }) => name);
-      return names.length > 0 ? [checkRunning(server, names)] : [];
+      return names.length > 0 ? [runningButUnreachableProblem(server, names)] : [];
     }),
   );
   if (problems.flat().length > 0) throw new Refusal(problems.flat());
   return gone;
 }
 
-async function sees(other: Server, server: Server): Promise<boolean> {
-  return runs({ answer: await ifReachable(server.status({ quick: true, from: other.host })) });
+async function canReachServer(other: Server, server: Server): Promise<boolean> {
+  return isProcessUp({ answer: await ifReachable(server.status({ quick: true, from: other.host })) });
 }
 
-const checkRunning = defineProblem(
+const runningButUnreachableProblem = defineProblem(
   "running-host-unreachable",
   ({ name }: Server, seenBy: readonly string[]) => ({
     where: name,

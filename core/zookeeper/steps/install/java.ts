@@ -24,16 +24,16 @@ export const inspectJavaScript = defineScript<{ service: string; args: readonly 
   return java ? { java, refusedFlags: output.first("refused") } : { javaError: output.first("failed") };
 });
 
-export async function lookAtJava(
+export async function inspectJava(
   host: Host,
   { jvm: { flags }, service }: Pick<EnsembleArgs, "jvm" | "service">,
 ): Promise<JavaFacts> {
   // zkServer.sh passes the flags as one string, which the shell splits at spaces.
-  const words = flags.flatMap((flag) => flag.split(/\s+/)).filter((word) => word !== "" && !DOES.test(word));
+  const words = flags.flatMap((flag) => flag.split(/\s+/)).filter((word) => word !== "" && !FLAGS_WITH_SIDE_EFFECTS.test(word));
   return host.query(inspectJavaScript, { service, args: words }, { timeoutMs: 20_000 });
 }
 
-const DOES =
+const FLAGS_WITH_SIDE_EFFECTS =
   /^(-D|-X(ms|mx|mn|log|share)|-(javaagent|agentlib|agentpath):|@|-XX:(StartFlightRecording|Flags=|VMOptionsFile=|ArchiveClassesAtExit=|\+(AlwaysPreTouch|UseLargePages)))/;
 
 /** `openjdk version "1.8.0_352"` → 8; `openjdk version "17.0.15" 2025-04-15` → 17. */

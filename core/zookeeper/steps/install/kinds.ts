@@ -1,9 +1,9 @@
 /** The steps that install and remove an ensemble. Their order is in `plan.ts` and `plan-removal.ts`. */
-import { handlersOf } from "../definition/define-step";
+import { indexHandlersByKind } from "../definition/define-step";
 import { configure } from "./configure";
 import { fetchRelease } from "./fetch";
-import { metrics } from "./metrics";
+import { checkMetrics } from "./metrics";
 import { remove } from "./remove";
 import { unpack } from "./unpack";
 
-export const ensembleHandlers = handlersOf([fetchRelease, unpack, configure, metrics, remove]);
+export const ensembleHandlers = indexHandlersByKind([fetchRelease, unpack, configure, checkMetrics, remove]);

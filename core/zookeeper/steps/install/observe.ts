@@ -1,11 +1,11 @@
 /** Observes the servers of a managed ensemble: which of its files are on each host, and what each server answers. */
 import type { RuntimeContext } from "../definition/runtime";
 import type { SrvrAnswer } from "../../protocol/srvr";
-import { configFiles, encodingOf, SECRET_MODE, type ConfigFile } from "../../config/config-files";
+import { renderConfigFiles, getFileEncoding, SECRET_MODE, type ConfigFile } from "../../config/config-files";
 import type { EnsembleArgs } from "../../config/args";
 import { RENAMED_MYID } from "../../server/disable";
 import { toMemberData, type MemberData } from "../../server/member-data";
-import { listFiles } from "../../server/data/data-directory";
+import { listServerFiles } from "../../server/data/data-directory";
 import type { HostFacts } from "./preflight";
 import type { Host } from "../../../host/contract";
 import { defineScript } from "../../../host/script";
@@ -30,7 +30,7 @@ export interface ServerState {
   readonly data: MemberData;
 }
 
-export interface EnsembleObserved {
+export interface ObservedInstallation {
   readonly servers: readonly ServerState[];
 }
 
@@ -39,7 +39,7 @@ export async function observeServers(
   runtime: RuntimeContext,
   args: EnsembleArgs,
   hosts: readonly HostFacts[],
-): Promise<EnsembleObserved> {
+): Promise<ObservedInstallation> {
   return { servers: await Promise.all(hosts.map((facts) => observeServer(runtime, args, facts))) };
 }
 
@@ -50,20 +50,20 @@ async function observeServer(
 ): Promise<ServerState> {
   const javaMajor = seen?.java?.major ?? 0;
   const host = runtime.host(name);
-  const wanted = configFiles(args, name, javaMajor);
+  const wanted = renderConfigFiles(args, name, javaMajor);
   // The files are listed before the server is queried, so that a serving server never appears to be behind its own
   // files.
-  const dataFiles = await listFiles(host, args);
-  const [answer, open, ...contents] = await Promise.all([
+  const dataFiles = await listServerFiles(host, args);
+  const [answer, exposed, ...contents] = await Promise.all([
     runtime.ensemble("target").server(name).status(),
-    openAmong(host, wanted),
+    findExposedSecrets(host, wanted),
     ...wanted.map(({ path }) => host.readFile(path)),
   ]);
-  const mode = modeOf(answer);
+  const mode = toServerMode(answer);
   const files = new Map<string, string>();
-  for (const [at, file] of wanted.entries()) {
-    const content = open.includes(file.path) ? undefined : contents[at];
-    if (content !== undefined) files.set(file.path, content.toString(encodingOf(file)));
+  for (const [index, file] of wanted.entries()) {
+    const content = exposed.includes(file.path) ? undefined : contents[index];
+    if (content !== undefined) files.set(file.path, content.toString(getFileEncoding(file)));
   }
   // A server that a move has disabled has a renamed myid, which is renamed back when the server is started.
   const myid = `${args.dataDir}/myid`;
@@ -80,12 +80,12 @@ async function observeServer(
 }
 
 /** Returns the paths of the files with secrets that other users can read. */
-export async function openAmong(host: Host, files: readonly ConfigFile[]): Promise<string[]> {
+export async function findExposedSecrets(host: Host, files: readonly ConfigFile[]): Promise<string[]> {
   const args = files.flatMap(({ path, mode }) => (mode === SECRET_MODE ? path : []));
   return args.length === 0 ? [] : host.query(findExposedFilesScript, { args });
 }
 
-function modeOf(answer: SrvrAnswer): ServerState["mode"] {
+function toServerMode(answer: SrvrAnswer): ServerState["mode"] {
   if (answer.kind === "notServing") return "no quorum";
   if (answer.kind === "refused") return "down";
   if (answer.kind !== "serving") return "no answer";

@@ -2,7 +2,7 @@
 import type { Problem } from "../../../engine/errors";
 import { splitFirstWord } from "../../../host/script";
 
-const WORDS: Readonly<Record<string, (path: string) => readonly [found: string, fix: string]>> = {
+const OBSTACLE_MESSAGES: Readonly<Record<string, (path: string) => readonly [found: string, fix: string]>> = {
   readOnly: (path) => [`${path} on a file system that is read-only`, "Choose another directory."],
   noexec: (path) => [`${path} on a file system that is mounted noexec`, "Choose another installDir."],
   inodes: (path) => [`fewer than 1000 free inodes for ${path}`, "Free some, or choose another directory."],
@@ -21,9 +21,9 @@ const WORDS: Readonly<Record<string, (path: string) => readonly [found: string, 
 };
 
 /** @param obstacles `KIND` or `KIND PATH`, as printed by scripts/inspect-host.sh */
-export function readObstacles(where: string, obstacles: readonly string[]): Problem[] {
+export function toObstacleProblems(where: string, obstacles: readonly string[]): Problem[] {
   return [...new Set(obstacles)].map(splitFirstWord).map(([kind, path]) => {
-    const [what = kind, fix = ""] = WORDS[kind]?.(path) ?? [];
+    const [what = kind, fix = ""] = OBSTACLE_MESSAGES[kind]?.(path) ?? [];
     return {
       code: "host-unfit",
       where,

@@ -12,15 +12,15 @@ import { removeStep } from "./remove";
 /** @param ensemble a view without the servers whose hosts are permanently gone */
 export function planRemoval(args: EnsembleArgs, ensemble: Ensemble, facts: EnsembleFacts): Plan {
   const isLeader = (name: string) => facts.leader?.name === name;
-  const stops = (leader: boolean): Stage => ({
+  const planStops = (leader: boolean): Stage => ({
     phase: "clean up",
     steps: ensemble.servers
       .filter(({ name }) => isLeader(name) === leader)
       .map((server) => stopStep(ensemble, server, { note: leader ? "leader" : undefined })),
   });
   const stages: Stage[] = [
-    stops(false),
-    stops(true),
+    planStops(false),
+    planStops(true),
     {
       phase: "clean up",
       steps: ensemble.servers.map(({ name }) => removeStep(args, name)),

@@ -1,31 +1,31 @@
 /** Inspects every host before ZooKeeper is installed on any. `check-preflight.ts` evaluates the facts. */
-import { namesOf } from "../../../arguments/hosts";
+import { listHostNames } from "../../../arguments/hosts";
 import type { Problem } from "../../../engine/errors";
 import { CommandFailed, HostUnreachable, Refusal } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
 import type { RuntimeContext } from "../definition/runtime";
-import { listenersOnPorts, type Listener } from "../../../host/sockets";
+import { findPortListeners, type Listener } from "../../../host/sockets";
 import type { Server } from "../../server/ensemble";
 import type { EnsembleArgs } from "../../config/args";
-import { homeOf } from "../../config/args";
+import { getReleaseDirectory } from "../../config/args";
 import { NO_LOG_PATTERN } from "../../protocol/files/file-name";
-import { checkFolders } from "./check-folders";
-import { lookAtJava, type JavaFacts } from "./java";
+import { checkInstallDirectories } from "./check-folders";
+import { inspectJava, type JavaFacts } from "./java";
 import { defineScript, splitFirstWord, type ScriptOutput } from "../../../host/script";
-import { allPortsOf } from "../../config/client-ports";
-import { clientPortsOf } from "../../server/ensemble-of";
-import { readObstacles } from "./obstacles";
-import { ifKnown } from "../../../engine/fact";
-import { allServersOn } from "../../discovery/process";
+import { listClientPorts } from "../../config/client-ports";
+import { getClientPorts } from "../../server/ensemble-of";
+import { toObstacleProblems } from "./obstacles";
+import { getKnownValue } from "../../../engine/fact";
+import { findAllServerProcesses } from "../../discovery/process";
 import { readRunningConfig } from "../../discovery/running-config";
 
 export interface HostFacts {
   readonly name: string;
   readonly unreachable?: string;
-  readonly seen?: SeenHost;
+  readonly seen?: ObservedHost;
 }
 
-export interface SeenHost extends JavaFacts {
+export interface ObservedHost extends JavaFacts {
   /** The listening process for each required port that is already in use. */
   readonly listeners: ReadonlyMap<number, Listener>;
   /** Free KiB on the disk of each directory. The directory need not exist yet. */
@@ -47,7 +47,7 @@ export interface SeenHost extends JavaFacts {
   /** The owner of each existing data path that does not belong to the servers' user. */
   readonly foreignFiles: ReadonlyMap<string, string>;
   /** Problems that make the directories unsafe to give to the servers' user, or unusable for a server. */
-  readonly folders?: readonly Problem[];
+  readonly directories?: readonly Problem[];
   /** Pids of running ZooKeeper servers, other than ours, that keep their data in dataDir or dataLogDir. */
   readonly dataUsers?: readonly number[];
   /** An unrelated ZooKeeper server that listens on the client port, with the number of znodes that it serves. */
@@ -69,8 +69,8 @@ const checkSharedDataScript = defineScript<{ dataDir: string; dataLogDir: string
   "scripts/check-shared-data.sh",
 ).returning((output) => output.has("shared"));
 
-export async function preflight(runtime: RuntimeContext, args: EnsembleArgs): Promise<HostFacts[]> {
-  return Promise.all(namesOf(args.hosts).map((name) => observeHost(runtime, args, name)));
+export async function inspectHosts(runtime: RuntimeContext, args: EnsembleArgs): Promise<HostFacts[]> {
+  return Promise.all(listHostNames(args.hosts).map((name) => observeHost(runtime, args, name)));
 }
 
 async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: string): Promise<HostFacts> {
@@ -82,7 +82,7 @@ async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: st
     const { clockMs, hasData, obstacles, ...seen } = await host.query(
       inspectHostScript,
       {
-        home: homeOf(args),
+        home: getReleaseDirectory(args),
         user: runAs,
         installDir,
         dataDir,
@@ -95,12 +95,12 @@ async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: st
     const clockOffsetMs = measureClockOffset(clockMs, askedAt, Date.now());
     const [listeners, java, unfit, dataUsers] = await Promise.all([
       // Only root can see which process uses a port, and a login without root is refused first anyway.
-      seen.isRoot ? portsTaken(host, args) : new Map<number, Listener>(),
-      lookAtJava(host, args),
-      seen.isRoot ? checkFolders(host, args) : [],
+      seen.isRoot ? findTakenPorts(host, args) : new Map<number, Listener>(),
+      inspectJava(host, args),
+      seen.isRoot ? checkInstallDirectories(host, args) : [],
       seen.isRoot && hasData ? findDataUsers(host, args) : [],
     ]);
-    const otherServer = await observeOther(server, args, listeners.get(server.endpoint.port));
+    const otherServer = await observeOtherServer(server, args, listeners.get(server.endpoint.port));
     return {
       name,
       seen: {
@@ -110,7 +110,7 @@ async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: st
         listeners,
         otherServer,
         dataUsers,
-        folders: [...unfit, ...readObstacles(name, obstacles)],
+        directories: [...unfit, ...toObstacleProblems(name, obstacles)],
       },
     };
   } catch (error) {
@@ -122,10 +122,10 @@ async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: st
 }
 
 /** Finds the listener on each of the ensemble's ports that is in use. */
-async function portsTaken(host: Host, args: EnsembleArgs): Promise<Map<number, Listener>> {
-  const taken = await listenersOnPorts(
+async function findTakenPorts(host: Host, args: EnsembleArgs): Promise<Map<number, Listener>> {
+  const taken = await findPortListeners(
     host,
-    portsOf(args).map(([, port]) => port),
+    listRequiredPorts(args).map(([, port]) => port),
   );
   // If several processes share a port, the first is kept.
   return new Map(taken.reverse().map((listener) => [listener.port, listener]));
@@ -133,9 +133,9 @@ async function portsTaken(host: Host, args: EnsembleArgs): Promise<Map<number, L
 
 /** Finds other servers that use the ensemble's data directories, on any port and even through links or volumes. */
 async function findDataUsers(host: Host, args: EnsembleArgs): Promise<number[]> {
-  const others = (await allServersOn(host)).filter((process) => !isOurs(args, process));
+  const others = (await findAllServerProcesses(host)).filter((process) => !isManagedServer(args, process));
   const pids = others.map(async (process) => {
-    const folders = ifKnown(await readRunningConfig(host, process))?.folders;
+    const folders = getKnownValue(await readRunningConfig(host, process))?.directories;
     if (!folders) return [];
     const sharesData = await host.query(checkSharedDataScript, {
       dataDir: args.dataDir,
@@ -147,24 +147,24 @@ async function findDataUsers(host: Host, args: EnsembleArgs): Promise<number[]> 
   return (await Promise.all(pids)).flat();
 }
 
-async function observeOther(
+async function observeOtherServer(
   server: Server,
   args: EnsembleArgs,
   listener: Listener | undefined,
-): Promise<SeenHost["otherServer"]> {
+): Promise<ObservedHost["otherServer"]> {
   const isServer = listener?.args.some((arg) => /^org\.apache\.zookeeper\.server\./.test(arg));
-  if (!listener || !isServer || isOurs(args, listener)) return undefined;
+  if (!listener || !isServer || isManagedServer(args, listener)) return undefined;
   const answer = await server.status({ quick: true });
   return { pid: listener.pid, znodes: answer.kind === "serving" ? answer.nodeCount : undefined };
 }
 
 function parseInspection(output: ScriptOutput) {
-  const pairs = (key: string) => output.all(key).map(splitFirstWord);
+  const readPairs = (key: string) => output.all(key).map(splitFirstWord);
   return {
     clockMs: Number(output.first("clock")),
     hasData: output.has("data"),
     obstacles: output.all("obstacle"),
-    freeKiB: new Map(pairs("free").map(([free, dir]) => [dir, Number(free)])),
+    freeKiB: new Map(readPairs("free").map(([free, dir]) => [dir, Number(free)])),
     memoryKiB: Number(output.first("memory")),
     isRoot: output.first("uid") === "0",
     missingTools: output.all("missing"),
@@ -173,7 +173,7 @@ function parseInspection(output: ScriptOutput) {
     unpacked: output.has("unpacked"),
     runsSystemd: output.has("systemd"),
     otherUnit: output.first("unit"),
-    foreignFiles: new Map(pairs("foreign").map(([owner, path]) => [path, owner])),
+    foreignFiles: new Map(readPairs("foreign").map(([owner, path]) => [path, owner])),
   };
 }
 
@@ -183,16 +183,16 @@ function measureClockOffset(clockMs: number, askedAt: number, answeredAt: number
 }
 
 /** Whether a process is the managed server, which is recognized by the path of its configuration. */
-export function isOurs(args: EnsembleArgs, listener: Listener): boolean {
-  const home = homeOf(args);
+export function isManagedServer(args: EnsembleArgs, listener: Listener): boolean {
+  const home = getReleaseDirectory(args);
   return listener.args.some((arg) => arg === `${home}/bin/../conf/zoo.cfg` || arg === `${home}/conf/zoo.cfg`);
 }
 
 /** The ports that the ensemble needs, each with the argument that sets it. */
-export function portsOf(args: EnsembleArgs): [string, number][] {
-  const own = clientPortsOf(args);
+export function listRequiredPorts(args: EnsembleArgs): [string, number][] {
+  const own = getClientPorts(args);
   const ports: [string, number][] = [
-    ...allPortsOf(own).map((port): [string, number] => [
+    ...listClientPorts(own).map((port): [string, number] => [
       port === own.tls?.securePort ? "zooCfg.secureClientPort" : "clientPort",
       port,
     ]),

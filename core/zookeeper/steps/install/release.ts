@@ -2,7 +2,7 @@
 import type { Host } from "../../../host/contract";
 import type { EnsembleArgs } from "../../config/args";
 
-export function archiveOf({ installDir, version }: EnsembleArgs): string {
+export function getArchivePath({ installDir, version }: EnsembleArgs): string {
   return `${installDir}/.apache-zookeeper-${version}-bin.tar.gz`;
 }
 

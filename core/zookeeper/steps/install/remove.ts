@@ -5,12 +5,12 @@
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
-import { homeOf, type EnsembleArgs } from "../../config/args";
+import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
 import { UNIT_PATH } from "../../config/config-files";
 import { defineInstallStep } from "./define";
-import { FOLDER_ARGUMENTS, REMOVED_NAMES } from "../../config/own-folders";
-import { filesOn } from "../../config/security-files";
-import { foreignAmong } from "../../security/check-own";
+import { DIRECTORY_ARGUMENTS, REMOVABLE_NAME_REGEXES } from "../../config/own-folders";
+import { listFilesForHost } from "../../config/security-files";
+import { findForeignFiles } from "../../security/check-own";
 import { defineScript } from "../../../host/script";
 
 const findMatchingScript = defineScript<{ args: readonly string[] }>(
@@ -32,25 +32,25 @@ const removeEmptyDirectoriesScript = defineScript<{ args: readonly string[] }>(
   "scripts/remove-empty-directories.sh",
 );
 
-interface Removed {
+interface Removal {
   /** Paths that are removed recursively. */
   readonly paths: readonly string[];
   /**
    * Directories from which only the entries that match `names` are removed. A directory that ends up empty is removed
    * too.
    */
-  readonly folders: readonly { readonly path: string; readonly names: readonly string[] }[];
+  readonly directories: readonly { readonly path: string; readonly names: readonly string[] }[];
 }
 
-function removedOf(installed: EnsembleArgs, name: string): Removed {
-  const folders = FOLDER_ARGUMENTS.map((one) => ({ path: installed[one], names: REMOVED_NAMES[one] }));
+function listRemovals(installed: EnsembleArgs, name: string): Removal {
+  const folders = DIRECTORY_ARGUMENTS.map((argument) => ({ path: installed[argument], names: REMOVABLE_NAME_REGEXES[argument] }));
   return {
     paths: [
-      homeOf(installed),
-      ...filesOn(installed.files, name).map(({ path }) => path),
+      getReleaseDirectory(installed),
+      ...listFilesForHost(installed.files, name).map(({ path }) => path),
       ...(installed.service === "systemd" ? [UNIT_PATH] : []),
     ],
-    folders: installed.removeData ? folders : [],
+    directories: installed.removeData ? folders : [],
   };
 }
 
@@ -63,23 +63,23 @@ export const remove = defineInstallStep({
   role: "cleanup",
   params: z.object({}),
   describe({ installed, hostName }) {
-    const removed = removedOf(installed, hostName);
-    const folders = [...new Set(removed.folders.map(({ path }) => path))];
+    const removed = listRemovals(installed, hostName);
+    const folders = [...new Set(removed.directories.map(({ path }) => path))];
     const data = folders.length > 0 ? `, and ZooKeeper's files in ${folders.join(", ")}` : "";
     return { action: `remove ${removed.paths.join(", ")}${data}` };
   },
   async observe({ host, installed }) {
-    const paths = await pathsOf(host, await ownOf(host, installed));
-    const left = (await host.query(findRemainingScript, { args: paths })).join(", ");
-    return { done: left === "", found: left === "" ? "nothing is left" : `${left} left` };
+    const paths = await expandRemovalPaths(host, await listOwnedRemovals(host, installed));
+    const remaining = (await host.query(findRemainingScript, { args: paths })).join(", ");
+    return { done: remaining === "", found: remaining === "" ? "nothing is left" : `${remaining} left` };
   },
   async apply({ host, installed }) {
-    const { paths, folders } = await ownOf(host, installed);
+    const { paths, directories: folders } = await listOwnedRemovals(host, installed);
     const unit = paths.includes(UNIT_PATH);
     if (unit) await host.exec(disableUnitScript, { unitPath: UNIT_PATH });
     await host.exec(
       removePathsScript,
-      { args: await pathsOf(host, { paths, folders }) },
+      { args: await expandRemovalPaths(host, { paths, directories: folders }) },
       { timeoutMs: 120_000 },
     );
     // The directories may be nested, so the longest path is removed first.
@@ -93,13 +93,13 @@ export const remove = defineInstallStep({
  * Lists what to remove, except the paths in `files` that belong to others. A failed update may have left such a path in
  * the arguments.
  */
-async function ownOf(host: Host, installed: EnsembleArgs): Promise<Removed> {
-  const { paths, folders } = removedOf(installed, host.name);
-  const foreign = await foreignAmong(host, installed);
-  return { paths: paths.filter((path) => !foreign.includes(path)), folders };
+async function listOwnedRemovals(host: Host, installed: EnsembleArgs): Promise<Removal> {
+  const { paths, directories: folders } = listRemovals(installed, host.name);
+  const foreign = await findForeignFiles(host, installed);
+  return { paths: paths.filter((path) => !foreign.includes(path)), directories: folders };
 }
 
-async function pathsOf(host: Host, { paths, folders }: Removed): Promise<string[]> {
+async function expandRemovalPaths(host: Host, { paths, directories: folders }: Removal): Promise<string[]> {
   const pairs = folders.flatMap(({ path, names }) => names.flatMap((name) => [path, name]));
   const found = pairs.length > 0 ? await host.query(findMatchingScript, { args: pairs }) : [];
   return [...new Set([...paths, ...found])];

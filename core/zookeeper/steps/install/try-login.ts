@@ -7,32 +7,32 @@
  * own client logs in with the host's certificate and either a password from the JAAS file or the host's keytab.
  */
 import { z } from "zod";
-import { namesOf } from "../../../arguments/hosts";
+import { listHostNames } from "../../../arguments/hosts";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineScript } from "../../../host/script";
-import { freePort } from "../../../host/sockets";
-import { homeOf, type EnsembleArgs } from "../../config/args";
-import { formatEntries, settingsOf } from "../../config/config-files";
-import { runsOnce } from "../definition/define-step";
+import { findFreePort } from "../../../host/sockets";
+import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
+import { formatEntries, getConfiguredSettings } from "../../config/config-files";
+import { alwaysApply } from "../definition/define-step";
 import { defineInstallStep } from "./define";
-import { isFlag, JAAS } from "../../config/settings";
+import { isJvmFlag, JAAS } from "../../config/settings";
 import {
   isTrusted,
-  mayBeClient,
+  allowsClientAuth,
   needsCertificate,
-  principalOf,
-  namesItsHost,
+  getPrincipal,
+  isPrincipalForHost,
 } from "../../security/check-own";
-import { configuredFor, readCredentials, tlsIn, type Credentials } from "../../security/credentials";
-import { formatJaas, isKerberos, usersOf, type LoginModule } from "../../security/jaas";
+import { toPlannedServerConfig, readCredentials, listTlsPrefixes, type Credentials } from "../../security/credentials";
+import { formatJaas, isKerberos, listDigestUsers, type LoginModule } from "../../security/jaas";
 import { splitPrincipal } from "../../security/keytab";
 
 /** Returns no steps if the ensemble's clients need neither a login nor TLS. */
 export function tryLoginSteps(installed: EnsembleArgs): Step[] {
-  const settings = settingsOf(installed);
-  if (!settings.has(JAAS) && !tlsIn(settings).includes("ssl")) return [];
-  return namesOf(installed.hosts).map((host) =>
+  const settings = getConfiguredSettings(installed);
+  if (!settings.has(JAAS) && !listTlsPrefixes(settings).includes("ssl")) return [];
+  return listHostNames(installed.hosts).map((host) =>
     tryLogin.step({ installed }, { id: `try a login on ${host}`, host, params: {} }),
   );
 }
@@ -58,20 +58,20 @@ export const tryLogin = defineInstallStep({
   describe: () => ({
     action: "try a client's login against a temporary server with the same settings",
   }),
-  observe: runsOnce("it works", "not tried yet"),
-  async apply({ host, installed, say }) {
-    const port = await freePort(host, SPARE_PORT);
-    const credentials = await readCredentials(configuredFor(host, installed));
-    const client = await clientOf(credentials);
+  observe: alwaysApply("it works", "not tried yet"),
+  async apply({ host, installed, log: say }) {
+    const port = await findFreePort(host, SPARE_PORT);
+    const credentials = await readCredentials(toPlannedServerConfig(host, installed));
+    const client = await buildTrialClient(credentials);
     if (credentials.tls.ssl && !client.usesTls)
       say("TLS is not tried: the server does not take its own certificate from a client");
-    const server = serverEntries(credentials, client.usesTls ? "secureClientPort" : "clientPort", port);
+    const server = buildServerConfig(credentials, client.usesTls ? "secureClientPort" : "clientPort", port);
     const files = [formatEntries(server), formatEntries(client.entries), client.jaas];
     const flags = installed.jvm.flags
       .flatMap((flag) => flag.split(/\s+/))
       .filter((flag) => /^(-D(?!com\.sun\.man)|--add-)/.test(flag));
     const params = {
-      home: homeOf(installed),
+      home: getReleaseDirectory(installed),
       user: installed.runAs,
       service: installed.service,
       endpoint: `${host.address}:${port}`,
@@ -95,14 +95,14 @@ export const tryLogin = defineInstallStep({
 });
 
 /** Builds the trial server's zoo.cfg from the real server's, without the membership, ports and directories. */
-function serverEntries(
+function buildServerConfig(
   { server: { settings, host } }: Credentials,
   portKey: string,
   port: number,
 ): Record<string, string> {
-  const isLeftOut =
+  const excludedKeys =
     /^(server\.|data(Log)?Dir|(secureC|c)lientPort|client\.portU|metricsProvider\.|autopurge\.|quorum\.auth|standaloneEnabled)/;
-  const kept = [...settings].filter(([key]) => !isFlag(key) && !isLeftOut.test(key));
+  const kept = [...settings].filter(([key]) => !isJvmFlag(key) && !excludedKeys.test(key));
   const own = {
     [portKey]: String(port),
     [`${portKey}Address`]: host.address,
@@ -112,7 +112,7 @@ function serverEntries(
   return { ...Object.fromEntries(kept), ...own };
 }
 
-interface Client {
+interface TrialClient {
   readonly usesTls: boolean;
   /** The client's `ZKClientConfig` properties. */
   readonly entries: Readonly<Record<string, string>>;
@@ -121,15 +121,15 @@ interface Client {
   readonly schemes: readonly string[];
 }
 
-async function clientOf({ server: { settings, host }, login, tls: { ssl } }: Credentials): Promise<Client> {
-  const showsOwn = ssl !== undefined && mayBeClient(ssl.own) && isTrusted(ssl.chain, ssl.trusted);
+async function buildTrialClient({ server: { settings, host }, login, tls: { ssl } }: Credentials): Promise<TrialClient> {
+  const presentsCertificate = ssl !== undefined && allowsClientAuth(ssl.own) && isTrusted(ssl.chain, ssl.trusted);
   const usesTls =
-    ssl !== undefined && isTrusted(ssl.chain, ssl.trusted) && (showsOwn || !needsCertificate(settings));
-  const module = login && clientModuleOf(login);
-  const isTaken = (key: string) =>
-    key === "fips-mode" || (/^ssl\.(?!quorum)/.test(key) && (showsOwn || !key.includes("keyStore")));
+    ssl !== undefined && isTrusted(ssl.chain, ssl.trusted) && (presentsCertificate || !needsCertificate(settings));
+  const module = login && buildClientLoginModule(login);
+  const isClientSetting = (key: string) =>
+    key === "fips-mode" || (/^ssl\.(?!quorum)/.test(key) && (presentsCertificate || !key.includes("keyStore")));
   const entries = {
-    ...Object.fromEntries([...settings].filter(([key]) => isTaken(key))),
+    ...Object.fromEntries([...settings].filter(([key]) => isClientSetting(key))),
     ...(usesTls && {
       "client.secure": "true",
       clientCnxnSocket: "org.apache.zookeeper.ClientCnxnSocketNetty",
@@ -141,9 +141,9 @@ async function clientOf({ server: { settings, host }, login, tls: { ssl } }: Cre
     // principal.
     ...(login &&
       isKerberos(login) &&
-      ((await namesItsHost(host, login))
-        ? { "sasl.client.username": splitPrincipal(principalOf(login)).service }
-        : { "server.principal": principalOf(login) })),
+      ((await isPrincipalForHost(host, login))
+        ? { "sasl.client.username": splitPrincipal(getPrincipal(login)).service }
+        : { "server.principal": getPrincipal(login) })),
   };
   return {
     usesTls,
@@ -153,9 +153,9 @@ async function clientOf({ server: { settings, host }, login, tls: { ssl } }: Cre
   };
 }
 
-function clientModuleOf(login: LoginModule): LoginModule | undefined {
+function buildClientLoginModule(login: LoginModule): LoginModule | undefined {
   if (isKerberos(login)) return { ...login, options: new Map([...login.options, ["isInitiator", "true"]]) };
-  const [[username, password = ""] = []] = usersOf(login);
+  const [[username, password = ""] = []] = listDigestUsers(login);
   return username === undefined
     ? undefined
     : { ...login, options: new Map(Object.entries({ username, password })) };

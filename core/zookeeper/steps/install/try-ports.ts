@@ -4,12 +4,12 @@
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { DialFailed, formatEndpoint, type Endpoint, type Host } from "../../../host/contract";
-import { listen } from "../../../host/listen";
+import { openTemporaryListeners } from "../../../host/listen";
 import type { EnsembleArgs } from "../../config/args";
-import { tryPort, type Dialled } from "../../protocol/try-port";
+import { probePort, type PortProbeResult } from "../../protocol/try-port";
 import type { Ensemble, Server } from "../../server/ensemble";
-import { portsOf } from "./preflight";
-import { allPortsOf } from "../../config/client-ports";
+import { listRequiredPorts } from "./preflight";
+import { listClientPorts } from "../../config/client-ports";
 
 export interface TriedPorts {
   readonly problems: readonly Problem[];
@@ -33,36 +33,36 @@ export async function tryPorts(
   { clients = [], listens = true }: Options = {},
 ): Promise<TriedPorts> {
   const { servers } = ensemble;
-  const ports = listens ? portsOf(args).map(([, port]) => port) : [];
-  const held = await Promise.all(listens ? servers.map(({ host }) => listen(host, ports)) : []);
+  const ports = listens ? listRequiredPorts(args).map(([, port]) => port) : [];
+  const held = await Promise.all(listens ? servers.map(({ host }) => openTemporaryListeners(host, ports)) : []);
   try {
-    const own = await Promise.all(servers.map((server, at) => checkOwn(server, held[at]?.ports ?? [])));
+    const own = await Promise.all(servers.map((server, index) => checkLocalPorts(server, held[index]?.ports ?? [])));
     const all = (
-      await Promise.all(servers.map((server) => statesOf(server, listens ? ports : allPortsOf(ensemble))))
+      await Promise.all(servers.map((server) => observePorts(server, listens ? ports : listClientPorts(ensemble))))
     ).flat();
-    const isPeers = ({ port }: Port) => port === args.peerPort || port === args.electionPort;
+    const isQuorumPort = ({ port }: PortState) => port === args.peerPort || port === args.electionPort;
     const tried = await Promise.all([
       ...clients.map(({ host, port: clientPort }) =>
-        tryFrom(
+        tryPortsFromHost(
           host,
           all.filter(({ port }) => port === clientPort),
-          notFromConsumer,
+          consumerCannotReachProblem,
         ),
       ),
       ...servers.map(({ host }) =>
-        tryFrom(
+        tryPortsFromHost(
           host,
-          all.filter((state) => isPeers(state) && state.server.name !== host.name),
-          notFromPeer,
+          all.filter((state) => isQuorumPort(state) && state.server.name !== host.name),
+          peerPortsClosedProblem,
         ),
       ),
     ]);
-    const deaf = servers
-      .filter((_, at) => listens && !held[at]?.ports)
+    const unableToListen = servers
+      .filter((_, index) => listens && !held[index]?.ports)
       .map(({ name }) => `${name}: ${CANNOT_LISTEN}`);
     return {
       problems: [...own.flat(), ...tried.flatMap(({ problems }) => problems)],
-      untried: [...deaf, ...tried.flatMap(({ untried }) => untried)],
+      untried: [...unableToListen, ...tried.flatMap(({ untried }) => untried)],
     };
   } finally {
     await Promise.all(held.map((listener) => listener.release()));
@@ -73,38 +73,38 @@ const CANNOT_LISTEN =
   "a firewall that rejects connections was not ruled out, since there is no perl or python to listen with";
 
 /** The state of a port as seen from its own host. Unreachable hosts are reported elsewhere. */
-interface Port {
+interface PortState {
   readonly server: Server;
   readonly port: number;
   readonly isOpen: boolean;
 }
 
-async function statesOf(server: Server, ports: readonly number[]): Promise<Port[]> {
-  const states = await Promise.all(ports.map((port) => tryPort({ host: server.host, port })));
-  return ports.flatMap((port, at) =>
-    states[at]?.kind === "untried" ? [] : { server, port, isOpen: states[at]?.kind === "open" },
+async function observePorts(server: Server, ports: readonly number[]): Promise<PortState[]> {
+  const states = await Promise.all(ports.map((port) => probePort({ host: server.host, port })));
+  return ports.flatMap((port, index) =>
+    states[index]?.kind === "untried" ? [] : { server, port, isOpen: states[index]?.kind === "open" },
   );
 }
 
-type Shut = readonly (Dialled & { readonly to: string })[];
+type FailedDials = readonly (PortProbeResult & { readonly to: string })[];
 
-async function tryFrom(
+async function tryPortsFromHost(
   host: Host,
-  ports: readonly Port[],
-  problemOf: (where: string, shut: Shut) => Problem,
+  ports: readonly PortState[],
+  toProblem: (where: string, failedDials: FailedDials) => Problem,
 ): Promise<TriedPorts> {
   const dials = await Promise.all(
     ports.map(async ({ server: { address }, port, isOpen }) => {
-      const { kind, reason } = await tryPort({ host, port, address });
+      const { kind, reason } = await probePort({ host, port, address });
       // If nothing listens on the port, a refused connection shows that the host is reachable.
       const isShut = kind === "refused" ? isOpen : kind === "unanswered" || kind === "failed";
       return { kind, reason, isShut, to: formatEndpoint({ host, port, address }) };
     }),
   );
-  const shut = dials.filter(({ isShut }) => isShut);
+  const failedDials = dials.filter(({ isShut }) => isShut);
   const untried = dials.find(({ kind }) => kind === "untried");
   return {
-    problems: shut.length > 0 ? [problemOf(host.name, shut)] : [],
+    problems: failedDials.length > 0 ? [toProblem(host.name, failedDials)] : [],
     untried: untried ? [`${host.name}: ${untried.reason}`] : [],
   };
 }
@@ -112,7 +112,7 @@ async function tryFrom(
 /**
  * Checks that a host's sshd can connect to the host's own ports, because this tool reaches a server through that sshd.
  */
-async function checkOwn({ host }: Server, ports: readonly number[]): Promise<Problem[]> {
+async function checkLocalPorts({ host }: Server, ports: readonly number[]): Promise<Problem[]> {
   const dials = ports.map(async (port) => {
     try {
       (await host.dial(port)).destroy();
@@ -124,32 +124,32 @@ async function checkOwn({ host }: Server, ports: readonly number[]): Promise<Pro
       ];
     }
   });
-  const shut = (await Promise.all(dials)).flat();
-  return shut.length > 0 ? [notFromOwnHost(host.name, shut)] : [];
+  const failedDials = (await Promise.all(dials)).flat();
+  return failedDials.length > 0 ? [ownPortsClosedProblem(host.name, failedDials)] : [];
 }
 
-function formatShut(shut: Shut): string {
-  const reasons = [...new Set(shut.map(({ reason }) => reason))].join("; ");
-  return `no connection to ${shut.map(({ to }) => to).join(", ")}: ${reasons}`;
+function formatFailedDials(failedDials: FailedDials): string {
+  const reasons = [...new Set(failedDials.map(({ reason }) => reason))].join("; ");
+  return `no connection to ${failedDials.map(({ to }) => to).join(", ")}: ${reasons}`;
 }
 
-const notFromConsumer = defineProblem("consumer-cannot-reach-target", (where: string, shut: Shut) => ({
+const consumerCannotReachProblem = defineProblem("consumer-cannot-reach-target", (where: string, failedDials: FailedDials) => ({
   where,
-  found: formatShut(shut),
+  found: formatFailedDials(failedDials),
   expected: "a connection to every server of the target: the consumer will use these names or addresses",
   fix: "Open the port for this host (firewall, security group), or correct the target's hosts.*.address.",
 }));
 
-const notFromPeer = defineProblem("peer-ports-closed", (where: string, shut: Shut) => ({
+const peerPortsClosedProblem = defineProblem("peer-ports-closed", (where: string, failedDials: FailedDials) => ({
   where,
-  found: formatShut(shut),
+  found: formatFailedDials(failedDials),
   expected: "peerPort and electionPort open between all new hosts, or they cannot keep a quorum",
   fix: "Open both for the other new hosts (firewall, security group), or correct hosts.*.address.",
 }));
 
-const notFromOwnHost = defineProblem("own-ports-closed", (where: string, shut: Shut) => ({
+const ownPortsClosedProblem = defineProblem("own-ports-closed", (where: string, failedDials: FailedDials) => ({
   where,
-  found: formatShut(shut),
+  found: formatFailedDials(failedDials),
   expected: "that the host reaches its own ports at its address, through sshd",
   fix: `Correct hosts.${where}.address, open the ports, or allow them in sshd_config (AllowTcpForwarding, PermitOpen).`,
 }));

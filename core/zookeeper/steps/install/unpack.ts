@@ -4,9 +4,9 @@
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { homeOf, type EnsembleArgs } from "../../config/args";
+import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
 import { defineInstallStep } from "./define";
-import { archiveOf, isUnpacked } from "./release";
+import { getArchivePath, isUnpacked } from "./release";
 import { defineScript } from "../../../host/script";
 
 const unpackScript = defineScript<{
@@ -25,15 +25,15 @@ export const unpack = defineInstallStep({
   kind: "zk.unpack",
   role: "prepare",
   params: z.object({}),
-  describe: ({ installed }) => ({ action: `unpack into ${homeOf(installed)}, run as ${installed.runAs}` }),
+  describe: ({ installed }) => ({ action: `unpack into ${getReleaseDirectory(installed)}, run as ${installed.runAs}` }),
   async observe({ host, installed }) {
-    const home = homeOf(installed);
+    const home = getReleaseDirectory(installed);
     const done = await isUnpacked(host, home);
     return { done, found: done ? `${home} is there` : `no ${home}` };
   },
   async apply({ host, installed, run }) {
     const { version, runAs } = installed;
-    const params = { archive: archiveOf(installed), home: homeOf(installed), version, user: runAs, run };
+    const params = { archive: getArchivePath(installed), home: getReleaseDirectory(installed), version, user: runAs, run };
     await host.exec(unpackScript, params, { timeoutMs: 120_000 });
   },
 });

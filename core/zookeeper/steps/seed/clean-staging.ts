@@ -2,11 +2,11 @@
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { defineMoveStep } from "../definition/define-step";
-import { exists } from "../../../host/exists";
-import { stagingOf, type MoveArgs, type MoveFacts } from "../definition/move";
+import { pathExists } from "../../../host/exists";
+import { locateStaging, type MoveArgs, type MoveFacts } from "../definition/move";
 import { removePath } from "../../../host/safe-paths";
 
-export function cleanStagingStep(move: MoveArgs, { compactOn }: MoveFacts): Step {
+export function cleanStagingStep(move: MoveArgs, { compactionHost: compactOn }: MoveFacts): Step {
   return cleanStaging.step(move, { host: compactOn, params: {} });
 }
 
@@ -17,12 +17,12 @@ export const cleanStaging = defineMoveStep({
   params: z.object({}),
   describe: () => ({ action: "remove staged files" }),
   async observe(context) {
-    const { host, folder } = stagingOf(context);
-    const isThere = await exists(host, folder);
+    const { host, folder } = locateStaging(context);
+    const isThere = await pathExists(host, folder);
     return { done: !isThere, found: isThere ? "staged files" : "nothing staged" };
   },
   async apply(context) {
-    const { host, folder } = stagingOf(context);
+    const { host, folder } = locateStaging(context);
     await removePath(host, folder);
   },
 });

@@ -5,12 +5,12 @@
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { defineMoveStep } from "../definition/define-step";
-import { stagingOf, targetOf, type MoveArgs, type MoveFacts } from "../definition/move";
-import { compactedSnapshot, compactOffline } from "./offline-start";
+import { locateStaging, getTarget, type MoveArgs, type MoveFacts } from "../definition/move";
+import { findCompactedSnapshot, compactOffline } from "./offline-start";
 import { fileNameParam } from "../definition/params";
 import { stage } from "./stage";
 
-export function compactStep(move: MoveArgs, { compactOn }: MoveFacts): Step {
+export function compactStep(move: MoveArgs, { compactionHost: compactOn }: MoveFacts): Step {
   const juteMaxBuffer = Math.max(move.from.juteMaxBuffer, move.to.juteMaxBuffer, 64 << 20);
   return compact.step(move, { host: compactOn, params: { juteMaxBuffer } });
 }
@@ -24,18 +24,18 @@ export const compact = defineMoveStep({
   /** The name of the compacted snapshot in the staging directory. */
   result: z.object({ name: fileNameParam }),
   describe: (move) => ({
-    action: `compact the files into one snapshot with ZooKeeper ${targetOf(move).version}, offline`,
+    action: `compact the files into one snapshot with ZooKeeper ${getTarget(move).version}, offline`,
   }),
   async observe(context) {
-    const { host, folder } = stagingOf(context);
+    const { host, folder } = locateStaging(context);
     const name = context.applied
-      ? await compactedSnapshot(host, folder, BigInt(context.result(stage).lastZxid))
+      ? await findCompactedSnapshot(host, folder, BigInt(context.result(stage).lastZxid))
       : undefined;
     return { done: name !== undefined, found: name ?? "not compacted" };
   },
   async apply(context) {
-    const { host, folder } = stagingOf(context);
-    const { managed } = targetOf(context);
+    const { host, folder } = locateStaging(context);
+    const { managed } = getTarget(context);
     if (!managed) throw new Error("a target that this package did not install");
     const { lastZxid, trustEmpty, settings } = context.result(stage);
     const set = { folder, trustEmpty, settings, lastZxid: BigInt(lastZxid) };

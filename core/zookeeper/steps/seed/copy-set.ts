@@ -8,27 +8,27 @@ import type { Host } from "../../../host/contract";
 import type { FileSet } from "../../protocol/files/choose-set";
 import type { TreeSummary } from "../../protocol/files/tree-summary";
 import { OpCode } from "../../protocol/files/txn-types";
-import { type Folders, dataFilePath } from "../../server/data/data-directory";
-import type { JudgedFiles } from "../../server/data/judge-files";
-import { judgeServer, requireSet } from "../../server/data/judge-files";
+import { type DataDirectories, getDataFilePath } from "../../server/data/data-directory";
+import type { InspectedFiles } from "../../server/data/judge-files";
+import { inspectDataFiles, requireUsableSet } from "../../server/data/judge-files";
 import { stopOfflineScript } from "./offline-start";
 import type { ServerLimits } from "./unfit";
-import { checkUnfit } from "./unfit";
-import { metered } from "../../../engine/progress";
+import { checkTreeLoadable } from "./unfit";
+import { reportThroughput } from "../../../engine/progress";
 import { removePath } from "../../../host/safe-paths";
 import { defineScript } from "../../../host/script";
 
 export interface Staging {
   /** The donor's host. */
   readonly from: Host;
-  readonly folders: Folders;
+  readonly directories: DataDirectories;
   /** The compaction host. `folder` is its staging directory. */
   readonly on: Host;
   readonly folder: string;
   /** See `Listing.isEmptyTree`. @default false */
   readonly isEmptyTree?: boolean;
   /** Receives progress lines. @default progress is discarded */
-  readonly say?: (line: string) => void;
+  readonly log?: (line: string) => void;
 }
 
 /** The copied files, and the position at which to resume reading the donor's last log. */
@@ -41,63 +41,63 @@ export interface CopiedSet {
 }
 
 /** @throws Refusal if the files do not form a complete tree, or if the destination could not load the tree */
-export async function copySet(
+export async function copyFileSet(
   staging: Staging,
   to: { readonly where: string; readonly limits: ServerLimits },
 ): Promise<CopiedSet> {
-  const listing = await copyJudged(staging);
-  const set = requireSet({ ...listing, isEmptyTree: staging.isEmptyTree });
-  const unfit = listing.tree ? checkUnfit(to.where, to.limits, listing.tree) : [];
+  const listing = await copyAndValidate(staging);
+  const set = requireUsableSet({ ...listing, isEmptyTree: staging.isEmptyTree });
+  const unfit = listing.tree ? checkTreeLoadable(to.where, to.limits, listing.tree) : [];
   if (unfit.length > 0) throw new Refusal(unfit);
-  await leaveTheSet(staging, set, listing);
+  await trimStagedFiles(staging, set, listing);
   const log = set.logs[set.logs.length - 1]?.name;
   const offset = listing.logs.find(({ name }) => name === log)?.verdict.lastOffset;
   const last = log === undefined || offset === undefined ? undefined : { log, offset };
-  return { set, last, settings: settingsFor(set, listing.tree) };
+  return { set, last, settings: selectTtlSettings(set, listing.tree) };
 }
 
 /**
  * Enables TTL support only if the set has TTL znodes. Servers need the setting to recognize such znodes, but with it
  * they misread the TTL-like session ids that servers before 3.4.6 issue (ZOOKEEPER-1622). No set contains both.
  */
-function settingsFor(set: FileSet, tree: TreeSummary | undefined): string[] {
-  const of353 = (tree?.ttls353.count ?? 0) > 0;
-  const hasTtls = of353 || (tree?.ttls.count ?? 0) > 0 || set.types.includes(OpCode.createTTL);
-  return [...(hasTtls ? [TTL_SETTINGS.any] : []), ...(of353 ? [TTL_SETTINGS.of353] : [])];
+function selectTtlSettings(set: FileSet, tree: TreeSummary | undefined): string[] {
+  const has353Ttls = (tree?.ttls353.count ?? 0) > 0;
+  const hasTtls = has353Ttls || (tree?.ttls.count ?? 0) > 0 || set.types.includes(OpCode.createTTL);
+  return [...(hasTtls ? [TTL_SETTINGS.any] : []), ...(has353Ttls ? [TTL_SETTINGS.of353] : [])];
 }
 
 /** All lines of zoo.cfg that a set may need. */
 export const TTL_SETTINGS = { any: "extendedTypesEnabled=true", of353: "emulate353TTLNodes=true" };
 
 /** Kills any offline server that is still running in the staging directory, and removes the directory. */
-export async function removeStaged(on: Host, folder: string): Promise<void> {
+export async function removeStagedFiles(on: Host, folder: string): Promise<void> {
   await on.exec(stopOfflineScript, { folder });
   await removePath(on, folder);
 }
 
-const TRIES = 3;
+const MAX_COPY_ATTEMPTS = 3;
 
 /**
  * Copies and validates the files, retrying if the snapshot is ahead of the logs. A leader applies a write once a quorum
  * of the others has synced it, possibly before its own log is synced, and a snapshot taken at that moment would not
  * compact into one exact state.
  */
-async function copyJudged({
+async function copyAndValidate({
   from,
-  folders,
+  directories: folders,
   on,
   folder,
-  say = () => undefined,
-}: Staging): Promise<JudgedFiles> {
-  for (let left = TRIES; ; left--) {
-    await removeStaged(on, folder);
+  log: say = () => undefined,
+}: Staging): Promise<InspectedFiles> {
+  for (let attemptsLeft = MAX_COPY_ATTEMPTS; ; attemptsLeft--) {
+    await removeStagedFiles(on, folder);
     await on.exec(createStagingScript, { folder });
-    const listing = await judgeServer(from, folders, async (kind, file, bytes) => {
-      await on.writeStream(stagedPath(folder, kind, file.name), metered(bytes, file, say), { mode: "0600" });
+    const listing = await inspectDataFiles(from, folders, async (kind, file, bytes) => {
+      await on.writeStream(getStagedPath(folder, kind, file.name), reportThroughput(bytes, file, say), { mode: "0600" });
     });
     const logged = listing.logs.map(({ verdict }) => verdict.lastZxid ?? 0n);
     const ahead = (listing.tree?.maxZxid ?? 0n) > logged.reduce((a, b) => (a > b ? a : b), 0n);
-    if (!ahead || left === 1) return listing;
+    if (!ahead || attemptsLeft === 1) return listing;
   }
 }
 
@@ -106,15 +106,15 @@ async function copyJudged({
  * were complete. Truncates each log after its last good record, and the snapshot after its tree, because whether a
  * server can read the snapshot's trailer depends on its settings.
  */
-async function leaveTheSet({ on, folder }: Staging, set: FileSet, listing: JudgedFiles): Promise<void> {
+async function trimStagedFiles({ on, folder }: Staging, set: FileSet, listing: InspectedFiles): Promise<void> {
   const used = new Map([
     ...(set.snapshot ? [[set.snapshot.name, set.snapshot.treeBytes] as const] : []),
     ...set.logs.map((log) => [log.name, log.usedBytes] as const),
   ]);
-  const end = (kind: "snapshot" | "log") => (file: { readonly name: string }) =>
-    [stagedPath(folder, kind, file.name), String(used.get(file.name) ?? -1)] as const;
+  const toTruncation = (kind: "snapshot" | "log") => (file: { readonly name: string }) =>
+    [getStagedPath(folder, kind, file.name), String(used.get(file.name) ?? -1)] as const;
   // If a snapshot exists both compressed and uncompressed, the one that was read last is staged.
-  const ends = new Map([...listing.snapshots.map(end("snapshot")), ...listing.logs.map(end("log"))]);
+  const ends = new Map([...listing.snapshots.map(toTruncation("snapshot")), ...listing.logs.map(toTruncation("log"))]);
   await on.exec(truncateFilesScript, { args: [...ends].flat() });
 }
 
@@ -122,7 +122,7 @@ export const createStagingScript = defineScript<{ folder: string }>(__dirname, "
 export const truncateFilesScript = defineScript<{ args: string[] }>(__dirname, "scripts/truncate-files.sh");
 
 /** Staged files are uncompressed, so their names have no .gz or .snappy. */
-function stagedPath(folder: string, kind: "snapshot" | "log", name: string): string {
+function getStagedPath(folder: string, kind: "snapshot" | "log", name: string): string {
   const plain = name.replace(/\.(gz|snappy)$/, "");
-  return dataFilePath(`${folder}/${kind === "snapshot" ? "data" : "log"}`, plain);
+  return getDataFilePath(`${folder}/${kind === "snapshot" ? "data" : "log"}`, plain);
 }

@@ -13,28 +13,28 @@ import type { Observation, Step } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
 import { defineMoveStep, zxidParam } from "../definition/define-step";
 import type { Ensemble } from "../../server/ensemble";
-import { refitSnapshot } from "../../protocol/files/refit-snapshot";
-import { epochOf } from "../../protocol/files/zxid-order";
-import { hasExpiring } from "../../protocol/files/tree-summary";
-import { extendTimeout, FIRST_SESSION_MS } from "../../protocol/timeouts";
+import { rewriteSnapshot } from "../../protocol/files/refit-snapshot";
+import { getEpoch } from "../../protocol/files/zxid-order";
+import { hasExpiringZnodes } from "../../protocol/files/tree-summary";
+import { extendTimeout, SEEDED_SESSION_EXTENSION_MS } from "../../protocol/timeouts";
 import { compact } from "./compact";
-import { follows, hostsOf, stagingOf, type MoveArgs, type MoveFacts } from "../definition/move";
-import { compactedPath } from "./offline-start";
-import { fileNameParam, limitsParam, namesParam, treeSums } from "../definition/params";
+import { isLiveMove, getServerHosts, locateStaging, type MoveArgs, type MoveFacts } from "../definition/move";
+import { getCompactedPath } from "./offline-start";
+import { fileNameParam, limitsParam, namesParam, treeSumsSchema } from "../definition/params";
 import { stage } from "./stage";
-import { checkUnfit, kindsDeletedBy, limitsOf, checkAddressAcls } from "./unfit";
-import { writeToEach } from "../../server/data/write-to-each";
-import { metered } from "../../../engine/progress";
+import { checkTreeLoadable, listUnsupportedKinds, getServerLimits, checkAddressAcls } from "./unfit";
+import { writeToServers } from "../../server/data/write-to-each";
+import { reportThroughput } from "../../../engine/progress";
 import { defineScript } from "../../../host/script";
 
 export function distributeStep(
   move: MoveArgs,
-  { compactOn, reachableTo: servers, membership }: MoveFacts,
+  { compactionHost: compactOn, reachableTo: servers, membership }: MoveFacts,
 ): Step {
-  const limits = limitsOf(move.to, move.acceptDataLoss);
+  const limits = getServerLimits(move.to, move.acceptDataLoss);
   return distribute.step(move, {
     host: compactOn,
-    params: { servers, limits, membership, follows: follows(move) },
+    params: { servers, limits, membership, isReplicating: isLiveMove(move) },
   });
 }
 
@@ -50,9 +50,9 @@ export const distribute = defineMoveStep({
      * arguments instead.
      */
     membership: z.string().optional(),
-    follows: z.boolean(),
+    isReplicating: z.boolean(),
   }),
-  result: treeSums.extend({
+  result: treeSumsSchema.extend({
     /** The snapshot's file name. */
     name: fileNameParam,
     sha256: z.string(),
@@ -67,33 +67,33 @@ export const distribute = defineMoveStep({
   }),
   describe: ({ params }) => ({ action: `distribute it to ${params.servers.join(", ")}` }),
   observe: async ({ applied, to, params }) =>
-    applied ? isDistributed(to.only(params.servers)) : { done: false, found: "not distributed" },
+    applied ? observeDistributed(to.only(params.servers)) : { done: false, found: "not distributed" },
   async apply(context) {
-    const { to, params, result, say } = context;
+    const { to, params, result, log: say } = context;
     const { limits } = params;
-    const { host, folder } = stagingOf(context);
-    const path = compactedPath(folder, result(compact).name);
+    const { host, folder } = locateStaging(context);
+    const path = getCompactedPath(folder, result(compact).name);
     const [bytes, size] = await Promise.all([host.readStream(path), host.run(["stat", "-c", "%s", path])]);
     const file = { name: result(compact).name, total: Number(size.stdout) };
-    const refit = refitSnapshot(path, metered(bytes as AsyncIterable<Buffer>, file, say), {
-      asPersistent: limits.acceptDataLoss ? kindsDeletedBy(limits) : undefined,
+    const refit = rewriteSnapshot(path, reportThroughput(bytes as AsyncIterable<Buffer>, file, say), {
+      asPersistent: limits.acceptDataLoss ? listUnsupportedKinds(limits) : undefined,
       membership: to.side === "target" ? to.membership : params.membership,
-      mapSessionTimeout: params.follows ? (ms) => extendTimeout(ms, FIRST_SESSION_MS) : undefined,
+      mapSessionTimeout: params.isReplicating ? (ms) => extendTimeout(ms, SEEDED_SESSION_EXTENSION_MS) : undefined,
     });
     const zxid = BigInt(result(stage).lastZxid);
     const name = `snapshot.${zxid.toString(16)}`;
-    const hosts = hostsOf(to, params.servers);
-    const sha256 = await writeToEach(hosts, { folder: to.dataDir, name }, refit.bytes);
-    if (params.follows) await beginEpoch(hosts, to.dataDir, epochOf(zxid) + EPOCHS_AHEAD);
+    const hosts = getServerHosts(to, params.servers);
+    const sha256 = await writeToServers(hosts, { folder: to.dataDir, name }, refit.bytes);
+    if (params.isReplicating) await writeEpochFiles(hosts, to.dataDir, getEpoch(zxid) + EPOCHS_AHEAD);
     const { written, madePersistent, membershipBefore } = refit.result();
     const problems = [
-      ...checkUnfit(params.servers.join(","), limits, written),
-      ...(params.follows && to.mayForward && to.side === "target" ? checkAddressAcls(path, written) : []),
+      ...checkTreeLoadable(params.servers.join(","), limits, written),
+      ...(params.isReplicating && to.mayForward && to.side === "target" ? checkAddressAcls(path, written) : []),
     ];
     if (problems.length > 0) throw new Refusal(problems);
     const { znodes, dataBytes, digest, aclDigest, sessions } = written;
     const ephemerals = written.ephemerals.count;
-    const fate = params.follows ? "live on" : "end";
+    const fate = params.isReplicating ? "live on" : "end";
     say(`${znodes} znodes, ${dataBytes} bytes; ${ephemerals} ephemerals ${fate} with their sessions`);
     if (madePersistent > 0)
       say(`${madePersistent} container and TTL znodes were made persistent, as accepted`);
@@ -103,7 +103,7 @@ export const distribute = defineMoveStep({
       sha256,
       zxid: zxid.toString(),
       ...sums,
-      hasExpiring: hasExpiring(written) || undefined,
+      hasExpiring: hasExpiringZnodes(written) || undefined,
       membershipBefore,
     };
   },
@@ -113,14 +113,14 @@ export const distribute = defineMoveStep({
 const EPOCHS_AHEAD = 1000n;
 
 /** Writes the epoch files, from which a server takes its epoch unless they are behind its snapshot (`QuorumPeer`). */
-async function beginEpoch(hosts: readonly Host[], dataDir: string, epoch: bigint): Promise<void> {
+async function writeEpochFiles(hosts: readonly Host[], dataDir: string, epoch: bigint): Promise<void> {
   for (const name of ["acceptedEpoch", "currentEpoch"]) {
-    await writeToEach(hosts, { folder: dataDir, name }, Readable.from([Buffer.from(String(epoch))]));
+    await writeToServers(hosts, { folder: dataDir, name }, Readable.from([Buffer.from(String(epoch))]));
   }
 }
 
 /** Checks that every server holds exactly one snapshot and no log. */
-async function isDistributed({ servers, dataDir, dataLogDir }: Ensemble): Promise<Observation<never>> {
+async function observeDistributed({ servers, dataDir, dataLogDir }: Ensemble): Promise<Observation<never>> {
   const folders = [...new Set([dataDir, dataLogDir])];
   const counts = await Promise.all(
     servers.map(async ({ name, host }) => {

@@ -10,10 +10,10 @@
  */
 import { MigrationError } from "../../../engine/errors";
 import type { Host, Script } from "../../../host/contract";
-import { freePort } from "../../../host/sockets";
-import { parseFileName, showZxid, zxidOf } from "../../protocol/files/file-name";
+import { findFreePort } from "../../../host/sockets";
+import { parseFileName, formatZxid, parseFileZxid } from "../../protocol/files/file-name";
 import { defineScript } from "../../../host/script";
-import { dataFilePath } from "../../server/data/data-directory";
+import { getDataFilePath } from "../../server/data/data-directory";
 
 export interface OfflineStart {
   /** The staging directory. */
@@ -40,7 +40,7 @@ export async function compactOffline(host: Host, options: OfflineStart): Promise
   const { folder, home, runAs: user, maxHeap, juteMaxBuffer, lastZxid } = options;
   // An interrupted run may have left its server running on the same files.
   await host.exec(stopOfflineScript, { folder });
-  const port = await freePort(host, 20_000 + (process.pid % 20_000));
+  const port = await findFreePort(host, 20_000 + (process.pid % 20_000));
   // From here on, the directory belongs to the server's user, so only that user writes to it.
   await host.exec(chownStagingScript, { folder, user });
   const [trustEmpty, settings] = [String(options.trustEmpty), options.settings.join("\n")];
@@ -51,30 +51,30 @@ export async function compactOffline(host: Host, options: OfflineStart): Promise
   );
   const isCompacted = await host.query(awaitSnapshotScript, { folder }, { timeoutMs: COMPACT_TIMEOUT_MS });
   await host.exec(stopOfflineScript, { folder });
-  const name = await compactedSnapshot(host, folder, lastZxid);
+  const name = await findCompactedSnapshot(host, folder, lastZxid);
   if (isCompacted && name) return name;
   const errors = await host.query(showOfflineErrorsScript, { user, folder });
   throw new MigrationError(
     "compaction-failed",
-    `${host.name}: the offline start did not compact the files up to zxid ${showZxid(lastZxid)}: ${errors}`,
+    `${host.name}: the offline start did not compact the files up to zxid ${formatZxid(lastZxid)}: ${errors}`,
   );
 }
 
 /** Returns the name of the snapshot at exactly `lastZxid`, if it exists. */
-export async function compactedSnapshot(
+export async function findCompactedSnapshot(
   host: Host,
   folder: string,
   lastZxid: bigint,
 ): Promise<string | undefined> {
   const names = await host.query(listStagedSnapshotsScript, { folder });
-  return names.find((name) => parseFileName(name)?.kind === "snapshot" && zxidOf(name) === lastZxid);
+  return names.find((name) => parseFileName(name)?.kind === "snapshot" && parseFileZxid(name) === lastZxid);
 }
 
-export function compactedPath(folder: string, name: string): string {
-  return dataFilePath(`${folder}/data`, name);
+export function getCompactedPath(folder: string, name: string): string {
+  return getDataFilePath(`${folder}/data`, name);
 }
 
-type InFolder = { readonly folder: string };
+type StagingParams = { readonly folder: string };
 type StartParams = Pick<OfflineStart, "folder" | "home" | "maxHeap" | "juteMaxBuffer"> & {
   /** `true` or `false`, as Java reads it. */
   readonly trustEmpty: string;
@@ -82,21 +82,21 @@ type StartParams = Pick<OfflineStart, "folder" | "home" | "maxHeap" | "juteMaxBu
   readonly settings: string;
 };
 
-export const chownStagingScript = defineScript<InFolder & { user: string }>(
+export const chownStagingScript = defineScript<StagingParams & { user: string }>(
   __dirname,
   "scripts/chown-staging.sh",
 );
 export const startOfflineScript = runAsUser(defineScript<StartParams>(__dirname, "scripts/start-offline.sh"));
-export const awaitSnapshotScript = defineScript<InFolder>(__dirname, "scripts/await-snapshot.sh").returning(
+export const awaitSnapshotScript = defineScript<StagingParams>(__dirname, "scripts/await-snapshot.sh").returning(
   (output) => output.has("compacted"),
 );
-export const stopOfflineScript = defineScript<InFolder>(__dirname, "scripts/stop-offline.sh");
-export const listStagedSnapshotsScript = defineScript<InFolder>(
+export const stopOfflineScript = defineScript<StagingParams>(__dirname, "scripts/stop-offline.sh");
+export const listStagedSnapshotsScript = defineScript<StagingParams>(
   __dirname,
   "scripts/list-staged-snapshots.sh",
 ).returning((output) => output.all("name"));
 const showOfflineErrorsScript = runAsUser(
-  defineScript<InFolder>(__dirname, "scripts/show-offline-errors.sh").returning(({ stdout }) =>
+  defineScript<StagingParams>(__dirname, "scripts/show-offline-errors.sh").returning(({ stdout }) =>
     stdout.trim(),
   ),
 );

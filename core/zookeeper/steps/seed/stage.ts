@@ -5,11 +5,11 @@
 import { z } from "zod";
 import { HostUnreachable } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineMoveStep, nameParam, runsOnce, versionParam, zxidParam } from "../definition/define-step";
-import { copySet, removeStaged, TTL_SETTINGS } from "./copy-set";
-import { stagingOf, type MoveArgs, type MoveFacts } from "../definition/move";
+import { defineMoveStep, nameParam, alwaysApply, versionParam, zxidParam } from "../definition/define-step";
+import { copyFileSet, removeStagedFiles, TTL_SETTINGS } from "./copy-set";
+import { locateStaging, type MoveArgs, type MoveFacts } from "../definition/move";
 import { fileNameParam, limitsParam, namesParam } from "../definition/params";
-import { limitsOf } from "./unfit";
+import { getServerLimits } from "./unfit";
 import { ensureEmptyTreeIsLogged } from "../../server/unwritten";
 
 const traitsParam = z.object({
@@ -18,12 +18,12 @@ const traitsParam = z.object({
   extendedTypes: z.boolean(),
 });
 
-export function stageStep(move: MoveArgs, { donor, compactOn, reachableTo: servers }: MoveFacts): Step {
+export function stageStep(move: MoveArgs, { donor, compactionHost: compactOn, reachableTo: servers }: MoveFacts): Step {
   const { version, juteMaxBuffer, extendedTypes } = move.from;
   const fromTraits = { version, juteMaxBuffer, extendedTypes };
   return stage.step(move, {
     host: compactOn,
-    params: { donor, servers, limits: limitsOf(move.to, move.acceptDataLoss), fromTraits },
+    params: { donor, servers, limits: getServerLimits(move.to, move.acceptDataLoss), fromTraits },
   });
 }
 
@@ -54,21 +54,21 @@ export const stage = defineMoveStep({
     action: `stage the newest snapshot and the logs of ${params.donor} while it serves, and check them`,
     undo: "remove staged files",
   }),
-  observe: runsOnce("staged", "not staged yet"),
+  observe: alwaysApply("staged", "not staged yet"),
   async apply(context) {
-    const { from, params, say } = context;
-    const { host: on, folder } = stagingOf(context);
+    const { from, params, log: say } = context;
+    const { host: on, folder } = locateStaging(context);
     const donor = from.server(params.donor);
     const isEmptyTree = await ensureEmptyTreeIsLogged(donor);
-    const staging = { from: donor.host, folders: from, on, folder, isEmptyTree, say };
-    const { set, last, settings } = await copySet(staging, {
+    const staging = { from: donor.host, directories: from, on, folder, isEmptyTree, log: say };
+    const { set, last, settings } = await copyFileSet(staging, {
       where: params.servers.join(","),
       limits: params.limits,
     });
     for (const note of set.notes) say(note);
     return { lastZxid: set.lastZxid.toString(), trustEmpty: set.trustEmpty, settings, last };
   },
-  undo: (context) => removeStaged(context.host, stagingOf(context).folder),
+  undo: (context) => removeStagedFiles(context.host, locateStaging(context).folder),
   // Only a directory is left behind, and removing it is deferred.
   canSkipUndo: async (_context, failure) => failure instanceof HostUnreachable,
 });

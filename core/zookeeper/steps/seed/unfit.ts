@@ -5,7 +5,7 @@
  * After the fence, only the few transactions since staging are checked.
  */
 import type { Problem } from "../../../engine/errors";
-import { type EnsembleTraits, knowsContainers } from "../../server/ensemble";
+import { type EnsembleTraits, hasContainerSupport } from "../../server/ensemble";
 import type { WrittenTail } from "../../protocol/files/tail-writer";
 import type { Sample, TreeSummary } from "../../protocol/files/tree-summary";
 import { OpCode, UNKNOWN_TO_34 } from "../../protocol/files/txn-types";
@@ -22,16 +22,16 @@ export interface ServerLimits {
   readonly acceptDataLoss: boolean;
 }
 
-export function limitsOf(traits: EnsembleTraits, acceptDataLoss: boolean): ServerLimits {
+export function getServerLimits(traits: EnsembleTraits, acceptDataLoss: boolean): ServerLimits {
   const { juteMaxBuffer, extendedTypes } = traits;
-  return { juteMaxBuffer, extendedTypes, containers: knowsContainers(traits), acceptDataLoss };
+  return { juteMaxBuffer, extendedTypes, containers: hasContainerSupport(traits), acceptDataLoss };
 }
 
 /**
  * Lists the kinds of znodes that the servers do not support or have not enabled, and would delete as ephemerals of dead
  * sessions.
  */
-export function kindsDeletedBy({ containers, extendedTypes }: ServerLimits): ReadonlySet<ZnodeKind> {
+export function listUnsupportedKinds({ containers, extendedTypes }: ServerLimits): ReadonlySet<ZnodeKind> {
   return new Set<ZnodeKind>([
     ...(containers ? [] : (["container"] as const)),
     ...(extendedTypes ? [] : (["ttl", "ttl353"] as const)),
@@ -42,8 +42,8 @@ export function kindsDeletedBy({ containers, extendedTypes }: ServerLimits): Rea
  * Lists the transaction types that must be rewritten for these servers: unsupported types, types whose znodes the
  * servers would delete, and `reconfig`, which applies to the other ensemble.
  */
-export function unknownTypes(limits: ServerLimits): ReadonlySet<number> {
-  const deleted = kindsDeletedBy(limits);
+export function listUnsupportedTxnTypes(limits: ServerLimits): ReadonlySet<number> {
+  const deleted = listUnsupportedKinds(limits);
   return new Set([
     OpCode.reconfig,
     ...(limits.containers ? [] : UNKNOWN_TO_34),
@@ -52,10 +52,10 @@ export function unknownTypes(limits: ServerLimits): ReadonlySet<number> {
 }
 
 /** @param where the servers that are to load the tree, for the message */
-export function checkUnfit(where: string, limits: ServerLimits, tree: TreeSummary): Problem[] {
+export function checkTreeLoadable(where: string, limits: ServerLimits, tree: TreeSummary): Problem[] {
   return [
-    ...checkLargest(where, limits, { what: "a znode", ...tree.largest }),
-    ...checkDeleted(where, limits, [
+    ...checkRecordSize(where, limits, { what: "a znode", ...tree.largest }),
+    ...checkUnsupportedKinds(where, limits, [
       ["container", "container", tree.containers],
       ["ttl", "TTL", tree.ttls],
       ["ttl353", "TTL (of 3.5.3)", tree.ttls353],
@@ -64,17 +64,17 @@ export function checkUnfit(where: string, limits: ServerLimits, tree: TreeSummar
 }
 
 /** Like {@link checkTreeLoadable}, for the transactions since staging. */
-export function checkTail(where: string, limits: ServerLimits, { largest, created }: WrittenTail): Problem[] {
+export function checkTailLoadable(where: string, limits: ServerLimits, { largest, created }: WrittenTail): Problem[] {
   return [
-    ...checkLargest(where, limits, { what: "a transaction", ...largest }),
-    ...checkDeleted(where, limits, [
+    ...checkRecordSize(where, limits, { what: "a transaction", ...largest }),
+    ...checkUnsupportedKinds(where, limits, [
       ["container", "container", created.container],
       ["ttl", "TTL", created.ttl],
     ]),
   ];
 }
 
-function checkLargest(
+function checkRecordSize(
   where: string,
   limits: ServerLimits,
   { what, path, bytes }: { readonly what: string; readonly path: string; readonly bytes: number },
@@ -95,13 +95,13 @@ function checkLargest(
   ];
 }
 
-function checkDeleted(
+function checkUnsupportedKinds(
   where: string,
   limits: ServerLimits,
   found: readonly (readonly [kind: ZnodeKind, name: string, sample: Sample])[],
 ): Problem[] {
   if (limits.acceptDataLoss) return [];
-  const deleted = kindsDeletedBy(limits);
+  const deleted = listUnsupportedKinds(limits);
   return found
     .filter(([kind, , { count }]) => deleted.has(kind) && count > 0)
     .map(([, name, { count, paths }]) => ({

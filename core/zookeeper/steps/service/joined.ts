@@ -2,21 +2,21 @@
 import { z } from "zod";
 import type { Step, Stage } from "../../../engine/step";
 import { defineEnsembleStep, nameParam } from "../definition/define-step";
-import { namesIn, type Ensemble, type Server } from "../../server/ensemble";
-import { awaitJoined, haveJoined } from "../../server/quorum";
+import { listServerNames, type Ensemble, type Server } from "../../server/ensemble";
+import { awaitJoined, observeJoined } from "../../server/quorum";
 import type { StartOrder } from "../../server/member-data";
 import { listJoins } from "../../server/start-order";
 
 /** @param via the host under which progress and the journal show this step */
-export function joinedStep(ensemble: Ensemble, via: Pick<Server, "name">, timeoutMs: number): Step {
-  const servers = namesIn(ensemble);
-  return joined.step(
+export function awaitQuorumStep(ensemble: Ensemble, via: Pick<Server, "name">, timeoutMs: number): Step {
+  const servers = listServerNames(ensemble);
+  return awaitQuorum.step(
     { ensemble },
     { id: `joined ${servers.join(" ")}`, host: via.name, params: { servers, timeoutMs } },
   );
 }
 
-export const joined = defineEnsembleStep({
+export const awaitQuorum = defineEnsembleStep({
   kind: "zk.awaitQuorum",
   role: "check",
   preview: { name: "whether the servers form a quorum", runs: "unlessHostsChange" },
@@ -24,7 +24,7 @@ export const joined = defineEnsembleStep({
   describe: ({ params }) => ({
     action: `wait for one leader and ${params.servers.length - 1} synced followers`,
   }),
-  observe: ({ ensemble, params }) => haveJoined(ensemble.only(params.servers)),
+  observe: ({ ensemble, params }) => observeJoined(ensemble.only(params.servers)),
   apply: ({ ensemble, params: { servers, timeoutMs }, maxWaitMs = Infinity }) =>
     awaitJoined(ensemble.only(servers), Math.min(timeoutMs, maxWaitMs)),
 });
@@ -41,7 +41,7 @@ export function planJoins(
   { planStart, timeoutMs }: { readonly planStart: (name: string) => Stage[]; readonly timeoutMs: number },
 ): Stage[] {
   return listJoins(ensemble, order).flatMap(({ name, awaited }): Stage[] => [
-    { phase: "start", steps: awaited ? [joinedStep(awaited, { name }, timeoutMs)] : [] },
+    { phase: "start", steps: awaited ? [awaitQuorumStep(awaited, { name }, timeoutMs)] : [] },
     ...planStart(name),
   ]);
 }

@@ -1,8 +1,8 @@
 /** The steps that start and stop servers. */
-import { handlersOf } from "../definition/define-step";
-import { joined } from "./joined";
+import { indexHandlersByKind } from "../definition/define-step";
+import { awaitQuorum } from "./joined";
 import { sessionIds, sessionIdsOnUndo } from "./session-ids";
 import { start } from "./start";
 import { stop } from "./stop";
 
-export const serviceHandlers = handlersOf([stop, start, joined, sessionIds, sessionIdsOnUndo]);
+export const serviceHandlers = indexHandlersByKind([stop, start, awaitQuorum, sessionIds, sessionIdsOnUndo]);

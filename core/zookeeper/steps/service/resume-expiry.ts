@@ -4,7 +4,7 @@ import type { Step } from "../../../engine/step";
 import { defineEnsembleStep, nameParam } from "../definition/define-step";
 import { formatServers, type Ensemble } from "../../server/ensemble";
 import { restartMember } from "../../server/start-order";
-import { expiryOf, restartFor, canSpareServer } from "../../server/expiry";
+import { readExpiry, restartWithExpiry, canSpareServer } from "../../server/expiry";
 
 /** @param servers names of the servers whose expiry is suspended, or was when an earlier run began */
 export function resumeExpiryStep(ensemble: Ensemble, servers: readonly string[]): Step {
@@ -19,9 +19,9 @@ export const resumeExpiry = defineEnsembleStep({
   describe: ({ params }) => ({
     action: `restart ${params.servers.join(", ")} one at a time, the leader last, so that they delete containers and TTL znodes`,
   }),
-  async observe({ ensemble, params, applied, say }) {
+  async observe({ ensemble, params, applied, log: say }) {
     const { servers } = ensemble.only(params.servers);
-    const expiries = await Promise.all(servers.map(expiryOf));
+    const expiries = await Promise.all(servers.map(readExpiry));
     const due = servers.filter((_, index) => expiries[index] !== "normal");
     // The restart can be postponed, because every run plans this step again for the servers whose expiry is still
     // suspended.
@@ -37,10 +37,10 @@ export const resumeExpiry = defineEnsembleStep({
       found: due.length === 0 ? "restarted" : `${formatServers({ servers: due })} not restarted`,
     };
   },
-  async apply({ ensemble, params, say }) {
+  async apply({ ensemble, params, log: say }) {
     // A run that was killed may have left a server stopped.
     const { servers } = ensemble.only(params.servers);
     await Promise.all(servers.map((server) => restartMember(server, { findPeers: () => ensemble })));
-    await restartFor(ensemble, "normal", say);
+    await restartWithExpiry(ensemble, "normal", say);
   },
 });

@@ -17,14 +17,14 @@ import { waitFor } from "../../../engine/wait";
 import {
   defineEnsembleStep,
   nameParam,
-  runsOnce,
+  alwaysApply,
   versionParam,
-  type ContextOf,
+  type StepContextFor,
 } from "../definition/define-step";
-import { isLead, isLed, runs, formatAnswer, formatEach } from "../../protocol/srvr";
-import { namesIn, observersIn, type Ensemble, type Server, type ServerStatus } from "../../server/ensemble";
+import { isLeaderMode, hasLeader, isProcessUp, formatAnswer, formatServerAnswers } from "../../protocol/srvr";
+import { listServerNames, listObserverNames, type Ensemble, type Server, type ServerStatus } from "../../server/ensemble";
 import { probeSessionId } from "../../server/probe";
-import { servesWithQuorum } from "../../server/quorum";
+import { hasServingQuorum } from "../../server/quorum";
 
 const params = z.object({
   servers: z.array(nameParam),
@@ -34,43 +34,43 @@ const params = z.object({
    * Whether the move is live. The ids cannot be probed then, because the relay would treat the probe's session as a
    * foreign write, so the followers are restarted unconditionally. This happens before the write pause.
    */
-  follows: z.boolean().optional(),
+  isReplicating: z.boolean().optional(),
 });
 
-type Context = ContextOf<typeof params, { readonly ensemble: Ensemble }>;
+type Context = StepContextFor<typeof params, { readonly ensemble: Ensemble }>;
 
 /** Plans the check for servers that the plan has started. Returns no steps if their ids cannot collide. */
-export function sessionIdsSteps(ensemble: Ensemble, follows?: boolean): Step[] {
-  return stepsFor(sessionIds, ensemble, follows);
+export function sessionIdsSteps(ensemble: Ensemble, isReplicating?: boolean): Step[] {
+  return planIfAffected(sessionIds, ensemble, isReplicating);
 }
 
 /**
  * Plans the check for servers that the plan is about to stop. It runs only in an undo, after the servers are restarted.
  */
 export function sessionIdsOnUndoSteps(ensemble: Ensemble): Step[] {
-  return stepsFor(sessionIdsOnUndo, ensemble);
+  return planIfAffected(sessionIdsOnUndo, ensemble);
 }
 
-function stepsFor(kind: typeof sessionIds, ensemble: Ensemble, follows?: boolean): Step[] {
+function planIfAffected(kind: typeof sessionIds, ensemble: Ensemble, isReplicating?: boolean): Step[] {
   const { servers, version } = ensemble;
   if (servers.length < 2 || version === undefined || !lt(version, "3.4.6")) return [];
-  const found = { servers: namesIn(ensemble), observers: observersIn(ensemble), version };
-  return [kind.step({ ensemble }, { params: { ...found, follows } })];
+  const found = { servers: listServerNames(ensemble), observers: listObserverNames(ensemble), version };
+  return [kind.step({ ensemble }, { params: { ...found, isReplicating } })];
 }
 
-const RESTART = "restart followers that give out the same session ids";
+const RESTART_DESCRIPTION = "restart followers that give out the same session ids";
 
 export const sessionIds = defineEnsembleStep({
   kind: "zk.sessionIds",
   id: "session ids",
   role: "prepare",
   params,
-  describe: ({ params: { follows } }) => ({
-    action: follows ? "restart the followers one by one, so that their session ids differ" : RESTART,
+  describe: ({ params: { isReplicating: follows } }) => ({
+    action: follows ? "restart the followers one by one, so that their session ids differ" : RESTART_DESCRIPTION,
   }),
   async observe(context) {
-    if (context.params.follows) return runsOnce("restarted", "not restarted yet")(context);
-    const names = namesIn({ servers: await toRestart(context) });
+    if (context.params.isReplicating) return alwaysApply("restarted", "not restarted yet")(context);
+    const names = listServerNames({ servers: await selectFollowersToRestart(context) });
     return names.length === 0
       ? { done: true, found: "no two serving servers give out the same session ids" }
       : { done: false, found: `another server gives out the same session ids as ${names.join(", ")}` };
@@ -85,24 +85,24 @@ export const sessionIdsOnUndo = defineEnsembleStep({
   params,
   describe: ({ params: { version } }) => ({
     action: `nothing to do now: if ${version} is started again, its session ids are checked`,
-    undo: RESTART,
+    undo: RESTART_DESCRIPTION,
   }),
   observe: async () => ({ done: true, found: "nothing to do" }),
   apply: async () => undefined,
   undo: restartFollowers,
-  canSkipUndo: ({ ensemble, params: { observers } }) => servesWithQuorum(ensemble.with({ observers })),
+  canSkipUndo: ({ ensemble, params: { observers } }) => hasServingQuorum(ensemble.with({ observers })),
 });
 
 const JOIN_TIMEOUT_MS = 120_000;
 
 async function restartFollowers(context: Context): Promise<void> {
-  for (const server of await toRestart(context)) {
+  for (const server of await selectFollowersToRestart(context)) {
     const { name } = server;
     await server.stop();
-    await server.start({ follows: context.params.follows });
+    await server.start({ isReplicating: context.params.isReplicating });
     const observe = async () => {
       const answer = await server.status();
-      return { done: isLed({ answer }), found: formatAnswer(answer) };
+      return { done: hasLeader({ answer }), found: formatAnswer(answer) };
     };
     const { done, found } = await waitFor(observe, { timeoutMs: JOIN_TIMEOUT_MS });
     if (!done)
@@ -119,36 +119,36 @@ const COUNTER_BITS = 16n;
 /**
  * If two followers issue the same ids, both are restarted, because either may already have a client that cannot write.
  */
-async function toRestart(context: Context): Promise<Server[]> {
-  const serving = await findServing(context);
-  const followers = serving.filter((one) => !leads(one)).map(({ server }) => server);
+async function selectFollowersToRestart(context: Context): Promise<Server[]> {
+  const serving = await findServingServers(context);
+  const followers = serving.filter((status) => !isLeader(status)).map(({ server }) => server);
   // A single follower cannot collide with another follower, and its leader needs it for the quorum.
-  if (context.params.follows) return followers.length > 1 ? followers : [];
+  if (context.params.isReplicating) return followers.length > 1 ? followers : [];
   const joinedAt = new Map<string, bigint>();
   for (const { server } of serving) joinedAt.set(server.name, (await probeSessionId(server)) >> COUNTER_BITS);
   const all = [...joinedAt.values()];
-  return followers.filter(({ name }) => all.filter((at) => at === joinedAt.get(name)).length > 1);
+  return followers.filter(({ name }) => all.filter((timestamp) => timestamp === joinedAt.get(name)).length > 1);
 }
 
 /** The time that a follower needs to sync once there is a leader. Writers may be waiting, so it is short. */
-const SYNCS_WITHIN_MS = 10_000;
+const SYNC_TIMEOUT_MS = 10_000;
 
 /**
  * Lists the serving servers, after waiting for running servers to sync. A stopped server gets new ids when it comes
  * back.
  */
-async function findServing({ ensemble, params: { servers }, say }: Context): Promise<ServerStatus[]> {
+async function findServingServers({ ensemble, params: { servers }, log: say }: Context): Promise<ServerStatus[]> {
   const observe = async () => {
     const answers = await ensemble.only(servers).status();
-    return { done: answers.filter(runs).every(isLed), found: formatEach(answers), answers };
+    return { done: answers.filter(isProcessUp).every(hasLeader), found: formatServerAnswers(answers), answers };
   };
-  const { answers } = await waitFor(observe, { timeoutMs: SYNCS_WITHIN_MS });
-  const others = answers.filter((one) => !isLed(one));
+  const { answers } = await waitFor(observe, { timeoutMs: SYNC_TIMEOUT_MS });
+  const others = answers.filter((status) => !hasLeader(status));
   if (others.length > 0)
-    say(`${formatEach(others)}: session ids not checked there. Start or restart ZooKeeper there.`);
-  return answers.filter(isLed);
+    say(`${formatServerAnswers(others)}: session ids not checked there. Start or restart ZooKeeper there.`);
+  return answers.filter(hasLeader);
 }
 
-function leads({ answer }: ServerStatus): boolean {
-  return answer?.kind === "serving" && isLead(answer.mode);
+function isLeader({ answer }: ServerStatus): boolean {
+  return answer?.kind === "serving" && isLeaderMode(answer.mode);
 }

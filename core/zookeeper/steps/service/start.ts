@@ -11,7 +11,7 @@ import { distribute } from "../seed/distribute";
 
 const params = z.object({
   /** Whether the server replicates the other ensemble. */
-  follows: z.boolean().optional(),
+  isReplicating: z.boolean().optional(),
   /** Whether the server starts on its own files rather than on the other ensemble's data. */
   ownFiles: z.boolean().optional(),
   /** Whether the server has lost its data, and will sync from the running members. */
@@ -23,10 +23,10 @@ const params = z.object({
 export function startStep(
   ensemble: Ensemble,
   { name }: Pick<Server, "name">,
-  how: z.output<typeof params> = {},
+  options: z.output<typeof params> = {},
 ): Step {
   const server = ensemble.server(name);
-  return start.step({ server }, { id: `start ${name}`, params: how, lasting: true });
+  return start.step({ server }, { id: `start ${name}`, params: options, lasting: true });
 }
 
 export const start = defineServerStep({
@@ -42,7 +42,7 @@ export const start = defineServerStep({
     undo: servesOthers ? undefined : "stop",
   }),
   observe: ({ server }) => observeStarted(server),
-  apply: ({ server, params: { follows }, resultIfAny }) =>
-    server.start({ follows, suspendsExpiry: follows && resultIfAny(distribute)?.hasExpiring }),
+  apply: ({ server, params: { isReplicating: follows }, resultIfAny }) =>
+    server.start({ isReplicating: follows, suspendsExpiry: follows && resultIfAny(distribute)?.hasExpiring }),
   undo: ({ server }) => server.stop({ disable: true }),
 });

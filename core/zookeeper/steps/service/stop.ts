@@ -5,22 +5,22 @@
 import { z } from "zod";
 import { HostUnreachable, ifReachable, MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
-import type { ContextOf } from "../definition/define-step";
+import type { StepContextFor } from "../definition/define-step";
 import {
   defineServerStep,
-  isAhead,
+  isAboutToApply,
   nameParam,
-  NOT_YET,
+  NOT_APPLIED_YET,
   stepIdParam,
   zxidParam,
 } from "../definition/define-step";
-import { enableByHand } from "../../server/disable";
-import { namesIn, observersIn, type Server, type Ensemble } from "../../server/ensemble";
+import { formatEnableCommand } from "../../server/disable";
+import { listServerNames, listObserverNames, type Server, type Ensemble } from "../../server/ensemble";
 import { hasBackup } from "../../server/data/backup";
 import { stage } from "../seed/stage";
-import { isQuorumDown, servesWithQuorum, waitForLeader } from "../../server/quorum";
+import { isQuorumDown, hasServingQuorum, waitForLeader } from "../../server/quorum";
 import { restartMember } from "../../server/start-order";
-import { PATIENCE_MS } from "../../server/stopped";
+import { STOP_PROBE_TIMEOUT_MS } from "../../server/stopped";
 
 const params = z.object({
   /** A remark about the server that is shown in the step's description. */
@@ -41,18 +41,18 @@ const params = z.object({
   observers: z.array(nameParam),
 });
 
-type How = Omit<z.output<typeof params>, "observers">;
-type Context = ContextOf<typeof params, { readonly server: Server }>;
+type StopStepOptions = Omit<z.output<typeof params>, "observers">;
+type Context = StepContextFor<typeof params, { readonly server: Server }>;
 
 /** The step is rechecked until the plan itself starts the server, because a reboot of the host may restart it. */
-export function stopStep(ensemble: Ensemble, { name }: Pick<Server, "name">, how: How): Step {
+export function stopStep(ensemble: Ensemble, { name }: Pick<Server, "name">, options: StopStepOptions): Step {
   const server = ensemble.server(name);
   return stop.step(
     { server },
     {
-      id: stopId(server),
-      params: { ...how, observers: observersIn(server.ensemble) },
-      ...(how.disable ? { lasting: true } : { holdsUntil: `start ${name}` }),
+      id: getStopStepId(server),
+      params: { ...options, observers: listObserverNames(server.ensemble) },
+      ...(options.disable ? { lasting: true } : { holdsUntil: `start ${name}` }),
     },
   );
 }
@@ -61,11 +61,11 @@ export function stopStep(ensemble: Ensemble, { name }: Pick<Server, "name">, how
  * Stops and disables a server of the abandoned ensemble. The undo restarts the server, and waits for a leader once a
  * majority is running.
  */
-export function fenceStep(ensemble: Ensemble, server: Pick<Server, "name">, how: How = {}): Step {
-  return stopStep(ensemble, server, { ...how, disable: true });
+export function fenceStep(ensemble: Ensemble, server: Pick<Server, "name">, options: StopStepOptions = {}): Step {
+  return stopStep(ensemble, server, { ...options, disable: true });
 }
 
-export function stopId({ name }: Pick<Server, "name">): string {
+export function getStopStepId({ name }: Pick<Server, "name">): string {
   return `stop ${name}`;
 }
 
@@ -79,7 +79,7 @@ export const stop = defineServerStep({
     action: note === undefined ? "stop" : `stop (${note})`,
     undo: disable || servesOthers ? "start" : undefined,
   }),
-  observe: stayedStopped,
+  observe: observeStillStopped,
   async apply({ server, run, params: { disable, kill } }) {
     const { dataDir, dataLogDir } = server.ensemble;
     // A run that starts over stops servers that hold its earlier copy. They are disabled so that no supervisor restarts
@@ -92,7 +92,7 @@ export const stop = defineServerStep({
   async undo(context) {
     const { server, run } = context;
     const { disable } = context.params;
-    const { dataDir, dataLogDir, servers, commandsOn } = server.ensemble;
+    const { dataDir, dataLogDir, servers, getCommands: commandsOn } = server.ensemble;
     try {
       if (!disable && (await hasBackup(server.host, { dataDir, dataLogDir, run })))
         throw new MigrationError(
@@ -106,30 +106,30 @@ export const stop = defineServerStep({
       });
     } catch (error) {
       if (!disable || !(error instanceof HostUnreachable)) throw error;
-      const byHand = `${enableByHand({ dataDir, dataLogDir, alone: servers.length === 1 })} && ${commandsOn(server.name).start}`;
+      const manualCommand = `${formatEnableCommand({ dataDir, dataLogDir, alone: servers.length === 1 })} && ${commandsOn(server.name).start}`;
       throw new HostUnreachable(error.host, {
         code: "undo-start-host-unreachable",
         reason: error.reason,
-        fix: `${error.fix} Then start its server there:\n  ${byHand}`,
+        fix: `${error.fix} Then start its server there:\n  ${manualCommand}`,
       });
     }
-    await waitForLeader(ensembleIn(context));
+    await waitForLeader(getEnsemble(context));
   },
   // The undo may skip a server, whose host may be gone for good, if the other servers form a quorum.
-  canSkipUndo: (context) => servesWithQuorum(ensembleIn(context)),
+  canSkipUndo: (context) => hasServingQuorum(getEnsemble(context)),
   // An unreachable server may have restarted, but it cannot accept writes while the others deny it a quorum.
   async canResumeWithoutHost(context) {
     const { mayBeLostAfter } = context.params;
-    return mayBeLostAfter !== undefined && context.has(mayBeLostAfter) && isQuorumDown(ensembleIn(context));
+    return mayBeLostAfter !== undefined && context.has(mayBeLostAfter) && isQuorumDown(getEnsemble(context));
   },
 });
 
-async function stayedStopped(context: Context): Promise<Observation<never>> {
-  const { server, applied, say } = context;
+async function observeStillStopped(context: Context): Promise<Observation<never>> {
+  const { server, applied, log: say } = context;
   const { kill, disable } = context.params;
-  if (kill && isAhead(context)) return NOT_YET;
+  if (kill && isAboutToApply(context)) return NOT_APPLIED_YET;
   const [now, isDisabled] = await Promise.all([
-    server.observeStopped(kill ? PATIENCE_MS.cutover : PATIENCE_MS.step),
+    server.observeStopped(kill ? STOP_PROBE_TIMEOUT_MS.cutover : STOP_PROBE_TIMEOUT_MS.step),
     disable && server.isDisabled(),
   ]);
   if (!now.done || !disable || isDisabled) return now;
@@ -141,17 +141,17 @@ async function stayedStopped(context: Context): Promise<Observation<never>> {
 
 /** Excludes the servers whose directories still hold the run's copy, because they must not be started as peers. */
 async function findRestartablePeers(context: Context): Promise<Ensemble> {
-  const ensemble = ensembleIn(context);
+  const ensemble = getEnsemble(context);
   if (context.params.disable) return ensemble;
   const backup = { dataDir: ensemble.dataDir, dataLogDir: ensemble.dataLogDir, run: context.run };
   const holdsCopy = await Promise.all(
     ensemble.servers.map(({ host }) => ifReachable(hasBackup(host, backup))),
   );
   return ensemble.only(
-    namesIn(ensemble).filter((name, index) => name === context.server.name || holdsCopy[index] === false),
+    listServerNames(ensemble).filter((name, index) => name === context.server.name || holdsCopy[index] === false),
   );
 }
 
-function ensembleIn({ server, params: { observers } }: Context) {
+function getEnsemble({ server, params: { observers } }: Context) {
   return server.ensemble.with({ observers });
 }

@@ -5,26 +5,26 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineServerStep, runsOnce } from "../definition/define-step";
-import { showZxid } from "../../protocol/files/file-name";
+import { defineServerStep, alwaysApply } from "../definition/define-step";
+import { formatZxid } from "../../protocol/files/file-name";
 import type { MoveArgs, MoveFacts } from "../definition/move";
-import { noWrites } from "../fence/no-writes";
+import { awaitNoWrites } from "../fence/no-writes";
 import { tail } from "./tail";
-import { formatChanges, readServerWrites } from "../../server/writes-since";
+import { formatWriteList, readServerWrites } from "../../server/writes-since";
 
-export function noWritesSinceStep({ from }: MoveArgs, { donor }: MoveFacts): Step {
-  return noWritesSince.step({ server: from.server(donor) }, { params: {} });
+export function checkNoWritesSinceStep({ from }: MoveArgs, { donor }: MoveFacts): Step {
+  return checkNoWritesSince.step({ server: from.server(donor) }, { params: {} });
 }
 
-export const noWritesSince = defineServerStep({
+export const checkNoWritesSince = defineServerStep({
   kind: "zk.checkNoWritesSince",
   id: "check no writes",
   role: "check",
   params: z.object({}),
   describe: () => ({ action: "check for writes made during the copy" }),
-  observe: runsOnce("the zxid stood still", "not checked yet"),
+  observe: alwaysApply("the zxid stood still", "not checked yet"),
   async apply({ server, result }) {
-    const before = BigInt(result(noWrites).zxid);
+    const before = BigInt(result(awaitNoWrites).zxid);
     const answer = await server.status();
     if (answer.kind === "serving" && answer.zxid === before) return;
     const { lastZxid: zxid, end } = result(tail);
@@ -34,8 +34,8 @@ export const noWritesSince = defineServerStep({
     if (answer.kind === "serving" && writes.state === "absent") return;
     throw new MigrationError(
       "written-during-copy",
-      `zxid ${showZxid(before)} at the fence, ${answer.kind === "serving" ? showZxid(answer.zxid) : answer.kind} ` +
-        `after the copy (${writes.state === "known" ? formatChanges(writes.value) : "its logs do not tell why"}): somebody still writes there. ` +
+      `zxid ${formatZxid(before)} at the fence, ${answer.kind === "serving" ? formatZxid(answer.zxid) : answer.kind} ` +
+        `after the copy (${writes.state === "known" ? formatWriteList(writes.value) : "its logs do not tell why"}): somebody still writes there. ` +
         "Find the client by `cons`, and pause it.",
     );
   },

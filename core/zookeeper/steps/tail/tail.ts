@@ -8,24 +8,24 @@ import type { Step } from "../../../engine/step";
 import {
   defineMoveStep,
   nameParam,
-  runsOnce,
+  alwaysApply,
   stepIdParam,
   zxidParam,
   type StepContext,
 } from "../definition/define-step";
-import { sessionsIn } from "../../protocol/files/snapshot";
-import { stop, stopId } from "../service/stop";
-import { bringTail } from "./bring-tail";
+import { readSessionIds } from "../../protocol/files/snapshot";
+import { stop, getStopStepId } from "../service/stop";
+import { copyLogTail } from "./bring-tail";
 import { compact } from "../seed/compact";
 import { fencedLogsParams, toFencedLogsParams, withFencedLogsCheck } from "../fence/fenced-logs";
-import { hostsOf, stagingOf, type MoveArgs, type MoveFacts } from "../definition/move";
-import { noWrites } from "../fence/no-writes";
-import { compactedPath } from "../seed/offline-start";
+import { getServerHosts, locateStaging, type MoveArgs, type MoveFacts } from "../definition/move";
+import { awaitNoWrites } from "../fence/no-writes";
+import { getCompactedPath } from "../seed/offline-start";
 import { fileNameParam, limitsParam, namesParam } from "../definition/params";
 import { stage } from "../seed/stage";
-import { limitsOf, unknownTypes } from "../seed/unfit";
+import { getServerLimits, listUnsupportedTxnTypes } from "../seed/unfit";
 
-export const tailResult = z.object({
+export const tailResultSchema = z.object({
   /** The name of the log that the servers received. Absent if nothing was left to copy. */
   log: fileNameParam.optional(),
   /**
@@ -42,16 +42,16 @@ export const tailResult = z.object({
 /** Ids of the steps whose results hold the last zxids that `from` reported. */
 export const fencedByParam = z.array(stepIdParam);
 
-export function fenceIds({ route, from }: MoveArgs, { reachableFrom }: MoveFacts): string[] {
-  return route.fromKeepsServing ? [String(noWrites.id)] : from.only(reachableFrom).servers.map(stopId);
+export function listFenceStepIds({ route, from }: MoveArgs, { reachableFrom }: MoveFacts): string[] {
+  return route.fromKeepsServing ? [String(awaitNoWrites.id)] : from.only(reachableFrom).servers.map(getStopStepId);
 }
 
 export function tailStep(move: MoveArgs, facts: MoveFacts): Step {
-  const { donor, compactOn, reachableTo: servers } = facts;
-  const limits = limitsOf(move.to, move.acceptDataLoss);
+  const { donor, compactionHost: compactOn, reachableTo: servers } = facts;
+  const limits = getServerLimits(move.to, move.acceptDataLoss);
   return tail.step(move, {
     host: compactOn,
-    params: { donor, servers, limits, fencedBy: fenceIds(move, facts), ...toFencedLogsParams(move, facts) },
+    params: { donor, servers, limits, fencedBy: listFenceStepIds(move, facts), ...toFencedLogsParams(move, facts) },
   });
 }
 
@@ -66,56 +66,56 @@ export const tail = defineMoveStep({
     fencedBy: fencedByParam,
     ...fencedLogsParams.shape,
   }),
-  result: tailResult,
+  result: tailResultSchema,
   describe: ({ params: { donor, servers } }) => ({
     action: `copy the rest of ${donor}'s log to ${servers.join(", ")}; end the sessions in it`,
   }),
-  observe: runsOnce("the log is whole", "not copied yet"),
+  observe: alwaysApply("the log is whole", "not copied yet"),
   async apply(context) {
-    const { from, to, params, result, say } = context;
+    const { from, to, params, result, log: say } = context;
     const { last, lastZxid } = result(stage);
-    const { host, folder } = stagingOf(context);
-    const path = compactedPath(folder, result(compact).name);
+    const { host, folder } = locateStaging(context);
+    const path = getCompactedPath(folder, result(compact).name);
     const copy = async () => {
-      const brought = await bringTail(
+      const copied = await copyLogTail(
         {
           from: from.server(params.donor).host,
-          folders: from,
+          directories: from,
           last,
-          atLeast: reachedBefore(params.fencedBy, context),
+          atLeast: findHighestReportedZxid(params.fencedBy, context),
         },
-        { hosts: hostsOf(to, params.servers), dataLogDir: to.dataLogDir, limits: params.limits },
+        { hosts: getServerHosts(to, params.servers), dataLogDir: to.dataLogDir, limits: params.limits },
         {
           after: BigInt(lastZxid),
-          sessions: await sessionsIn(path, (await host.readStream(path)) as AsyncIterable<Buffer>),
-          unknown: unknownTypes(params.limits),
+          sessions: await readSessionIds(path, (await host.readStream(path)) as AsyncIterable<Buffer>),
+          unknown: listUnsupportedTxnTypes(params.limits),
           now: new Date().getTime(),
         },
       );
-      return { brought, lastZxid: brought.originZxid };
+      return { brought: copied, lastZxid: copied.originZxid };
     };
     // An ensemble that keeps serving has no stopped servers. `no-writes-since.ts` checks it after the copy.
-    const keepsServing = params.fencedBy.includes(String(noWrites.id));
-    const { brought } = await (keepsServing ? copy() : withFencedLogsCheck(context, copy));
-    for (const note of brought.chain.notes) say(note);
-    say(`${brought.records} transactions since it was staged; ${brought.closedSessions} sessions ended`);
-    const end = brought.chain.logs.at(-1);
+    const keepsServing = params.fencedBy.includes(String(awaitNoWrites.id));
+    const { brought: copied } = await (keepsServing ? copy() : withFencedLogsCheck(context, copy));
+    for (const note of copied.chain.notes) say(note);
+    say(`${copied.records} transactions since it was staged; ${copied.closedSessions} sessions ended`);
+    const end = copied.chain.logs.at(-1);
     return {
-      log: brought.log,
-      lastZxid: brought.originZxid.toString(),
-      zxid: brought.lastZxid.toString(),
+      log: copied.log,
+      lastZxid: copied.originZxid.toString(),
+      zxid: copied.lastZxid.toString(),
       end: end && { log: end.name, bytes: end.usedBytes },
     };
   },
 });
 
 /** Returns the highest zxid that a server reported just before it was stopped, or once writes had ceased. */
-export function reachedBefore(
+export function findHighestReportedZxid(
   fencedBy: readonly string[],
   { resultIfAny }: Pick<StepContext<unknown>, "resultIfAny">,
 ): bigint | undefined {
   const zxids = fencedBy.flatMap((id) => {
-    const zxid = resultIfAny<{ readonly zxid?: string }>(id === noWrites.id ? noWrites : stop, id)?.zxid;
+    const zxid = resultIfAny<{ readonly zxid?: string }>(id === awaitNoWrites.id ? awaitNoWrites : stop, id)?.zxid;
     return zxid === undefined ? [] : [BigInt(zxid)];
   });
   return zxids.reduce<bigint | undefined>((a, b) => (a === undefined || b > a ? b : a), undefined);

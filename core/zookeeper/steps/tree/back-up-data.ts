@@ -2,9 +2,9 @@
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { dumpTree } from "../../tree/dump";
-import { isKept, keepDump } from "./keep-dump";
+import { hasSavedDump, saveDump } from "./keep-dump";
 import { surveyTree } from "../../tree/survey";
-import { defineTreeStep, treeIn, treeParams, type TreePart } from "./tree-args";
+import { defineTreeStep, resolveStepTree, treeParams, type TreePart } from "./tree-args";
 
 export function backUpDataStep({ excluded, ...part }: TreePart): Step {
   return backUpData.step(part, { params: { excluded: [...excluded] } });
@@ -20,22 +20,22 @@ export const backUpData = defineTreeStep({
   async observe(context) {
     const { runtime, host, run, applied } = context;
     if (applied) return { done: true, found: "backed up" };
-    const { to, roots } = treeIn(context);
+    const { to, roots } = resolveStepTree(context);
     const { znodes } = await surveyTree(to, roots);
     if (znodes === 0) return { done: true, found: "nothing is there", result: { znodes } };
-    const done = await isKept(runtime, host, dumpOf(run));
+    const done = await hasSavedDump(runtime, host, getDumpName(run));
     return { done, found: done ? "backed up" : `${znodes} znodes` };
   },
   async apply(context) {
-    const { runtime, host, run, say } = context;
-    const { to, roots, excluded } = treeIn(context);
+    const { runtime, host, run, log: say } = context;
+    const { to, roots, excluded } = resolveStepTree(context);
     const dump = dumpTree(to, roots, { excluded });
-    const kept = await keepDump(runtime, { host, name: dumpOf(run) }, dump);
+    const kept = await saveDump(runtime, { host, name: getDumpName(run) }, dump);
     say(`the old znodes are in ${kept.path}`);
     return { ...kept };
   },
 });
 
-function dumpOf(run: string): string {
+function getDumpName(run: string): string {
   return `set-aside-${run}`;
 }

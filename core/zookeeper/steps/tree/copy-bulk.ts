@@ -1,13 +1,13 @@
 /** Copies the whole tree while the clients are still running, so that little is left to copy once they are stopped. */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { runsOnce } from "../definition/define-step";
+import { alwaysApply } from "../definition/define-step";
 import { copyTree } from "../../tree/copy";
-import { StoppedByAcl, TreeStopped } from "../../tree/errors";
-import { formatProgress } from "../../tree/progress";
-import { refuseMasked } from "../../tree/refuse";
+import { TreeAclError, TreeStoppedError } from "../../tree/errors";
+import { formatTreeProgress } from "../../tree/progress";
+import { maskedAclError } from "../../tree/refuse";
 import { surveyTree } from "../../tree/survey";
-import { defineTreeStep, treeIn, treeParams, type TreePart } from "./tree-args";
+import { defineTreeStep, resolveStepTree, treeParams, type TreePart } from "./tree-args";
 
 export function copyBulkStep({ excluded, ...part }: TreePart): Step {
   return copyBulk.step(part, { params: { excluded: [...excluded] } });
@@ -23,23 +23,23 @@ export const copyBulk = defineTreeStep({
   describe: ({ roots }) => ({
     action: `copy ${roots.join(", ")} while its clients work; ephemerals stay behind`,
   }),
-  observe: runsOnce("copied", "not copied by this process"),
+  observe: alwaysApply("copied", "not copied by this process"),
   async apply(context) {
-    const { say } = context;
-    const { from, to, roots, excluded } = treeIn(context);
+    const { log: say } = context;
+    const { from, to, roots, excluded } = resolveStepTree(context);
     try {
       const { seconds, ...counts } = await copyTree({
         source: from,
         target: to,
         roots,
-        options: { excluded, progress: (now) => say(formatProgress(now)) },
+        options: { excluded, progress: (now) => say(formatTreeProgress(now)) },
       });
       return { ...counts, seconds };
     } catch (error) {
-      if (!(error instanceof TreeStopped) || error instanceof StoppedByAcl) throw error;
+      if (!(error instanceof TreeStoppedError) || error instanceof TreeAclError) throw error;
       // The znodes that were not reached may have an ACL that would stop the second copy, after the fence.
       const [masked] = (await surveyTree(from, roots, { excluded })).masked;
-      if (masked !== undefined) throw refuseMasked(from, masked);
+      if (masked !== undefined) throw maskedAclError(from, masked);
       // A concurrent write interfered. The second copy, after the clients are stopped, copies the rest or reports why
       // it cannot.
       say(`the bulk copy stopped early: ${error.message}`);

@@ -6,13 +6,13 @@
  * target of this strategy may serve other clients from the moment it runs.
  */
 import { z } from "zod";
-import { stagesOf, type Stage } from "../../../engine/step";
-import { defineServerStep, type ContextOf } from "../definition/define-step";
+import { buildStages, type Stage } from "../../../engine/step";
+import { defineServerStep, type StepContextFor } from "../definition/define-step";
 import type { Ensemble, Server } from "../../server/ensemble";
 import { startStep } from "../service/start";
 import { stopStep } from "../service/stop";
-import { refuseRunning } from "../undo/back-up-data";
-import { backUp, observeBackup, type Backup } from "../../server/data/backup";
+import { requireServerStopped } from "../undo/back-up-data";
+import { backUpVersionDirs, observeBackup, type Backup } from "../../server/data/backup";
 
 export interface StoppedTarget {
   /** Names of the servers whose data is outdated. */
@@ -21,7 +21,7 @@ export interface StoppedTarget {
 
 export function planTargetStart(target: Ensemble, { outdated }: StoppedTarget): Stage[] {
   const { servers } = target.only(outdated);
-  return stagesOf(
+  return buildStages(
     "prepare",
     servers.map((server) => stopStep(target, server, { note: "its data is replaced" })),
     servers.map((server) => retireData.step({ server }, { id: `retire data ${server.name}`, params: {} })),
@@ -30,7 +30,7 @@ export function planTargetStart(target: Ensemble, { outdated }: StoppedTarget): 
 }
 
 const params = z.object({});
-type Context = ContextOf<typeof params, { readonly server: Server }>;
+type Context = StepContextFor<typeof params, { readonly server: Server }>;
 
 export const retireData = defineServerStep({
   kind: "tree.retireData",
@@ -42,8 +42,8 @@ export const retireData = defineServerStep({
     // A run that starts over applies every step again, and by then the new directories may hold other clients' writes.
     if ((await observeRetired(context)).done) return;
     const { server } = context;
-    await refuseRunning(server);
-    await backUp(server.host, toBackup(context));
+    await requireServerStopped(server);
+    await backUpVersionDirs(server.host, toBackup(context));
     await server.disable();
   },
 });
@@ -53,6 +53,6 @@ async function observeRetired(context: Context) {
   return { done: found === "empty" || found.startsWith("files in "), found };
 }
 
-function toBackup({ server: { folders }, run }: Context): Backup {
+function toBackup({ server: { directories: folders }, run }: Context): Backup {
   return { dataDir: folders.data, dataLogDir: folders.log, run };
 }

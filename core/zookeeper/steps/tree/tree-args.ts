@@ -1,20 +1,20 @@
 /** Describes which subtrees the tree strategy copies, and between which ensembles. */
 import { z } from "zod";
 import type { RuntimeContext } from "../definition/runtime";
-import type { ContextOf } from "../definition/define-step";
-import { nameParam, sideParam, stepDefiner } from "../definition/define-step";
-import { namesIn, type Ensemble, type FromTo } from "../../server/ensemble";
-import { namespaceOn, type Namespace } from "../../tree/namespace";
+import type { StepContextFor } from "../definition/define-step";
+import { nameParam, sideParam, createStepDefiner } from "../definition/define-step";
+import { listServerNames, type Ensemble, type EnsemblePair } from "../../server/ensemble";
+import { createNamespace, type Namespace } from "../../tree/namespace";
 
 /** `from` and `to` are views with only the servers that the copy uses. */
-export interface TreePart extends FromTo {
+export interface TreePart extends EnsemblePair {
   /** Paths on the servers, without any chroot. */
   readonly roots: readonly string[];
   /** Subtrees that are ignored on both sides, such as a znode under which clients queue for a lock. */
   readonly excluded: readonly string[];
 }
 
-export interface Tree {
+export interface TreeCopySpec {
   readonly from: Namespace;
   readonly to: Namespace;
   readonly roots: readonly string[];
@@ -27,9 +27,9 @@ type Subject = Omit<TreePart, "excluded">;
  * The roots come from the arguments rather than the journal, because a copy deletes the destination's extra znodes
  * below them.
  */
-export const defineTreeStep = stepDefiner({
+export const defineTreeStep = createStepDefiner({
   names: z.object({ to: sideParam, fromServers: z.array(nameParam), toServers: z.array(nameParam) }),
-  name: ({ from, to }: Subject) => ({ to: to.side, fromServers: namesIn(from), toServers: namesIn(to) }),
+  name: ({ from, to }: Subject) => ({ to: to.side, fromServers: listServerNames(from), toServers: listServerNames(to) }),
   host: ({ to }) => to.servers[0]?.name,
   find: ({ to, fromServers, toServers }, args) => ({
     from: args.ensemble(to === "target" ? "source" : "target").only(fromServers),
@@ -41,24 +41,24 @@ export const defineTreeStep = stepDefiner({
 /** The excluded paths come from the consumers' files. They are safe to store, because they can only narrow the copy. */
 export const treeParams = z.object({ excluded: z.array(z.string()) });
 
-export function treeIn({ runtime, from, to, roots, params }: ContextOf<typeof treeParams, Subject>): Tree {
-  return treeOf(runtime, { from, to, roots, excluded: params.excluded });
+export function resolveStepTree({ runtime, from, to, roots, params }: StepContextFor<typeof treeParams, Subject>): TreeCopySpec {
+  return buildTreeCopy(runtime, { from, to, roots, excluded: params.excluded });
 }
 
 /** The name of the secret that holds one `user:password` per line. */
-export const DIGESTS = "strategy.digests";
+export const DIGESTS_SECRET = "strategy.digests";
 
 /** Returns a reader of the digest credentials that every session of a copy authenticates with, on both sides. */
-export function digestsIn(runtime: Pick<RuntimeContext, "secret">): () => string[] {
-  return () => runtime.secret(DIGESTS)?.split("\n") ?? [];
+export function createDigestReader(runtime: Pick<RuntimeContext, "secret">): () => string[] {
+  return () => runtime.secret(DIGESTS_SECRET)?.split("\n") ?? [];
 }
 
-export function treeOf(
+export function buildTreeCopy(
   runtime: Pick<RuntimeContext, "secret">,
   { from, to, roots, excluded }: TreePart,
-): Tree {
-  const end = (ensemble: Ensemble) =>
-    namespaceOn({ name: namesIn(ensemble).join(","), servers: ensemble.servers, digest: digestsIn(runtime) });
-  const left = new Set(excluded);
-  return { from: end(from), to: end(to), roots, excluded: (path) => left.has(path) };
+): TreeCopySpec {
+  const toNamespace = (ensemble: Ensemble) =>
+    createNamespace({ name: listServerNames(ensemble).join(","), servers: ensemble.servers, digest: createDigestReader(runtime) });
+  const excludedPaths = new Set(excluded);
+  return { from: toNamespace(from), to: toNamespace(to), roots, excluded: (path) => excludedPaths.has(path) };
 }

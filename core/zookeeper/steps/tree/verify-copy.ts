@@ -5,11 +5,11 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { runsOnce } from "../definition/define-step";
+import { alwaysApply } from "../definition/define-step";
 import { compareTrees, type TreeComparison } from "../../tree/compare";
 import { copyTree } from "../../tree/copy";
-import { formatProgress } from "../../tree/progress";
-import { defineTreeStep, treeIn, treeParams, type Tree, type TreePart } from "./tree-args";
+import { formatTreeProgress } from "../../tree/progress";
+import { defineTreeStep, resolveStepTree, treeParams, type TreeCopySpec, type TreePart } from "./tree-args";
 
 export function verifyCopyStep({ excluded, ...part }: TreePart): Step {
   return verifyCopy.step(part, { params: { excluded: [...excluded] } });
@@ -28,8 +28,8 @@ export const verifyCopy = defineTreeStep({
       "behind",
     verifies: "the copy is the same",
   }),
-  observe: runsOnce("equal", "not compared by this process"),
-  apply: (context) => copyAndVerify(treeIn(context), context.say),
+  observe: alwaysApply("equal", "not compared by this process"),
+  apply: (context) => copyAndVerify(resolveStepTree(context), context.log),
 });
 
 /**
@@ -37,12 +37,12 @@ export const verifyCopy = defineTreeStep({
  * @throws MigrationError if they still differ
  */
 export async function copyAndVerify(
-  { from, to, roots, excluded }: Tree,
-  say: (line: string) => void,
+  { from, to, roots, excluded }: TreeCopySpec,
+  log: (line: string) => void,
 ): Promise<{ readonly znodes: number; readonly bytes: number }> {
   const copied = { source: from, target: to, roots };
-  const progress = (now: Parameters<typeof formatProgress>[0]) => say(formatProgress(now));
-  await copyTree({ ...copied, options: { excluded, removeExtras: true, progress } });
+  const reportProgress = (now: Parameters<typeof formatTreeProgress>[0]) => log(formatTreeProgress(now));
+  await copyTree({ ...copied, options: { excluded, removeExtras: true, progress: reportProgress } });
   const compared = await compareTrees({ ...copied, options: { excluded } });
   if (!compared.equal) throw new MigrationError("tree-differs", formatDifferences(compared));
   return { znodes: compared.znodes, bytes: compared.bytes };

@@ -6,25 +6,25 @@
 import { z } from "zod";
 import { CommandFailed, Refusal, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineServerStep, zxidParam, type ContextOf } from "../definition/define-step";
-import { enableServer, noLogIn } from "../../server/disable";
-import { observersIn, type Server } from "../../server/ensemble";
-import { exists } from "../../../host/exists";
-import { servesWithQuorum } from "../../server/quorum";
-import { backUp, hasBackup, observeBackup, restore, type Backup } from "../../server/data/backup";
+import { defineServerStep, zxidParam, type StepContextFor } from "../definition/define-step";
+import { enableServer, getDisablingLogPath } from "../../server/disable";
+import { listObserverNames, type Server } from "../../server/ensemble";
+import { pathExists } from "../../../host/exists";
+import { hasServingQuorum } from "../../server/quorum";
+import { backUpVersionDirs, hasBackup, observeBackup, restoreVersionDirs, type Backup } from "../../server/data/backup";
 import { distribute } from "../seed/distribute";
-import { follows, type MoveArgs } from "../definition/move";
+import { isLiveMove, type MoveArgs } from "../definition/move";
 import { namesParam } from "../definition/params";
 import { tail } from "../tail/tail";
-import { dataFilePath, versionDir } from "../../server/data/data-directory";
+import { getDataFilePath, getVersionDir } from "../../server/data/data-directory";
 import {
   collectWrites,
-  formatChanges,
+  formatWriteList,
   readReplicaWrites,
   readServerWrites,
   type Writes,
 } from "../../server/writes-since";
-import { ABSENT, unknown } from "../../../engine/fact";
+import { ABSENT, unknownFact } from "../../../engine/fact";
 
 const params = z.object({
   /** Names of the observers of `from`. */
@@ -39,14 +39,14 @@ const params = z.object({
    */
   unchangedSince: zxidParam.optional(),
   /** Whether the server replicates live after the backup. */
-  follows: z.boolean(),
+  isReplicating: z.boolean(),
 });
 
-type Context = ContextOf<typeof params, { readonly server: Server }>;
+type Context = StepContextFor<typeof params, { readonly server: Server }>;
 
 export function backUpDataStep(move: MoveArgs, server: Server, unchangedSince?: string): Step {
-  const fromObservers = observersIn(move.from);
-  const observers = observersIn(move.to);
+  const fromObservers = listObserverNames(move.from);
+  const observers = listObserverNames(move.to);
   const servesOthers = move.route.toServesOthers;
   return backUpData.step(
     { server },
@@ -56,7 +56,7 @@ export function backUpDataStep(move: MoveArgs, server: Server, unchangedSince?: 
         fromObservers,
         servesOthers,
         unchangedSince,
-        follows: follows(move),
+        isReplicating: isLiveMove(move),
         ...(observers.length > 0 && { observers }),
       },
     },
@@ -70,75 +70,75 @@ export const backUpData = defineServerStep({
   describe: () => ({ action: "back up version-2", undo: "restore version-2" }),
   async observe(context) {
     const { host, server, applied } = context;
-    const found = await observeBackup(host, backupOf(context));
+    const found = await observeBackup(host, toBackup(context));
     // The file that disabled the server went into the backup, and a kill may have come before the new one was written.
-    if (found === "empty" && !applied && !(await exists(host, noLogIn(server.folders.log))))
+    if (found === "empty" && !applied && !(await pathExists(host, getDisablingLogPath(server.directories.log))))
       return { done: false, found: "empty, but not disabled" };
     return { done: found === "empty", found };
   },
   async apply(context) {
     const { server, host } = context;
-    await refuseRunning(server);
-    const startsOver = await hasBackup(host, backupOf(context));
-    await refuseWrites(context, startsOver ? readWritesInCopy : readWritesSincePlanned);
-    await backUp(host, backupOf(context));
+    await requireServerStopped(server);
+    const startsOver = await hasBackup(host, toBackup(context));
+    await requireNoClientWrites(context, startsOver ? readWritesInCopy : readWritesSincePlanned);
+    await backUpVersionDirs(host, toBackup(context));
     await server.disable();
   },
   async undo(context) {
     const { server, host } = context;
-    if (await hasBackup(host, backupOf(context))) {
-      await refuseRunning(server);
-      await keepOnlyCopy(context);
-      await refuseWrites(context, readWritesInCopy);
-      await restore(host, backupOf(context));
+    if (await hasBackup(host, toBackup(context))) {
+      await requireServerStopped(server);
+      await refuseIfOnlyCopy(context);
+      await requireNoClientWrites(context, readWritesInCopy);
+      await restoreVersionDirs(host, toBackup(context));
     }
-    if (await staysDisabled(context)) await server.disable();
+    if (await shouldStayDisabled(context)) await server.disable();
     else await enableServer(host, server.ensemble);
   },
 });
 
-function backupOf({ server: { folders }, run }: Context): Backup {
+function toBackup({ server: { directories: folders }, run }: Context): Backup {
   return { dataDir: folders.data, dataLogDir: folders.log, run };
 }
 
 /** Only a server that serves others, and a target that has never been open, are enabled again. */
-async function staysDisabled({ server, params: { servesOthers }, resultIfAny }: Context): Promise<boolean> {
+async function shouldStayDisabled({ server, params: { servesOthers }, resultIfAny }: Context): Promise<boolean> {
   if (servesOthers) return false;
   if (server.ensemble.side === "source" || resultIfAny(tail)) return true;
   // The restored directory shows whether the server was disabled before the move.
-  return exists(server.host, noLogIn(server.folders.log));
+  return pathExists(server.host, getDisablingLogPath(server.directories.log));
 }
 
 /** Reads the writes of clients in the files that this step replaces on a server. */
 type ReadWrites = (context: Context, server: Server) => Promise<Writes>;
 
 const readWritesInCopy: ReadWrites = async (context, server) => {
-  const isFollowing = context.params.follows && !context.resultIfAny(tail);
-  return isFollowing && (await hasBackup(server.host, backupOf(context)))
+  const isFollowing = context.params.isReplicating && !context.resultIfAny(tail);
+  return isFollowing && (await hasBackup(server.host, toBackup(context)))
     ? readReplicaWrites(server)
     : ABSENT;
 };
 
 const readWritesSincePlanned: ReadWrites = async (context, server) => {
   const zxid = context.params.unchangedSince;
-  return zxid === undefined || (await hasBackup(server.host, backupOf(context)))
+  return zxid === undefined || (await hasBackup(server.host, toBackup(context)))
     ? ABSENT
     : readServerWrites(server, { zxid });
 };
 
 /** @throws Refusal if the server's files have client writes, or if too few servers can rule out such writes */
-async function refuseWrites(context: Context, readWrites: ReadWrites): Promise<void> {
-  const { name, folders } = context.server;
+async function requireNoClientWrites(context: Context, readWrites: ReadWrites): Promise<void> {
+  const { name, directories: folders } = context.server;
   const own = await readWrites(context, context.server);
-  const writes = own.state === "unknown" ? await askOtherVoters(context, readWrites) : own;
+  const writes = own.state === "unknown" ? await checkOtherVoters(context, readWrites) : own;
   if (writes.state === "absent") return;
   throw new Refusal([
     {
       code: "writes-in-replaced-files",
-      where: `${name}:${versionDir(folders.log)}`,
+      where: `${name}:${getVersionDir(folders.log)}`,
       found:
         writes.state === "known"
-          ? `writes of clients that the other ensemble does not have: ${formatChanges(writes.value)}`
+          ? `writes of clients that the other ensemble does not have: ${formatWriteList(writes.value)}`
           : "logs with a gap or damage, and too few other servers whose logs can tell whether clients have written",
       expected: "no writes of clients, since these files are about to be replaced",
       fix: "They stay as they are. Run pulumi preview to see how to continue.",
@@ -150,11 +150,11 @@ async function refuseWrites(context: Context, readWrites: ReadWrites): Promise<v
  * Consults the other voters when a server's own logs are inconclusive. A voter that has client writes protects them by
  * refusing its own step, so only the number of inconclusive voters matters here.
  */
-function askOtherVoters(context: Context, readWrites: ReadWrites): Promise<Writes> {
+function checkOtherVoters(context: Context, readWrites: ReadWrites): Promise<Writes> {
   const { voters } = context.server.ensemble.with({ observers: context.params.observers });
   return collectWrites(voters, async (voter) => {
-    if (voter.name === context.server.name) return unknown("logs that cannot tell");
-    const canTell = () =>
+    if (voter.name === context.server.name) return unknownFact("logs that cannot tell");
+    const hasConclusiveLogs = () =>
       readWrites(context, voter).then(
         ({ state }) => state !== "unknown",
         (error: unknown) => {
@@ -164,7 +164,7 @@ function askOtherVoters(context: Context, readWrites: ReadWrites): Promise<Write
       );
     // The read is retried once, because the voter's own step runs concurrently and may rename its directories during
     // the read.
-    return (await canTell()) || (await canTell()) ? ABSENT : unknown("logs that cannot tell");
+    return (await hasConclusiveLogs()) || (await hasConclusiveLogs()) ? ABSENT : unknownFact("logs that cannot tell");
   });
 }
 
@@ -172,19 +172,19 @@ function askOtherVoters(context: Context, readWrites: ReadWrites): Promise<Write
  * Refuses the undo if this server has received all the data and `from` is not serving, because this may be the only
  * copy.
  */
-async function keepOnlyCopy(context: Context): Promise<void> {
+async function refuseIfOnlyCopy(context: Context): Promise<void> {
   const { runtime, server } = context;
   const other = runtime.ensemble(server.ensemble.side === "source" ? "target" : "source");
   const from = other.with({ observers: context.params.fromObservers });
-  if (!(await isComplete(context)) || (await servesWithQuorum(from))) return;
+  if (!(await hasCompleteCopy(context)) || (await hasServingQuorum(from))) return;
   throw new MigrationError(
     "only-copy-kept",
-    `${server.name}:${versionDir(server.folders.data)} keeps the copied data: the ensemble that it was copied from does not ` +
+    `${server.name}:${getVersionDir(server.directories.data)} keeps the copied data: the ensemble that it was copied from does not ` +
       "serve, and this may be the only copy. Start that ensemble, and run the same command again.",
   );
 }
 
-export async function refuseRunning(server: Server): Promise<void> {
+export async function requireServerStopped(server: Server): Promise<void> {
   const { done, found } = await server.observeStopped();
   if (done) return;
   throw new Refusal([
@@ -199,13 +199,13 @@ export async function refuseRunning(server: Server): Promise<void> {
 }
 
 /** Checks the files themselves, because a run that started over may have emptied the directories since the copy. */
-async function isComplete({ server: { host, folders }, resultIfAny }: Context): Promise<boolean> {
-  const [distributed, brought] = [resultIfAny(distribute), resultIfAny(tail)];
-  if (!distributed || !brought) return false;
+async function hasCompleteCopy({ server: { host, directories: folders }, resultIfAny }: Context): Promise<boolean> {
+  const [distributed, copiedTail] = [resultIfAny(distribute), resultIfAny(tail)];
+  if (!distributed || !copiedTail) return false;
   const files = [
-    dataFilePath(folders.data, distributed.name),
-    ...(brought.log === undefined ? [] : [dataFilePath(folders.log, brought.log)]),
+    getDataFilePath(folders.data, distributed.name),
+    ...(copiedTail.log === undefined ? [] : [getDataFilePath(folders.log, copiedTail.log)]),
   ];
-  const there = await Promise.all(files.map((path) => exists(host, path)));
-  return !there.includes(false);
+  const present = await Promise.all(files.map((path) => pathExists(host, path)));
+  return !present.includes(false);
 }

@@ -7,17 +7,17 @@
  * the epoch, so a zxid from `srvr` can exceed the fence's even though the data is gone.
  */
 import { z } from "zod";
-import { NeedsDecision } from "../../../engine/advice";
+import { DecisionRequiredError } from "../../../engine/advice";
 import { HostUnreachable, MigrationError } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
 import { CannotUndo } from "../../../engine/undo";
-import { defineMoveStep, runsOnce, zxidParam } from "../definition/define-step";
-import { formatServers, observersIn, type Server } from "../../server/ensemble";
-import { showZxid } from "../../protocol/files/file-name";
-import { counterOf } from "../../protocol/files/zxid-order";
-import { stop, stopId } from "../service/stop";
-import { highestZxid } from "../../protocol/srvr";
+import { defineMoveStep, alwaysApply, zxidParam } from "../definition/define-step";
+import { formatServers, listObserverNames, type Server } from "../../server/ensemble";
+import { formatZxid } from "../../protocol/files/file-name";
+import { getZxidCounter } from "../../protocol/files/zxid-order";
+import { stop, getStopStepId } from "../service/stop";
+import { findHighestZxid } from "../../protocol/srvr";
 import { readLastLoggedZxid } from "../../server/last-logged";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
@@ -28,7 +28,7 @@ import { tail } from "../tail/tail";
 export function dataGuardStep(move: MoveArgs, { donor, reachableFrom }: MoveFacts): Step {
   return dataGuard.step(move, {
     host: donor,
-    params: { servers: reachableFrom, observers: observersIn(move.from) },
+    params: { servers: reachableFrom, observers: listObserverNames(move.from) },
     guardsUndo: true,
   });
 }
@@ -44,13 +44,13 @@ export const dataGuard = defineMoveStep({
     action: "record the last acknowledged zxid",
     undo: `proceed only if the files of ${params.servers.join(", ")} still reach that zxid`,
   }),
-  observe: runsOnce("recorded", "not recorded yet"),
+  observe: alwaysApply("recorded", "not recorded yet"),
   async apply({ from, params }) {
-    return { zxid: highestZxid(await from.only(params.servers).status({ quick: true }))?.toString() };
+    return { zxid: findHighestZxid(await from.only(params.servers).status({ quick: true }))?.toString() };
   },
   async undo({ from, to, params, resultIfAny }): Promise<void> {
     const required = selectRequiredZxid(
-      [resultIfAny(dataGuard), ...from.servers.map((server) => resultIfAny(stop, stopId(server)))],
+      [resultIfAny(dataGuard), ...from.servers.map((server) => resultIfAny(stop, getStopStepId(server)))],
       resultIfAny(stage),
     );
     if (required === undefined) return;
@@ -62,10 +62,10 @@ export const dataGuard = defineMoveStep({
     if (lacking.length < quorum) return;
     const loss =
       `The ${from.side} has lost data since it was stopped: ${lacking.join(", ")}; expected transactions up to ` +
-      `${showZxid(required)}. Its servers were not started.`;
+      `${formatZxid(required)}. Its servers were not started.`;
     if (resultIfAny(tail))
       throw new CannotUndo("fenced-data-lost", `${loss} The ${to.side} has all the data, so the move stays.`);
-    throw new NeedsDecision(
+    throw new DecisionRequiredError(
       "fenced-data-lost-before-cutover",
       `${loss} The most recent copy is in version-2 below ${[...new Set([to.dataDir, to.dataLogDir])].join(" and ")} on ` +
         `${formatServers(to)}: back it up. Then restore the files of the ${from.side}, and run the same command again. To ` +
@@ -82,8 +82,8 @@ export const dataGuard = defineMoveStep({
 export function findFenceZxid({ found }: Pick<Run, "found">, servers: readonly Server[]): bigint | undefined {
   const run = { results: found };
   return selectRequiredZxid([
-    dataGuard.resultIn(run),
-    ...servers.map((server) => stop.resultIn(run, stopId(server))),
+    dataGuard.findResult(run),
+    ...servers.map((server) => stop.findResult(run, getStopStepId(server))),
   ]);
 }
 
@@ -96,9 +96,9 @@ function selectRequiredZxid(
   reported: readonly ({ readonly zxid?: string } | undefined)[],
   staged?: { readonly lastZxid: string },
 ): bigint | undefined {
-  const zxids = reported.map((result) => BigInt(result?.zxid ?? 0)).filter((zxid) => counterOf(zxid) > 0n);
+  const zxids = reported.map((result) => BigInt(result?.zxid ?? 0)).filter((zxid) => getZxidCounter(zxid) > 0n);
   if (zxids.length > 0) return zxids.reduce((highest, zxid) => (zxid > highest ? zxid : highest));
-  return counterOf(BigInt(staged?.lastZxid ?? 0)) > 0n ? 1n : undefined;
+  return getZxidCounter(BigInt(staged?.lastZxid ?? 0)) > 0n ? 1n : undefined;
 }
 
 /**
@@ -108,8 +108,8 @@ async function describeGap(server: Server, required: bigint): Promise<string | u
   try {
     const zxid = await readLastLoggedZxid(server);
     if (zxid === undefined) return `${server.name} has a corrupt log`;
-    if (zxid === 0n) return `${server.name} has no transactions in ${server.folders.log}`;
-    return zxid < required ? `the files of ${server.name} end at ${showZxid(zxid)}` : undefined;
+    if (zxid === 0n) return `${server.name} has no transactions in ${server.directories.log}`;
+    return zxid < required ? `the files of ${server.name} end at ${formatZxid(zxid)}` : undefined;
   } catch (error) {
     if (error instanceof HostUnreachable) return undefined;
     if (error instanceof MigrationError) return `the files of ${server.name} cannot be read (${error.text})`;

@@ -9,12 +9,12 @@ import { z } from "zod";
 import { defineProblem, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { defineServerStep, runsOnce } from "../definition/define-step";
-import { unmarkClosed } from "../../server/disable";
-import { namesIn, observersIn, type Ensemble, type Server } from "../../server/ensemble";
-import { letIn, ruleOf } from "../../server/port-rule";
-import { formatEach, isLed } from "../../protocol/srvr";
-import { backUp } from "../../server/data/backup";
+import { defineServerStep, alwaysApply } from "../definition/define-step";
+import { unmarkPortClosed } from "../../server/disable";
+import { listServerNames, listObserverNames, type Ensemble, type Server } from "../../server/ensemble";
+import { openClientPort, buildPortRule } from "../../server/port-rule";
+import { formatServerAnswers, hasLeader } from "../../protocol/srvr";
+import { backUpVersionDirs } from "../../server/data/backup";
 import { namesParam } from "../definition/params";
 
 /** Covers an election, and sending a large snapshot. */
@@ -26,11 +26,11 @@ const ELECTION_TIMEOUT_MS = 60_000;
  *   that holds the data.
  */
 export function rejoinStep(server: Server, leftOut: readonly Server[]): Step {
-  const params = { leftOut: namesIn({ servers: leftOut }), observers: observersIn(server.ensemble) };
-  return rejoin.step({ server }, { id: rejoinId(server), params });
+  const params = { leftOut: listServerNames({ servers: leftOut }), observers: listObserverNames(server.ensemble) };
+  return rejoin.step({ server }, { id: getRejoinStepId(server), params });
 }
 
-export function rejoinId({ name }: Pick<Server, "name">): string {
+export function getRejoinStepId({ name }: Pick<Server, "name">): string {
   return `rejoin ${name}`;
 }
 
@@ -41,18 +41,18 @@ export const rejoin = defineServerStep({
   describe: () => ({
     action: "back up its outdated version-2, and start it empty so that it syncs with the leader",
   }),
-  observe: runsOnce("it has joined", "not joined yet"),
+  observe: alwaysApply("it has joined", "not joined yet"),
   async apply({ server, params, run }) {
-    const { host, folders, endpoint } = server;
+    const { host, directories: folders, endpoint } = server;
     const ensemble = server.ensemble.with({ observers: params.observers });
-    const holders = namesIn(ensemble.voters).filter((name) => !params.leftOut.includes(name));
+    const holders = listServerNames(ensemble.voters).filter((name) => !params.leftOut.includes(name));
     // The quorum is checked before the stop, which must not break it, and again afterwards, because this server may
     // have been the leader.
     await awaitServing(ensemble.only(holders), ensemble.quorum, ELECTION_TIMEOUT_MS);
     await server.stop({ disable: true });
     await awaitServing(ensemble.only(holders), ensemble.quorum, ELECTION_TIMEOUT_MS);
-    await backUp(host, { dataDir: folders.data, dataLogDir: folders.log, run });
-    await Promise.all([letIn(host, ruleOf(server)), unmarkClosed(endpoint)]);
+    await backUpVersionDirs(host, { dataDir: folders.data, dataLogDir: folders.log, run });
+    await Promise.all([openClientPort(host, buildPortRule(server)), unmarkPortClosed(endpoint)]);
     await server.start();
     await awaitServing(ensemble.only([server.name]), 1, JOIN_TIMEOUT_MS);
   },
@@ -61,13 +61,13 @@ export const rejoin = defineServerStep({
 async function awaitServing(servers: Ensemble, needed: number, timeoutMs: number): Promise<void> {
   const observe = async () => {
     const statuses = await servers.status();
-    return { done: statuses.filter(isLed).length >= needed, found: formatEach(statuses) };
+    return { done: statuses.filter(hasLeader).length >= needed, found: formatServerAnswers(statuses) };
   };
   const { done, found } = await waitFor(observe, { timeoutMs });
-  if (!done) throw new Refusal([tooFewServing(namesIn(servers), found, needed)]);
+  if (!done) throw new Refusal([tooFewServingProblem(listServerNames(servers), found, needed)]);
 }
 
-const tooFewServing = defineProblem(
+const tooFewServingProblem = defineProblem(
   "rejoin-servers-not-serving",
   (names: readonly string[], found: string, needed: number) => ({
     where: names.join(", "),

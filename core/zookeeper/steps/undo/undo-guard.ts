@@ -6,19 +6,19 @@
  * client has written, the destination is restarted and the move is past its point of no return.
  */
 import { z } from "zod";
-import { adviseDataLoss, NeedsDecision } from "../../../engine/advice";
+import { formatDataLossAdvice, DecisionRequiredError } from "../../../engine/advice";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { CannotUndo } from "../../../engine/undo";
-import { defineEnsembleStep, type ContextOf } from "../definition/define-step";
-import { observersIn, type Ensemble, type Server, formatServers } from "../../server/ensemble";
+import { defineEnsembleStep, type StepContextFor } from "../definition/define-step";
+import { listObserverNames, type Ensemble, type Server, formatServers } from "../../server/ensemble";
 import { waitForLeader } from "../../server/quorum";
 import { restartMember } from "../../server/start-order";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
 import { tail } from "../tail/tail";
-import { formatChanges, writesSince, type Writes } from "../../server/writes-since";
-import { ABSENT, unknown } from "../../../engine/fact";
+import { formatWriteList, readWritesSince, type Writes } from "../../server/writes-since";
+import { ABSENT, unknownFact } from "../../../engine/fact";
 
 const params = z.object({
   /** Names of the destination servers that the move starts. */
@@ -26,13 +26,13 @@ const params = z.object({
   observers: namesParam,
 });
 
-type Context = ContextOf<typeof params, { readonly ensemble: Ensemble }>;
+type Context = StepContextFor<typeof params, { readonly ensemble: Ensemble }>;
 
 /** Must be planned in the stage that opens the client ports. */
 export function undoGuardStep({ to }: MoveArgs, { reachableTo: servers }: MoveFacts): Step {
   return undoGuard.step(
     { ensemble: to },
-    { host: servers[0], params: { servers, observers: observersIn(to) }, guardsUndo: true },
+    { host: servers[0], params: { servers, observers: listObserverNames(to) }, guardsUndo: true },
   );
 }
 
@@ -50,23 +50,23 @@ export const undoGuard = defineEnsembleStep({
   async undo(context) {
     // Without a tail result, the destination never had all the data and so was never opened.
     const zxid = context.resultIfAny(tail)?.zxid;
-    const writes = zxid === undefined ? ABSENT : await stopAndRead(context, zxid);
+    const writes = zxid === undefined ? ABSENT : await stopAndReadWrites(context, zxid);
     if (writes.state === "absent") return;
-    const where = formatServers(ensemblesOf(context).started);
+    const where = formatServers(getEnsembleViews(context).started);
     if (writes.state === "unknown") {
-      throw new NeedsDecision(
+      throw new DecisionRequiredError(
         "writes-unknown",
         `${where}: found too few servers that can be stopped and whose logs can be read; expected enough to know that no ` +
           "client has written there. Nothing was undone. Bring the hosts back, and run the same command again. If they " +
-          `are gone for good, make sure that they stay off, ${adviseDataLoss(context.ensemble.side)}`,
+          `are gone for good, make sure that they stay off, ${formatDataLossAdvice(context.ensemble.side)}`,
       );
     }
-    const kept = `${where}: clients have written there (${formatChanges(writes.value)}), so the move stays`;
-    throw new CannotUndo("clients-have-written", [kept, ...(await startAgain(context))].join("\n"));
+    const kept = `${where}: clients have written there (${formatWriteList(writes.value)}), so the move stays`;
+    throw new CannotUndo("clients-have-written", [kept, ...(await restartDestination(context))].join("\n"));
   },
 });
 
-function ensemblesOf({ ensemble, params: { servers, observers } }: Context) {
+function getEnsembleViews({ ensemble, params: { servers, observers } }: Context) {
   const whole = ensemble.with({ observers });
   return { whole, started: whole.only(servers) };
 }
@@ -76,23 +76,23 @@ function ensemblesOf({ ensemble, params: { servers, observers } }: Context) {
  * reason why the move failed, and the move stands regardless.
  * @returns the messages of the failures
  */
-async function startAgain(context: Context): Promise<string[]> {
-  const { whole, started } = ensemblesOf(context);
+async function restartDestination(context: Context): Promise<string[]> {
+  const { whole, started } = getEnsembleViews(context);
   const failures: string[] = [];
-  const note = (error: unknown) => {
+  const recordFailure = (error: unknown) => {
     if (!(error instanceof MigrationError)) throw error;
     failures.push(error.text);
   };
   await Promise.all(
-    started.servers.map((server) => restartMember(server, { findPeers: () => started }).catch(note)),
+    started.servers.map((server) => restartMember(server, { findPeers: () => started }).catch(recordFailure)),
   );
-  await waitForLeader(whole).catch(note);
+  await waitForLeader(whole).catch(recordFailure);
   return failures;
 }
 
-async function stopAndRead(context: Context, zxid: string): Promise<Writes> {
-  const { whole, started } = ensemblesOf(context);
-  const stop = async (server: Server) => {
+async function stopAndReadWrites(context: Context, zxid: string): Promise<Writes> {
+  const { whole, started } = getEnsembleViews(context);
+  const tryToStop = async (server: Server) => {
     try {
       await server.stop({ disable: true });
       return (await server.observeStopped()).done;
@@ -102,7 +102,7 @@ async function stopAndRead(context: Context, zxid: string): Promise<Writes> {
     }
   };
   const { quorum } = whole;
-  const mayRun = (await Promise.all(started.servers.map(stop))).filter((isStopped) => !isStopped);
-  if (mayRun.length >= quorum) return unknown("a quorum that may still run");
-  return writesSince({ servers: started.servers, quorum }, { zxid });
+  const possiblyRunning = (await Promise.all(started.servers.map(tryToStop))).filter((isStopped) => !isStopped);
+  if (possiblyRunning.length >= quorum) return unknownFact("a quorum that may still run");
+  return readWritesSince({ servers: started.servers, quorum }, { zxid });
 }

@@ -4,45 +4,45 @@
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { defineServerStep, runsOnce, zxidParam } from "../definition/define-step";
-import { computeTree } from "../../protocol/files/expected-tree";
+import { defineServerStep, alwaysApply, zxidParam } from "../definition/define-step";
+import { computeExpectedTree } from "../../protocol/files/expected-tree";
 import { distribute } from "../seed/distribute";
 import type { MoveArgs, MoveFacts } from "../definition/move";
-import { treeSums } from "../definition/params";
+import { treeSumsSchema } from "../definition/params";
 import { tail } from "../tail/tail";
-import { dataFilePath } from "../../server/data/data-directory";
+import { getDataFilePath } from "../../server/data/data-directory";
 
-export const expectedSums = treeSums.extend({ zxid: zxidParam });
+export const expectedTreeSchema = treeSumsSchema.extend({ zxid: zxidParam });
 
-export type ExpectedTree = z.output<typeof expectedSums>;
+export type ExpectedTree = z.output<typeof expectedTreeSchema>;
 
 /** Reads the files of the first server only, because all servers have the same files. */
-export function expectedTreeStep({ to }: MoveArgs, { reachableTo: [first = ""] }: MoveFacts): Step {
-  return expectedTree.step({ server: to.server(first) }, { params: {} });
+export function computeExpectedTreeStep({ to }: MoveArgs, { reachableTo: [first = ""] }: MoveFacts): Step {
+  return computeExpectedTreeDefinition.step({ server: to.server(first) }, { params: {} });
 }
 
-export const expectedTree = defineServerStep({
+export const computeExpectedTreeDefinition = defineServerStep({
   kind: "zk.computeExpectedTree",
   id: "expected tree",
   role: "check",
   preview: { name: "verifying the copied data", runs: "never" },
   params: z.object({}),
-  result: expectedSums,
+  result: expectedTreeSchema,
   describe: () => ({ action: "compute from the files what each server must hold" }),
-  observe: runsOnce("computed", "not computed yet"),
-  async apply({ server: { host, folders }, result, resultIfAny }) {
+  observe: alwaysApply("computed", "not computed yet"),
+  async apply({ server: { host, directories: folders }, result, resultIfAny }) {
     const { name, zxid, znodes, digest, aclDigest } = result(distribute);
     // In a live move, the servers start before there is a tail.
     const { log, zxid: end } = resultIfAny(tail) ?? {};
     if (log === undefined || end === undefined) return { znodes, digest, aclDigest, zxid };
-    const file = (path: string) => ({
+    const toFileSource = (path: string) => ({
       file: `${host.name}:${path}`,
       open: async () => (await host.readStream(path)) as AsyncIterable<Buffer>,
     });
-    const { lastZxid, ...sums } = await computeTree(
-      file(dataFilePath(folders.data, name)),
+    const { lastZxid, ...sums } = await computeExpectedTree(
+      toFileSource(getDataFilePath(folders.data, name)),
       { znodes, digest, aclDigest },
-      file(dataFilePath(folders.log, log)),
+      toFileSource(getDataFilePath(folders.log, log)),
     );
     if (lastZxid?.toString() !== end) {
       throw new Error(`${host.name}: the log ends at ${lastZxid}, not at ${end} as it was written`);

@@ -10,19 +10,19 @@
 import { defineProblem, type Problem } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
 import type { Ensemble, Server } from "../../server/ensemble";
-import { showZxid, zxidOf } from "../../protocol/files/file-name";
+import { formatZxid, parseFileZxid } from "../../protocol/files/file-name";
 import { describeSnapshot } from "../../protocol/files/refit-snapshot";
 import type { TreeSums } from "../../protocol/files/replayed-tree";
-import { unpacked } from "../../protocol/files/unpack";
+import { decompressSnapshot } from "../../protocol/files/unpack";
 import type { ExpectedTree } from "./expected-tree";
-import { listFiles, dataFilePath } from "../../server/data/data-directory";
-import { readLeader } from "../../relay/served-tree";
+import { listServerFiles, getDataFilePath } from "../../server/data/data-directory";
+import { readLeaderTree } from "../../relay/served-tree";
 import { defineScript } from "../../../host/script";
 
 /** A server may create this many znodes for itself when it starts, such as /zookeeper/config in 3.5 and later. */
-const OWN_NODES = 2;
+const MAX_INTERNAL_ZNODES = 2;
 
-export interface Expected extends ExpectedTree {
+export interface TreeExpectation extends ExpectedTree {
   /**
    * Whether clients have written since the servers loaded the tree. If so, only the initially loaded state is compared.
    * @default false
@@ -31,23 +31,23 @@ export interface Expected extends ExpectedTree {
 }
 
 /** Compares the number of znodes and the zxid in the server's answer to `srvr`. */
-export async function compareAnswer(
+export async function compareSrvrAnswer(
   server: Server,
-  expected: Expected,
+  expected: TreeExpectation,
 ): Promise<{ readonly isServing: boolean; readonly problems: readonly Problem[] }> {
   const answer = await server.status();
-  const differs = (found: string, wanted: string) => check(server.name, found, wanted);
+  const toProblem = (found: string, wanted: string) => treeDiffersProblem(server.name, found, wanted);
   if (answer.kind !== "serving") {
-    return { isServing: false, problems: [differs(`no answer (${answer.kind})`, "a serving server")] };
+    return { isServing: false, problems: [toProblem(`no answer (${answer.kind})`, "a serving server")] };
   }
-  const more = answer.nodeCount - expected.znodes;
+  const surplus = answer.nodeCount - expected.znodes;
   // A new leader begins a new epoch, so the server's zxid may be higher than the distributed zxid, but never lower.
   const zxid = BigInt(expected.zxid);
   const problems = [
-    ...(!expected.hasChanged && (more < 0 || more > OWN_NODES)
-      ? [differs(`${answer.nodeCount} znodes`, `${expected.znodes} as distributed`)]
+    ...(!expected.hasChanged && (surplus < 0 || surplus > MAX_INTERNAL_ZNODES)
+      ? [toProblem(`${answer.nodeCount} znodes`, `${expected.znodes} as distributed`)]
       : []),
-    ...(answer.zxid < zxid ? [differs(`zxid ${showZxid(answer.zxid)}`, `at least ${showZxid(zxid)}`)] : []),
+    ...(answer.zxid < zxid ? [toProblem(`zxid ${formatZxid(answer.zxid)}`, `at least ${formatZxid(zxid)}`)] : []),
   ];
   return { isServing: true, problems };
 }
@@ -57,18 +57,18 @@ export async function compareAnswer(
  * @param distributed name of the snapshot that the server received
  * @returns undefined if the server recorded neither
  */
-export async function compareLoaded(
+export async function compareLoadedTree(
   { host, ensemble }: Server,
   distributed: string,
-  expected: Expected,
+  expected: TreeExpectation,
 ): Promise<readonly Problem[] | undefined> {
   const { dataDir } = ensemble;
   const logFile = ensemble.managed?.digestLog;
-  if (logFile !== undefined) return compareLogged(host, logFile, expected);
-  const { snapshots } = await listFiles(host, { dataDir, dataLogDir: dataDir });
+  if (logFile !== undefined) return compareLoggedDigest(host, logFile, expected);
+  const { snapshots } = await listServerFiles(host, { dataDir, dataLogDir: dataDir });
   const zxid = BigInt(expected.zxid);
-  const written = snapshots.find(({ name }) => name !== distributed && zxidOf(name) === zxid);
-  return written && compareWritten(host, dataFilePath(dataDir, written.name), expected);
+  const written = snapshots.find(({ name }) => name !== distributed && parseFileZxid(name) === zxid);
+  return written && compareWrittenSnapshot(host, getDataFilePath(dataDir, written.name), expected);
 }
 
 export const findLastMatchScript = defineScript<{ file: string; pattern: string }>(
@@ -76,7 +76,7 @@ export const findLastMatchScript = defineScript<{ file: string; pattern: string 
   "find-last-match.sh",
 ).returning(({ stdout }) => stdout);
 
-async function compareLogged(host: Host, logFile: string, expected: Expected): Promise<Problem[]> {
+async function compareLoggedDigest(host: Host, logFile: string, expected: TreeExpectation): Promise<Problem[]> {
   const zxid = BigInt(expected.zxid).toString(16);
   // If clients have written, the zxid selects the original load, because a restart since then has loaded their writes
   // too.
@@ -85,7 +85,7 @@ async function compareLogged(host: Host, logFile: string, expected: Expected): P
   const found = /highest zxid is 0x([0-9a-f]+), digest is (-?\d+)/.exec(logged);
   if (found?.[1] === zxid && found[2] === expected.digest) return [];
   return [
-    check(
+    treeDiffersProblem(
       `${host.name}:${logFile}`,
       found ? `a tree of zxid 0x${found[1]} with digest ${found[2]}` : "no line that tells what was loaded",
       `zxid 0x${zxid} with digest ${expected.digest}`,
@@ -93,18 +93,18 @@ async function compareLogged(host: Host, logFile: string, expected: Expected): P
   ];
 }
 
-async function compareWritten(host: Host, path: string, expected: TreeSums): Promise<Problem[]> {
-  const plain = unpacked(path, (await host.readStream(path)) as AsyncIterable<Buffer>);
+async function compareWrittenSnapshot(host: Host, path: string, expected: TreeSums): Promise<Problem[]> {
+  const plain = decompressSnapshot(path, (await host.readStream(path)) as AsyncIterable<Buffer>);
   const { summary } = await describeSnapshot(path, plain);
   return compareSums(`${host.name}:${path}`, summary, expected);
 }
 
 /** Compares the tree in the leader's memory, for servers that record nothing about the tree that they loaded. */
-export async function compareServed(
+export async function compareServedTree(
   ensemble: Ensemble,
   expected: TreeSums,
 ): Promise<{ readonly leader: string; readonly isRead: boolean; readonly problems: readonly Problem[] }> {
-  const { leader, tree } = await readLeader(ensemble);
+  const { leader, tree } = await readLeaderTree(ensemble);
   if (!tree) return { leader: leader.name, isRead: false, problems: [] };
   const problems = compareSums(`${leader.name}, in memory`, tree, expected);
   return { leader: leader.name, isRead: true, problems };
@@ -113,10 +113,10 @@ export async function compareServed(
 function compareSums(where: string, tree: TreeSums, sums: TreeSums): Problem[] {
   const expected = `digest ${sums.digest}, of the ACLs ${sums.aclDigest}`;
   const found = `digest ${tree.digest}, of the ACLs ${tree.aclDigest}`;
-  return found === expected ? [] : [check(where, found, expected)];
+  return found === expected ? [] : [treeDiffersProblem(where, found, expected)];
 }
 
-const check = defineProblem("loaded-tree-differs", (where: string, found: string, expected: string) => ({
+const treeDiffersProblem = defineProblem("loaded-tree-differs", (where: string, found: string, expected: string) => ({
   where,
   found,
   expected,

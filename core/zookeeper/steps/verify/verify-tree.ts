@@ -8,15 +8,15 @@
 import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { highestZxid } from "../../protocol/srvr";
-import { defineEnsembleStep, runsOnce, type ContextOf } from "../definition/define-step";
+import { findHighestZxid } from "../../protocol/srvr";
+import { defineEnsembleStep, alwaysApply, type StepContextFor } from "../definition/define-step";
 import type { Ensemble } from "../../server/ensemble";
-import { showZxid } from "../../protocol/files/file-name";
+import { formatZxid } from "../../protocol/files/file-name";
 import { probeWrite } from "../../server/probe";
 import { distribute } from "../seed/distribute";
-import { expectedSums, expectedTree, type ExpectedTree } from "./expected-tree";
-import { compareAnswer, compareLoaded, compareServed, type Expected } from "./loaded-tree";
-import { follows, type MoveArgs, type MoveFacts } from "../definition/move";
+import { expectedTreeSchema, computeExpectedTreeDefinition, type ExpectedTree } from "./expected-tree";
+import { compareSrvrAnswer, compareLoadedTree, compareServedTree, type TreeExpectation } from "./loaded-tree";
+import { isLiveMove, type MoveArgs, type MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
 import { readServerWrites } from "../../server/writes-since";
 
@@ -25,15 +25,15 @@ const params = z.object({
   /**
    * Whether the servers are replicating. If so, the test write is skipped, because only the relay may write to them.
    */
-  follows: z.boolean(),
+  isReplicating: z.boolean(),
 });
 
-type Context = ContextOf<typeof params, { readonly ensemble: Ensemble }>;
+type Context = StepContextFor<typeof params, { readonly ensemble: Ensemble }>;
 
-export function verifyTreeStep(move: MoveArgs, { compactOn, reachableTo: servers }: MoveFacts): Step {
+export function verifyTreeStep(move: MoveArgs, { compactionHost: compactOn, reachableTo: servers }: MoveFacts): Step {
   return verifyTree.step(
     { ensemble: move.to },
-    { host: compactOn, params: { servers, follows: follows(move) } },
+    { host: compactOn, params: { servers, isReplicating: isLiveMove(move) } },
   );
 }
 
@@ -44,7 +44,7 @@ export const verifyTree = defineEnsembleStep({
   preview: { name: "verifying the copied data", runs: "never" },
   params,
   /** The values that were compared, for the report. */
-  result: expectedSums.extend({
+  result: expectedTreeSchema.extend({
     servers: namesParam,
     /** Servers whose whole tree was compared. */
     trees: namesParam,
@@ -59,26 +59,26 @@ export const verifyTree = defineEnsembleStep({
     probe: z.string(),
   }),
   describe: (step) => ({
-    action: `verify: znodes, digest and zxid as computed on every server${step.params.follows ? "" : "; probe a write and its sync"}`,
+    action: `verify: znodes, digest and zxid as computed on every server${step.params.isReplicating ? "" : "; probe a write and its sync"}`,
     verifies: "the tree is whole on every server",
   }),
-  observe: runsOnce("verified", "not verified yet"),
+  observe: alwaysApply("verified", "not verified yet"),
   async apply(context) {
     const { ensemble, result } = context;
     const { servers } = context.params;
-    const expected = result(expectedTree);
+    const expected = result(computeExpectedTreeDefinition);
     const trees = await compareTrees(context, expected).catch(async (error: unknown) => {
-      if (!(error instanceof Refusal) || !(await haveClientsWritten(context, expected))) throw error;
+      if (!(error instanceof Refusal) || !(await hasClientWrites(context, expected))) throw error;
       return compareTrees(context, { ...expected, hasChanged: true });
     });
     const compared = { servers, trees, ...expected };
-    if (context.params.follows) return { ...compared, probe: "no test write, since the servers replicate" };
+    if (context.params.isReplicating) return { ...compared, probe: "no test write, since the servers replicate" };
     const started = ensemble.only(servers);
     await probeWrite(started.servers);
-    const zxid = highestZxid(await started.status());
+    const zxid = findHighestZxid(await started.status());
     return {
       ...compared,
-      zxidAfterProof: zxid === undefined ? undefined : showZxid(zxid),
+      zxidAfterProof: zxid === undefined ? undefined : formatZxid(zxid),
       probe: `a write on ${servers[0]} was seen on ${servers.length - 1} others`,
     };
   },
@@ -88,34 +88,34 @@ export const verifyTree = defineEnsembleStep({
  * Outside a live move, the servers are open as soon as they start, so any client that knows their addresses may already
  * have written.
  */
-async function haveClientsWritten(context: Context, { zxid }: ExpectedTree): Promise<boolean> {
-  if (context.params.follows) return false;
+async function hasClientWrites(context: Context, { zxid }: ExpectedTree): Promise<boolean> {
+  if (context.params.isReplicating) return false;
   const started = context.ensemble.only(context.params.servers);
   const answers = await Promise.all(started.servers.map((server) => readServerWrites(server, { zxid })));
   return answers.some(({ state }) => state === "known");
 }
 
 /** @returns the names of the servers whose whole tree was compared */
-async function compareTrees(context: Context, expected: Expected): Promise<readonly string[]> {
-  const { ensemble, result, say } = context;
+async function compareTrees(context: Context, expected: TreeExpectation): Promise<readonly string[]> {
+  const { ensemble, result, log: say } = context;
   const started = ensemble.only(context.params.servers);
   const { name: distributed } = result(distribute);
   const compared = await Promise.all(
     started.servers.map(async (server) => {
-      const answer = await compareAnswer(server, expected);
-      const tree = answer.isServing ? await compareLoaded(server, distributed, expected) : undefined;
+      const answer = await compareSrvrAnswer(server, expected);
+      const tree = answer.isServing ? await compareLoadedTree(server, distributed, expected) : undefined;
       return { name: server.name, tree, problems: [...answer.problems, ...(tree ?? [])] };
     }),
   );
-  const problems = compared.flatMap((one) => one.problems);
+  const problems = compared.flatMap((comparison) => comparison.problems);
   if (problems.length > 0) throw new Refusal(problems);
-  const told = compared.flatMap(({ name, tree }) => (tree ? [name] : []));
-  if (told.length > 0) return told;
+  const comparedServers = compared.flatMap(({ name, tree }) => (tree ? [name] : []));
+  if (comparedServers.length > 0) return comparedServers;
   if (expected.hasChanged) {
     say("clients have written already: the checksums of the files and the zxid are all that was compared");
     return [];
   }
-  const served = await compareServed(started, expected);
+  const served = await compareServedTree(started, expected);
   if (served.problems.length > 0) throw new Refusal(served.problems);
   if (served.isRead) return [served.leader];
   say(`${served.leader} cannot be joined: its zxid and its count of znodes are all that was compared`);

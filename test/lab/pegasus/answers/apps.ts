@@ -2,17 +2,17 @@
  * Builds the output tables of `ls` and `app`. The shell and HTTP variants differ in their time format and in one
  * column.
  */
-import { stamp } from "../server/log";
+import { formatLocalTimestamp } from "../server/log";
 import type { AppView, ClusterView } from "../server/protocol";
-import { type PartitionRecord, membersOf } from "../server/records";
+import { type PartitionRecord, listPartitionMembers } from "../server/records";
 import type { Table } from "./tables";
 
-export type Flavour = "shell" | "http";
+export type OutputFlavour = "shell" | "http";
 
 /** Builds the output of `ls [-a] [-d]`. */
-export function apps(
+export function buildAppListTables(
   view: ClusterView,
-  flavour: Flavour,
+  flavour: OutputFlavour,
   options: { all: boolean; detailed: boolean },
 ): readonly Table[] {
   const listed = view.apps.filter((app) => options.all || app.status === "AVAILABLE");
@@ -20,15 +20,15 @@ export function apps(
   const idempotent = flavour === "shell" && view.release === "HEAD";
   const general: Table = {
     name: "general_info",
-    columns: [...GENERAL, ...(idempotent ? ["atomic_idempotent"] : [])],
-    rows: listed.map((app) => [...generalCells(app, flavour), ...(idempotent ? ["false"] : [])]),
+    columns: [...GENERAL_INFO_COLUMNS, ...(idempotent ? ["atomic_idempotent"] : [])],
+    rows: listed.map((app) => [...buildGeneralInfoRow(app, flavour), ...(idempotent ? ["false"] : [])]),
   };
   // Like the real servers, we list dropped tables but do not count them.
   const total = ["total_app_count", String(available.length)] as const;
   if (!options.detailed) return [general, { name: "summary", pairs: [total] }];
-  const health = available.map((app) => ({ app, health: healthOf(app.partitions) }));
-  const count = (sick: (health: Health) => boolean) =>
-    String(health.filter((entry) => sick(entry.health)).length);
+  const health = available.map((app) => ({ app, health: countPartitionHealth(app.partitions) }));
+  const countApps = (matches: (health: Health) => boolean) =>
+    String(health.filter((entry) => matches(entry.health)).length);
   return [
     general,
     {
@@ -50,10 +50,10 @@ export function apps(
       name: "summary",
       pairs: [
         total,
-        ["fully_healthy_app_count", count(({ unhealthy }) => unhealthy === 0)],
-        ["unhealthy_app_count", count(({ unhealthy }) => unhealthy > 0)],
-        ["write_unhealthy_app_count", count(({ write }) => write > 0)],
-        ["read_unhealthy_app_count", count(({ read }) => read > 0)],
+        ["fully_healthy_app_count", countApps(({ unhealthy }) => unhealthy === 0)],
+        ["unhealthy_app_count", countApps(({ unhealthy }) => unhealthy > 0)],
+        ["write_unhealthy_app_count", countApps(({ write }) => write > 0)],
+        ["read_unhealthy_app_count", countApps(({ read }) => read > 0)],
       ],
     },
   ];
@@ -62,7 +62,7 @@ export function apps(
 /**
  * Builds the output of `app <name> [-d]`. The totals row is named `total` in HTTP, and has an empty name in the shell.
  */
-export function buildAppTables(table: AppView, flavour: Flavour, detailed: boolean): readonly Table[] {
+export function buildAppTables(table: AppView, flavour: OutputFlavour, detailed: boolean): readonly Table[] {
   const general: Table = {
     name: "general",
     pairs: [
@@ -73,7 +73,7 @@ export function buildAppTables(table: AppView, flavour: Flavour, detailed: boole
     ],
   };
   if (!detailed) return [general];
-  const { full, unhealthy, write, read } = healthOf(table.partitions);
+  const { full, unhealthy, write, read } = countPartitionHealth(table.partitions);
   return [
     general,
     {
@@ -82,12 +82,12 @@ export function buildAppTables(table: AppView, flavour: Flavour, detailed: boole
       rows: table.partitions.map((partition, index) => [
         String(index),
         String(partition.ballot),
-        `${membersOf(partition).length}/${partition.max_replica_count}`,
+        `${listPartitionMembers(partition).length}/${partition.max_replica_count}`,
         partition.primary?.name ?? "-",
         `[${partition.secondaries.map(({ name }) => name).join(",")}]`,
       ]),
     },
-    { name: "nodes", columns: ["node", "primary", "secondary", "total"], rows: shares(table, flavour) },
+    { name: "nodes", columns: ["node", "primary", "secondary", "total"], rows: buildNodeShareRows(table, flavour) },
     {
       name: "healthy",
       pairs: [
@@ -100,7 +100,7 @@ export function buildAppTables(table: AppView, flavour: Flavour, detailed: boole
   ];
 }
 
-const GENERAL = [
+const GENERAL_INFO_COLUMNS = [
   "app_id",
   "status",
   "app_name",
@@ -114,9 +114,9 @@ const GENERAL = [
   "envs_count",
 ];
 
-function generalCells(table: AppView, flavour: Flavour): readonly string[] {
-  const time = (second: number) => {
-    const text = stamp(new Date(second * 1000));
+function buildGeneralInfoRow(table: AppView, flavour: OutputFlavour): readonly string[] {
+  const formatTime = (second: number) => {
+    const text = formatLocalTimestamp(new Date(second * 1000));
     if (second === 0) return "-";
     return flavour === "http" ? text : text.slice(0, 19).replace(" ", "_");
   };
@@ -128,9 +128,9 @@ function generalCells(table: AppView, flavour: Flavour): readonly string[] {
     String(table.partition_count),
     String(table.max_replica_count),
     "true",
-    time(table.create_second),
-    time(table.drop_second),
-    time(table.expire_second),
+    formatTime(table.create_second),
+    formatTime(table.drop_second),
+    formatTime(table.expire_second),
     String(Object.keys(table.envs).length),
   ];
 }
@@ -143,21 +143,21 @@ interface Health {
 }
 
 /** A partition is writable if it has a primary and more than half of its replicas. */
-function healthOf(partitions: readonly PartitionRecord[]): Health {
-  const has = (partition: PartitionRecord) => membersOf(partition).length;
+function countPartitionHealth(partitions: readonly PartitionRecord[]): Health {
+  const countMembers = (partition: PartitionRecord) => listPartitionMembers(partition).length;
   const full = partitions.filter(
-    (one) => one.primary !== undefined && has(one) >= one.max_replica_count,
+    (partition) => partition.primary !== undefined && countMembers(partition) >= partition.max_replica_count,
   ).length;
   const write = partitions.filter(
-    (one) => one.primary === undefined || has(one) < Math.floor(one.max_replica_count / 2) + 1,
+    (partition) => partition.primary === undefined || countMembers(partition) < Math.floor(partition.max_replica_count / 2) + 1,
   ).length;
-  const read = partitions.filter((one) => one.primary === undefined).length;
+  const read = partitions.filter((partition) => partition.primary === undefined).length;
   return { full, unhealthy: partitions.length - full, write, read };
 }
 
-function shares(table: AppView, flavour: Flavour): readonly (readonly string[])[] {
+function buildNodeShareRows(table: AppView, flavour: OutputFlavour): readonly (readonly string[])[] {
   const names = new Set(
-    table.partitions.flatMap((partition) => membersOf(partition).map(({ name }) => name)),
+    table.partitions.flatMap((partition) => listPartitionMembers(partition).map(({ name }) => name)),
   );
   const counted = [...names].sort().map((name) => ({
     name,
@@ -166,11 +166,11 @@ function shares(table: AppView, flavour: Flavour): readonly (readonly string[])[
       partition.secondaries.some((node) => node.name === name),
     ).length,
   }));
-  const sum = (key: "primary" | "secondary") => counted.reduce((total, share) => total + share[key], 0);
+  const sumShares = (key: "primary" | "secondary") => counted.reduce((total, share) => total + share[key], 0);
   const totals = {
     name: flavour === "http" ? "total" : "",
-    primary: sum("primary"),
-    secondary: sum("secondary"),
+    primary: sumShares("primary"),
+    secondary: sumShares("secondary"),
   };
   return [...counted, totals].map(({ name, primary, secondary }) => [
     name,

@@ -1,11 +1,11 @@
 /** Builds the output tables of `cluster_info` and `nodes`, for the shell and for HTTP. */
 import type { ClusterView } from "../server/protocol";
-import { type Node, membersOf } from "../server/records";
+import { type Node, listPartitionMembers } from "../server/records";
 import type { PairsTable, Table } from "./tables";
 
 /** @param clusterName passed only by the shell; the HTTP response has no cluster name */
-export function clusterInfo(view: ClusterView, clusterName?: string): PairsTable {
-  const [primaries, totals] = spread(view);
+export function buildClusterInfoTable(view: ClusterView, clusterName?: string): PairsTable {
+  const [primaries, totals] = formatReplicaDeviations(view);
   return {
     name: "cluster_info",
     pairs: [
@@ -14,7 +14,7 @@ export function clusterInfo(view: ClusterView, clusterName?: string): PairsTable
       ["zookeeper_hosts", view.zookeeperHosts],
       ["zookeeper_root", view.zookeeperRoot],
       ["meta_function_level", view.level],
-      ["balance_operation_count", operations(view)],
+      ["balance_operation_count", formatBalanceOperations(view)],
       ["primary_replica_count_stddev", primaries],
       ["total_replica_count_stddev", totals],
       ...(clusterName === undefined ? [] : [["cluster_name", clusterName] as const]),
@@ -23,7 +23,7 @@ export function clusterInfo(view: ClusterView, clusterName?: string): PairsTable
 }
 
 /** `shown` corresponds to the shell's `-s` filter, and `detailed` adds the replica counts. */
-export function nodes(
+export function buildNodeTables(
   view: ClusterView,
   detailed: boolean,
   shown: "all" | "alive" | "unalive" = "all",
@@ -41,7 +41,7 @@ export function nodes(
       rows: listed.map((node) => [
         node.name,
         node.alive ? "ALIVE" : "UNALIVE",
-        ...(detailed ? countsOf(view, node) : []),
+        ...(detailed ? formatReplicaCounts(view, node) : []),
       ]),
       rightFrom: 2,
     },
@@ -57,23 +57,23 @@ export function nodes(
 }
 
 /** The stand-in's balancer does nothing. Its total is -1 until every replica server has reported to a new leader. */
-function operations({ release, allReported }: ClusterView): string {
+function formatBalanceOperations({ release, allReported }: ClusterView): string {
   const total = allReported ? 0 : -1;
   return release !== "HEAD"
     ? `move_pri=0,copy_pri=0,copy_sec=0,total=${total}`
     : `{\n  "copy_pri": 0,\n  "copy_sec": 0,\n  "move_pri": 0,\n  "total": ${total}\n}`;
 }
 
-function countsOf(view: ClusterView, node: Node): readonly string[] {
-  const { primaries, total } = held(view, node);
+function formatReplicaCounts(view: ClusterView, node: Node): readonly string[] {
+  const { primaries, total } = countNodeReplicas(view, node);
   return [String(total), String(primaries), String(total - primaries)];
 }
 
-function held(view: ClusterView, node: Node): { primaries: number; total: number } {
+function countNodeReplicas(view: ClusterView, node: Node): { primaries: number; total: number } {
   const partitions = view.apps.filter((app) => app.status === "AVAILABLE").flatMap((app) => app.partitions);
   return {
     primaries: partitions.filter((partition) => partition.primary?.name === node.name).length,
-    total: partitions.filter((partition) => membersOf(partition).some(({ name }) => name === node.name))
+    total: partitions.filter((partition) => listPartitionMembers(partition).some(({ name }) => name === node.name))
       .length,
   };
 }
@@ -82,12 +82,12 @@ function held(view: ClusterView, node: Node): { primaries: number; total: number
  * Returns the standard deviations of the primary and total replica counts, over the nodes that hold at least one
  * replica.
  */
-function spread(view: ClusterView): readonly [primaries: string, totals: string] {
-  const counts = view.nodes.map((node) => held(view, node)).filter(({ total }) => total > 0);
-  return [deviation(counts.map(({ primaries }) => primaries)), deviation(counts.map(({ total }) => total))];
+function formatReplicaDeviations(view: ClusterView): readonly [primaries: string, totals: string] {
+  const counts = view.nodes.map((node) => countNodeReplicas(view, node)).filter(({ total }) => total > 0);
+  return [formatStandardDeviation(counts.map(({ primaries }) => primaries)), formatStandardDeviation(counts.map(({ total }) => total))];
 }
 
-function deviation(values: readonly number[]): string {
+function formatStandardDeviation(values: readonly number[]): string {
   if (values.length === 0) return "0.00";
   const mean = values.reduce((sum, value) => sum + value, 0) / values.length;
   const variance = values.reduce((sum, value) => sum + (value - mean) ** 2, 0) / values.length;

@@ -19,38 +19,38 @@ export interface GridTable {
 export type Table = PairsTable | GridTable;
 
 /** Formats a table as text, without a trailing blank line. */
-export function tableText(table: Table): string {
-  return `[${table.name}]\n${"pairs" in table ? pairsText(table) : gridText(table)}`;
+export function formatTable(table: Table): string {
+  return `[${table.name}]\n${"pairs" in table ? formatPairsTable(table) : formatGridTable(table)}`;
 }
 
 /** Several tables, each followed by a blank line. */
-export function tablesText(tables: readonly Table[]): string {
-  return tables.map((table) => `${tableText(table)}\n`).join("");
+export function formatTables(tables: readonly Table[]): string {
+  return tables.map((table) => `${formatTable(table)}\n`).join("");
 }
 
 /** The object that both JSON forms print. */
-export function tablesJson(tables: readonly Table[]): Record<string, Record<string, unknown>> {
+export function toTablesJson(tables: readonly Table[]): Record<string, Record<string, unknown>> {
   return Object.fromEntries(
-    tables.map((table) => [table.name, "pairs" in table ? Object.fromEntries(table.pairs) : gridJson(table)]),
+    tables.map((table) => [table.name, "pairs" in table ? Object.fromEntries(table.pairs) : toGridJson(table)]),
   );
 }
 
-function pairsText({ pairs }: PairsTable): string {
-  const keyWidth = longest(pairs.map(([key]) => key)) + 2;
-  const valueWidth = longest(pairs.map(([, value]) => value));
+function formatPairsTable({ pairs }: PairsTable): string {
+  const keyWidth = getMaxLength(pairs.map(([key]) => key)) + 2;
+  const valueWidth = getMaxLength(pairs.map(([, value]) => value));
   return pairs.map(([key, value]) => `${key.padEnd(keyWidth)}: ${value.padEnd(valueWidth)}\n`).join("");
 }
 
-function gridText({ columns, rows, rightFrom = columns.length }: GridTable): string {
+function formatGridTable({ columns, rows, rightFrom = columns.length }: GridTable): string {
   const widths = columns.map(
-    (column, index) => longest([column, ...rows.map((row) => row[index] ?? "")]) + 2,
+    (column, index) => getMaxLength([column, ...rows.map((row) => row[index] ?? "")]) + 2,
   );
-  const line = (cells: readonly string[]) =>
+  const formatRow = (cells: readonly string[]) =>
     `${cells.map((cell, index) => (index >= rightFrom ? cell.padStart(widths[index] ?? 0) : cell.padEnd(widths[index] ?? 0))).join("")}\n`;
-  return [columns, ...rows].map(line).join("");
+  return [columns, ...rows].map(formatRow).join("");
 }
 
-function gridJson({ columns, rows }: GridTable): Record<string, unknown> {
+function toGridJson({ columns, rows }: GridTable): Record<string, unknown> {
   return Object.fromEntries(
     rows.map((row) => [
       row[0] ?? "",
@@ -59,6 +59,6 @@ function gridJson({ columns, rows }: GridTable): Record<string, unknown> {
   );
 }
 
-function longest(cells: readonly string[]): number {
+function getMaxLength(cells: readonly string[]): number {
   return Math.max(0, ...cells.map((cell) => cell.length));
 }

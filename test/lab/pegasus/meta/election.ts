@@ -28,41 +28,41 @@ export class Election {
    * front.
    */
   async enter(onLead: () => void): Promise<void> {
-    const folder = `${this.lockRoot}/${LOCK_ID}`;
-    await this.session.ensurePath(folder);
-    await this.removeOwnStaleNodes(folder);
-    const path = await this.session.createEphemeralSequential(`${folder}/LOCKNODE`, this.self);
-    const mine = path.slice(path.lastIndexOf("/") + 1);
+    const directory = `${this.lockRoot}/${LOCK_ID}`;
+    await this.session.ensurePath(directory);
+    await this.removeOwnStaleNodes(directory);
+    const path = await this.session.createEphemeralSequential(`${directory}/LOCKNODE`, this.self);
+    const ownNode = path.slice(path.lastIndexOf("/") + 1);
     this.log.info(
       "after_create_locknode()",
-      `create seq/ephe node in dir(${folder}) ok, my_sequence_id(${sequence(mine)})`,
+      `create seq/ephe node in dir(${directory}) ok, my_sequence_id(${parseSequenceNumber(ownNode)})`,
     );
-    await this.observe(folder, mine, onLead);
+    await this.watchLockQueue(directory, ownNode, onLead);
   }
 
-  private async observe(folder: string, mine: string, onLead: () => void): Promise<void> {
-    const queue = await this.session.children(folder, () => {
-      if (this.leaderName !== this.self) void this.observe(folder, mine, onLead);
+  private async watchLockQueue(directory: string, ownNode: string, onLead: () => void): Promise<void> {
+    const queue = await this.session.listChildren(directory, () => {
+      if (this.leaderName !== this.self) void this.watchLockQueue(directory, ownNode, onLead);
     });
-    const first = [...queue].sort((a, b) => sequence(a) - sequence(b))[0];
+    const first = [...queue].sort((a, b) => parseSequenceNumber(a) - parseSequenceNumber(b))[0];
     if (this.leaderName === this.self || first === undefined) return;
-    if (first === mine) {
+    if (first === ownNode) {
       this.leaderName = this.self;
       onLead();
     } else {
-      this.leaderName = await this.session.get(`${folder}/${first}`);
+      this.leaderName = await this.session.get(`${directory}/${first}`);
     }
   }
 
   /** A meta that was restarted removes the znode of its earlier session, and does not wait until that times out. */
-  private async removeOwnStaleNodes(folder: string): Promise<void> {
-    for (const name of await this.session.children(folder)) {
-      if ((await this.session.get(`${folder}/${name}`)) === this.self)
-        await this.session.remove(`${folder}/${name}`);
+  private async removeOwnStaleNodes(directory: string): Promise<void> {
+    for (const name of await this.session.listChildren(directory)) {
+      if ((await this.session.get(`${directory}/${name}`)) === this.self)
+        await this.session.remove(`${directory}/${name}`);
     }
   }
 }
 
-function sequence(name: string): number {
+function parseSequenceNumber(name: string): number {
   return Number(name.slice(-10));
 }

@@ -8,10 +8,10 @@
 import type { Config } from "../server/config";
 import type { Log } from "../server/log";
 import { type AppView, type Calls, type ErrorCode, type Reply } from "../server/protocol";
-import { type AppRecord, type PartitionRecord, membersOf } from "../server/records";
-import { propose, proposeFor } from "./cure";
-import { newApp } from "./new-app";
-import { reconfigure } from "./reconfigure";
+import { type AppRecord, type PartitionRecord, listPartitionMembers } from "../server/records";
+import { sendProposal, chooseProposal } from "./cure";
+import { buildNewApp } from "./new-app";
+import { reconfigurePartition } from "./reconfigure";
 import { LEVELS, type MetaState } from "./state";
 import type { Storage } from "./storage";
 
@@ -21,7 +21,7 @@ const RESERVE_SECONDS = 7 * 24 * 3600;
 export class Leader {
   private readonly since = Date.now();
   private writing: Promise<unknown> = Promise.resolve();
-  private doomed = false;
+  private isAbortScheduled = false;
   private nextId = 1;
 
   constructor(
@@ -33,18 +33,18 @@ export class Leader {
 
   /** Starts to repair partitions, every `[meta_server] lb_interval_ms` like the real server. */
   start(): void {
-    const round = this.config.number("meta_server", "lb_interval_ms", 10_000);
+    const round = this.config.getNumber("meta_server", "lb_interval_ms", 10_000);
     setInterval(() => void this.cureAll(), round);
   }
 
-  configSync({ node, stored }: Calls["config-sync"]["request"]): Reply<"config-sync"> {
+  handleConfigSync({ node, stored }: Calls["config-sync"]["request"]): Reply<"config-sync"> {
     const unknown = stored.find((gpid) => this.state.partition(gpid) === undefined);
-    if (unknown !== undefined) this.dieOfUnknownReplica(unknown, node.name);
+    if (unknown !== undefined) this.abortOnUnknownReplica(unknown, node.name);
     const partitions = [...this.state.apps.values()].flatMap((app) => app.partitions);
     return {
       err: "ERR_OK",
       partitions: partitions.filter((partition) =>
-        membersOf(partition).some(({ name }) => name === node.name),
+        listPartitionMembers(partition).some(({ name }) => name === node.name),
       ),
       apps: [...this.state.apps.values()].map(({ partitions: _, ...app }) => app),
     };
@@ -56,16 +56,16 @@ export class Leader {
     type,
     node,
   }: Calls["update-config"]["request"]): Promise<Reply<"update-config">> {
-    const written = await this.inTurn(async () => {
+    const written = await this.runSerialized(async () => {
       const partition = this.state.partition(gpid);
       if (partition === undefined) return { err: "ERR_OBJECT_NOT_FOUND" as const };
-      if (!this.state.allows("freezed")) return { err: "ERR_STATE_FREEZED" as const };
+      if (!this.state.isLevelAtLeast("freezed")) return { err: "ERR_STATE_FREEZED" as const };
       if (partition.ballot !== ballot) return { err: "ERR_INVALID_VERSION" as const };
-      const config = reconfigure(partition, type, node);
-      await this.save(config);
+      const config = reconfigurePartition(partition, type, node);
+      await this.savePartition(config);
       return { err: "ERR_OK" as const, config };
     });
-    if (written.err === "ERR_OK") setImmediate(() => void this.cure(gpid));
+    if (written.err === "ERR_OK") setImmediate(() => void this.curePartition(gpid));
     return written;
   }
 
@@ -80,11 +80,11 @@ export class Leader {
     replicas,
     envs,
   }: Calls["create-app"]["request"]): Promise<Reply<"create-app">> {
-    return this.inTurn(async () => {
+    return this.runSerialized(async () => {
       if (["stopped", "blind", "freezed"].includes(this.state.level)) return { err: "ERR_STATE_FREEZED" };
-      if (this.state.appByName(name) !== undefined) return { err: "ERR_APP_EXIST" };
+      if (this.state.findAppByName(name) !== undefined) return { err: "ERR_APP_EXIST" };
       const id = Math.max(0, ...this.state.apps.keys()) + 1;
-      const app = newApp(id, { name, partitions, replicas, initPartitions: partitions, envs });
+      const app = buildNewApp(id, { name, partitions, replicas, initPartitions: partitions, envs });
       await this.storage.createApp(app);
       this.state.apps.set(id, app);
       setImmediate(() => void this.cureApp(app));
@@ -117,13 +117,13 @@ export class Leader {
   }
 
   addNodeData({ kind, name, data }: Calls["add-node-data"]["request"]): Promise<Reply<"add-node-data">> {
-    return this.inTurn(async () => {
+    return this.runSerialized(async () => {
       const id = Math.floor(Date.now() / 1000) + this.nextId++;
       if (kind === "backup") {
         await this.storage.addBackupPolicy(name, data);
         return { err: "ERR_OK", id };
       }
-      const app = this.state.appByName(name);
+      const app = this.state.findAppByName(name);
       if (app === undefined) return { err: "ERR_APP_NOT_EXIST" };
       await this.storage.addDuplication(app.app_id, id, data);
       return { err: "ERR_OK", id };
@@ -137,25 +137,25 @@ export class Leader {
 
   /** Repairs the partitions sequentially, because each placement affects the load that the next placement considers. */
   private async cureApp(app: AppView): Promise<void> {
-    for (const { pid } of app.partitions) await this.cure(pid);
+    for (const { pid } of app.partitions) await this.curePartition(pid);
   }
 
-  private async cure(gpid: string): Promise<void> {
-    await this.inTurn(async () => {
+  private async curePartition(gpid: string): Promise<void> {
+    await this.runSerialized(async () => {
       const partition = this.state.partition(gpid);
       if (partition?.primary === undefined || this.state.isAlive(partition.primary)) return;
-      if (this.state.allows("freezed"))
-        await this.save(reconfigure(partition, "DOWNGRADE_TO_INACTIVE", partition.primary));
+      if (this.state.isLevelAtLeast("freezed"))
+        await this.savePartition(reconfigurePartition(partition, "DOWNGRADE_TO_INACTIVE", partition.primary));
     });
     if (!["steady", "lively"].includes(this.state.level)) return;
     const partition = this.state.partition(gpid);
-    const proposal = partition && proposeFor(partition, this.state);
-    if (partition && proposal) await propose(proposal, partition, this.state, this.log);
+    const proposal = partition && chooseProposal(partition, this.state);
+    if (partition && proposal) await sendProposal(proposal, partition, this.state, this.log);
   }
 
   private changeApp(name: string, change: (app: AppRecord) => AppRecord): Promise<{ err: ErrorCode }> {
-    return this.inTurn(async () => {
-      const app = this.state.appByName(name);
+    return this.runSerialized(async () => {
+      const app = this.state.findAppByName(name);
       if (app === undefined) return { err: "ERR_APP_NOT_EXIST" };
       const changed = change(app);
       await this.storage.saveApp(changed);
@@ -164,22 +164,22 @@ export class Leader {
     });
   }
 
-  private async save(partition: PartitionRecord): Promise<void> {
+  private async savePartition(partition: PartitionRecord): Promise<void> {
     await this.storage.savePartition(partition);
     this.state.setPartition(partition);
   }
 
-  private inTurn<T>(work: () => Promise<T>): Promise<T> {
+  private runSerialized<T>(work: () => Promise<T>): Promise<T> {
     const turn = this.writing.then(work);
     this.writing = turn.catch(() => undefined);
     return turn;
   }
 
   /** On a real cluster, about 12 s passed between the leader's start and the config sync that aborted the meta. */
-  private dieOfUnknownReplica(gpid: string, node: string): void {
-    if (this.doomed) return;
-    this.doomed = true;
-    const after = this.config.number("stand_in", "unknown_replica_fatal_ms", 12_000);
+  private abortOnUnknownReplica(gpid: string, node: string): void {
+    if (this.isAbortScheduled) return;
+    this.isAbortScheduled = true;
+    const after = this.config.getNumber("stand_in", "unknown_replica_fatal_ms", 12_000);
     const where = "on_config_sync()";
     const what = `gpid(${gpid}) on node(${node}) is not exist on meta server, administrator should check consistency of meta data`;
     setTimeout(() => this.log.fatal(where, what), Math.max(0, this.since + after - Date.now()));

@@ -9,17 +9,17 @@
 import { setTimeout as pause } from "node:timers/promises";
 import type { Calls, ClusterView, Reply } from "../server/protocol";
 import type { HttpResult, RpcHandlers } from "../server/http-server";
-import { serve } from "../server/http-server";
-import { commonCalls, STARTED } from "../server/common-calls";
-import { versionOf } from "../server/config";
+import { startHttpServer } from "../server/http-server";
+import { createCommonHttpHandler, PROCESS_START_TIME } from "../server/common-calls";
+import { getStandInVersion } from "../server/config";
 import type { StandInProcess } from "../server/process";
 import type { Node } from "../server/records";
 import { Election } from "./election";
-import { metaCalls } from "./http-calls";
+import { findMetaHttpHandler } from "./http-calls";
 import { Leader } from "./leader";
-import { newApp } from "./new-app";
-import { rebuild } from "./recovery";
-import { followerCalls, leaderCalls, waitingCalls } from "./rpc";
+import { buildNewApp } from "./new-app";
+import { recoverFromReplicaServers } from "./recovery";
+import { buildFollowerHandlers, buildLeaderHandlers, buildAwaitingRecoveryHandlers } from "./rpc";
 import { MetaState } from "./state";
 import { Storage } from "./storage";
 import { MetaSession } from "./zookeeper";
@@ -41,16 +41,16 @@ export class MetaServer {
   async run(): Promise<void> {
     const { config, log, self } = this.process;
     const hostsList = config.text("zookeeper", "hosts_list", "");
-    const common = commonCalls(config);
-    await serve(
+    const common = createCommonHttpHandler(config);
+    await startHttpServer(
       this.process,
-      (path, query) => common(path, query) ?? this.get(path, query),
-      () => ({ ...this.handlers(), loaded: () => ({ err: "ERR_OK", hostsList }) }),
+      (path, query) => common(path, query) ?? this.handleMetaGet(path, query),
+      () => ({ ...this.buildRpcHandlers(), loaded: () => ({ err: "ERR_OK", hostsList }) }),
     );
 
-    await pause(config.number("stand_in", "slow_start_ms", 0));
-    const timeoutMs = config.number("zookeeper", "timeout_ms", 30_000);
-    const session = await MetaSession.open(hostsList, timeoutMs, () => this.sessionLost());
+    await pause(config.getNumber("stand_in", "slow_start_ms", 0));
+    const timeoutMs = config.getNumber("zookeeper", "timeout_ms", 30_000);
+    const session = await MetaSession.open(hostsList, timeoutMs, () => this.exitOnSessionLoss());
     if (session === undefined) {
       log.error("remote_storage_initialize()", "init meta_state_service failed, err = ERR_TIMEOUT");
       log.error("start()", "init remote storage failed, err = ERR_TIMEOUT");
@@ -58,20 +58,20 @@ export class MetaServer {
     }
     const root = config.text("meta_server", "cluster_root", "/");
     this.storage = new Storage(session, root, config.release);
-    await this.orDie("ensure root", this.storage.ensureRoot());
+    await this.awaitOrAbort("ensure root", this.storage.ensureRoot());
     log.info("remote_storage_initialize()", `init meta_state_service succeed, cluster_root = ${root}`);
 
     const lockRoot = config.text("meta_server", "distributed_lock_service_parameters", root);
     this.election = new Election(session, lockRoot, self.name, log);
     this.phase = "following";
-    await this.orDie(
+    await this.awaitOrAbort(
       "enter election",
-      this.election.enter(() => void this.lead()),
+      this.election.enter(() => void this.assumeLeadership()),
     );
-    setInterval(() => this.state.checkNodes(this.graceMs()), this.seconds("fd_check_interval_seconds", 2));
+    setInterval(() => this.state.markDeadNodes(this.getGraceMs()), this.readDurationMs("fd_check_interval_seconds", 2));
   }
 
-  private async lead(): Promise<void> {
+  private async assumeLeadership(): Promise<void> {
     const { config, log, self } = this.process;
     const { storage } = this;
     if (storage === undefined) return;
@@ -81,8 +81,8 @@ export class MetaServer {
     );
     this.phase = "loading";
     this.leaderSince = Date.now();
-    const recover = config.flag("meta_server", "recover_from_replica_server", false);
-    const apps = await this.orDie("load", storage.load());
+    const recover = config.getBoolean("meta_server", "recover_from_replica_server", false);
+    const apps = await this.awaitOrAbort("load", storage.load());
     if (apps !== undefined && recover) {
       const expected = "[meta_server].recover_from_replica_server = true";
       return log.fatal("initialize_data_structure()", `find apps from remote storage, but ${expected}`);
@@ -95,20 +95,20 @@ export class MetaServer {
       this.phase = "waiting";
       return;
     }
-    const loaded = apps ?? this.defaultApps();
+    const loaded = apps ?? this.buildDefaultApps();
     if (apps === undefined) {
       log.info(
         "initialize_data_structure()",
         "can't find apps from remote storage, start to initialize default apps",
       );
-      await this.orDie("initialise", storage.initialise(loaded));
+      await this.awaitOrAbort("initialise", storage.initialise(loaded));
     }
     this.state.load(loaded);
     await this.startLeading(storage);
   }
 
   private async startLeading(storage: Storage): Promise<void> {
-    await this.orDie("service roots", storage.ensureServiceRoots());
+    await this.awaitOrAbort("service roots", storage.ensureServiceRoots());
     this.leader = new Leader(this.process.config, this.state, storage, this.process.log);
     this.phase = "leading";
     this.leader.start();
@@ -120,33 +120,33 @@ export class MetaServer {
     if (this.phase !== "waiting" || storage === undefined)
       return { err: "ERR_SERVICE_ALREADY_RUNNING", hint: "" };
     this.phase = "recovering";
-    const nodeOf = (name: string): Node => {
+    const resolveNode = (name: string): Node => {
       const known = this.state.nodes.find((node) => node.name === name);
       return { name, ip: known?.ip ?? name };
     };
-    const rebuilt = await rebuild(request, nodeOf, this.process.config.release);
+    const rebuilt = await recoverFromReplicaServers(request, resolveNode, this.process.config.release);
     if (rebuilt.err !== "ERR_OK") {
       this.phase = "waiting";
       return { err: rebuilt.err, hint: rebuilt.hint };
     }
-    await this.orDie("write the recovered tables", storage.initialise(rebuilt.apps));
+    await this.awaitOrAbort("write the recovered tables", storage.initialise(rebuilt.apps));
     this.state.load(rebuilt.apps);
     await this.startLeading(storage);
     return { err: "ERR_OK", hint: rebuilt.hint };
   }
 
-  private defaultApps() {
+  private buildDefaultApps() {
     const { config } = this.process;
-    return config.sectionsBelow("meta_server.apps.").map((entries, index) => {
+    return config.listSectionsWithPrefix("meta_server.apps.").map((entries, index) => {
       const partitions = Number(entries.get("partition_count") ?? "4");
       const replicas = Number(entries.get("max_replica_count") ?? "3");
       const name = entries.get("app_name") ?? `app${index + 1}`;
-      return newApp(index + 1, { name, partitions, replicas, initPartitions: -1 });
+      return buildNewApp(index + 1, { name, partitions, replicas, initPartitions: -1 });
     });
   }
 
-  private get(path: string, query: URLSearchParams): HttpResult | undefined {
-    const answer = metaCalls(path, query);
+  private handleMetaGet(path: string, query: URLSearchParams): HttpResult | undefined {
+    const answer = findMetaHttpHandler(path, query);
     if (answer === undefined) return undefined;
     if (this.phase === "starting") {
       process.stdout.write("got signal id: 11\n");
@@ -161,20 +161,20 @@ export class MetaServer {
     return answer(this.view());
   }
 
-  private handlers(): RpcHandlers {
+  private buildRpcHandlers(): RpcHandlers {
     if (this.phase === "starting" || this.phase === "loading") return {};
     const info = () => ({
       err: "ERR_OK" as const,
-      version: versionOf(this.process.config.release),
-      started: STARTED,
+      version: getStandInVersion(this.process.config.release),
+      started: PROCESS_START_TIME,
     });
-    if (this.phase === "following") return { ...followerCalls(() => this.election?.leader), info };
+    if (this.phase === "following") return { ...buildFollowerHandlers(() => this.election?.leader), info };
     const { leader } = this;
     return {
-      ...(leader === undefined ? waitingCalls() : { ...leaderCalls(leader), view: () => this.viewReply() }),
+      ...(leader === undefined ? buildAwaitingRecoveryHandlers() : { ...buildLeaderHandlers(leader), view: () => this.buildViewReply() }),
       info,
       beacon: ({ node }) => {
-        this.state.beacon(node);
+        this.state.recordBeacon(node);
         return {
           err: "ERR_OK",
           isMaster: true,
@@ -186,7 +186,7 @@ export class MetaServer {
     };
   }
 
-  private viewReply(): Reply<"view"> {
+  private buildViewReply(): Reply<"view"> {
     return { err: "ERR_OK", view: this.view() };
   }
 
@@ -194,32 +194,32 @@ export class MetaServer {
     const { config, self } = this.process;
     return {
       release: config.release,
-      metaServers: config.list("meta_server", "server_list").join(","),
+      metaServers: config.getList("meta_server", "server_list").join(","),
       primaryMetaServer: self.name,
       zookeeperHosts: config.text("zookeeper", "hosts_list", ""),
       zookeeperRoot: config.text("meta_server", "cluster_root", "/"),
       level: this.state.level,
       levelSet: this.state.levelSet,
-      allReported: Date.now() - this.leaderSince > config.number("stand_in", "all_reported_after_ms", 35_000),
+      allReported: Date.now() - this.leaderSince > config.getNumber("stand_in", "all_reported_after_ms", 35_000),
       nodes: this.state.nodes,
       apps: [...this.state.apps.values()],
     };
   }
 
-  private sessionLost(): void {
+  private exitOnSessionLoss(): void {
     this.process.log.error("on_lock_expired()", `${this.process.self.name}: leader lock expired`);
     process.exit(0);
   }
 
-  private graceMs(): number {
-    return this.seconds("fd_grace_seconds", 22);
+  private getGraceMs(): number {
+    return this.readDurationMs("fd_grace_seconds", 22);
   }
 
-  private seconds(key: string, fallback: number): number {
-    return this.process.config.number("replication", key, fallback) * 1000;
+  private readDurationMs(key: string, fallback: number): number {
+    return this.process.config.getNumber("replication", key, fallback) * 1000;
   }
 
-  private async orDie<T>(what: string, work: Promise<T>): Promise<T> {
+  private async awaitOrAbort<T>(what: string, work: Promise<T>): Promise<T> {
     try {
       return await work;
     } catch (error) {

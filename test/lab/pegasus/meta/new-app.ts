@@ -13,7 +13,7 @@ export interface NewApp {
   readonly envs?: Readonly<Record<string, string>>;
 }
 
-export function newApp(id: number, { name, partitions, replicas, initPartitions, envs = {} }: NewApp) {
+export function buildNewApp(id: number, { name, partitions, replicas, initPartitions, envs = {} }: NewApp) {
   const record: AppRecord = {
     status: "AVAILABLE",
     app_type: "pegasus",
@@ -28,7 +28,7 @@ export function newApp(id: number, { name, partitions, replicas, initPartitions,
     init_partition_count: initPartitions,
     envs,
   };
-  const empty = (index: number): PartitionRecord => ({
+  const buildEmptyPartition = (index: number): PartitionRecord => ({
     pid: `${id}.${index}`,
     ballot: 0,
     max_replica_count: replicas,
@@ -37,5 +37,5 @@ export function newApp(id: number, { name, partitions, replicas, initPartitions,
     last_drops: [],
     last_committed_decree: 0,
   });
-  return { ...record, partitions: Array.from({ length: partitions }, (_, index) => empty(index)) };
+  return { ...record, partitions: Array.from({ length: partitions }, (_, index) => buildEmptyPartition(index)) };
 }

@@ -7,15 +7,15 @@
  * back.
  */
 import type { Release } from "../server/config";
-import { type AppView, type ErrorCode, type StoredReplica, call } from "../server/protocol";
+import { type AppView, type ErrorCode, type StoredReplica, callServer } from "../server/protocol";
 import type { AppRecord, Node, PartitionRecord } from "../server/records";
 
-export interface Collected {
+export interface CollectedReplica {
   readonly node: Node;
   readonly replica: StoredReplica;
 }
 
-export interface Rebuilt {
+export interface RecoveryResult {
   readonly err: ErrorCode;
   readonly hint: string;
   readonly apps: readonly AppView[];
@@ -27,29 +27,29 @@ export interface RecoveryRequest {
   readonly skipLostPartitions: boolean;
 }
 
-export async function rebuild(
+export async function recoverFromReplicaServers(
   request: RecoveryRequest,
-  nodeOf: (name: string) => Node,
+  resolveNode: (name: string) => Node,
   release: Release,
-): Promise<Rebuilt> {
+): Promise<RecoveryResult> {
   const answers = await Promise.all(
-    request.nodes.map(async (name) => ({ name, reply: await call(name, "query-replicas", {}) })),
+    request.nodes.map(async (name) => ({ name, reply: await callServer(name, "query-replicas", {}) })),
   );
   const bad = answers.filter(({ reply }) => reply.err !== "ERR_OK");
-  const badHints = bad.map(({ name, reply }) => badNodeHint(name, reply.err, request.skipBadNodes));
+  const badHints = bad.map(({ name, reply }) => formatBadNodeHint(name, reply.err, request.skipBadNodes));
   // 2.5 ends this hint with a line end, 2.6 does not.
   const hints = badHints.map((hint) => (release !== "HEAD" ? `${hint}\n` : hint)).join("");
   if (bad.length > 0 && !request.skipBadNodes) return { err: "ERR_TRY_AGAIN", hint: hints, apps: [] };
 
   const collected = answers.flatMap(({ name, reply }) =>
-    (reply.replicas ?? []).map((replica) => ({ node: nodeOf(name), replica })),
+    (reply.replicas ?? []).map((replica) => ({ node: resolveNode(name), replica })),
   );
-  return construct(collected, request.skipLostPartitions, hints);
+  return rebuildApps(collected, request.skipLostPartitions, hints);
 }
 
 /** Derives the table and partition records from the collected replicas, without any I/O. */
-export function construct(collected: readonly Collected[], skipLost: boolean, hintsBefore = ""): Rebuilt {
-  const named = withUniqueNames(collected);
+export function rebuildApps(collected: readonly CollectedReplica[], skipLost: boolean, hintsBefore = ""): RecoveryResult {
+  const named = assignUniqueAppNames(collected);
   let hint = hintsBefore + named.hint;
   let lost = false;
   const apps = named.apps.map((app) => {
@@ -64,7 +64,7 @@ export function construct(collected: readonly Collected[], skipLost: boolean, hi
       } else if (replicas.length < app.max_replica_count) {
         hint += `WARNING: partition(${pid}) only collects ${replicas.length}/${app.max_replica_count} of replicas, may lost data\n`;
       }
-      return partitionFrom(pid, app, replicas);
+      return rebuildPartition(pid, app, replicas);
     });
     return { ...app, partitions };
   });
@@ -75,7 +75,7 @@ export function construct(collected: readonly Collected[], skipLost: boolean, hi
  * Takes each table's record from the first node that reports it. Of several tables with the same name, the highest id
  * keeps the name, even if that table was dropped. The others become `{name}__{id}` (`server_state::construct_apps`).
  */
-function withUniqueNames(collected: readonly Collected[]): { apps: readonly AppRecord[]; hint: string } {
+function assignUniqueAppNames(collected: readonly CollectedReplica[]): { apps: readonly AppRecord[]; hint: string } {
   const byId = new Map([...collected].reverse().map(({ replica }) => [replica.app.app_id, replica.app]));
   const newestFirst = [...byId.values()].sort((a, b) => b.app_id - a.app_id);
   const names = new Set<string>();
@@ -101,7 +101,7 @@ function withUniqueNames(collected: readonly Collected[]): { apps: readonly AppR
  * The replica with the highest ballot becomes primary. If ballots are equal, the highest decree decides, then the order
  * of the list of nodes.
  */
-function partitionFrom(pid: string, app: AppRecord, replicas: readonly Collected[]): PartitionRecord {
+function rebuildPartition(pid: string, app: AppRecord, replicas: readonly CollectedReplica[]): PartitionRecord {
   const ranked = [...replicas].sort(
     (a, b) => b.replica.ballot - a.replica.ballot || b.replica.decree - a.replica.decree,
   );
@@ -120,7 +120,7 @@ function partitionFrom(pid: string, app: AppRecord, replicas: readonly Collected
   };
 }
 
-function badNodeHint(name: string, err: ErrorCode, skipped: boolean): string {
+function formatBadNodeHint(name: string, err: ErrorCode, skipped: boolean): string {
   const failed = `collect app and replica info from node(${name}) failed with err(${err})`;
   return skipped
     ? `WARNING: ${failed}, skip the bad node`

@@ -6,18 +6,18 @@ import type { RpcHandlers } from "../server/http-server";
 import type { ErrorCode } from "../server/protocol";
 import type { Leader } from "./leader";
 
-export function followerCalls(leader: () => string | undefined): RpcHandlers {
+export function buildFollowerHandlers(leader: () => string | undefined): RpcHandlers {
   return {
-    ...answering(() => ({ err: "ERR_FORWARD_TO_OTHERS", leader: leader() })),
+    ...buildUniformHandlers(() => ({ err: "ERR_FORWARD_TO_OTHERS", leader: leader() })),
     beacon: () => ({ err: "ERR_OK", isMaster: false, primary: leader() ?? "", leaderSince: 0 }),
   };
 }
 
-export function waitingCalls(): RpcHandlers {
-  return answering(() => ({ err: "ERR_UNDER_RECOVERY" }));
+export function buildAwaitingRecoveryHandlers(): RpcHandlers {
+  return buildUniformHandlers(() => ({ err: "ERR_UNDER_RECOVERY" }));
 }
 
-export function leaderCalls(leader: Leader): RpcHandlers {
+export function buildLeaderHandlers(leader: Leader): RpcHandlers {
   return {
     "control-meta": (request) => leader.controlMeta(request),
     "create-app": (request) => leader.createApp(request),
@@ -25,12 +25,12 @@ export function leaderCalls(leader: Leader): RpcHandlers {
     "rename-app": (request) => leader.renameApp(request),
     "set-envs": (request) => leader.setEnvs(request),
     "add-node-data": (request) => leader.addNodeData(request),
-    "config-sync": (request) => leader.configSync(request),
+    "config-sync": (request) => leader.handleConfigSync(request),
     "update-config": (request) => leader.updateConfig(request),
   };
 }
 
-function answering(reply: () => { err: ErrorCode; leader?: string }): RpcHandlers {
+function buildUniformHandlers(reply: () => { err: ErrorCode; leader?: string }): RpcHandlers {
   return {
     view: reply,
     "control-meta": reply,

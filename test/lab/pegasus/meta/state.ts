@@ -6,7 +6,7 @@
  */
 import type { Config } from "../server/config";
 import type { AppView } from "../server/protocol";
-import { type Node, type PartitionRecord, membersOf } from "../server/records";
+import { type Node, type PartitionRecord, listPartitionMembers } from "../server/records";
 
 export const LEVELS = ["stopped", "blind", "freezed", "steady", "lively"];
 
@@ -24,7 +24,7 @@ export class MetaState {
 
   constructor(config: Config) {
     this.levelSet = config.text("meta_server", "meta_function_level_on_start", "steady");
-    this.minAlive = config.number("meta_server", "min_live_node_count_for_unfreeze", 3);
+    this.minAlive = config.getNumber("meta_server", "min_live_node_count_for_unfreeze", 3);
   }
 
   /** Adopts the tables loaded from ZooKeeper. Nodes that hold partitions count as alive until their grace period ends. */
@@ -32,7 +32,7 @@ export class MetaState {
     for (const app of apps) {
       this.apps.set(app.app_id, app);
       for (const partition of app.partitions) {
-        for (const node of membersOf(partition)) if (!this.known.has(node.name)) this.beacon(node);
+        for (const node of listPartitionMembers(partition)) if (!this.known.has(node.name)) this.recordBeacon(node);
       }
     }
   }
@@ -41,12 +41,12 @@ export class MetaState {
     return [...this.known.values()].sort((a, b) => a.name.localeCompare(b.name));
   }
 
-  beacon(node: Node): void {
+  recordBeacon(node: Node): void {
     this.known.set(node.name, { ...node, alive: true, lastBeacon: Date.now() });
   }
 
   /** Marks nodes as dead if they have sent no beacon for `graceMs`. */
-  checkNodes(graceMs: number): void {
+  markDeadNodes(graceMs: number): void {
     for (const node of this.known.values()) if (Date.now() - node.lastBeacon > graceMs) node.alive = false;
   }
 
@@ -66,11 +66,11 @@ export class MetaState {
     const all = this.nodes;
     const alive = all.filter((node) => node.alive).length;
     const frozen = alive < this.minAlive || alive * 100 < all.length * 65;
-    return frozen && this.allows("steady") ? "freezed" : this.levelSet;
+    return frozen && this.isLevelAtLeast("steady") ? "freezed" : this.levelSet;
   }
 
   /** Compares against the configured level, not the effective level. */
-  allows(level: string): boolean {
+  isLevelAtLeast(level: string): boolean {
     return LEVELS.indexOf(this.levelSet) >= LEVELS.indexOf(level);
   }
 
@@ -85,20 +85,20 @@ export class MetaState {
     if (app === undefined) return;
     this.apps.set(appId, {
       ...app,
-      partitions: app.partitions.map((old, at) => (at === index ? partition : old)),
+      partitions: app.partitions.map((old, position) => (position === index ? partition : old)),
     });
   }
 
-  appByName(name: string): AppView | undefined {
+  findAppByName(name: string): AppView | undefined {
     return [...this.apps.values()].find((app) => app.app_name === name && app.status === "AVAILABLE");
   }
 
   /** Counts the replicas on a node, so that new ones go where there are fewest. */
-  loadOf(node: Node): { readonly primaries: number; readonly total: number } {
+  countNodeReplicas(node: Node): { readonly primaries: number; readonly total: number } {
     const partitions = [...this.apps.values()].flatMap((app) => app.partitions);
     return {
       primaries: partitions.filter((partition) => partition.primary?.name === node.name).length,
-      total: partitions.filter((partition) => membersOf(partition).some(({ name }) => name === node.name))
+      total: partitions.filter((partition) => listPartitionMembers(partition).some(({ name }) => name === node.name))
         .length,
     };
   }

@@ -38,10 +38,10 @@ export class Storage {
     if (state === undefined || state === "lock") return undefined;
     if (state !== "unlock") throw new Error(`invalid data "${state}" on ${this.root}/apps`);
     const apps: AppView[] = [];
-    for (const id of await this.numbered(`${this.root}/apps`)) {
+    for (const id of await this.listNumberedChildren(`${this.root}/apps`)) {
       const record = decodeApp((await this.session.get(`${this.root}/apps/${id}`)) ?? "");
       const partitions: PartitionRecord[] = [];
-      for (const index of await this.numbered(`${this.root}/apps/${id}`)) {
+      for (const index of await this.listNumberedChildren(`${this.root}/apps/${id}`)) {
         partitions.push(
           decodePartition((await this.session.get(`${this.root}/apps/${id}/${index}`)) ?? "", this.release),
         );
@@ -53,7 +53,7 @@ export class Storage {
 
   /** Writes all tables to a root that has none. */
   async initialise(apps: readonly AppView[]): Promise<void> {
-    await this.session.ensure(`${this.root}/apps`);
+    await this.session.ensureNode(`${this.root}/apps`);
     await this.session.set(`${this.root}/apps`, "lock");
     for (const app of apps) await this.createApp(app);
     await this.session.set(`${this.root}/apps`, "unlock");
@@ -61,15 +61,15 @@ export class Storage {
 
   /** Every leader creates these znodes if they are missing, once the tables are loaded. */
   async ensureServiceRoots(): Promise<void> {
-    await this.session.ensure(`${this.root}/backup`);
-    await this.session.ensure(`${this.root}/bulk_load`);
+    await this.session.ensureNode(`${this.root}/backup`);
+    await this.session.ensureNode(`${this.root}/bulk_load`);
   }
 
   async createApp(app: AppView): Promise<void> {
     const path = `${this.root}/apps/${app.app_id}`;
-    await this.session.ensure(path, encodeApp(app, this.release));
+    await this.session.ensureNode(path, encodeApp(app, this.release));
     for (const [index, partition] of app.partitions.entries()) {
-      await this.session.ensure(`${path}/${index}`, encodePartition(partition, this.release));
+      await this.session.ensureNode(`${path}/${index}`, encodePartition(partition, this.release));
     }
   }
 
@@ -84,18 +84,18 @@ export class Storage {
 
   /** Adds a duplication of a table. A recovery loses it. */
   async addDuplication(appId: number, id: number, data: string): Promise<void> {
-    await this.session.ensure(`${this.root}/apps/${appId}/duplication`);
-    await this.session.ensure(`${this.root}/apps/${appId}/duplication/${id}`, data);
+    await this.session.ensureNode(`${this.root}/apps/${appId}/duplication`);
+    await this.session.ensureNode(`${this.root}/apps/${appId}/duplication/${id}`, data);
   }
 
   /** Adds a backup policy. A recovery loses it. */
   async addBackupPolicy(name: string, data: string): Promise<void> {
-    await this.session.ensure(`${this.root}/backup/${name}`, data);
+    await this.session.ensureNode(`${this.root}/backup/${name}`, data);
   }
 
   /** Returns the numeric child names (table ids or partition indexes), skipping children such as `duplication`. */
-  private async numbered(path: string): Promise<readonly number[]> {
-    const names = await this.session.children(path);
+  private async listNumberedChildren(path: string): Promise<readonly number[]> {
+    const names = await this.session.listChildren(path);
     return names
       .filter((name) => /^\d+$/.test(name))
       .map(Number)

@@ -13,14 +13,14 @@ const NO_NODE = -101;
 const NODE_EXISTS = -110;
 const CONNECTION_LOSS = -4;
 const OPERATION_TIMEOUT = -7;
-const AGAIN_AFTER_MS = 1000;
+const RETRY_DELAY_MS = 1000;
 
 export class ZooKeeperError extends Error {
   constructor(
     readonly code: number,
-    what: string,
+    operation: string,
   ) {
-    super(`${what}: ZooKeeper error ${code}`);
+    super(`${operation}: ZooKeeper error ${code}`);
   }
 }
 
@@ -51,16 +51,16 @@ export class MetaSession {
   }
 
   /** Creates a persistent node. If it exists already, it stays as it is. */
-  async ensure(path: string, data = ""): Promise<void> {
-    const { code } = await untilHeard<string>((heard) => this.create(path, data, 0, heard));
-    if (code !== NODE_EXISTS) expectDone(code, `create ${path}`);
+  async ensureNode(path: string, data = ""): Promise<void> {
+    const { code } = await requestWithRetry<string>((onReply) => this.create(path, data, 0, onReply));
+    if (code !== NODE_EXISTS) throwIfFailed(code, `create ${path}`);
   }
 
   /** Creates every node of the path that is missing, below the chroot. */
   async ensurePath(path: string): Promise<void> {
     const parts = path.split("/").filter((part) => part !== "");
     for (let depth = 1; depth <= parts.length; depth++)
-      await this.ensure(`/${parts.slice(0, depth).join("/")}`);
+      await this.ensureNode(`/${parts.slice(0, depth).join("/")}`);
   }
 
   /**
@@ -69,52 +69,52 @@ export class MetaSession {
    * @returns the path of the node
    */
   async createEphemeralSequential(prefix: string, data: string): Promise<string> {
-    const { code, value } = await asked<string>((heard) =>
-      this.create(prefix, data, EPHEMERAL_SEQUENTIAL, heard),
+    const { code, value } = await requestOnce<string>((onReply) =>
+      this.create(prefix, data, EPHEMERAL_SEQUENTIAL, onReply),
     );
-    expectDone(code, `create ${prefix}`);
+    throwIfFailed(code, `create ${prefix}`);
     return value;
   }
 
   /** Returns the znode's data, or undefined if the znode does not exist. */
   async get(path: string): Promise<string | undefined> {
-    const { code, value } = await untilHeard<unknown>((heard) =>
+    const { code, value } = await requestWithRetry<unknown>((onReply) =>
       this.client.a_get(path, false, (code: number, _error: unknown, _stat: unknown, data: unknown) =>
-        heard(code, data),
+        onReply(code, data),
       ),
     );
     if (code === NO_NODE) return undefined;
-    expectDone(code, `get ${path}`);
+    throwIfFailed(code, `get ${path}`);
     return typeof value === "string" ? value : "";
   }
 
   async set(path: string, data: string): Promise<void> {
-    const { code } = await untilHeard<undefined>((heard) =>
-      this.client.a_set(path, data, -1, (code: number) => heard(code, undefined)),
+    const { code } = await requestWithRetry<undefined>((onReply) =>
+      this.client.a_set(path, data, -1, (code: number) => onReply(code, undefined)),
     );
-    expectDone(code, `set ${path}`);
+    throwIfFailed(code, `set ${path}`);
   }
 
   /** Succeeds even if the znode does not exist. */
   async remove(path: string): Promise<void> {
-    const { code } = await untilHeard<undefined>((heard) =>
-      this.client.a_delete_(path, -1, (code: number) => heard(code, undefined)),
+    const { code } = await requestWithRetry<undefined>((onReply) =>
+      this.client.a_delete_(path, -1, (code: number) => onReply(code, undefined)),
     );
-    if (code !== NO_NODE) expectDone(code, `delete ${path}`);
+    if (code !== NO_NODE) throwIfFailed(code, `delete ${path}`);
   }
 
   /**
    * Returns the names of the children, or an empty list if the znode does not exist. `onChange` is called once, at the
    * next change.
    */
-  async children(path: string, onChange?: () => void): Promise<readonly string[]> {
-    const { code, value } = await untilHeard<string[]>((heard) => {
-      const done = (code: number, _error: unknown, names: string[]) => heard(code, names);
+  async listChildren(path: string, onChange?: () => void): Promise<readonly string[]> {
+    const { code, value } = await requestWithRetry<string[]>((onReply) => {
+      const done = (code: number, _error: unknown, names: string[]) => onReply(code, names);
       if (onChange === undefined) this.client.a_get_children(path, false, done);
       else this.client.aw_get_children(path, onChange, done);
     });
     if (code === NO_NODE) return [];
-    expectDone(code, `children of ${path}`);
+    throwIfFailed(code, `children of ${path}`);
     return value;
   }
 
@@ -122,31 +122,31 @@ export class MetaSession {
     this.client.close();
   }
 
-  private create(path: string, data: string, flags: number, heard: Heard<string>): void {
+  private create(path: string, data: string, flags: number, onReply: ReplyCallback<string>): void {
     this.client.a_create(path, data, flags, (code: number, _error: unknown, created: string) =>
-      heard(code, created),
+      onReply(code, created),
     );
   }
 }
 
-type Heard<T> = (code: number, value: T) => void;
+type ReplyCallback<T> = (code: number, value: T) => void;
 interface Answer<T> {
   readonly code: number;
   readonly value: T;
 }
 
-function asked<T>(ask: (heard: Heard<T>) => void): Promise<Answer<T>> {
-  return new Promise((resolve) => ask((code, value) => resolve({ code, value })));
+function requestOnce<T>(sendRequest: (onReply: ReplyCallback<T>) => void): Promise<Answer<T>> {
+  return new Promise((resolve) => sendRequest((code, value) => resolve({ code, value })));
 }
 
-async function untilHeard<T>(ask: (heard: Heard<T>) => void): Promise<Answer<T>> {
+async function requestWithRetry<T>(sendRequest: (onReply: ReplyCallback<T>) => void): Promise<Answer<T>> {
   for (;;) {
-    const answer = await asked(ask);
+    const answer = await requestOnce(sendRequest);
     if (![CONNECTION_LOSS, OPERATION_TIMEOUT].includes(answer.code)) return answer;
-    await pause(AGAIN_AFTER_MS);
+    await pause(RETRY_DELAY_MS);
   }
 }
 
-function expectDone(code: number, what: string): void {
-  if (code !== 0) throw new ZooKeeperError(code, what);
+function throwIfFailed(code: number, operation: string): void {
+  if (code !== 0) throw new ZooKeeperError(code, operation);
 }

@@ -12,8 +12,8 @@ import {
   type ChangeType,
   type Reply,
   type StoredReplica,
-  type Written,
-  call,
+  type WriteRequest,
+  callServer,
   callLeader,
 } from "../server/protocol";
 import type { AppRecord, Node, PartitionRecord } from "../server/records";
@@ -32,7 +32,7 @@ interface Replica {
 
 export class Replicas {
   private readonly replicas = new Map<string, Replica>();
-  private readonly turns = new Map<string, Promise<unknown>>();
+  private readonly queues = new Map<string, Promise<unknown>>();
 
   constructor(
     private readonly self: Node,
@@ -64,10 +64,10 @@ export class Replicas {
   async applyConfigs(partitions: readonly PartitionRecord[], apps: readonly AppRecord[]): Promise<void> {
     const byId = new Map(apps.map((app) => [app.app_id, app]));
     for (const config of partitions) {
-      await this.inTurn(config.pid, async () => {
+      await this.runSerialized(config.pid, async () => {
         const replica = this.replicas.get(config.pid);
         if (replica === undefined)
-          return void (await this.update(config, "DOWNGRADE_TO_INACTIVE", this.self));
+          return void (await this.requestConfigUpdate(config, "DOWNGRADE_TO_INACTIVE", this.self));
         const { app } = replica.stored;
         const { envs, app_name } = byId.get(app.app_id) ?? app;
         replica.envs = envs;
@@ -76,13 +76,13 @@ export class Replicas {
           this.store.save(replica.stored);
         }
         const active = replica.status === "PS_PRIMARY" || replica.status === "PS_SECONDARY";
-        if (!active && config.ballot >= replica.stored.ballot) this.adopt(replica, config);
+        if (!active && config.ballot >= replica.stored.ballot) this.adoptConfig(replica, config);
       });
     }
   }
 
-  proposal({ type, node, app, config }: Calls["proposal"]["request"]): Promise<Reply<"proposal">> {
-    return this.inTurn(config.pid, async () => {
+  handleProposal({ type, node, app, config }: Calls["proposal"]["request"]): Promise<Reply<"proposal">> {
+    return this.runSerialized(config.pid, async () => {
       this.log.info(
         "on_config_proposal()",
         `${config.pid}@${this.self.name}: received config proposal CT_${type} for ${node.name}`,
@@ -90,7 +90,7 @@ export class Replicas {
       const known = this.replicas.get(config.pid);
       if (known !== undefined && config.ballot < known.stored.ballot) return { err: "ERR_OK" };
       if (type === "ASSIGN_PRIMARY" || type === "UPGRADE_TO_PRIMARY") {
-        const replica = known ?? (config.ballot === 0 ? this.open(app, config) : undefined);
+        const replica = known ?? (config.ballot === 0 ? this.createReplica(app, config) : undefined);
         if (replica !== undefined) await this.becomePrimary(type, replica, config);
       } else if (known !== undefined) await this.changeMembers(type, known, node, app, config);
       return { err: "ERR_OK" };
@@ -99,8 +99,8 @@ export class Replicas {
 
   /** Handles a primary's request to add a replica on this server. */
   learn({ app, config, of }: Calls["learn"]["request"]): Promise<Reply<"learn">> {
-    return this.inTurn(config.pid, async () => {
-      const replica = this.replicas.get(config.pid) ?? this.open(app, config);
+    return this.runSerialized(config.pid, async () => {
+      const replica = this.replicas.get(config.pid) ?? this.createReplica(app, config);
       if (replica.status === "PS_PRIMARY" || replica.status === "PS_SECONDARY")
         return { err: "ERR_INVALID_STATE" };
       this.setStatus(replica, "PS_POTENTIAL_SECONDARY");
@@ -110,12 +110,12 @@ export class Replicas {
   }
 
   /** Handles a primary's announcement of the partition's current members. */
-  groupCheck({ config }: Calls["group-check"]["request"]): Promise<Reply<"group-check">> {
-    return this.inTurn(config.pid, async () => {
+  handleGroupCheck({ config }: Calls["group-check"]["request"]): Promise<Reply<"group-check">> {
+    return this.runSerialized(config.pid, async () => {
       const replica = this.replicas.get(config.pid);
       const mayFollow = replica?.status === "PS_SECONDARY" || replica?.status === "PS_POTENTIAL_SECONDARY";
       if (replica !== undefined && mayFollow && config.ballot >= replica.stored.ballot)
-        this.adopt(replica, config);
+        this.adoptConfig(replica, config);
       return { err: "ERR_OK" };
     });
   }
@@ -127,32 +127,32 @@ export class Replicas {
   }
 
   /** Acknowledges a client's write once every member of the partition has stored it. */
-  write(written: Written): Promise<Reply<"write">> {
-    return this.inTurn(written.gpid, async () => {
+  write(written: WriteRequest): Promise<Reply<"write">> {
+    return this.runSerialized(written.gpid, async () => {
       const replica = this.replicas.get(written.gpid);
       if (replica?.status !== "PS_PRIMARY") return { err: "ERR_INVALID_STATE" };
       const denied = (replica.envs ?? replica.stored.app.envs)["replica.deny_client_request"];
       if (/\*(write|all)$/.test(denied ?? "")) return { err: "ERR_INVALID_STATE" };
       const secondaries = replica.config?.secondaries ?? [];
-      const replies = await Promise.all(secondaries.map(({ name }) => call(name, "prepare", written)));
+      const replies = await Promise.all(secondaries.map(({ name }) => callServer(name, "prepare", written)));
       const refused = replies.find(({ err }) => err !== "ERR_OK");
       if (refused) return { err: refused.err };
-      this.keep(replica, written);
+      this.storeWrite(replica, written);
       return { err: "ERR_OK" };
     });
   }
 
   /** Stores a client's write that the primary forwarded to this secondary. */
-  prepare(written: Written): Promise<Reply<"prepare">> {
-    return this.inTurn(written.gpid, async () => {
+  prepare(written: WriteRequest): Promise<Reply<"prepare">> {
+    return this.runSerialized(written.gpid, async () => {
       const replica = this.replicas.get(written.gpid);
       if (replica?.status !== "PS_SECONDARY") return { err: "ERR_INVALID_STATE" };
-      this.keep(replica, written);
+      this.storeWrite(replica, written);
       return { err: "ERR_OK" };
     });
   }
 
-  private keep(replica: Replica, { key, value }: Written): void {
+  private storeWrite(replica: Replica, { key, value }: WriteRequest): void {
     const { records, decree } = replica.stored;
     replica.stored = { ...replica.stored, decree: decree + 1, records: { ...records, [key]: value } };
     this.store.save(replica.stored);
@@ -160,11 +160,11 @@ export class Replicas {
 
   private async becomePrimary(type: ChangeType, replica: Replica, config: PartitionRecord): Promise<void> {
     const wanted = type === "ASSIGN_PRIMARY" ? "PS_INACTIVE" : "PS_SECONDARY";
-    if (replica.status !== wanted) return this.ignore(type, config.pid, replica.status);
-    const agreed = await this.update(config, type, this.self);
+    if (replica.status !== wanted) return this.logIgnoredProposal(type, config.pid, replica.status);
+    const agreed = await this.requestConfigUpdate(config, type, this.self);
     if (agreed === undefined) return;
-    this.adopt(replica, agreed);
-    await this.tellSecondaries(agreed);
+    this.adoptConfig(replica, agreed);
+    await this.notifySecondaries(agreed);
   }
 
   private async changeMembers(
@@ -174,27 +174,27 @@ export class Replicas {
     app: AppRecord,
     config: PartitionRecord,
   ): Promise<void> {
-    if (replica.status !== "PS_PRIMARY") return this.ignore(type, config.pid, replica.status);
+    if (replica.status !== "PS_PRIMARY") return this.logIgnoredProposal(type, config.pid, replica.status);
     // The meta has written what this primary asked for, but its answer got lost.
-    if (config.ballot > replica.stored.ballot) this.adopt(replica, config);
-    if (names(config.secondaries) !== names(replica.config?.secondaries ?? [])) {
+    if (config.ballot > replica.stored.ballot) this.adoptConfig(replica, config);
+    if (joinSortedNames(config.secondaries) !== joinSortedNames(replica.config?.secondaries ?? [])) {
       this.log.fatal(
         "add_potential_secondary()",
         "[proposal.config.hp_secondaries == _primary_states.pc.hp_secondaries]",
       );
     }
     if (type === "ADD_SECONDARY") {
-      const learned = await call(node.name, "learn", { app, config, of: replica.stored });
-      if (learned.err !== "ERR_OK") return this.ignore(type, config.pid, `${node.name}: ${learned.err}`);
+      const learned = await callServer(node.name, "learn", { app, config, of: replica.stored });
+      if (learned.err !== "ERR_OK") return this.logIgnoredProposal(type, config.pid, `${node.name}: ${learned.err}`);
     }
-    const agreed = await this.update(config, type, node);
+    const agreed = await this.requestConfigUpdate(config, type, node);
     if (agreed === undefined) return;
-    this.adopt(replica, agreed);
-    await this.tellSecondaries(agreed);
+    this.adoptConfig(replica, agreed);
+    await this.notifySecondaries(agreed);
   }
 
   /** Asks the meta to write the change. Undefined if it refuses, for example because its level is `blind`. */
-  private async update(
+  private async requestConfigUpdate(
     config: PartitionRecord,
     type: ChangeType,
     node: Node,
@@ -210,11 +210,11 @@ export class Replicas {
     return reply.err === "ERR_OK" ? reply.config : undefined;
   }
 
-  private async tellSecondaries(config: PartitionRecord): Promise<void> {
-    await Promise.all(config.secondaries.map((node) => call(node.name, "group-check", { config })));
+  private async notifySecondaries(config: PartitionRecord): Promise<void> {
+    await Promise.all(config.secondaries.map((node) => callServer(node.name, "group-check", { config })));
   }
 
-  private adopt(replica: Replica, config: PartitionRecord): void {
+  private adoptConfig(replica: Replica, config: PartitionRecord): void {
     const isPrimary = config.primary?.name === this.self.name;
     const isSecondary = config.secondaries.some(({ name }) => name === this.self.name);
     this.setStatus(replica, isPrimary ? "PS_PRIMARY" : isSecondary ? "PS_SECONDARY" : "PS_INACTIVE");
@@ -233,8 +233,8 @@ export class Replicas {
     replica.status = status;
   }
 
-  private open(app: AppRecord, config: PartitionRecord): Replica {
-    this.dieOfTtl(app.envs);
+  private createReplica(app: AppRecord, config: PartitionRecord): Replica {
+    this.abortOnDefaultTtl(app.envs);
     const { pid: gpid, ballot, last_committed_decree: decree } = config;
     const stored = { gpid, app, ballot, decree, records: {} };
     const replica: Replica = { stored, status: "PS_INACTIVE", config: undefined };
@@ -244,11 +244,11 @@ export class Replicas {
   }
 
   /** Like 2.6.0-SNAPSHOT, where creating a table with this env ended every replica server. */
-  private dieOfTtl(envs: AppRecord["envs"]): void {
+  private abortOnDefaultTtl(envs: AppRecord["envs"]): void {
     if ("default_ttl" in envs) this.log.fatal("update_app_envs()", "a table with the env default_ttl");
   }
 
-  private ignore(type: ChangeType, gpid: string, state: string): void {
+  private logIgnoredProposal(type: ChangeType, gpid: string, state: string): void {
     this.log.warn(
       "on_config_proposal()",
       `[${gpid}@${this.self.name}] ignore ${type} proposal for invalid state, state = ${state}`,
@@ -258,9 +258,9 @@ export class Replicas {
   /**
    * Serializes the operations on each replica, because a proposal may arrive before the previous proposal is answered.
    */
-  private inTurn<T>(gpid: string, work: () => Promise<T>): Promise<T> {
-    const turn = (this.turns.get(gpid) ?? Promise.resolve()).then(work);
-    this.turns.set(
+  private runSerialized<T>(gpid: string, work: () => Promise<T>): Promise<T> {
+    const turn = (this.queues.get(gpid) ?? Promise.resolve()).then(work);
+    this.queues.set(
       gpid,
       turn.catch(() => undefined),
     );
@@ -268,7 +268,7 @@ export class Replicas {
   }
 }
 
-function names(nodes: readonly Node[]): string {
+function joinSortedNames(nodes: readonly Node[]): string {
   return nodes
     .map(({ name }) => name)
     .sort()

@@ -31,9 +31,9 @@ export class ReplicaStore {
 
   /** Replaces the file atomically, so that a power cut leaves the previous state intact. */
   save(replica: StoredReplica): void {
-    const folder = join(this.folder, `${replica.gpid}.pegasus`);
-    mkdirSync(folder, { recursive: true });
-    writeFileSync(join(folder, `.${FILE}`), JSON.stringify(replica));
-    renameSync(join(folder, `.${FILE}`), join(folder, FILE));
+    const directory = join(this.folder, `${replica.gpid}.pegasus`);
+    mkdirSync(directory, { recursive: true });
+    writeFileSync(join(directory, `.${FILE}`), JSON.stringify(replica));
+    renameSync(join(directory, `.${FILE}`), join(directory, FILE));
   }
 }

@@ -2,23 +2,23 @@
  * Calls that every process answers, leader or not: `/version`, `/recentStartTime`, `/config`, `/`. `/config` shows the
  * value that this process has loaded.
  */
-import { type Config, GIT_COMMIT, versionOf } from "./config";
+import { type Config, GIT_COMMIT, getStandInVersion } from "./config";
 import type { GetHandler, HttpResult } from "./http-server";
-import { stamp } from "./log";
+import { formatLocalTimestamp } from "./log";
 
-export const STARTED = stamp(new Date()).slice(0, 19);
+export const PROCESS_START_TIME = formatLocalTimestamp(new Date()).slice(0, 19);
 
-export function commonCalls(config: Config): GetHandler {
+export function createCommonHttpHandler(config: Config): GetHandler {
   return (path, query) => {
     switch (path) {
       case "/version":
-        return json({ Version: versionOf(config.release), GitCommit: GIT_COMMIT });
+        return toJsonResponse({ Version: getStandInVersion(config.release), GitCommit: GIT_COMMIT });
       case "/recentStartTime":
-        return json({ RecentStartTime: STARTED });
+        return toJsonResponse({ RecentStartTime: PROCESS_START_TIME });
       case "/config":
-        return option(config, query.get("name") ?? "");
+        return answerConfigRequest(config, query.get("name") ?? "");
       case "/":
-        return json(CALLS);
+        return toJsonResponse(CALLS);
       default:
         return undefined;
     }
@@ -26,7 +26,7 @@ export function commonCalls(config: Config): GetHandler {
 }
 
 /** Formats JSON as the real servers do: on one line, with a trailing newline. */
-export function json(value: object): HttpResult {
+export function toJsonResponse(value: object): HttpResult {
   return { status: 200, body: `${JSON.stringify(value)}\n` };
 }
 
@@ -121,13 +121,13 @@ const OPTIONS: readonly {
   },
 ];
 
-function option(config: Config, name: string): HttpResult {
+function answerConfigRequest(config: Config, name: string): HttpResult {
   // None of these options is a flag in v2.4.0, and `/config` knows only flags.
   if (config.release === "2.4") return { status: 200, body: `ERR_OBJECT_NOT_FOUND: ${name} is not found` };
   const known = OPTIONS.find((candidate) => candidate.name === name);
   if (known === undefined) return { status: 200, body: `ERR_OBJECT_NOT_FOUND: '${name}' is not found` };
   const { section, type, description } = known;
-  return json({
+  return toJsonResponse({
     name,
     section,
     type,

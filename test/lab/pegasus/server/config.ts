@@ -35,18 +35,18 @@ export class Config {
   }
 
   /** Numbers may have decimals, so that the lab can use half a second. The real server allows only whole seconds. */
-  number(section: string, key: string, fallback: number): number {
+  getNumber(section: string, key: string, fallback: number): number {
     const text = this.text(section, key, String(fallback));
     const value = Number(text);
     if (!Number.isFinite(value)) throw new Error(`[${section}] ${key}: found ${text}, expected a number`);
     return value;
   }
 
-  flag(section: string, key: string, fallback: boolean): boolean {
+  getBoolean(section: string, key: string, fallback: boolean): boolean {
     return this.text(section, key, String(fallback)) === "true";
   }
 
-  list(section: string, key: string): readonly string[] {
+  getList(section: string, key: string): readonly string[] {
     return this.text(section, key, "")
       .split(",")
       .map((item) => item.trim())
@@ -57,7 +57,7 @@ export class Config {
    * Returns the sections whose names start with `prefix`, sorted by name, which is the order in which the default
    * tables get their ids.
    */
-  sectionsBelow(prefix: string): readonly ReadonlyMap<string, string>[] {
+  listSectionsWithPrefix(prefix: string): readonly ReadonlyMap<string, string>[] {
     const below = [...this.sections].filter(([name]) => name.startsWith(prefix));
     return below.sort(([a], [b]) => (a < b ? -1 : 1)).map(([, entries]) => entries);
   }
@@ -69,7 +69,7 @@ export class Config {
 }
 
 /** The `-stand-in` suffix keeps the version from being mistaken for that of a real server. */
-export function versionOf(release: Release): string {
+export function getStandInVersion(release: Release): string {
   return `${release === "HEAD" ? "2.6" : release}.0-stand-in`;
 }
 

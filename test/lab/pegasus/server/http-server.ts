@@ -23,25 +23,25 @@ export type GetHandler = (path: string, query: URLSearchParams) => HttpResult | 
  * Listens on every address of the host, as the real servers do. With `[http] enable_http_server = false`, a GET gets no
  * answer.
  */
-export function serve(
+export function startHttpServer(
   { config, port }: StandInProcess,
   get: GetHandler,
   rpc: () => RpcHandlers,
 ): Promise<Server> {
-  const answersHttp = config.flag("http", "enable_http_server", true);
+  const answersHttp = config.getBoolean("http", "enable_http_server", true);
   const server = createServer((request, response) => {
     const url = new URL(request.url ?? "/", "http://stand-in");
     if (request.method !== "POST") {
       if (!answersHttp) return;
       const unknown = { status: 404, body: `service not found for "${url.pathname.slice(1)}"` };
-      return void send(response, get(url.pathname, url.searchParams) ?? unknown);
+      return void sendResponse(response, get(url.pathname, url.searchParams) ?? unknown);
     }
-    void read(request).then(async (body) => {
+    void readRequestBody(request).then(async (body) => {
       const name = url.pathname.replace("/stand-in/rpc/", "") as keyof Calls;
       const handler = rpc()[name] as ((body: unknown) => unknown) | undefined;
       const reply =
         handler === undefined ? { err: "ERR_HANDLER_NOT_FOUND" } : await handler(JSON.parse(body));
-      send(response, { status: 200, body: JSON.stringify(reply) });
+      sendResponse(response, { status: 200, body: JSON.stringify(reply) });
     });
   });
   return new Promise((resolve, reject) => {
@@ -52,7 +52,7 @@ export function serve(
 
 const REASONS: Readonly<Record<number, string>> = { 200: "OK", 307: "Temporary Redirect", 404: "Not Found" };
 
-function send(response: ServerResponse, result: HttpResult): void {
+function sendResponse(response: ServerResponse, result: HttpResult): void {
   response.sendDate = false;
   response.removeHeader("Connection");
   const length = Buffer.byteLength(result.body);
@@ -64,7 +64,7 @@ function send(response: ServerResponse, result: HttpResult): void {
   response.end(result.body);
 }
 
-function read(request: IncomingMessage): Promise<string> {
+function readRequestBody(request: IncomingMessage): Promise<string> {
   return new Promise((resolve, reject) => {
     let text = "";
     request.setEncoding("utf8").on("data", (part: string) => (text += part));

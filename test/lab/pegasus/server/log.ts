@@ -13,10 +13,10 @@ export class Log {
     private readonly role: "meta" | "replica",
     dataDir: string,
   ) {
-    const folder = join(dataDir, "log");
-    mkdirSync(folder, { recursive: true });
-    const started = stamp(new Date()).replace(/[-:]/g, "").replace(/[ .]/g, "_");
-    this.file = join(folder, `${role}.log.${started}`);
+    const directory = join(dataDir, "log");
+    mkdirSync(directory, { recursive: true });
+    const started = formatLocalTimestamp(new Date()).replace(/[-:]/g, "").replace(/[ .]/g, "_");
+    this.file = join(directory, `${role}.log.${started}`);
   }
 
   info(where: string, text: string): void {
@@ -38,23 +38,23 @@ export class Log {
   }
 
   private write(level: "I" | "W" | "E" | "F", where: string, text: string): string {
-    const line = `${logHead(level)} ${this.role}.stand-in: ${where}: ${text}\n`;
+    const line = `${formatLogPrefix(level)} ${this.role}.stand-in: ${where}: ${text}\n`;
     appendFileSync(this.file, line);
     return line;
   }
 }
 
 /** Returns a prefix such as `I2026-11-22 08:33:14.876 (1795336394876000000 30527)`. */
-export function logHead(level: string): string {
+export function formatLogPrefix(level: string): string {
   const now = new Date();
-  return `${level}${stamp(now)} (${now.getTime()}000000 ${process.pid})`;
+  return `${level}${formatLocalTimestamp(now)} (${now.getTime()}000000 ${process.pid})`;
 }
 
 /** `2026-11-22 08:33:14.876`, in the server's local time, like Pegasus prints it. */
-export function stamp(date: Date): string {
-  const two = (value: number, width = 2) => String(value).padStart(width, "0");
+export function formatLocalTimestamp(date: Date): string {
+  const padWithZeros = (value: number, width = 2) => String(value).padStart(width, "0");
   return (
-    `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())} ` +
-    `${two(date.getHours())}:${two(date.getMinutes())}:${two(date.getSeconds())}.${two(date.getMilliseconds(), 3)}`
+    `${date.getFullYear()}-${padWithZeros(date.getMonth() + 1)}-${padWithZeros(date.getDate())} ` +
+    `${padWithZeros(date.getHours())}:${padWithZeros(date.getMinutes())}:${padWithZeros(date.getSeconds())}.${padWithZeros(date.getMilliseconds(), 3)}`
   );
 }

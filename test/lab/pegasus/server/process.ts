@@ -5,8 +5,8 @@
  */
 import { lookup } from "node:dns/promises";
 import { hostname } from "node:os";
-import { Config, versionOf } from "./config";
-import { Log, logHead } from "./log";
+import { Config, getStandInVersion } from "./config";
+import { Log, formatLogPrefix } from "./log";
 import type { Node } from "./records";
 
 export interface StandInProcess {
@@ -27,9 +27,9 @@ export async function startProcess(
     process.exit(1);
   }
   const config = loadOrAbort(path);
-  const version = versionOf(config.release);
+  const version = getStandInVersion(config.release);
   process.stdout.write(
-    `${logHead("I")} : Pegasus server starting, pid(${process.pid}), version($Version: Pegasus Server ${version} ` +
+    `${formatLogPrefix("I")} : Pegasus server starting, pid(${process.pid}), version($Version: Pegasus Server ${version} ` +
       `(a stand-in for tests: it stores no data and is not Apache Pegasus)$)\n`,
   );
   const log = new Log(role, config.text("core", "data_dir", "./data"));
@@ -37,7 +37,7 @@ export async function startProcess(
   process.on("SIGTERM", () => process.exit(0));
   process.on("SIGINT", () => process.exit(0));
 
-  const port = config.number(`apps.${role}`, "ports", role === "meta" ? 34601 : 34801);
+  const port = config.getNumber(`apps.${role}`, "ports", role === "meta" ? 34601 : 34801);
   const host = config.text("network", "explicit_host_address", hostname());
   const { address } = await lookup(host, { family: 4 });
   const ip = `${address}:${port}`;
@@ -48,7 +48,7 @@ function loadOrAbort(path: string): Config {
   try {
     return Config.load(path);
   } catch (error) {
-    process.stderr.write(`${logHead("F")} stand-in: fail to load config file ${path}: ${String(error)}\n`);
+    process.stderr.write(`${formatLogPrefix("F")} stand-in: fail to load config file ${path}: ${String(error)}\n`);
     process.exit(134);
   }
 }

@@ -39,7 +39,7 @@ export interface StoredReplica {
   readonly records: Readonly<Record<string, string>>;
 }
 
-export interface Written {
+export interface WriteRequest {
   readonly gpid: string;
   readonly key: string;
   readonly value: string;
@@ -93,10 +93,10 @@ export interface Calls {
   };
   /** Sent by a primary to a secondary. */
   learn: { request: { app: AppRecord; config: PartitionRecord; of: StoredReplica }; reply: object };
-  prepare: { request: Written; reply: object };
+  prepare: { request: WriteRequest; reply: object };
   /** Sent by a client to a primary. */
   read: { request: { gpid: string; key: string }; reply: { value: string } };
-  write: { request: Written; reply: object };
+  write: { request: WriteRequest; reply: object };
   "group-check": { request: { config: PartitionRecord }; reply: object };
   /** Sent by tests to read the `hosts_list` that a meta has loaded. Answered in every phase. */
   loaded: { request: object; reply: { hostsList: string } };
@@ -107,7 +107,7 @@ export interface Calls {
 export type Reply<K extends keyof Calls> = { err: ErrorCode; leader?: string } & Partial<Calls[K]["reply"]>;
 
 /** Asks one server. The result is ERR_NETWORK_FAILURE if it cannot be reached, and ERR_TIMEOUT if it is too slow. */
-export function call<K extends keyof Calls>(
+export function callServer<K extends keyof Calls>(
   address: string,
   name: K,
   body: Calls[K]["request"],
@@ -117,7 +117,7 @@ export function call<K extends keyof Calls>(
   const host = address.slice(0, colon);
   const port = Number(address.slice(colon + 1));
   return new Promise((resolve) => {
-    const failed = (err: ErrorCode) => resolve({ err });
+    const resolveWithError = (err: ErrorCode) => resolve({ err });
     const outgoing = request(
       { host, port, method: "POST", path: `/stand-in/rpc/${name}`, timeout: timeoutMs, agent: false },
       (reply) => {
@@ -125,12 +125,12 @@ export function call<K extends keyof Calls>(
         reply.setEncoding("utf8").on("data", (part: string) => (text += part));
         reply
           .on("end", () => resolve(JSON.parse(text) as Reply<K>))
-          .on("error", () => failed("ERR_NETWORK_FAILURE"));
+          .on("error", () => resolveWithError("ERR_NETWORK_FAILURE"));
       },
     );
-    outgoing.on("error", () => failed("ERR_NETWORK_FAILURE"));
+    outgoing.on("error", () => resolveWithError("ERR_NETWORK_FAILURE"));
     outgoing.on("timeout", () => {
-      failed("ERR_TIMEOUT");
+      resolveWithError("ERR_TIMEOUT");
       outgoing.destroy();
     });
     outgoing.end(JSON.stringify(body));
@@ -146,9 +146,9 @@ export async function callLeader<K extends keyof Calls>(
 ): Promise<Reply<K>> {
   let last: Reply<K> = { err: "ERR_NETWORK_FAILURE" };
   for (const meta of metas) {
-    last = await call(meta, name, body, timeoutMs);
+    last = await callServer(meta, name, body, timeoutMs);
     if (last.err === "ERR_FORWARD_TO_OTHERS" && last.leader !== undefined) {
-      last = await call(last.leader, name, body, timeoutMs);
+      last = await callServer(last.leader, name, body, timeoutMs);
     }
     if (!["ERR_NETWORK_FAILURE", "ERR_FORWARD_TO_OTHERS", "ERR_TIMEOUT"].includes(last.err)) return last;
   }

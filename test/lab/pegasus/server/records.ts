@@ -116,22 +116,22 @@ export function decodePartition(text: string, release: Release): PartitionRecord
     hp_secondaries?: string[];
     hp_last_drops?: string[];
   };
-  const node = (ip: string, name?: string) => ({ ip, name: release === "HEAD" ? (name ?? ip) : ip });
-  const named = (ips: readonly string[], names: readonly string[] = []) =>
-    ips.map((ip, index) => node(ip, names[index]));
+  const toNode = (ip: string, name?: string) => ({ ip, name: release === "HEAD" ? (name ?? ip) : ip });
+  const toNodes = (ips: readonly string[], names: readonly string[] = []) =>
+    ips.map((ip, index) => toNode(ip, names[index]));
   return {
     pid: json.pid,
     ballot: json.ballot,
     max_replica_count: json.max_replica_count,
-    primary: json.primary === NO_ADDRESS ? undefined : node(json.primary, json.hp_primary),
-    secondaries: named(json.secondaries, json.hp_secondaries),
-    last_drops: named(json.last_drops, json.hp_last_drops),
+    primary: json.primary === NO_ADDRESS ? undefined : toNode(json.primary, json.hp_primary),
+    secondaries: toNodes(json.secondaries, json.hp_secondaries),
+    last_drops: toNodes(json.last_drops, json.hp_last_drops),
     last_committed_decree: json.last_committed_decree,
   };
 }
 
 /** All replica servers that hold the partition, the primary first. */
-export function membersOf(partition: PartitionRecord): readonly Node[] {
+export function listPartitionMembers(partition: PartitionRecord): readonly Node[] {
   return partition.primary === undefined
     ? partition.secondaries
     : [partition.primary, ...partition.secondaries];

@@ -22,7 +22,7 @@ export type Options =
  * Parses a list such as `"d:detailed o:output="`. Each item is `short:long`, followed by `=` if the option takes a
  * value.
  */
-export function optionSpecs(text: string): readonly OptionSpec[] {
+export function parseOptionSpecs(text: string): readonly OptionSpec[] {
   return text
     .split(" ")
     .filter((word) => word !== "")

@@ -1,15 +1,15 @@
 /** State and helpers shared by the shell's commands, for calling the metas and printing results. */
 import { writeFileSync } from "node:fs";
-import { type Table, tableText, tablesJson, tablesText } from "../answers/tables";
+import { type Table, formatTable, toTablesJson, formatTables } from "../answers/tables";
 import type { Release } from "../server/config";
 import type { Calls, ClusterView, ErrorCode, Reply } from "../server/protocol";
-import type { Picks } from "./picks";
+import type { MetaPicker } from "./picks";
 
 export interface ShellContext {
   readonly clusterName: string;
   readonly metas: readonly string[];
   readonly release: Release;
-  readonly picks: Picks;
+  readonly picks: MetaPicker;
   /** The table that `use` named last. */
   currentApp?: string;
 }
@@ -17,58 +17,58 @@ export interface ShellContext {
 /** Result of a command. With `usage`, the shell prints how to call it. */
 export type Outcome = "done" | "usage";
 
-export function out(text: string): void {
+export function writeStdout(text: string): void {
   process.stdout.write(text);
 }
 
-export function err(text: string): void {
+export function writeStderr(text: string): void {
   process.stderr.write(text);
 }
 
 /** Prints an error in the shell's bold red, even if stderr is not a terminal. */
-export function red(text: string): void {
-  err(`\u001b[1m\u001b[38;2;255;000;000mERROR: ${text}\n\u001b[0m`);
+export function printRedError(text: string): void {
+  writeStderr(`\u001b[1m\u001b[38;2;255;000;000mERROR: ${text}\n\u001b[0m`);
 }
 
 /** Prints the error for a command that requires a preceding `use`. */
-export function noAppInUse(): Outcome {
-  err("No app is using now\nUSAGE: use [app_name]\n");
+export function reportNoAppInUse(): Outcome {
+  writeStderr("No app is using now\nUSAGE: use [app_name]\n");
   return "done";
 }
 
-export function ask<K extends keyof Calls>(
+export function callMeta<K extends keyof Calls>(
   context: ShellContext,
   name: K,
   body: Calls[K]["request"],
   timeoutMs?: number,
 ): Promise<Reply<K>> {
-  return context.picks.ask(context.metas, name, body, timeoutMs);
+  return context.picks.callRandomMeta(context.metas, name, body, timeoutMs);
 }
 
 /**
  * Fetches the cluster's state from the leader. On failure, prints the message from `formatError` and returns undefined.
  * @param printError most commands of the real shell report a server's error on standard output
  */
-export async function view(
+export async function fetchClusterView(
   context: ShellContext,
   task: string,
-  check: (code: ErrorCode) => string,
-  printError = out,
+  formatError: (code: ErrorCode) => string,
+  printError = writeStdout,
 ): Promise<ClusterView | undefined> {
-  const reply = await ask(context, "view", { task });
+  const reply = await callMeta(context, "view", { task });
   if (reply.err === "ERR_OK" && reply.view !== undefined) return reply.view;
-  printError(`${check(reply.err)}\n`);
+  printError(`${formatError(reply.err)}\n`);
   return undefined;
 }
 
 /** Prints tables, or writes them to the file `options.output`. A single table has no blank line after it. */
-export function print(
+export function printTables(
   tables: readonly Table[],
   options: { json: boolean; output?: string | undefined; single?: boolean },
 ): void {
   const [only] = tables;
-  const asText = options.single && only !== undefined ? tableText(only) : tablesText(tables);
-  const text = options.json ? `${JSON.stringify(tablesJson(tables), null, 4)}\n` : asText;
-  if (options.output === undefined) out(text);
+  const asText = options.single && only !== undefined ? formatTable(only) : formatTables(tables);
+  const text = options.json ? `${JSON.stringify(toTablesJson(tables), null, 4)}\n` : asText;
+  if (options.output === undefined) writeStdout(text);
   else writeFileSync(options.output, text);
 }

@@ -4,29 +4,29 @@
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { lookup } from "node:dns/promises";
-import { optionSpecs, readOptions } from "./arguments";
-import { type Outcome, type ShellContext, ask, err, out } from "./context";
+import { parseOptionSpecs, readOptions } from "./arguments";
+import { type Outcome, type ShellContext, callMeta, writeStderr, writeStdout } from "./context";
 
-const RULE = "=============================";
+const SEPARATOR_LINE = "=============================";
 
-export async function recoverCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
-  const specs = optionSpecs(
+export async function runRecoverCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
+  const specs = parseOptionSpecs(
     "f:node_list_file= s:node_list_str= w:wait_seconds= b:skip_bad_nodes l:skip_lost_partitions o:output=",
   );
   const options = readOptions("recover", words, specs);
-  if (!options.ok) return usage(options.problem);
+  if (!options.ok) return reportUsageError(options.problem);
   const { flags, values } = options;
   const wait = Number(values.get("wait_seconds") ?? "100");
-  if (!Number.isInteger(wait)) return usage(`parse ${values.get("wait_seconds")} as wait_seconds failed`);
-  if (wait <= 0) return usage(`invalid wait_seconds ${wait}, should be positive number`);
+  if (!Number.isInteger(wait)) return reportUsageError(`parse ${values.get("wait_seconds")} as wait_seconds failed`);
+  if (wait <= 0) return reportUsageError(`invalid wait_seconds ${wait}, should be positive number`);
   const file = values.get("node_list_file");
   const list = values.get("node_list_str");
   if (file === undefined && list === undefined)
-    return usage("should specify one of node_list_file/node_list_str");
+    return reportUsageError("should specify one of node_list_file/node_list_str");
   if (file !== undefined && list !== undefined)
-    return usage("should only specify one of node_list_file/node_list_str");
+    return reportUsageError("should only specify one of node_list_file/node_list_str");
 
-  const nodes = file === undefined ? await fromString(context, list ?? "") : await fromFile(context, file);
+  const nodes = file === undefined ? await parseNodeList(context, list ?? "") : await readNodeListFile(context, file);
   if (nodes === undefined) return "done";
   const flagsAsked = {
     skipBadNodes: flags.has("skip_bad_nodes"),
@@ -34,16 +34,16 @@ export async function recoverCommand(context: ShellContext, words: readonly stri
   };
   const output = values.get("output");
   const printed: string[] = [];
-  const print = output === undefined ? out : (text: string) => void printed.push(text);
-  const result = await recover(context, { nodes, ...flagsAsked }, wait, print);
+  const print = output === undefined ? writeStdout : (text: string) => void printed.push(text);
+  const result = await requestRecovery(context, { nodes, ...flagsAsked }, wait, print);
   if (output !== undefined) {
     writeFileSync(output, printed.join(""));
-    out(`recover complete with err = ${result}\n`);
+    writeStdout(`recover complete with err = ${result}\n`);
   }
   return "done";
 }
 
-async function recover(
+async function requestRecovery(
   context: ShellContext,
   request: { nodes: readonly string[]; skipBadNodes: boolean; skipLostPartitions: boolean },
   wait: number,
@@ -52,48 +52,48 @@ async function recover(
   print(
     `Wait seconds: ${wait}\nSkip bad nodes: ${request.skipBadNodes}\nSkip lost partitions: ${request.skipLostPartitions}\n`,
   );
-  print(`Node list:\n${RULE}\n${request.nodes.map((node) => `${node}\n`).join("")}${RULE}\n`);
+  print(`Node list:\n${SEPARATOR_LINE}\n${request.nodes.map((node) => `${node}\n`).join("")}${SEPARATOR_LINE}\n`);
   let seconds = 0;
   const ticking = setInterval(() => print(`Wait recovery for ${seconds++} seconds\n`), 1000);
-  const reply = await ask(context, "start-recovery", request, wait * 1000);
+  const reply = await callMeta(context, "start-recovery", request, wait * 1000);
   clearInterval(ticking);
   if (["ERR_NETWORK_FAILURE", "ERR_TIMEOUT", "ERR_HANDLER_NOT_FOUND"].includes(reply.err)) {
     print("Wait recovery failed, administrator should check the meta for progress\n");
     return "ERR_TIMEOUT";
   }
   print(`Recover result: ${reply.err}\n`);
-  if (reply.hint) print(`${RULE}\n${reply.hint}${RULE}\n`);
+  if (reply.hint) print(`${SEPARATOR_LINE}\n${reply.hint}${SEPARATOR_LINE}\n`);
   return reply.err;
 }
 
-async function fromFile(context: ShellContext, file: string): Promise<readonly string[] | undefined> {
-  if (!existsSync(file)) return refuse(`open file ${file} failed`);
+async function readNodeListFile(context: ShellContext, file: string): Promise<readonly string[] | undefined> {
+  if (!existsSync(file)) return printError(`open file ${file} failed`);
   const nodes: string[] = [];
   for (const [index, raw] of readFileSync(file, "utf8").split("\n").entries()) {
     const line = raw.trim();
     if (line === "" || line.startsWith("#") || line.startsWith(";")) continue;
-    if (!(await resolves(line))) {
-      return refuse(`parse ${line} at file ${file} line ${index + 1} as ${nodeForm(context)} failed`);
+    if (!(await canResolveNode(line))) {
+      return printError(`parse ${line} at file ${file} line ${index + 1} as ${getNodeAddressFormat(context)} failed`);
     }
     nodes.push(line);
   }
-  return nodes.length > 0 ? nodes : refuse(`no node specified in file ${file}`);
+  return nodes.length > 0 ? nodes : printError(`no node specified in file ${file}`);
 }
 
-async function fromString(context: ShellContext, list: string): Promise<readonly string[] | undefined> {
+async function parseNodeList(context: ShellContext, list: string): Promise<readonly string[] | undefined> {
   const nodes = list.split(",").filter((node) => node !== "");
-  if (nodes.length === 0) return refuse("can't parse node from node_list_str");
+  if (nodes.length === 0) return printError("can't parse node from node_list_str");
   for (const node of nodes) {
-    if (!(await resolves(node))) return refuse(`parse ${node} as a ${nodeForm(context)} node failed`);
+    if (!(await canResolveNode(node))) return printError(`parse ${node} as a ${getNodeAddressFormat(context)} node failed`);
   }
   return nodes;
 }
 
-function nodeForm(context: ShellContext): string {
+function getNodeAddressFormat(context: ShellContext): string {
   return context.release !== "HEAD" ? "ip:port" : "host:port";
 }
 
-async function resolves(node: string): Promise<boolean> {
+async function canResolveNode(node: string): Promise<boolean> {
   const host = /^([^:\s]+):\d+$/.exec(node)?.[1];
   if (host === undefined) return false;
   return lookup(host, { family: 4 }).then(
@@ -102,11 +102,11 @@ async function resolves(node: string): Promise<boolean> {
   );
 }
 
-function refuse(text: string): undefined {
-  err(`${text}\n`);
+function printError(text: string): undefined {
+  writeStderr(`${text}\n`);
 }
 
-function usage(problem: string): Outcome {
-  err(`${problem}\n`);
+function reportUsageError(problem: string): Outcome {
+  writeStderr(`${problem}\n`);
   return "usage";
 }

@@ -66,34 +66,34 @@ modelScript(unmarkClosedScript, ({ disk }, { mark, link }) => {
 });
 
 modelScript(backUpScript, ({ disk }, { dataDir, dataLogDir, backup }) => {
-  for (const folder of [dataDir, dataLogDir]) {
-    disk.makeDirectory(`${folder}/version-2`);
-    if (disk.exists(`${folder}/${backup}`)) retire(disk, folder, dataLogDir, backup);
-    else disk.move(`${folder}/version-2`, `${folder}/${backup}`);
-    disk.makeDirectory(`${folder}/version-2`);
+  for (const directory of [dataDir, dataLogDir]) {
+    disk.makeDirectory(`${directory}/version-2`);
+    if (disk.exists(`${directory}/${backup}`)) retireVersionDirectory(disk, directory, dataLogDir, backup);
+    else disk.move(`${directory}/version-2`, `${directory}/${backup}`);
+    disk.makeDirectory(`${directory}/version-2`);
   }
 });
 modelScript(restoreScript, ({ disk }, { dataDir, dataLogDir, backup }) => {
-  for (const folder of [dataDir, dataLogDir]) {
-    if (!disk.exists(`${folder}/${backup}`)) continue;
-    retire(disk, folder, dataLogDir, backup);
-    disk.move(`${folder}/${backup}`, `${folder}/version-2`);
+  for (const directory of [dataDir, dataLogDir]) {
+    if (!disk.exists(`${directory}/${backup}`)) continue;
+    retireVersionDirectory(disk, directory, dataLogDir, backup);
+    disk.move(`${directory}/${backup}`, `${directory}/version-2`);
   }
 });
 modelScript(hasBackupScript, ({ disk }, { dataDir, dataLogDir, backup }) =>
-  [dataDir, dataLogDir].some((folder) => disk.exists(`${folder}/${backup}`)),
+  [dataDir, dataLogDir].some((directory) => disk.exists(`${directory}/${backup}`)),
 );
 modelScript(observeBackupScript, ({ disk }, { dataDir, dataLogDir, backup }) => {
-  for (const folder of [dataDir, dataLogDir]) {
-    if (!disk.exists(`${folder}/${backup}`)) return `no ${folder}/${backup}`;
-    if (disk.list(`${folder}/version-2`).some((name) => !FENCE_NAMES.includes(name)))
-      return `files in ${folder}/version-2`;
+  for (const directory of [dataDir, dataLogDir]) {
+    if (!disk.exists(`${directory}/${backup}`)) return `no ${directory}/${backup}`;
+    if (disk.list(`${directory}/version-2`).some((name) => !FENCE_NAMES.includes(name)))
+      return `files in ${directory}/version-2`;
   }
   return "empty";
 });
 
-modelScript(createStagingScript, ({ disk }, { folder }) => {
-  for (const kind of ["data", "log"]) disk.makeDirectory(`${folder}/${kind}/version-2`);
+modelScript(createStagingScript, ({ disk }, { folder: directory }) => {
+  for (const kind of ["data", "log"]) disk.makeDirectory(`${directory}/${kind}/version-2`);
 });
 modelScript(truncateFilesScript, ({ disk }, { args: pairs }) => {
   for (let index = 0; index < pairs.length; index += 2) {
@@ -104,19 +104,19 @@ modelScript(truncateFilesScript, ({ disk }, { args: pairs }) => {
 });
 modelScript(chownStagingScript, () => undefined);
 // The fake offline server has written its snapshot and exited when the start returns.
-modelScript(startOfflineScript, ({ disk, machine }, { folder }) => {
-  if (!disk.exists(folder)) {
-    const output = `${folder}: No such file or directory`;
+modelScript(startOfflineScript, ({ disk, machine }, { folder: directory }) => {
+  if (!disk.exists(directory)) {
+    const output = `${directory}: No such file or directory`;
     throw new CommandFailed(machine.name, startOfflineScript.name, { code: 1, output });
   }
-  const { tree } = loadData(disk, { dataDir: `${folder}/data`, dataLogDir: `${folder}/log` });
-  writeSnapshot(disk, `${folder}/data`, tree);
+  const { tree } = loadData(disk, { dataDir: `${directory}/data`, dataLogDir: `${directory}/log` });
+  writeSnapshot(disk, `${directory}/data`, tree);
 });
 modelScript(awaitSnapshotScript, () => true);
 modelScript(stopOfflineScript, () => undefined);
-modelScript(listStagedSnapshotsScript, ({ disk }, { folder }) => disk.list(`${folder}/data/version-2`));
+modelScript(listStagedSnapshotsScript, ({ disk }, { folder: directory }) => disk.list(`${directory}/data/version-2`));
 modelScript(countDataFilesScript, ({ disk }, { args: folders }) => {
-  const names = folders.flatMap((folder) => Object.keys(readFileSizes(disk, folder)));
+  const names = folders.flatMap((directory) => Object.keys(readFileSizes(disk, directory)));
   return names.filter((name) => name.includes(".") && name !== NO_LOG).length;
 });
 
@@ -126,23 +126,23 @@ modelScript(findLastMatchScript, ({ disk }, { file, pattern }) => {
 });
 
 /** The size of each regular file in `version-2`, by its name. */
-function readFileSizes(disk: Disk, folder: string): Record<string, number> {
+function readFileSizes(disk: Disk, directory: string): Record<string, number> {
   return Object.fromEntries(
-    disk.list(`${folder}/version-2`).flatMap((name) => {
-      const content = disk.stat(`${folder}/version-2/${name}`)?.content;
+    disk.list(`${directory}/version-2`).flatMap((name) => {
+      const content = disk.stat(`${directory}/version-2/${name}`)?.content;
       return content ? [[name, content.length]] : [];
     }),
   );
 }
 
 /** Removes `version-2`, keeping it under a new name only if there are logs. */
-function retire(disk: Disk, folder: string, dataLogDir: string, backup: string): void {
+function retireVersionDirectory(disk: Disk, directory: string, dataLogDir: string, backup: string): void {
   let number = 1;
   while (disk.exists(`${dataLogDir}/${backup}.${number}`)) number++;
-  const kept = `${folder}/${backup}.${number}`;
+  const kept = `${directory}/${backup}.${number}`;
   const hasLogs = disk
     .list(`${dataLogDir}/version-2`)
     .some((name) => name.startsWith("log.") && !FENCE_NAMES.includes(name));
-  if (hasLogs && !disk.exists(kept)) disk.move(`${folder}/version-2`, kept);
-  disk.remove(`${folder}/version-2`);
+  if (hasLogs && !disk.exists(kept)) disk.move(`${directory}/version-2`, kept);
+  disk.remove(`${directory}/version-2`);
 }

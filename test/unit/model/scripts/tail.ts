@@ -1,8 +1,8 @@
 /** Models of the scripts that copy the tail of the log. */
-import { removeEarlierTail } from "../../../../core/zookeeper/steps/tail/bring-tail";
+import { removeEarlierTailScript } from "../../../../core/zookeeper/steps/tail/bring-tail";
 import { modelScript } from "../script-models";
 
-modelScript(removeEarlierTail, ({ disk }, { versionDir, keepPattern }) => {
+modelScript(removeEarlierTailScript, ({ disk }, { versionDir, keepPattern }) => {
   // The shell pattern has only literal text and a character class, so it also works as a regular expression.
   const kept = new RegExp(`^${keepPattern}$`);
   for (const name of disk.list(versionDir))

@@ -6,17 +6,17 @@ import { join } from "node:path";
 import { formatProblem } from "../../../../core/engine/errors";
 import type { EnsembleInput } from "../../inputs";
 import { checkPreflight } from "../../../../core/zookeeper/steps/install/check-preflight";
-import type { HostFacts, SeenHost } from "../../../../core/zookeeper/steps/install/preflight";
+import type { HostFacts, ObservedHost } from "../../../../core/zookeeper/steps/install/preflight";
 import { readJavaVersion } from "../../../../core/zookeeper/steps/install/java";
-import { preflight } from "../../../../core/zookeeper/steps/install/preflight";
+import { inspectHosts } from "../../../../core/zookeeper/steps/install/preflight";
 import { isDisabled, disableServer } from "../../../../core/zookeeper/server/disable";
-import { argumentsOfInstall } from "../../../../core/zookeeper/steps/definition/arguments";
+import { buildInstallArguments } from "../../../../core/zookeeper/steps/definition/arguments";
 import { type EnsembleArgs } from "../../../../core/zookeeper/config/args";
-import { shellHost } from "../../shell";
+import { createShellHost } from "../../shell";
 import { FakeRuntime } from "../../runtime";
-import { ensemble } from "../samples";
+import { buildEnsembleArgs } from "../samples";
 
-const GOOD: SeenHost = {
+const SUITABLE_HOST: ObservedHost = {
   java: { version: "17.0.15", major: 17 },
   listeners: new Map(),
   freeKiB: new Map([["/opt/zookeeper", 50 << 20]]),
@@ -28,13 +28,13 @@ const GOOD: SeenHost = {
   foreignFiles: new Map(),
 };
 
-function problems(change: Partial<SeenHost>): string[] {
-  const facts: HostFacts = { name: "zk1", seen: { ...GOOD, ...change } };
-  return checkPreflight(ensemble(), [facts]).map(formatProblem);
+function listProblems(change: Partial<ObservedHost>): string[] {
+  const facts: HostFacts = { name: "zk1", seen: { ...SUITABLE_HOST, ...change } };
+  return checkPreflight(buildEnsembleArgs(), [facts]).map(formatProblem);
 }
 
 test("reports no problem for a suitable host", () => {
-  expect(problems({})).toEqual([]);
+  expect(listProblems({})).toEqual([]);
 });
 
 test.each<[readonly string[], Partial<EnsembleInput>]>([
@@ -43,13 +43,13 @@ test.each<[readonly string[], Partial<EnsembleInput>]>([
   [["logDir"], { logDir: "/opt/zookeeper//apache-zookeeper-3.7.1-bin/" }],
   [[], { dataDir: "/opt/zookeeper/apache-zookeeper-3.7.1-bin-data" }],
 ])("reports %j as being inside the release", (expected, change) => {
-  const found = checkPreflight(ensemble(change), [{ name: "zk1", seen: GOOD }]);
+  const found = checkPreflight(buildEnsembleArgs(change), [{ name: "zk1", seen: SUITABLE_HOST }]);
   expect(found.map(({ where }) => where)).toEqual(expected);
 });
 
 test("names the argument to change for a directory inside the release", () => {
   const logDir = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/logs";
-  expect(checkPreflight(ensemble({ logDir }), []).map(formatProblem)).toEqual([
+  expect(checkPreflight(buildEnsembleArgs({ logDir }), []).map(formatProblem)).toEqual([
     "logDir: found /opt/zookeeper/apache-zookeeper-3.7.1-bin/logs; expected a directory outside of " +
       "/opt/zookeeper/apache-zookeeper-3.7.1-bin, which is replaced and removed with its release. Choose another logDir. [folder-inside-release]",
   ]);
@@ -57,7 +57,7 @@ test("names the argument to change for a directory inside the release", () => {
 
 const java = (line: string) => ({ java: readJavaVersion(line) });
 
-test.each<[string, Partial<SeenHost>]>([
+test.each<[string, Partial<ObservedHost>]>([
   [
     "zk1: found a login that is not root; expected root, or a user with sudo. Set hosts.zk1.sudo: true, or connection.user. " +
       "In a stack's configuration, ssh: { sudo: true } is for all hosts. [install-needs-root]",
@@ -94,12 +94,12 @@ test.each<[string, Partial<SeenHost>]>([
     { clockOffsetMs: -31_000 },
   ],
 ])("%s", (message, change) => {
-  expect(problems(change)).toEqual([message]);
+  expect(listProblems(change)).toEqual([message]);
 });
 
 test("reports an unreachable host together with every problem of the other hosts", () => {
-  const bad = { ...GOOD, missingTools: ["tar"], java: undefined };
-  const all = checkPreflight(ensemble(), [
+  const bad = { ...SUITABLE_HOST, missingTools: ["tar"], java: undefined };
+  const all = checkPreflight(buildEnsembleArgs(), [
     { name: "zk1", unreachable: "connection refused" },
     { name: "zk2", seen: bad },
     { name: "zk3", seen: bad },
@@ -112,10 +112,10 @@ test("reports an unreachable host together with every problem of the other hosts
 });
 
 test("does not report the managed server's own ports as taken", () => {
-  const running = (config: string) => ({ listeners: new Map([[2181, { pid: 77, args: ["java", config] }]]) });
+  const withListener = (config: string) => ({ listeners: new Map([[2181, { pid: 77, args: ["java", config] }]]) });
   const home = "/opt/zookeeper/apache-zookeeper-3.7.1-bin";
-  expect(problems(running(`${home}/bin/../conf/zoo.cfg`))).toEqual([]);
-  expect(problems(running("/opt/zookeeper-3.4.14/bin/../conf/zoo.cfg"))).toHaveLength(1);
+  expect(listProblems(withListener(`${home}/bin/../conf/zoo.cfg`))).toEqual([]);
+  expect(listProblems(withListener("/opt/zookeeper-3.4.14/bin/../conf/zoo.cfg"))).toHaveLength(1);
 });
 
 test("does not advise stopping the server with the data if source and target are swapped", () => {
@@ -124,7 +124,7 @@ test("does not advise stopping the server with the data if source and target are
     args: ["java", "org.apache.zookeeper.server.quorum.QuorumPeerMain", "/etc/zoo.cfg"],
   };
   const listeners = new Map([2181, 7000].map((port) => [port, listener]));
-  expect(problems({ listeners, otherServer: { pid: 9, znodes: 4711 } })).toEqual([
+  expect(listProblems({ listeners, otherServer: { pid: 9, znodes: 4711 } })).toEqual([
     "zk1: found another ZooKeeper on port 2181 (pid 9, 4711 znodes); expected a host for the new ensemble. This host serves " +
       "ZooKeeper with data: are the sides swapped? Then exchange source and target. Leave that server running: others may work with it. [host-serves-another-ensemble]",
   ]);
@@ -136,22 +136,22 @@ describe("a running ensemble that was installed by hand is not adopted", () => {
     otherUnit: "/etc/init.d/zookeeper",
   };
 
-  test.each<[string, Partial<SeenHost>]>([
+  test.each<[string, Partial<ObservedHost>]>([
     ["host-serves-another-ensemble", { otherServer: { pid: 9 }, dataUsers: [9] }],
     ["data-directory-in-use", { dataUsers: [9] }],
   ])("and %s is the only problem, so the operator is not advised to change its files", (code, change) => {
-    const seen = { ...GOOD, ...ITS_FILES, ...change };
-    const found = checkPreflight(ensemble({ service: "systemd" }), [{ name: "zk1", seen }]);
+    const seen = { ...SUITABLE_HOST, ...ITS_FILES, ...change };
+    const found = checkPreflight(buildEnsembleArgs({ service: "systemd" }), [{ name: "zk1", seen }]);
     expect(found.map((problem) => problem.code)).toEqual([code]);
   });
 
   test("and the operator is not advised to remove data whose server was not recognized", () => {
-    expect(problems(ITS_FILES).join()).not.toMatch(/remove|delete/i);
+    expect(listProblems(ITS_FILES).join()).not.toMatch(/remove|delete/i);
   });
 });
 
 test("a new ensemble may not have leaderServes=no", () => {
-  const found = checkPreflight(ensemble({ zooCfg: { leaderServes: "no" } }), []);
+  const found = checkPreflight(buildEnsembleArgs({ zooCfg: { leaderServes: "no" } }), []);
   expect(found).toMatchObject([{ code: "leader-serves-unsupported" }]);
 });
 
@@ -160,9 +160,9 @@ test("reports a version-2 with another owner, and flags that the host's Java rej
   mkdirSync(join(dataDir, "version-2"));
   writeFileSync(join(dataDir, "version-2/snapshot.0"), "");
   const runtime = new FakeRuntime(["zk1"]);
-  runtime.hosts.set("zk1", shellHost("zk1"));
+  runtime.hosts.set("zk1", createShellHost("zk1"));
   const observe = async (runAs: string, flags: string[]) => {
-    const wanted = ensemble({
+    const wanted = buildEnsembleArgs({
       hosts: { zk1: { connection: { host: "10.0.0.21" } } },
       dataDir,
       runAs,
@@ -180,7 +180,7 @@ test("reports a version-2 with another owner, and flags that the host's Java rej
   expect(wrong?.refusedFlags).toContain("PrintGCDateStampsOfJava8");
   expect(right).toMatchObject({ foreignFiles: new Map(), refusedFlags: undefined });
   expect(
-    problems({ ...GOOD, foreignFiles: wrong!.foreignFiles, refusedFlags: "Unrecognized VM option 'X'" }),
+    listProblems({ ...SUITABLE_HOST, foreignFiles: wrong!.foreignFiles, refusedFlags: "Unrecognized VM option 'X'" }),
   ).toEqual([
     expect.stringMatching(
       /^zk1: found jvm\.flags with which Java 17\.0\.15 does not start: Unrecognized VM option 'X'; /,
@@ -197,12 +197,12 @@ test("accepts the file that disables a server, although it belongs to root", asy
   // Only root can change the directory's owner, so this test is weaker when run as another user.
   const runAs = userInfo().uid === 0 ? "daemon" : userInfo().username;
   execFileSync("chown", [runAs, join(dataDir, "version-2")]);
-  const host = shellHost("zk1");
+  const host = createShellHost("zk1");
   const runtime = new FakeRuntime(["zk1"]);
   runtime.hosts.set("zk1", host);
   const server = { dataDir, dataLogDir: dataDir, alone: true };
   await disableServer(host, server);
-  const wanted = ensemble({ hosts: { zk1: { connection: { host: "10.0.0.21" } } }, dataDir, runAs });
+  const wanted = buildEnsembleArgs({ hosts: { zk1: { connection: { host: "10.0.0.21" } } }, dataDir, runAs });
   const [kept, facts] = [await isDisabled(host, server), await observeHosts(runtime, wanted)];
   rmSync(dataDir, { recursive: true });
   expect([kept, facts[0]?.seen?.foreignFiles]).toEqual([true, new Map()]);
@@ -210,7 +210,7 @@ test("accepts the file that disables a server, although it belongs to root", asy
 
 test("refuses another installed version without advising to stop its server", () => {
   const listeners = new Map([[2181, { pid: 9, args: ["java"] }]]);
-  expect(problems({ otherVersion: "3.6.4", listeners })).toEqual([
+  expect(listProblems({ otherVersion: "3.6.4", listeners })).toEqual([
     "zk1: found ZooKeeper 3.6.4 installed, with this dataDir; expected 3.7.1, or none: an ensemble cannot change its version. " +
       "Keep version: 3.6.4; or make a second ZooKeeperEnsemble on other hosts, move to it with a ZkDataMigration, then remove this one. [other-version-installed]",
   ]);
@@ -229,9 +229,9 @@ test.each([
     writeFileSync(join(conf, "zoo.cfg"), `tickTime=2000\ndataDir=${installDir}/${configured}\n`);
   }
   const runtime = new FakeRuntime(["zk1"]);
-  runtime.hosts.set("zk1", shellHost("zk1"));
+  runtime.hosts.set("zk1", createShellHost("zk1"));
   const hosts = { zk1: { connection: { host: "10.0.0.21" } } };
-  const [facts] = await observeHosts(runtime, ensemble({ hosts, installDir, dataDir: `${installDir}/data` }));
+  const [facts] = await observeHosts(runtime, buildEnsembleArgs({ hosts, installDir, dataDir: `${installDir}/data` }));
   rmSync(installDir, { recursive: true });
   expect(facts?.seen).toMatchObject({ unpacked: false });
   expect(facts?.seen?.otherVersion).toBe(other);
@@ -243,10 +243,10 @@ test("finds the version of a JVM that prints other lines first", async () => {
   echo 'openjdk version "17.0.15" 2025-04-15' >&2
 }`;
   const runtime = new FakeRuntime(["zk1"]);
-  runtime.hosts.set("zk1", shellHost("zk1", java));
+  runtime.hosts.set("zk1", createShellHost("zk1", java));
   const [facts] = await observeHosts(
     runtime,
-    ensemble({ hosts: { zk1: { connection: { host: "10.0.0.21" } } } }),
+    buildEnsembleArgs({ hosts: { zk1: { connection: { host: "10.0.0.21" } } } }),
   );
   expect(facts?.seen?.java?.major).toBe(17);
 });
@@ -262,5 +262,5 @@ test.each([
 });
 
 function observeHosts(runtime: FakeRuntime, args: EnsembleArgs) {
-  return preflight(runtime.having(argumentsOfInstall(args)), args);
+  return inspectHosts(runtime.withArguments(buildInstallArguments(args)), args);
 }

@@ -1,25 +1,25 @@
-import { BrokenFile } from "../../../../core/zookeeper/protocol/files/broken-file";
+import { BrokenFileError } from "../../../../core/zookeeper/protocol/files/broken-file";
 import type { LogFacts } from "../../../../core/zookeeper/protocol/files/chain-logs";
 import { describeSnapshot } from "../../../../core/zookeeper/protocol/files/refit-snapshot";
 import {
-  chooseSet,
+  chooseFileSet,
   type FileSet,
   type SnapshotFacts,
 } from "../../../../core/zookeeper/protocol/files/choose-set";
 import { parseFileName } from "../../../../core/zookeeper/protocol/files/file-name";
-import { judgeLog } from "../../../../core/zookeeper/protocol/files/log";
-import { inChunks, logOf, recorded, type Version } from "./recorded";
+import { validateLog } from "../../../../core/zookeeper/protocol/files/log";
+import { streamInChunks, encodeLog, readRecordedFile, type Version } from "./recorded";
 
-const whole = (zxid: bigint, maxZxid = zxid): SnapshotFacts => ({
+const makeIntactSnapshot = (zxid: bigint, maxZxid = zxid): SnapshotFacts => ({
   name: `snapshot.${zxid.toString(16)}`,
   whole: true,
   maxZxid,
   treeBytes: 100,
 });
-const broken = (name: string): SnapshotFacts => ({
+const makeBrokenSnapshot = (name: string): SnapshotFacts => ({
   name,
   whole: false,
-  broken: new BrokenFile({
+  broken: new BrokenFileError({
     file: name,
     kind: "truncated",
     offset: 9,
@@ -28,20 +28,20 @@ const broken = (name: string): SnapshotFacts => ({
   }),
 });
 
-async function log(bytes: Buffer, name?: string): Promise<LogFacts> {
-  const verdict = await judgeLog("log", inChunks(bytes));
+async function makeLogFacts(bytes: Buffer, name?: string): Promise<LogFacts> {
+  const verdict = await validateLog("log", streamInChunks(bytes));
   return { name: name ?? `log.${verdict.firstZxid!.toString(16)}`, verdict };
 }
 
-const range = (from: bigint, to: bigint): Buffer =>
-  logOf(...Array.from({ length: Number(to - from) + 1 }, (_, i) => from + BigInt(i)));
+const encodeLogRange = (from: bigint, to: bigint): Buffer =>
+  encodeLog(...Array.from({ length: Number(to - from) + 1 }, (_, i) => from + BigInt(i)));
 
-function choose(snapshots: SnapshotFacts[], logs: LogFacts[], atLeast?: bigint): FileSet | string {
-  const chosen = chooseSet({ where: "zk1", snapshots, logs }, atLeast);
+function chooseOrDescribeProblems(snapshots: SnapshotFacts[], logs: LogFacts[], atLeast?: bigint): FileSet | string {
+  const chosen = chooseFileSet({ where: "zk1", snapshots, logs }, atLeast);
   if (chosen.ok) return chosen.set;
   return chosen.problems.map((problem) => `${problem.where}: ${problem.found}`).join("\n");
 }
-const names = (set: FileSet | string) => (typeof set === "string" ? set : set.logs.map(({ name }) => name));
+const listLogNames = (set: FileSet | string) => (typeof set === "string" ? set : set.logs.map(({ name }) => name));
 
 it.each([
   [
@@ -57,119 +57,119 @@ it.each([
   async (version: Version, snaps, logNames, expected, last) => {
     const snapshots: SnapshotFacts[] = [];
     for (const name of snaps) {
-      const bytes = recorded(version, name);
-      const { summary, seal } = await describeSnapshot(name, inChunks(bytes));
+      const bytes = readRecordedFile(version, name);
+      const { summary, seal } = await describeSnapshot(name, streamInChunks(bytes));
       const { treeBytes } = seal;
       snapshots.push({ name, whole: true, maxZxid: summary.maxZxid, treeBytes });
     }
-    const logs = await Promise.all(logNames.map((name) => log(recorded(version, name), name)));
-    const set = choose(snapshots, logs, last);
-    expect(names(set)).toEqual(expected);
+    const logs = await Promise.all(logNames.map((name) => makeLogFacts(readRecordedFile(version, name), name)));
+    const set = chooseOrDescribeProblems(snapshots, logs, last);
+    expect(listLogNames(set)).toEqual(expected);
     expect(set).toMatchObject({
       lastZxid: last,
       trustEmpty: false,
       snapshot: { name: snaps[snaps.length - 1] },
     });
     // If only the first snapshot is whole, every log is needed.
-    const older = [whole(0n), ...snaps.slice(1).map(broken)];
-    const all = choose(older, logs, last);
-    expect(names(all)).toEqual(logNames);
+    const older = [makeIntactSnapshot(0n), ...snaps.slice(1).map(makeBrokenSnapshot)];
+    const all = chooseOrDescribeProblems(older, logs, last);
+    expect(listLogNames(all)).toEqual(logNames);
   },
 );
 
 describe("with a chain of three logs", () => {
-  const first = range(1n, 10n);
-  const second = range(11n, 20n);
-  const third = range(21n, 30n);
+  const first = encodeLogRange(1n, 10n);
+  const second = encodeLogRange(11n, 20n);
+  const third = encodeLogRange(21n, 30n);
 
   it("starts at the largest log named at or below the snapshot's zxid + 1", async () => {
-    const logs = [await log(third), await log(first), await log(second)];
-    expect(names(choose([whole(9n)], logs))).toEqual(["log.1", "log.b", "log.15"]);
-    expect(names(choose([whole(10n)], logs))).toEqual(["log.b", "log.15"]);
-    expect(names(choose([whole(12n)], logs))).toEqual(["log.b", "log.15"]);
+    const logs = [await makeLogFacts(third), await makeLogFacts(first), await makeLogFacts(second)];
+    expect(listLogNames(chooseOrDescribeProblems([makeIntactSnapshot(9n)], logs))).toEqual(["log.1", "log.b", "log.15"]);
+    expect(listLogNames(chooseOrDescribeProblems([makeIntactSnapshot(10n)], logs))).toEqual(["log.b", "log.15"]);
+    expect(listLogNames(chooseOrDescribeProblems([makeIntactSnapshot(12n)], logs))).toEqual(["log.b", "log.15"]);
   });
 
   it("refuses a middle log that is missing, cut short, empty or corrupt", async () => {
     const corrupt = Buffer.from(second);
     corrupt[100] = corrupt[100]! ^ 1;
-    const [a, c] = [await log(first), await log(third)];
-    expect(choose([whole(5n)], [a, c])).toContain("0x15 as the next transaction after 0xa");
-    expect(choose([whole(5n)], [a, await log(second.subarray(0, 200)), c])).toContain("torn or empty");
-    expect(choose([whole(5n)], [a, await log(Buffer.alloc(0), "log.b"), c])).toContain("torn or empty");
-    expect(choose([whole(5n)], [a, await log(corrupt, "log.b"), c])).toContain("bad-checksum");
+    const [a, c] = [await makeLogFacts(first), await makeLogFacts(third)];
+    expect(chooseOrDescribeProblems([makeIntactSnapshot(5n)], [a, c])).toContain("0x15 as the next transaction after 0xa");
+    expect(chooseOrDescribeProblems([makeIntactSnapshot(5n)], [a, await makeLogFacts(second.subarray(0, 200)), c])).toContain("torn or empty");
+    expect(chooseOrDescribeProblems([makeIntactSnapshot(5n)], [a, await makeLogFacts(Buffer.alloc(0), "log.b"), c])).toContain("torn or empty");
+    expect(chooseOrDescribeProblems([makeIntactSnapshot(5n)], [a, await makeLogFacts(corrupt, "log.b"), c])).toContain("bad-checksum");
   });
 
   it("ignores breaks before the snapshot's zxid", async () => {
-    const gap = await log(logOf(1n, 2n, 8n, 9n, 10n));
-    expect(names(choose([whole(8n)], [gap, await log(second)]))).toEqual(["log.1", "log.b"]);
-    expect(choose([whole(6n)], [gap, await log(second)])).toContain("0x8 directly after 0x2");
+    const gap = await makeLogFacts(encodeLog(1n, 2n, 8n, 9n, 10n));
+    expect(listLogNames(chooseOrDescribeProblems([makeIntactSnapshot(8n)], [gap, await makeLogFacts(second)]))).toEqual(["log.1", "log.b"]);
+    expect(chooseOrDescribeProblems([makeIntactSnapshot(6n)], [gap, await makeLogFacts(second)])).toContain("0x8 directly after 0x2");
   });
 
   it("allows a torn end in the newest log only, and reports what was dropped", async () => {
-    const torn = await log(third.subarray(0, third.length - 5));
-    const set = choose([whole(10n)], [await log(second), torn]);
+    const torn = await makeLogFacts(third.subarray(0, third.length - 5));
+    const set = chooseOrDescribeProblems([makeIntactSnapshot(10n)], [await makeLogFacts(second), torn]);
     expect(set).toMatchObject({
       lastZxid: 29n,
       torn: { name: "log.15", lastGoodZxid: 29n, droppedBytes: 44 },
     });
-    const empty = await log(Buffer.alloc(0), "log.1e");
-    expect(choose([whole(10n)], [await log(second), torn, empty])).toMatchObject({
+    const empty = await makeLogFacts(Buffer.alloc(0), "log.1e");
+    expect(chooseOrDescribeProblems([makeIntactSnapshot(10n)], [await makeLogFacts(second), torn, empty])).toMatchObject({
       torn: { name: "log.15" },
       logs: [{ name: "log.b" }, { name: "log.15" }],
     });
-    expect(choose([whole(10n)], [await log(second), torn], 30n)).toContain("transactions up to 0x1d");
+    expect(chooseOrDescribeProblems([makeIntactSnapshot(10n)], [await makeLogFacts(second), torn], 30n)).toContain("transactions up to 0x1d");
   });
 
   it("accepts a torn middle log if the next log continues with the very next zxid", async () => {
-    const torn = await log(range(11n, 21n).subarray(0, -5));
-    expect(names(choose([whole(10n)], [torn, await log(third)]))).toEqual(["log.b", "log.15"]);
-    const epoch = await log(logOf(0x2_0000_0001n));
-    expect(choose([whole(10n)], [torn, epoch])).toContain("torn or empty");
+    const torn = await makeLogFacts(encodeLogRange(11n, 21n).subarray(0, -5));
+    expect(listLogNames(chooseOrDescribeProblems([makeIntactSnapshot(10n)], [torn, await makeLogFacts(third)]))).toEqual(["log.b", "log.15"]);
+    const epoch = await makeLogFacts(encodeLog(0x2_0000_0001n));
+    expect(chooseOrDescribeProblems([makeIntactSnapshot(10n)], [torn, epoch])).toContain("torn or empty");
   });
 
   it("refuses logs that end before what a fuzzy snapshot has seen", async () => {
-    expect(choose([whole(15n, 21n)], [await log(second)])).toContain("a tree with changes up to 0x15");
-    expect(names(choose([whole(15n, 21n)], [await log(second), await log(third)]))).toHaveLength(2);
+    expect(chooseOrDescribeProblems([makeIntactSnapshot(15n, 21n)], [await makeLogFacts(second)])).toContain("a tree with changes up to 0x15");
+    expect(listLogNames(chooseOrDescribeProblems([makeIntactSnapshot(15n, 21n)], [await makeLogFacts(second), await makeLogFacts(third)]))).toHaveLength(2);
   });
 
   it("falls back to an older snapshot, and notes the skipped snapshot", async () => {
-    const logs = [await log(first), await log(second), await log(third)];
-    const set = choose([whole(5n), broken("snapshot.19")], logs);
-    expect(names(set)).toHaveLength(3);
+    const logs = [await makeLogFacts(first), await makeLogFacts(second), await makeLogFacts(third)];
+    const set = chooseOrDescribeProblems([makeIntactSnapshot(5n), makeBrokenSnapshot("snapshot.19")], logs);
+    expect(listLogNames(set)).toHaveLength(3);
     expect(set).toMatchObject({
       snapshot: { zxid: 5n },
       notes: [expect.stringContaining("skipped snapshot.19")],
     });
-    expect(choose([whole(5n), broken("snapshot.19")], logs.slice(1))).toContain("0xb as the next");
+    expect(chooseOrDescribeProblems([makeIntactSnapshot(5n), makeBrokenSnapshot("snapshot.19")], logs.slice(1))).toContain("0xb as the next");
   });
 });
 
 describe("epochs", () => {
   it("may change between logs, which is noted", async () => {
-    const set = choose(
-      [whole(5n)],
-      [await log(range(1n, 10n)), await log(range(0x2_0000_0001n, 0x2_0000_0003n))],
+    const set = chooseOrDescribeProblems(
+      [makeIntactSnapshot(5n)],
+      [await makeLogFacts(encodeLogRange(1n, 10n)), await makeLogFacts(encodeLogRange(0x2_0000_0001n, 0x2_0000_0003n))],
     );
     expect(set).toMatchObject({
       lastZxid: 0x2_0000_0003n,
       notes: [expect.stringContaining("begins a new epoch")],
     });
-    expect(choose([whole(5n)], [await log(range(1n, 10n)), await log(logOf(0x2_0000_0002n))])).toContain(
+    expect(chooseOrDescribeProblems([makeIntactSnapshot(5n)], [await makeLogFacts(encodeLogRange(1n, 10n)), await makeLogFacts(encodeLog(0x2_0000_0002n))])).toContain(
       "0x200000002",
     );
   });
 
   it("may begin right after a snapshot that was distributed without logs", async () => {
-    const set = choose([whole(0x1_0000_0050n)], [await log(range(0x2_0000_0001n, 0x2_0000_0003n))]);
-    expect(names(set)).toEqual(["log.200000001"]);
-    expect(choose([whole(0x1_0000_0050n)], [])).toMatchObject({ lastZxid: 0x1_0000_0050n, logs: [] });
+    const set = chooseOrDescribeProblems([makeIntactSnapshot(0x1_0000_0050n)], [await makeLogFacts(encodeLogRange(0x2_0000_0001n, 0x2_0000_0003n))]);
+    expect(listLogNames(set)).toEqual(["log.200000001"]);
+    expect(chooseOrDescribeProblems([makeIntactSnapshot(0x1_0000_0050n)], [])).toMatchObject({ lastZxid: 0x1_0000_0050n, logs: [] });
   });
 
   it("do not excuse a log that ends before the snapshot", async () => {
-    expect(choose([whole(0x1_0000_0050n)], [await log(range(0x1_0000_0001n, 0x1_0000_0010n))])).toContain(
+    expect(chooseOrDescribeProblems([makeIntactSnapshot(0x1_0000_0050n)], [await makeLogFacts(encodeLogRange(0x1_0000_0001n, 0x1_0000_0010n))])).toContain(
       "before the",
     );
-    expect(choose([whole(0x2_0000_0000n)], [await log(range(0x1_0000_0001n, 0x1_0000_0010n))])).toMatchObject(
+    expect(chooseOrDescribeProblems([makeIntactSnapshot(0x2_0000_0000n)], [await makeLogFacts(encodeLogRange(0x1_0000_0001n, 0x1_0000_0010n))])).toMatchObject(
       {
         lastZxid: 0x2_0000_0000n,
       },
@@ -179,7 +179,7 @@ describe("epochs", () => {
 
 describe("a log whose zxids go backwards", () => {
   const E2 = 0x2_0000_0000n;
-  const chosen = async (...zxids: bigint[]) => choose([whole(0n)], [await log(logOf(...zxids))]);
+  const chosen = async (...zxids: bigint[]) => chooseOrDescribeProblems([makeIntactSnapshot(0n)], [await makeLogFacts(encodeLog(...zxids))]);
 
   it.each([
     ["one transaction", [1n, 2n, 2n, 3n], 3n],
@@ -216,11 +216,11 @@ describe("a log whose zxids go backwards", () => {
 });
 
 it("needs a snapshot unless the logs begin with the very first transaction", async () => {
-  const young = choose([], [await log(range(0x1_0000_0001n, 0x1_0000_0005n))]);
+  const young = chooseOrDescribeProblems([], [await makeLogFacts(encodeLogRange(0x1_0000_0001n, 0x1_0000_0005n))]);
   expect(young).toMatchObject({ trustEmpty: true, snapshot: undefined, lastZxid: 0x1_0000_0005n });
-  expect(choose([], [await log(range(1n, 3n))])).toMatchObject({ trustEmpty: true });
-  expect(choose([], [await log(range(2n, 5n))])).toContain("no whole snapshot");
-  expect(choose([], [])).toContain("neither snapshot nor log");
+  expect(chooseOrDescribeProblems([], [await makeLogFacts(encodeLogRange(1n, 3n))])).toMatchObject({ trustEmpty: true });
+  expect(chooseOrDescribeProblems([], [await makeLogFacts(encodeLogRange(2n, 5n))])).toContain("no whole snapshot");
+  expect(chooseOrDescribeProblems([], [])).toContain("neither snapshot nor log");
 });
 
 it("accepts only file names that a server writes", () => {
@@ -237,5 +237,5 @@ it("accepts only file names that a server writes", () => {
   ]) {
     expect(parseFileName(name)).toBeUndefined();
   }
-  expect(choose([whole(1n), whole(1n)], [])).toContain("two files by that name");
+  expect(chooseOrDescribeProblems([makeIntactSnapshot(1n), makeIntactSnapshot(1n)], [])).toContain("two files by that name");
 });

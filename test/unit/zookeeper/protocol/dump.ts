@@ -62,16 +62,16 @@ class Dump implements SnapshotVisitor {
 /** The reader has measured the list already, so every length in it is valid. */
 function decodeAcls(list: Buffer): readonly Acl[] {
   const acls: Acl[] = [];
-  let at = 4;
-  const string = (): string => {
-    const start = at + 4;
-    at = start + Math.max(0, list.readInt32BE(at));
-    return list.toString("utf8", start, at);
+  let offset = 4;
+  const readString = (): string => {
+    const start = offset + 4;
+    offset = start + Math.max(0, list.readInt32BE(offset));
+    return list.toString("utf8", start, offset);
   };
   for (let left = list.readInt32BE(); left > 0; left--) {
-    const perms = list.readInt32BE(at);
-    at += 4;
-    acls.push({ perms, scheme: string(), id: string() });
+    const perms = list.readInt32BE(offset);
+    offset += 4;
+    acls.push({ perms, scheme: readString(), id: readString() });
   }
   return acls;
 }

@@ -1,32 +1,32 @@
 /** Computes the tree that a snapshot and a log lead to, and compares it with what real servers wrote after a replay. */
-import { BrokenFile } from "../../../../core/zookeeper/protocol/files/broken-file";
+import { BrokenFileError } from "../../../../core/zookeeper/protocol/files/broken-file";
 import { encodeInt } from "../../../../core/zookeeper/protocol/files/jute-stream";
-import { unread, walkLog } from "../../../../core/zookeeper/protocol/files/log";
-import { inOlderTerms } from "../../../../core/zookeeper/protocol/files/older-txn";
-import { computeTree } from "../../../../core/zookeeper/protocol/files/expected-tree";
+import { createEmptyVerdict, walkLog } from "../../../../core/zookeeper/protocol/files/log";
+import { downgradeTxn } from "../../../../core/zookeeper/protocol/files/older-txn";
+import { computeExpectedTree } from "../../../../core/zookeeper/protocol/files/expected-tree";
 import { describeSnapshot } from "../../../../core/zookeeper/protocol/files/refit-snapshot";
-import { sessionsIn } from "../../../../core/zookeeper/protocol/files/snapshot";
+import { readSessionIds } from "../../../../core/zookeeper/protocol/files/snapshot";
 import { TailWriter, type WrittenTail } from "../../../../core/zookeeper/protocol/files/tail-writer";
-import { changesOf, txnOf } from "../../../../core/zookeeper/protocol/files/txn";
+import { listTxnChanges, parseTxn } from "../../../../core/zookeeper/protocol/files/txn";
 import { OpCode, UNKNOWN_TO_34 } from "../../../../core/zookeeper/protocol/files/txn-types";
-import { unknownTypes } from "../../../../core/zookeeper/steps/seed/unfit";
-import { inChunks, plain, recorded, type Version } from "./recorded";
+import { listUnsupportedTxnTypes } from "../../../../core/zookeeper/steps/seed/unfit";
+import { streamInChunks, streamRecordedSnapshot, readRecordedFile, type Version } from "./recorded";
 
-const file = (name: string, bytes: Buffer) => ({ file: name, open: async () => inChunks(bytes, 4000) });
+const toReadableFile = (name: string, bytes: Buffer) => ({ file: name, open: async () => streamInChunks(bytes, 4000) });
 
-const summaryOf = async (version: Version, name: string) =>
-  (await describeSnapshot(name, plain(version, name))).summary;
+const summarizeRecorded = async (version: Version, name: string) =>
+  (await describeSnapshot(name, streamRecordedSnapshot(version, name))).summary;
 
 /** Computes the tree that results from a recorded snapshot and a log. */
-async function treeFrom(version: Version, snapshot: string, log: Buffer) {
-  const { znodes, digest, aclDigest } = await summaryOf(version, snapshot);
+async function replayLog(version: Version, snapshot: string, log: Buffer) {
+  const { znodes, digest, aclDigest } = await summarizeRecorded(version, snapshot);
   const before = { znodes, digest, aclDigest };
-  const open = async () => plain(version, snapshot);
-  return computeTree({ file: snapshot, open }, before, file("log", log));
+  const open = async () => streamRecordedSnapshot(version, snapshot);
+  return computeExpectedTree({ file: snapshot, open }, before, toReadableFile("log", log));
 }
 
 /** Writes the part of a recorded log that follows a recorded snapshot, as it is distributed to the destination. */
-async function tailOf(
+async function writeTail(
   version: Version,
   snapshot: string,
   log: string,
@@ -34,11 +34,11 @@ async function tailOf(
 ): Promise<{ bytes: Buffer; tail: WrittenTail }> {
   const writer = new TailWriter(log, {
     after: BigInt(`0x${snapshot.split(".")[1]}`),
-    sessions: await sessionsIn(snapshot, plain(version, snapshot)),
+    sessions: await readSessionIds(snapshot, streamRecordedSnapshot(version, snapshot)),
     unknown,
     now: 1_700_000_000_000,
   });
-  for await (const _ of walkLog(unread(log), inChunks(recorded(version, log), 700), (payload) =>
+  for await (const _ of walkLog(createEmptyVerdict(log), streamInChunks(readRecordedFile(version, log), 700), (payload) =>
     writer.add(payload),
   ));
   writer.finish();
@@ -64,10 +64,10 @@ const RECORDED = [
 test.each(RECORDED)(
   "%s: %s and %s produce the tree and digests of %s",
   async (version, snapshot, log, next) => {
-    const expected = await summaryOf(version, next);
+    const expected = await summarizeRecorded(version, next);
     // Leaves out what the snapshot already has, as a server does when it replays the log.
     const zxid = BigInt(`0x${snapshot.split(".")[1]}`);
-    const found = await treeFrom(version, snapshot, trimmed(recorded(version, log), zxid));
+    const found = await replayLog(version, snapshot, dropRecordsUpTo(readRecordedFile(version, log), zxid));
     expect(found).toEqual({
       znodes: expected.znodes,
       digest: expected.digest,
@@ -80,56 +80,56 @@ test.each(RECORDED)(
 test.each(RECORDED)(
   "%s: %s and the tail of %s end every session of %s",
   async (version, snapshot, log, next) => {
-    const last = await summaryOf(version, next);
-    const { bytes, tail } = await tailOf(version, snapshot, log);
+    const last = await summarizeRecorded(version, next);
+    const { bytes, tail } = await writeTail(version, snapshot, log);
     expect(tail).toMatchObject({
       originZxid: BigInt(`0x${next.split(".")[1]}`),
       lastZxid: BigInt(`0x${next.split(".")[1]}`) + BigInt(tail.closedSessions),
       closedSessions: last.sessions,
     });
-    const found = await treeFrom(version, snapshot, bytes);
+    const found = await replayLog(version, snapshot, bytes);
     expect(found).toMatchObject({ znodes: last.znodes - last.ephemerals.count, lastZxid: tail.lastZxid });
     expect(tail.closedSessions === 0).toBe(found.digest === last.digest);
   },
 );
 
 test("a log downgraded for 3.4 has no unknown types, and gives the same tree except for the znode kinds", async () => {
-  const { bytes, tail } = await tailOf("3.7.1", "snapshot.0", "log.1", UNKNOWN_TO_34);
+  const { bytes, tail } = await writeTail("3.7.1", "snapshot.0", "log.1", UNKNOWN_TO_34);
   const types = new Set<number>();
-  for await (const _ of walkLog(unread("tail"), inChunks(bytes), (payload) =>
-    types.add(txnOf(payload).type),
+  for await (const _ of walkLog(createEmptyVerdict("tail"), streamInChunks(bytes), (payload) =>
+    types.add(parseTxn(payload).type),
   ));
   expect([...types].filter((type) => UNKNOWN_TO_34.has(type))).toEqual([]);
   expect(tail.created.container.count).toBeGreaterThan(0);
   expect(tail.created.ttl.count).toBeGreaterThan(0);
-  const asIs = await tailOf("3.7.1", "snapshot.0", "log.1");
+  const asIs = await writeTail("3.7.1", "snapshot.0", "log.1");
   const [older, newer] = await Promise.all(
-    [bytes, asIs.bytes].map((log) => treeFrom("3.7.1", "snapshot.0", log)),
+    [bytes, asIs.bytes].map((log) => replayLog("3.7.1", "snapshot.0", log)),
   );
   expect({ ...older, digest: "" }).toEqual({ ...newer, digest: "" });
   expect(older?.digest).not.toBe(newer?.digest);
 });
 
 test("a log that does not continue from the snapshot is refused, with the path", async () => {
-  const wrong = treeFrom("3.7.1", "snapshot.51", recorded("3.7.1", "log.3a"));
-  await expect(wrong).rejects.toThrow(BrokenFile);
+  const wrong = replayLog("3.7.1", "snapshot.51", readRecordedFile("3.7.1", "log.3a"));
+  await expect(wrong).rejects.toThrow(BrokenFileError);
   await expect(wrong).rejects.toThrow(/creates \/.*, which is there|a change of \/.*, which does not exist/);
 });
 
 test("a log that is cut short is refused", async () => {
-  const { bytes } = await tailOf("3.7.1", "snapshot.39", "log.3a");
+  const { bytes } = await writeTail("3.7.1", "snapshot.39", "log.3a");
   const cut = bytes.subarray(0, bytes.length - 3);
-  await expect(treeFrom("3.7.1", "snapshot.39", cut)).rejects.toThrow("part of a record");
+  await expect(replayLog("3.7.1", "snapshot.39", cut)).rejects.toThrow("part of a record");
 });
 
 /** Returns the log's header, followed by the records whose zxid is greater than `after`. */
-function trimmed(log: Buffer, after: bigint): Buffer {
+function dropRecordsUpTo(log: Buffer, after: bigint): Buffer {
   const parts = [log.subarray(0, 16)];
-  for (let at = 16; at + 12 <= log.length;) {
-    const size = 12 + log.readInt32BE(at + 8) + 1;
+  for (let offset = 16; offset + 12 <= log.length;) {
+    const size = 12 + log.readInt32BE(offset + 8) + 1;
     if (size === 13) break;
-    if (log.readBigInt64BE(at + 12 + 12) > after) parts.push(log.subarray(at, at + size));
-    at += size;
+    if (log.readBigInt64BE(offset + 12 + 12) > after) parts.push(log.subarray(offset, offset + size));
+    offset += size;
   }
   return Buffer.concat(parts);
 }
@@ -143,7 +143,7 @@ test("a reconfiguration of the old ensemble changes nothing on the destination",
   const payload = Buffer.concat([Buffer.alloc(32), body]);
   payload.writeInt32BE(OpCode.reconfig, 28);
   const limits = { juteMaxBuffer: 1, extendedTypes: true, containers: true, acceptDataLoss: false };
-  const said = inOlderTerms("log", payload, unknownTypes(limits));
-  expect(changesOf("log", txnOf(payload))).toHaveLength(1);
-  expect(changesOf("log", txnOf(said))).toEqual([]);
+  const downgraded = downgradeTxn("log", payload, listUnsupportedTxnTypes(limits));
+  expect(listTxnChanges("log", parseTxn(payload))).toHaveLength(1);
+  expect(listTxnChanges("log", parseTxn(downgraded))).toEqual([]);
 });

@@ -2,33 +2,33 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
-import { unpacked } from "../../../../core/zookeeper/protocol/files/unpack";
+import { decompressSnapshot } from "../../../../core/zookeeper/protocol/files/unpack";
 
 export type Version =
   "3.4.5" | "3.4.14" | "3.5.9" | "3.7.1" | "3.7.1-snappy" | "3.9.3-gz" | "3.9.3-no-digest";
 
-export function recorded(version: Version, name: string): Buffer {
+export function readRecordedFile(version: Version, name: string): Buffer {
   return gunzipSync(readFileSync(join(__dirname, "..", "recorded", version, `${name}.recorded.gz`)));
 }
 
 /** Streams a recorded snapshot, decompressed if its server compressed it. */
-export function plain(version: Version, name: string): AsyncIterable<Buffer> {
-  return unpacked(name, inChunks(recorded(version, name), 500));
+export function streamRecordedSnapshot(version: Version, name: string): AsyncIterable<Buffer> {
+  return decompressSnapshot(name, streamInChunks(readRecordedFile(version, name), 500));
 }
 
 /** Streams the bytes in chunks, so that tests can make fields straddle chunk boundaries. */
-export async function* inChunks(bytes: Buffer, size = 64 * 1024): AsyncGenerator<Buffer, void, void> {
-  for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
+export async function* streamInChunks(bytes: Buffer, size = 64 * 1024): AsyncGenerator<Buffer, void, void> {
+  for (let offset = 0; offset < bytes.length; offset += size) yield bytes.subarray(offset, offset + size);
 }
 
-export async function collect(bytes: AsyncIterable<Buffer>): Promise<Buffer> {
+export async function collectBytes(bytes: AsyncIterable<Buffer>): Promise<Buffer> {
   const parts: Buffer[] = [];
   for await (const part of bytes) parts.push(part);
   return Buffer.concat(parts);
 }
 
 /** Adler-32 by its definition, one byte at a time. */
-export function slowAdler32(bytes: Buffer): number {
+export function computeReferenceAdler32(bytes: Buffer): number {
   let a = 1;
   let b = 0;
   for (const byte of bytes) {
@@ -39,19 +39,19 @@ export function slowAdler32(bytes: Buffer): number {
 }
 
 /** A log of small transactions with these zxids, as a server would write it, without padding. */
-export function logOf(...zxids: readonly bigint[]): Buffer {
+export function encodeLog(...zxids: readonly bigint[]): Buffer {
   const header = Buffer.alloc(16);
   header.write("ZKLG");
   header.writeInt32BE(2, 4);
-  return Buffer.concat([header, ...zxids.map(record)]);
+  return Buffer.concat([header, ...zxids.map(encodeRecord)]);
 }
 
-function record(zxid: bigint): Buffer {
+function encodeRecord(zxid: bigint): Buffer {
   const bytes = Buffer.alloc(12 + 36 + 1);
   bytes.writeInt32BE(36, 8);
   bytes.writeBigInt64BE(zxid, 12 + 12);
   bytes.writeInt32BE(-10, 12 + 28);
-  bytes.writeBigInt64BE(BigInt(slowAdler32(bytes.subarray(12, 48))));
+  bytes.writeBigInt64BE(BigInt(computeReferenceAdler32(bytes.subarray(12, 48))));
   bytes[48] = 0x42;
   return bytes;
 }

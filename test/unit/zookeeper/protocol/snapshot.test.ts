@@ -2,12 +2,12 @@ import fc from "fast-check";
 import { adler32 } from "../../../../core/zookeeper/protocol/files/adler32";
 import { describeSnapshot } from "../../../../core/zookeeper/protocol/files/refit-snapshot";
 import { dumpSnapshot, type DumpedZnode } from "./dump";
-import { judgeSnapshot, sessionsIn } from "../../../../core/zookeeper/protocol/files/snapshot";
-import { unpacked } from "../../../../core/zookeeper/protocol/files/unpack";
-import { kindOf } from "../../../../core/zookeeper/protocol/files/znode";
-import { inChunks, plain, recorded, slowAdler32 } from "./recorded";
+import { validateSnapshot, readSessionIds } from "../../../../core/zookeeper/protocol/files/snapshot";
+import { decompressSnapshot } from "../../../../core/zookeeper/protocol/files/unpack";
+import { classifyZnode } from "../../../../core/zookeeper/protocol/files/znode";
+import { streamInChunks, streamRecordedSnapshot, readRecordedFile, computeReferenceAdler32 } from "./recorded";
 
-const judge = (bytes: Buffer, size?: number) => judgeSnapshot("host:snapshot.1", inChunks(bytes, size));
+const validateBytes = (bytes: Buffer, size?: number) => validateSnapshot("host:snapshot.1", streamInChunks(bytes, size));
 
 describe("digest", () => {
   it.each([
@@ -15,7 +15,7 @@ describe("digest", () => {
     ["snapshot.39", "108676597292"],
     ["snapshot.51", "144500511864"],
   ])("of %s is what 3.7.1 logged when it loaded that tree", async (name, digest) => {
-    const { summary, seal } = await describeSnapshot(name, inChunks(recorded("3.7.1", name)));
+    const { summary, seal } = await describeSnapshot(name, streamInChunks(readRecordedFile("3.7.1", name)));
     expect(summary.digest).toBe(digest);
     if (seal.treeDigest?.zxid) expect(seal.treeDigest.digest.toString()).toBe(digest);
   });
@@ -26,14 +26,14 @@ describe("digest", () => {
     ["3.9.3-gz", "snapshot.1a.gz"],
     ["3.9.3-gz", "snapshot.2e.gz"],
   ] as const)("of %s, %s equals the digest that its server wrote after the tree", async (version, name) => {
-    const { summary, seal } = await describeSnapshot(name, plain(version, name));
+    const { summary, seal } = await describeSnapshot(name, streamRecordedSnapshot(version, name));
     expect(seal.treeDigest?.digest.toString()).toBe(summary.digest);
   });
 });
 
 describe("a snapshot of each version", () => {
   it("is summarized: 3.7.1", async () => {
-    const { summary, seal } = await describeSnapshot("s", inChunks(recorded("3.7.1", "snapshot.51"), 1000));
+    const { summary, seal } = await describeSnapshot("s", streamInChunks(readRecordedFile("3.7.1", "snapshot.51"), 1000));
     expect(seal).toMatchObject({ treeBytes: 206984, treeDigest: { zxid: 0x51n } });
     expect(summary).toMatchObject({
       znodes: 70,
@@ -48,14 +48,14 @@ describe("a snapshot of each version", () => {
   });
 
   it("is summarized: 3.4.14, fuzzy", async () => {
-    const { summary, seal } = await describeSnapshot("s", inChunks(recorded("3.4.14", "snapshot.4a")));
+    const { summary, seal } = await describeSnapshot("s", streamInChunks(readRecordedFile("3.4.14", "snapshot.4a")));
     expect(seal.treeDigest).toBeUndefined();
     expect(summary).toMatchObject({ znodes: 66, sessions: 2, maxZxid: 0x4bn });
   });
 
   it("is dumped with data, ACL and stat", async () => {
     const nodes = new Map<string, DumpedZnode>();
-    const dump = dumpSnapshot("s", inChunks(recorded("3.7.1", "snapshot.51"), 777));
+    const dump = dumpSnapshot("s", streamInChunks(readRecordedFile("3.7.1", "snapshot.51"), 777));
     for await (const node of dump) nodes.set(node.path, node);
     expect(nodes.size).toBe(70);
     expect(nodes.get("/app/null")).toMatchObject({
@@ -69,29 +69,29 @@ describe("a snapshot of each version", () => {
   });
 
   it("reads the same in chunks of any size", async () => {
-    const bytes = recorded("3.7.1", "snapshot.39");
-    const whole = await describeSnapshot("s", inChunks(bytes));
+    const bytes = readRecordedFile("3.7.1", "snapshot.39");
+    const whole = await describeSnapshot("s", streamInChunks(bytes));
     for (const size of [97, 4096, bytes.length]) {
-      expect(await describeSnapshot("s", inChunks(bytes, size))).toEqual(whole);
+      expect(await describeSnapshot("s", streamInChunks(bytes, size))).toEqual(whole);
     }
-    const small = recorded("3.7.1", "snapshot.0");
-    expect(await describeSnapshot("s", inChunks(small, 1))).toEqual(
-      await describeSnapshot("s", inChunks(small)),
+    const small = readRecordedFile("3.7.1", "snapshot.0");
+    expect(await describeSnapshot("s", streamInChunks(small, 1))).toEqual(
+      await describeSnapshot("s", streamInChunks(small)),
     );
   });
 
   it("recognizes the ephemerals of 3.4.5, whose session ids resemble TTL markers", async () => {
-    const { summary } = await describeSnapshot("s", inChunks(recorded("3.4.5", "snapshot.16")));
+    const { summary } = await describeSnapshot("s", streamInChunks(readRecordedFile("3.4.5", "snapshot.16")));
     expect(summary).toMatchObject({ ephemerals: { count: 3 }, ttls: { count: 0 }, sessions: 1 });
-    const sessions = await sessionsIn("s", inChunks(recorded("3.4.5", "snapshot.16")));
+    const sessions = await readSessionIds("s", streamInChunks(readRecordedFile("3.4.5", "snapshot.16")));
     expect(sessions.map((id) => BigInt.asUintN(64, id) >> 56n)).toEqual([0xffn]);
   });
 
   it("is read to its end if 3.9 wrote no digest, and is a valid 3.4 snapshot when cut after its tree", async () => {
-    const bytes = recorded("3.9.3-no-digest", "snapshot.2c");
-    const { summary, seal } = await describeSnapshot("s", inChunks(bytes));
+    const bytes = readRecordedFile("3.9.3-no-digest", "snapshot.2c");
+    const { summary, seal } = await describeSnapshot("s", streamInChunks(bytes));
     expect(seal).toEqual({ treeBytes: bytes.length - 21, treeDigest: undefined });
-    const cut = await describeSnapshot("s", inChunks(bytes.subarray(0, seal.treeBytes)));
+    const cut = await describeSnapshot("s", streamInChunks(bytes.subarray(0, seal.treeBytes)));
     expect(cut).toEqual({ summary, seal });
   });
 
@@ -101,8 +101,8 @@ describe("a snapshot of each version", () => {
   ] as const)(
     "is reported as broken if its compressed form (%s) is truncated or damaged",
     async (version, name) => {
-      const bytes = recorded(version, name);
-      const read = (packed: Buffer) => judgeSnapshot(name, unpacked(name, inChunks(packed, 500)));
+      const bytes = readRecordedFile(version, name);
+      const read = (packed: Buffer) => validateSnapshot(name, decompressSnapshot(name, streamInChunks(packed, 500)));
       expect(await read(bytes)).toMatchObject({ complete: true });
       for (const length of [0, 3, 100, bytes.length - 12])
         expect(await read(bytes.subarray(0, length))).toMatchObject({ broken: { kind: "truncated" } });
@@ -114,9 +114,9 @@ describe("a snapshot of each version", () => {
 
 describe("damage", () => {
   it("is found at every truncation, except at the length that 3.4 would have written", async () => {
-    const bytes = recorded("3.7.1", "snapshot.0");
+    const bytes = readRecordedFile("3.7.1", "snapshot.0");
     for (let length = 0; length < bytes.length; length++) {
-      const verdict = await judge(bytes.subarray(0, length));
+      const verdict = await validateBytes(bytes.subarray(0, length));
       if (length === bytes.length - 33)
         expect(verdict).toMatchObject({ complete: true, seal: { treeBytes: length } });
       // This has the length of a snapshot that 3.9 writes without a digest, but another seal.
@@ -127,16 +127,16 @@ describe("damage", () => {
   });
 
   it("is found at every flipped byte", async () => {
-    const bytes = recorded("3.7.1", "snapshot.0");
+    const bytes = readRecordedFile("3.7.1", "snapshot.0");
     for (let at = 0; at < bytes.length; at++) {
       const flipped = Buffer.from(bytes);
       flipped[at] = flipped[at]! ^ 0x41;
-      expect({ at, complete: (await judge(flipped)).complete }).toEqual({ at, complete: false });
+      expect({ at, complete: (await validateBytes(flipped)).complete }).toEqual({ at, complete: false });
     }
   });
 
   it("never makes the reader throw anything else, or allocate a length read from the file", async () => {
-    const bytes = recorded("3.4.14", "snapshot.3f").subarray(0, 4000);
+    const bytes = readRecordedFile("3.4.14", "snapshot.3f").subarray(0, 4000);
     const damage = fc.array(fc.tuple(fc.nat(3999), fc.integer({ min: 0, max: 255 })), {
       minLength: 1,
       maxLength: 8,
@@ -145,19 +145,19 @@ describe("damage", () => {
       fc.asyncProperty(damage, async (bytesToSet) => {
         const damaged = Buffer.from(bytes);
         for (const [at, value] of bytesToSet) damaged[at] = value;
-        expect((await judge(damaged, 512)).complete).toBe(false);
+        expect((await validateBytes(damaged, 512)).complete).toBe(false);
       }),
       { numRuns: 200 },
     );
   });
 
   it("is reported for a file of another type and for an implausible length", async () => {
-    expect(await judge(recorded("3.7.1", "log.3a"))).toMatchObject({
+    expect(await validateBytes(readRecordedFile("3.7.1", "log.3a"))).toMatchObject({
       broken: { kind: "bad-magic", offset: 0 },
     });
-    const bytes = Buffer.from(recorded("3.7.1", "snapshot.0"));
+    const bytes = Buffer.from(readRecordedFile("3.7.1", "snapshot.0"));
     bytes.writeInt32BE(0x7fff_ffff, 40);
-    expect(await judge(bytes)).toMatchObject({ broken: { kind: "bad-structure", offset: 40 } });
+    expect(await validateBytes(bytes)).toMatchObject({ broken: { kind: "bad-structure", offset: 40 } });
   });
 });
 
@@ -167,12 +167,12 @@ it("computes Adler-32 as defined, also incrementally", () => {
     fc.property(bytes, fc.nat(), (buffer, cut) => {
       const middle = buffer.length === 0 ? 0 : cut % buffer.length;
       const first = adler32(1, buffer.subarray(0, middle));
-      expect(adler32(first, buffer.subarray(middle, buffer.length))).toBe(slowAdler32(buffer));
+      expect(adler32(first, buffer.subarray(middle, buffer.length))).toBe(computeReferenceAdler32(buffer));
     }),
     { numRuns: 50 },
   );
   const worst = Buffer.alloc(100_000, 0xff);
-  expect(adler32(1, worst)).toBe(slowAdler32(worst));
+  expect(adler32(1, worst)).toBe(computeReferenceAdler32(worst));
 });
 
 it.each([
@@ -185,5 +185,5 @@ it.each([
   ["ttl353", 0x80000000000003e8n],
 ] as const)("classifies a znode as %s if its owner is %s", (kind, owner) => {
   const signed = BigInt.asIntN(64, owner);
-  expect(kindOf(Number(signed >> 32n), Number(BigInt.asIntN(32, signed)))).toBe(kind);
+  expect(classifyZnode(Number(signed >> 32n), Number(BigInt.asIntN(32, signed)))).toBe(kind);
 });

@@ -2,13 +2,13 @@
 import { once } from "node:events";
 import { createServer, type AddressInfo } from "node:net";
 import { DialFailed } from "../../../../core/host/contract";
-import { tryPort } from "../../../../core/zookeeper/protocol/try-port";
-import { shellHost } from "../../shell";
+import { probePort } from "../../../../core/zookeeper/protocol/try-port";
+import { createShellHost } from "../../shell";
 
-function tryWithoutForwarding(port: number, before?: string) {
-  const host = shellHost("zk1", before);
+function probeWithoutForwarding(port: number, before?: string) {
+  const host = createShellHost("zk1", before);
   host.dial = () => Promise.reject(new DialFailed("zk1", "forbidden", { reason: "prohibited", fix: "" }));
-  return tryPort({ host, port, address: "127.0.0.1" });
+  return probePort({ host, port, address: "127.0.0.1" });
 }
 
 test.each([
@@ -18,9 +18,9 @@ test.each([
   const server = createServer((socket) => socket.destroy()).listen(0, "127.0.0.1");
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
-  const whileOpen = await tryWithoutForwarding(port, before).finally(() => server.close());
+  const whileOpen = await probeWithoutForwarding(port, before).finally(() => server.close());
   expect(whileOpen).toEqual({ kind: "open", reason: "" });
-  expect(await tryWithoutForwarding(port, before)).toEqual({ kind: "refused", reason: "Connection refused" });
+  expect(await probeWithoutForwarding(port, before)).toEqual({ kind: "refused", reason: "Connection refused" });
 });
 
 test.each([
@@ -28,5 +28,5 @@ test.each([
   ["failed", "timeout() { echo 'bash: connect: No route to host' >&2; return 1; }"],
   ["untried", "command() { false; }"],
 ])("reports a port as %s", async (kind, before) => {
-  expect(await tryWithoutForwarding(2181, before)).toMatchObject({ kind });
+  expect(await probeWithoutForwarding(2181, before)).toMatchObject({ kind });
 });

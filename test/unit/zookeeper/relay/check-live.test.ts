@@ -4,49 +4,49 @@ import {
   checkQuorumPort,
   checkQuotas,
   checkSchemes,
-  whyCannotFollow,
+  findReplicationBlocker,
 } from "../../../../core/migration/preflight/check-live";
 import type { EnsembleInput } from "../../inputs";
-import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
-import { configOf, ensemble, existing, hosts, serving } from "../samples";
+import { toEnsemble } from "../../../../core/zookeeper/server/ensemble-of";
+import { buildRunningConfig, buildEnsembleArgs, EXISTING_ENSEMBLE, buildHostArgs, buildServingFacts } from "../samples";
 import { parseExisting } from "../../inputs";
 
-const source = ensembleOf("source", parseExisting(existing));
+const source = toEnsemble("source", parseExisting(EXISTING_ENSEMBLE));
 
-function found(config: Record<string, string> = {}) {
-  const leader = serving(source, "zk-old1", "leader", { config: configOf(config) });
+function makeSourceFacts(config: Record<string, string> = {}) {
+  const leader = buildServingFacts(source, "zk-old1", "leader", { config: buildRunningConfig(config) });
   return { servers: [leader], leader: leader.server };
 }
 
-const some = (...paths: string[]): Sample => ({ count: paths.length, paths });
+const makeSample = (...paths: string[]): Sample => ({ count: paths.length, paths });
 const plain: TreeSummary = {
   ...{ znodes: 4, dataBytes: 0, digest: "0", aclDigest: "0", maxZxid: 1n, sessions: 0 },
-  ...{ largest: { path: "/", bytes: 0 }, ephemerals: some("/held"), missingAcls: some() },
-  ...{ containers: some(), ttls: some(), ttls353: some(), aclSchemes: new Map() },
+  ...{ largest: { path: "/", bytes: 0 }, ephemerals: makeSample("/held"), missingAcls: makeSample() },
+  ...{ containers: makeSample(), ttls: makeSample(), ttls353: makeSample(), aclSchemes: new Map() },
 };
-const withScheme = (scheme: string) => ({ ...plain, aclSchemes: new Map([[scheme, some("/secret")]]) });
+const makeSummaryWithScheme = (scheme: string) => ({ ...plain, aclSchemes: new Map([[scheme, makeSample("/secret")]]) });
 
 test("two ordinary ensembles can replicate each other", () => {
-  expect(checkQuorumPort(ensemble())).toEqual([]);
-  expect(checkQuotas(found(), ensemble())).toEqual([]);
-  expect(checkSchemes("zk-old1", plain, ensemble())).toEqual([]);
+  expect(checkQuorumPort(buildEnsembleArgs())).toEqual([]);
+  expect(checkQuotas(makeSourceFacts(), buildEnsembleArgs())).toEqual([]);
+  expect(checkSchemes("zk-old1", plain, buildEnsembleArgs())).toEqual([]);
 });
 
 test("a target with one server is refused", () => {
-  expect(checkQuorumPort(ensemble({ hosts: hosts(["zk-new1"], "10.0.0.21") }))).toEqual([
+  expect(checkQuorumPort(buildEnsembleArgs({ hosts: buildHostArgs(["zk-new1"], "10.0.0.21") }))).toEqual([
     expect.objectContaining({ where: "target", found: "one host", fix: "Use strategy snapshot." }),
   ]);
 });
 
 test("a standalone source cannot replicate in a rollback", () => {
-  expect(whyCannotFollow(source)).toBeUndefined();
-  expect(whyCannotFollow(source.only(["zk-old1"]))).toContain("single server");
+  expect(findReplicationBlocker(source)).toBeUndefined();
+  expect(findReplicationBlocker(source.only(["zk-old1"]))).toContain("single server");
 });
 
 test("quotas that the target alone enforces are refused", () => {
-  const target = ensemble({ zooCfg: { enforceQuota: "true" } });
-  expect(checkQuotas(found(), target)).toHaveLength(1);
-  expect(checkQuotas(found({ enforceQuota: "true" }), target)).toEqual([]);
+  const target = buildEnsembleArgs({ zooCfg: { enforceQuota: "true" } });
+  expect(checkQuotas(makeSourceFacts(), target)).toHaveLength(1);
+  expect(checkQuotas(makeSourceFacts({ enforceQuota: "true" }), target)).toEqual([]);
 });
 
 test.each<[string, Partial<EnsembleInput>, number]>([
@@ -64,5 +64,5 @@ test.each<[string, Partial<EnsembleInput>, number]>([
   ],
   ["x509", { zooCfg: { secureClientPort: "2281" } }, 0],
 ])("ACLs of the scheme %s need a provider on the target: %j", (scheme, target, problems) => {
-  expect(checkSchemes("zk-old1", withScheme(scheme), ensemble(target))).toHaveLength(problems);
+  expect(checkSchemes("zk-old1", makeSummaryWithScheme(scheme), buildEnsembleArgs(target))).toHaveLength(problems);
 });

@@ -1,6 +1,6 @@
 /** The cutover step with the real relay, between fake hosts and a fake leader of the new ensemble. */
 import { leader, readStatus } from "./fake-leader";
-import { txnOf } from "../../../../core/zookeeper/protocol/files/txn";
+import { parseTxn } from "../../../../core/zookeeper/protocol/files/txn";
 import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
 import { cutover, cutoverStep } from "../../../../core/zookeeper/steps/cutover/cutover";
 import { endRelay } from "../../../../core/zookeeper/steps/cutover/running";
@@ -13,7 +13,7 @@ function runCutover({ runtime, toContext }: Source) {
   return cutover.handler.apply(toContext(cutoverStep(MOVE, FACTS))).finally(() => endRelay(runtime));
 }
 
-const countDeletes = () => leader.log.filter((payload) => txnOf(payload).type === OpCode.delete).length;
+const countDeletes = () => leader.log.filter((payload) => parseTxn(payload).type === OpCode.delete).length;
 const FOLLOWER = { reported: 5, logged: 8 };
 
 test("relays the rest of the stopped leader's log, and returns its last zxid", async () => {
@@ -32,7 +32,7 @@ test("refuses if the followers logged more than a leader that no longer reported
   await expect(runCutover(source)).rejects.toThrow(
     /old1: found a log that ends at 0x5, while old\d logged up to 0x8 and old\d logged up to 0x8/,
   );
-  expect(leader.log.map((payload) => txnOf(payload).type)).not.toContain(OpCode.closeSession);
+  expect(leader.log.map((payload) => parseTxn(payload).type)).not.toContain(OpCode.closeSession);
 });
 
 test("refuses if a transaction has another body on the new ensemble", async () => {
@@ -58,7 +58,7 @@ test("can be repeated after it has ended the sessions, and relays nothing twice"
 test("can be repeated if only some of the sessions were ended", async () => {
   const source = await fenceSource({ reported: 8, logged: 8 }, FOLLOWER, FOLLOWER);
   await runCutover(source);
-  leader.log.length = leader.log.findIndex((payload) => txnOf(payload).type === OpCode.closeSession) + 1;
+  leader.log.length = leader.log.findIndex((payload) => parseTxn(payload).type === OpCode.closeSession) + 1;
   expect(readStatus(BigInt(STAGED_ZXID)).sessions.open.size).toBeGreaterThan(0);
   expect(await runCutover(source)).toMatchObject({ lastZxid: "8" });
   expect(readStatus(BigInt(STAGED_ZXID)).sessions.open.size).toBe(0);

@@ -3,19 +3,19 @@
  * or closes a session or deletes a znode, and keeps the transactions in memory. Import it before anything of core.
  */
 import { EventEmitter, on } from "node:events";
-import { txnOf } from "../../../../core/zookeeper/protocol/files/txn";
+import { parseTxn } from "../../../../core/zookeeper/protocol/files/txn";
 import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
-import type { FollowOptions } from "../../../../core/zookeeper/relay/follow";
-import { Trail } from "../../../../core/zookeeper/protocol/mark";
+import type { ObserveCommitsOptions } from "../../../../core/zookeeper/relay/follow";
+import { CheckpointReader } from "../../../../core/zookeeper/protocol/mark";
 import type { Observer } from "../../../../core/zookeeper/relay/observer";
 import { PacketType } from "../../../../core/zookeeper/protocol/quorum-packet";
-import { Sessions } from "../../../../core/zookeeper/relay/sessions";
+import { SessionTable } from "../../../../core/zookeeper/relay/sessions";
 
 jest.mock("../../../../core/zookeeper/relay/follow", () => ({
-  follow: (_peers: unknown, options: FollowOptions) => followFakeLeader(options),
+  observeCommits: (_peers: unknown, options: ObserveCommitsOptions) => observeFakeLeader(options),
 }));
 jest.mock("../../../../core/zookeeper/relay/status", () => ({
-  statusOf: async (_peers: unknown, seed: bigint) => readStatus(seed),
+  readReplicationStatus: async (_peers: unknown, seed: bigint) => readStatus(seed),
 }));
 
 /** The fake leader's state, which is reset before each test. */
@@ -29,23 +29,23 @@ beforeEach(() => Object.assign(leader, { log: [], alter: undefined }));
 
 /** Derives the relay's position and the open sessions from the log, as `relay/status.ts` does. */
 export function readStatus(seed: bigint) {
-  const [trail, sessions] = [new Trail(), new Sessions()];
+  const [checkpoints, sessions] = [new CheckpointReader(), new SessionTable()];
   for (const payload of leader.log) {
-    trail.add(payload);
-    sessions.update(txnOf(payload));
+    checkpoints.add(payload);
+    sessions.update(parseTxn(payload));
   }
-  if (trail.foreign.length > 0)
+  if (checkpoints.foreign.length > 0)
     throw new Error("the relay takes one of its own transactions for a foreign one");
-  return { zxid: BigInt(leader.log.length), sessions, position: trail.position ?? seed };
+  return { zxid: BigInt(leader.log.length), sessions, position: checkpoints.position ?? seed };
 }
 
-async function* followFakeLeader({ signal, onReady }: FollowOptions): AsyncGenerator<Buffer[]> {
+async function* observeFakeLeader({ signal, onReady }: ObserveCommitsOptions): AsyncGenerator<Buffer[]> {
   const commits = new EventEmitter();
   const committed = on(commits, "commit", { signal });
   const send = (packets: Buffer) => {
     for (const request of parseRequests(packets)) commits.emit("commit", commit(request));
   };
-  onReady?.({ send, touch() {} } as unknown as Observer);
+  onReady?.({ send, touchSessions() {} } as unknown as Observer);
   try {
     for await (const transactions of committed) yield transactions as Buffer[];
   } catch (error) {

@@ -1,31 +1,31 @@
 /** Which sessions survive the cutover, from fake answers to `cons` and fake lists of processes. */
 import type { ActiveSide } from "../../../../core/engine/operation";
-import { stepsOf, type JsonObject } from "../../../../core/engine/step";
-import { argumentsOf } from "../../../../core/migration/state/args";
-import { repointStages } from "../../../../core/migration/plan/consumer-stages";
+import { listSteps, type JsonObject } from "../../../../core/engine/step";
+import { toStepArguments } from "../../../../core/migration/state/args";
+import { planRepointStages } from "../../../../core/migration/plan/consumer-stages";
 import {
   keepSessions,
   keepSessionsStep,
-  keptIn,
+  buildKeptSessionFilter,
 } from "../../../../core/zookeeper/steps/cutover/kept-sessions";
 import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/definition/move";
 import { parseMigration } from "../../inputs";
-import { contextOf, FakeHost, FakeRuntime } from "../../runtime";
+import { createTestContext, FakeHost, FakeRuntime } from "../../runtime";
 import { fakeIdleHost, fakeSockets, type FakeProcess } from "../../sockets";
-import { answering } from "../answering";
+import { createFakeServerSocket } from "../answering";
 import { CONS_DENIED, formatCons } from "../client-sockets";
-import { ensembleInput, existing, hosts, NEW_HOSTS, OLD_HOSTS } from "../samples";
+import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs, NEW_HOSTS, OLD_HOSTS } from "../samples";
 
-const CLICKHOUSE = { kind: "clickhouse", name: "ck", hosts: hosts(["ck1"], "10.0.0.31") };
+const CLICKHOUSE = { kind: "clickhouse", name: "ck", hosts: buildHostArgs(["ck1"], "10.0.0.31") };
 const APP = {
   kind: "generic",
   name: "app",
-  hosts: hosts(["app1"], "10.0.0.61"),
+  hosts: buildHostArgs(["app1"], "10.0.0.61"),
   files: [{ path: "/etc/app.properties", key: "zk" }],
   ...{ restart: "restart", stop: "stop", health: "health" },
 };
 
-const clickHouseAt = (own: string, peer: string): FakeProcess => ({
+const makeClickHouseProcess = (own: string, peer: string): FakeProcess => ({
   pid: 70,
   command: "/usr/bin/clickhouse-server",
   sockets: [[own, peer]],
@@ -33,19 +33,19 @@ const clickHouseAt = (own: string, peer: string): FakeProcess => ({
 
 /** Sets up a live move whose session-listing steps can be run individually. */
 function setUpMove(options: object, side: ActiveSide = "target", sourceVersion = "3.4.14") {
-  const args = parseMigration({ source: existing, target: ensembleInput(), ...options });
-  const runtime = new FakeRuntime([]).having(argumentsOf(args));
+  const args = parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), ...options });
+  const runtime = new FakeRuntime([]).withArguments(toStepArguments(args));
   const all = { ...OLD_HOSTS, ...NEW_HOSTS, ...CLICKHOUSE.hosts, ...APP.hosts };
   for (const [name, { connection }] of Object.entries(all))
     runtime.hosts.set(name, fakeIdleHost(new FakeHost(name, connection.host)));
   const source = runtime.ensemble("source").with({ version: sourceVersion });
   const [from, to] =
     side === "target" ? [source, runtime.ensemble("target")] : [runtime.ensemble("target"), source];
-  const move = { from, to, consumersAt: ["10.0.0.31", "10.0.0.61"], writersAt: ["10.0.0.40"] };
+  const move = { from, to, consumerAddresses: ["10.0.0.31", "10.0.0.61"], writerAddresses: ["10.0.0.40"] };
   const results = new Map<string, JsonObject>();
   const lines: string[] = [];
   const setCons = (name: string, cons: string) =>
-    (runtime.host(name).dial = async () => answering("follower", undefined, { cons, "cons\n": cons }));
+    (runtime.host(name).dial = async () => createFakeServerSocket("follower", undefined, { cons, "cons\n": cons }));
   for (const { name } of from.servers) setCons(name, formatCons({}));
   return {
     args,
@@ -60,15 +60,15 @@ function setUpMove(options: object, side: ActiveSide = "target", sourceVersion =
       const facts = { donor: from.servers[0]?.name } as MoveFacts;
       const step = keepSessionsStep(move as unknown as MoveArgs, facts, asked);
       const result = await keepSessions.handler.apply({
-        ...contextOf(step, runtime),
+        ...createTestContext(step, runtime),
         has: (id) => results.has(id),
         result: (id) => results.get(id)!,
-        say: (line) => lines.push(line),
+        log: (line) => lines.push(line),
       });
       results.set(step.id, JSON.parse(JSON.stringify(result)) as JsonObject);
     },
     selectKept(...sessions: number[]) {
-      const isKept = keptIn({ resultIfAny: (kind, id) => kind.resultIn({ results }, id) });
+      const isKept = buildKeptSessionFilter({ resultIfAny: (kind, id) => kind.findResult({ results }, id) });
       return sessions.filter((session) => isKept(BigInt(session)));
     },
   };
@@ -80,7 +80,7 @@ describe("without forwarding", () => {
   test("keeps the sessions of other clients, and ends those of consumers, of writers and without a client", async () => {
     const move = setUpMove(OPTIONS);
     move.setCons("zk-old1", formatCons({ 1: "10.0.0.31:40001", 2: "10.0.0.99:40002", 3: "10.0.0.40:40003" }));
-    move.setProcesses("ck1", clickHouseAt("10.0.0.31:40001", "10.0.0.11:2181"));
+    move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"));
     await move.ask();
     expect(move.selectKept(1, 2, 3, 4)).toEqual([2]);
   });
@@ -88,7 +88,7 @@ describe("without forwarding", () => {
   test("keeps the sessions of other clients on a consumer's host, whether or not their process is known", async () => {
     const move = setUpMove(OPTIONS);
     move.setCons("zk-old1", formatCons({ 1: "10.0.0.31:40001", 2: "10.0.0.31:40002", 3: "10.0.0.31:40003" }));
-    move.setProcesses("ck1", clickHouseAt("10.0.0.31:40001", "10.0.0.11:2181"), {
+    move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"), {
       pid: 80,
       command: "python3",
       sockets: [["10.0.0.31:40002", "10.0.0.11:2181"]],
@@ -110,7 +110,7 @@ describe("without forwarding", () => {
     const move = setUpMove(OPTIONS);
     const { calls } = move.runtime.host("ck1");
     move.setCons("zk-old1", formatCons({ 1: "10.0.0.31:40001" }));
-    move.setProcesses("ck1", clickHouseAt("10.0.0.31:40001", "10.0.0.11:2181"));
+    move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"));
     await move.ask();
 
     move.setCons("zk-old1", formatCons({ 1: "10.0.0.31:40001", 2: "10.0.0.99:40002" }));
@@ -118,7 +118,7 @@ describe("without forwarding", () => {
     expect([calls.length, move.selectKept(1, 2)]).toEqual([1, [2]]);
 
     move.setCons("zk-old1", formatCons({ 3: "10.0.0.31:40003" }));
-    move.setProcesses("ck1", clickHouseAt("10.0.0.31:40003", "10.0.0.11:2181"));
+    move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40003", "10.0.0.11:2181"));
     await move.ask("before it stops");
     expect([calls.length, move.selectKept(1, 3)]).toEqual([2, []]);
   });
@@ -146,7 +146,7 @@ describe("with forwarding", () => {
     // Session 2 is forwarded, and happens to have the same source port as ClickHouse's connection to another server.
     move.setCons("zk-new1", formatCons({ 2: "10.0.0.11:40001", 3: "10.0.0.11:40003" }));
     move.setCons("zk-new2", formatCons({ 1: "10.0.0.11:40001" }));
-    move.setProcesses("zk-old1", clickHouseAt("10.0.0.11:40001", "10.0.0.22:2181"));
+    move.setProcesses("zk-old1", makeClickHouseProcess("10.0.0.11:40001", "10.0.0.22:2181"));
     await move.ask();
     expect(move.selectKept(1, 2, 3, 4)).toEqual([2, 3, 4]);
   });
@@ -155,7 +155,7 @@ describe("with forwarding", () => {
     const move = setUpMove({ consumers: [ON_OLD_HOST], forwardClientPort: true });
     move.setCons("zk-old1", formatCons({ 1: "127.0.0.1:40001" }));
     move.setCons("zk-old2", formatCons({ 2: "127.0.0.1:40001" }));
-    move.setProcesses("zk-old1", clickHouseAt("127.0.0.1:40001", "127.0.0.1:2181"));
+    move.setProcesses("zk-old1", makeClickHouseProcess("127.0.0.1:40001", "127.0.0.1:2181"));
     await move.ask();
     expect(move.selectKept(1, 2)).toEqual([2]);
   });
@@ -163,7 +163,7 @@ describe("with forwarding", () => {
   test("ends the session of a consumer that is itself still forwarded", async () => {
     const move = setUpMove({ consumers: [CLICKHOUSE], forwardClientPort: true }, "source");
     move.setCons("zk-new1", formatCons({ 1: "10.0.0.11:40001", 2: "10.0.0.11:40002" }));
-    move.setProcesses("ck1", clickHouseAt("10.0.0.31:40001", "10.0.0.11:2181"));
+    move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"));
     await move.ask();
     expect(move.selectKept(1, 2)).toEqual([2]);
   });
@@ -196,15 +196,15 @@ describe("with forwarding", () => {
 
       const lastDone = (id: string) =>
         move.results.get(id) && { result: move.results.get(id)!, stands: true };
-      const stages = repointStages(
+      const stages = planRepointStages(
         move.args,
         {
           consumer: move.args.consumers[0]!,
-          past: { worked: { on: "target" }, fencedBy: "run-2", lastDone },
+          past: { worked: { on: "target" }, fencedBy: "run-2", findLastResult: lastDone },
         },
         { to: "source", strategy: "live", fromKeepsServing: false, toServesOthers: false, forwards: true },
       );
-      const restart = stepsOf({ stages }).find(({ kind }) => kind === "generic.restart");
+      const restart = listSteps({ stages }).find(({ kind }) => kind === "generic.restart");
       expect(restart?.params["oldSessions"]).toEqual(oldSessions);
     },
   );

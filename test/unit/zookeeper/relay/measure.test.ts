@@ -1,5 +1,5 @@
 /** The preflight detects a link over which replication could never catch up. */
-import { checkCatchesUp } from "../../../../core/zookeeper/relay/measure";
+import { checkRelayCanCatchUp } from "../../../../core/zookeeper/relay/measure";
 
 const WRITES = { transactions: 10_000, bytes: 5e6 };
 
@@ -11,4 +11,4 @@ test.each([
     { bytesPerSecond: 40e6, roundTripSeconds: 0.25 },
     1,
   ],
-])("%s", (_, link, problems) => expect(checkCatchesUp("zk-old1", WRITES, link)).toHaveLength(problems));
+])("%s", (_, link, problems) => expect(checkRelayCanCatchUp("zk-old1", WRITES, link)).toHaveLength(problems));

@@ -1,32 +1,32 @@
 import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
-import { changesOf, type Txn } from "../../../../core/zookeeper/protocol/files/txn";
-import { OpCode, txnName } from "../../../../core/zookeeper/protocol/files/txn-types";
-import { unread, walkLog } from "../../../../core/zookeeper/protocol/files/log";
-import { requestOf } from "../../../../core/zookeeper/relay/request";
-import { inTermsOf, isFailed } from "../../../../core/zookeeper/protocol/transaction";
-import { inChunks, recorded } from "../protocol/recorded";
+import { listTxnChanges, type Txn } from "../../../../core/zookeeper/protocol/files/txn";
+import { OpCode, getTxnTypeName } from "../../../../core/zookeeper/protocol/files/txn-types";
+import { createEmptyVerdict, walkLog } from "../../../../core/zookeeper/protocol/files/log";
+import { encodeRequestBody } from "../../../../core/zookeeper/relay/request";
+import { normalizeTxn, isFailedTxn } from "../../../../core/zookeeper/protocol/transaction";
+import { streamInChunks, readRecordedFile } from "../protocol/recorded";
 
-const bytesOf = (fill: (to: JuteWriter) => void) => {
+const encodeBytes = (fill: (to: JuteWriter) => void) => {
   const writer = new JuteWriter();
   fill(writer);
   return writer.frame().subarray(4);
 };
-const acls = (to: JuteWriter) => to.int(1).int(31).string("world").string("anyone");
-const DIGEST = (to: JuteWriter) => to.int(2).long(0x1234567890n);
+const writeOpenAcl = (to: JuteWriter) => to.int(1).int(31).string("world").string("anyone");
+const writeDigest = (to: JuteWriter) => to.int(2).long(0x1234567890n);
 
 /** Encodes a transaction as a leader sends it. From 3.6 on, a digest is appended. */
-function payload(type: number, body: (to: JuteWriter) => void, digest = false): Buffer {
-  return bytesOf((to) => {
+function encodePayload(type: number, body: (to: JuteWriter) => void, digest = false): Buffer {
+  return encodeBytes((to) => {
     to.long(0x77n).int(5).long(0x100000009n).long(1_700_000_000_000n).int(type);
     body(to);
-    if (digest) DIGEST(to);
+    if (digest) writeDigest(to);
   });
 }
 
 type Write = (to: JuteWriter) => void;
-const node = (to: JuteWriter) => acls(to.string("/a/b-0000000007").buffer(Buffer.from("x")));
-const parts = (to: JuteWriter, ...list: [number, Write][]) =>
-  to.vector(list, ([type, body]) => to.int(type).buffer(bytesOf(body)));
+const writeZnode = (to: JuteWriter) => writeOpenAcl(to.string("/a/b-0000000007").buffer(Buffer.from("x")));
+const writeParts = (to: JuteWriter, ...list: [number, Write][]) =>
+  to.vector(list, ([type, body]) => to.int(type).buffer(encodeBytes(body)));
 const writeMultiPart = (to: JuteWriter, type: number, body: Write) => {
   to.int(type).boolean(false).int(-1);
   body(to);
@@ -45,30 +45,30 @@ interface Row {
 const TABLE: Row[] = [
   {
     title: "a znode",
-    txn: [OpCode.create, (to) => node(to).boolean(false).int(3)],
-    request: [OpCode.create, (to) => node(to).int(0)],
+    txn: [OpCode.create, (to) => writeZnode(to).boolean(false).int(3)],
+    request: [OpCode.create, (to) => writeZnode(to).int(0)],
   },
   {
     title: "an ephemeral",
-    txn: [OpCode.create, (to) => node(to).boolean(true).int(3)],
-    request: [OpCode.create, (to) => node(to).int(1)],
+    txn: [OpCode.create, (to) => writeZnode(to).boolean(true).int(3)],
+    request: [OpCode.create, (to) => writeZnode(to).int(1)],
   },
   {
     title: "create2",
-    txn: [OpCode.create2, (to) => node(to).boolean(true).int(3)],
-    request: [OpCode.create, (to) => node(to).int(1)],
+    txn: [OpCode.create2, (to) => writeZnode(to).boolean(true).int(3)],
+    request: [OpCode.create, (to) => writeZnode(to).int(1)],
   },
   {
     title: "a container",
-    txn: [OpCode.createContainer, (to) => node(to).int(3)],
-    request: [OpCode.create, (to) => node(to).int(0)],
-    newer: [OpCode.createContainer, (to) => node(to).int(4)],
+    txn: [OpCode.createContainer, (to) => writeZnode(to).int(3)],
+    request: [OpCode.create, (to) => writeZnode(to).int(0)],
+    newer: [OpCode.createContainer, (to) => writeZnode(to).int(4)],
   },
   {
     title: "a znode with a time to live",
-    txn: [OpCode.createTTL, (to) => node(to).int(3).long(5000n)],
-    request: [OpCode.create, (to) => node(to).int(0)],
-    newer: [OpCode.createTTL, (to) => node(to).int(5).long(5000n)],
+    txn: [OpCode.createTTL, (to) => writeZnode(to).int(3).long(5000n)],
+    request: [OpCode.create, (to) => writeZnode(to).int(0)],
+    newer: [OpCode.createTTL, (to) => writeZnode(to).int(5).long(5000n)],
   },
   {
     title: "delete",
@@ -106,8 +106,8 @@ const TABLE: Row[] = [
   },
   {
     title: "ACLs",
-    txn: [OpCode.setACL, (to) => acls(to.string("/a")).int(1)],
-    request: [OpCode.setACL, (to) => acls(to.string("/a")).int(0)],
+    txn: [OpCode.setACL, (to) => writeOpenAcl(to.string("/a")).int(1)],
+    request: [OpCode.setACL, (to) => writeOpenAcl(to.string("/a")).int(0)],
   },
   {
     title: "a session",
@@ -134,9 +134,9 @@ const TABLE: Row[] = [
     txn: [
       OpCode.multi,
       (to) =>
-        parts(
+        writeParts(
           to,
-          [OpCode.create2, (part) => node(part).boolean(false).int(3)],
+          [OpCode.create2, (part) => writeZnode(part).boolean(false).int(3)],
           [OpCode.check, (part) => part.string("/a").int(4)],
           [OpCode.setData, (part) => part.string("/a").buffer(Buffer.from("y")).int(5)],
           [OpCode.delete, (part) => part.string("/b")],
@@ -145,7 +145,7 @@ const TABLE: Row[] = [
     request: [
       OpCode.multi,
       (to) => {
-        writeMultiPart(to, OpCode.create, (part) => node(part).int(0));
+        writeMultiPart(to, OpCode.create, (part) => writeZnode(part).int(0));
         writeMultiPart(to, OpCode.check, (part) => part.string("/a").int(3));
         writeMultiPart(to, OpCode.setData, (part) => part.string("/a").buffer(Buffer.from("y")).int(4));
         writeMultiPart(to, OpCode.delete, (part) => part.string("/b").int(-1));
@@ -162,8 +162,8 @@ describe("the request that leads to a transaction", () => {
       [true, newer],
     ] as const) {
       for (const digest of [false, true]) {
-        const txn = inTermsOf(knowsContainers, payload(type, body, digest));
-        expect([txnName(txn.type), requestOf(txn)]).toEqual([txnName(requestType), bytesOf(requestBody)]);
+        const txn = normalizeTxn(knowsContainers, encodePayload(type, body, digest));
+        expect([getTxnTypeName(txn.type), encodeRequestBody(txn)]).toEqual([getTxnTypeName(requestType), encodeBytes(requestBody)]);
       }
     }
   });
@@ -174,11 +174,11 @@ describe("the request that leads to a transaction", () => {
     [
       "a multi of which a part failed",
       OpCode.multi,
-      (to) => parts(to, [OpCode.error, (part) => part.int(0)], [OpCode.error, (part) => part.int(-103)]),
+      (to) => writeParts(to, [OpCode.error, (part) => part.int(0)], [OpCode.error, (part) => part.int(-103)]),
     ],
   ])("no request is sent for %s", (_, type, body) => {
     for (const knowsContainers of [false, true]) {
-      expect(isFailed(inTermsOf(knowsContainers, payload(type, body, true)))).toBe(true);
+      expect(isFailedTxn(normalizeTxn(knowsContainers, encodePayload(type, body, true)))).toBe(true);
     }
   });
 });
@@ -192,15 +192,15 @@ test.each([
   async (version, name) => {
     const payloads: Buffer[] = [];
     const walk = walkLog(
-      unread(name),
-      inChunks(recorded(version, name)),
-      (one) => void payloads.push(Buffer.from(one)),
+      createEmptyVerdict(name),
+      streamInChunks(readRecordedFile(version, name)),
+      (item) => void payloads.push(Buffer.from(item)),
     );
     while (!(await walk.next()).done);
-    const txns = payloads.map((one): [Buffer, Txn] => [one, inTermsOf(true, one)]);
-    for (const [bytes, txn] of txns.filter(([, one]) => !isFailed(one))) {
-      expect(requestOf(txn)).toBeInstanceOf(Buffer);
-      expect(changesOf(name, txn)).toBeDefined();
+    const txns = payloads.map((item): [Buffer, Txn] => [item, normalizeTxn(true, item)]);
+    for (const [bytes, txn] of txns.filter(([, item]) => !isFailedTxn(item))) {
+      expect(encodeRequestBody(txn)).toBeInstanceOf(Buffer);
+      expect(listTxnChanges(name, txn)).toBeDefined();
       const isWhole = txn.type === OpCode.closeSession || txn.type === OpCode.multi;
       const rest = bytes.length - 32 - txn.body.length;
       if (!isWhole) expect(version === "3.4.14" ? [0] : [0, 12]).toContain(rest);

@@ -5,11 +5,11 @@ import { CommandFailed } from "../../../../core/engine/errors";
 import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
 import { TailWriter } from "../../../../core/zookeeper/protocol/files/tail-writer";
 import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
-import { markOf } from "../../../../core/zookeeper/protocol/mark";
-import { unframed } from "../../../../core/zookeeper/protocol/quorum-packet";
-import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
-import { logOf } from "../protocol/recorded";
-import { Disk } from "./disk";
+import { encodeMark } from "../../../../core/zookeeper/protocol/mark";
+import { toUnframedBytes } from "../../../../core/zookeeper/protocol/quorum-packet";
+import { createTestContext, fakeEnsemble, FakeRuntime } from "../../runtime";
+import { encodeLog } from "../protocol/recorded";
+import { FakeDiskHost } from "./disk";
 import { hasBackupScript, observeBackupScript } from "../../../../core/zookeeper/server/data/backup";
 import { readReplicaWrites, type Writes } from "../../../../core/zookeeper/server/writes-since";
 
@@ -17,8 +17,8 @@ type Files = Readonly<Record<string, Buffer>>;
 
 const NAMES = ["zk1", "zk2", "zk3"];
 const SEED = { "snapshot.2": Buffer.alloc(0) };
-const INTACT = { ...SEED, "log.3": logOf(3n, 4n) };
-const GAP = { ...SEED, "log.3": logOf(3n), "log.9": logOf(9n) };
+const INTACT = { ...SEED, "log.3": encodeLog(3n, 4n) };
+const GAP = { ...SEED, "log.3": encodeLog(3n), "log.9": encodeLog(9n) };
 const CORRUPT = { ...SEED, "log.3": Buffer.from("this is not a transaction log") };
 
 /**
@@ -26,24 +26,24 @@ const CORRUPT = { ...SEED, "log.3": Buffer.from("this is not a transaction log")
  * @param hasBackup whether the run has already replaced their own data
  */
 function setUp(files: readonly Files[], { hasBackup = false } = {}) {
-  const runtime = new FakeRuntime([]).having({
+  const runtime = new FakeRuntime([]).withArguments({
     ensemble: (side) => fakeEnsemble(side, NAMES, { dataDir: "/logs" }),
   });
   for (const [index, name] of NAMES.entries()) {
-    const host = new Disk(name, files[index]);
+    const host = new FakeDiskHost(name, files[index]);
     host.on(hasBackupScript, () => hasBackup);
     runtime.hosts.set(name, host);
   }
   const [from, to] = [runtime.ensemble("target"), runtime.ensemble("source")];
   const move = { from, to, route: { strategy: "live", toServesOthers: false } } as MoveArgs;
   const server = to.server("zk1");
-  return { runtime, server, context: contextOf(backUpDataStep(move, server, "2"), runtime) };
+  return { runtime, server, context: createTestContext(backUpDataStep(move, server, "2"), runtime) };
 }
 
 function buildRelayedLog(zxid: bigint): Buffer {
   const writer = new TailWriter("log", { after: 0n, sessions: [], unknown: new Set(), now: 0 });
   writer.add(
-    unframed(new JuteWriter().long(1n).int(markOf(zxid)).long(zxid).long(0n).int(OpCode.delete).string("/a")),
+    toUnframedBytes(new JuteWriter().long(1n).int(encodeMark(zxid)).long(zxid).long(0n).int(OpCode.delete).string("/a")),
   );
   return Buffer.concat(writer.take());
 }
@@ -59,7 +59,7 @@ test.each<[string, Files, Writes["state"]]>([
     "unknown",
   ],
   ["purged logs, after which the relay continued", { "log.9": buildRelayedLog(9n) }, "absent"],
-  ["purged logs, and no sign of the relay since", { "log.9": logOf(9n) }, "unknown"],
+  ["purged logs, and no sign of the relay since", { "log.9": encodeLog(9n) }, "unknown"],
 ])("reads the client writes on a replica with %s", async (_, files, expected) => {
   expect(await readReplicaWrites(setUp([files]).server, "2")).toMatchObject({ state: expected });
 });

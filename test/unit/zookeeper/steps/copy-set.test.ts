@@ -1,26 +1,26 @@
 /** Tests which of a server's files are staged for compaction, and which settings the compaction needs to load them. */
 import { describeSnapshot } from "../../../../core/zookeeper/protocol/files/refit-snapshot";
 import {
-  copySet,
+  copyFileSet,
   createStagingScript,
   truncateFilesScript,
 } from "../../../../core/zookeeper/steps/seed/copy-set";
-import { collect, inChunks, plain, recorded, type Version } from "../protocol/recorded";
-import { Disk } from "./disk";
+import { collectBytes, streamInChunks, streamRecordedSnapshot, readRecordedFile, type Version } from "../protocol/recorded";
+import { FakeDiskHost } from "./disk";
 import { stopOfflineScript } from "../../../../core/zookeeper/steps/seed/offline-start";
 
 const folders = { dataDir: "/logs", dataLogDir: "/logs" };
 const limits = { juteMaxBuffer: 1 << 20, extendedTypes: true, containers: true, acceptDataLoss: false };
 
-async function staged(version: Version, names: readonly string[]) {
-  const files = Object.fromEntries(names.map((name) => [name, recorded(version, name)]));
-  const on = new Disk("zk-new1");
+async function stageFiles(version: Version, names: readonly string[]) {
+  const files = Object.fromEntries(names.map((name) => [name, readRecordedFile(version, name)]));
+  const on = new FakeDiskHost("zk-new1");
   on.on(stopOfflineScript, () => undefined)
     .on(createStagingScript, () => undefined)
     .on(truncateFilesScript, () => undefined);
-  const staging = { from: new Disk("zk-old1", files), folders, on, folder: "/staging" };
-  const { settings } = await copySet(staging, { where: "zk-new1", limits });
-  const ends = on.callsTo(truncateFilesScript)[0]?.args ?? [];
+  const staging = { from: new FakeDiskHost("zk-old1", files), directories: folders, on, folder: "/staging" };
+  const { settings } = await copyFileSet(staging, { where: "zk-new1", limits });
+  const ends = on.getCalls(truncateFilesScript)[0]?.args ?? [];
   return { settings, files: on.files, getStagedSize: (path: string) => Number(ends[ends.indexOf(path) + 1]) };
 }
 
@@ -32,7 +32,7 @@ test.each([
 ] as const)(
   "a set with %s is compacted with the settings that it needs",
   async (_, version, names, settings) => {
-    expect((await staged(version, names)).settings).toEqual(settings);
+    expect((await stageFiles(version, names)).settings).toEqual(settings);
   },
 );
 
@@ -43,10 +43,10 @@ test.each([
 ] as const)(
   "a snapshot of %s is staged uncompressed and truncated after its tree",
   async (version, name, log) => {
-    const { files, getStagedSize } = await staged(version, [name, log]);
+    const { files, getStagedSize } = await stageFiles(version, [name, log]);
     const path = `/staging/data/version-2/${name.replace(/\.(gz|snappy)$/, "")}`;
-    expect(files.get(path)).toEqual(await collect(plain(version, name)));
-    const { seal } = await describeSnapshot(name, inChunks(files.get(path)!));
+    expect(files.get(path)).toEqual(await collectBytes(streamRecordedSnapshot(version, name)));
+    const { seal } = await describeSnapshot(name, streamInChunks(files.get(path)!));
     expect(getStagedSize(path)).toBe(seal.treeBytes);
     expect(seal.treeBytes).toBeLessThan(files.get(path)!.length);
   },

@@ -5,25 +5,25 @@
 import { formatProblem } from "../../../../core/engine/errors";
 import { findCrossReferences } from "../../../../core/migration/preflight/cross-references";
 import { fakeEnsemble, FakeRuntime } from "../../runtime";
-import { configOf, ensemble, existing, serving } from "../samples";
-import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
+import { buildRunningConfig, buildEnsembleArgs, EXISTING_ENSEMBLE, buildServingFacts } from "../samples";
+import { toEnsemble } from "../../../../core/zookeeper/server/ensemble-of";
 import { fakeNames } from "../../sockets";
 
-const source = ensembleOf("source", { ...existing, clientPort: 2181 });
-const target = ensembleOf("target", ensemble());
+const source = toEnsemble("source", { ...EXISTING_ENSEMBLE, clientPort: 2181 });
+const target = toEnsemble("target", buildEnsembleArgs());
 const named = fakeEnsemble("target", ["new1.example"]);
 
 const KNOWN: Readonly<Record<string, string>> = { "zk-new1": "10.0.0.21", "new1.example": "10.0.0.21" };
 
-async function find(members: Readonly<Record<string, string>>, other = target) {
+async function findReferences(members: Readonly<Record<string, string>>, other = target) {
   const runtime = new FakeRuntime(["zk-old1"]);
   fakeNames(runtime.host("zk-old1"), KNOWN);
-  const config = configOf(
+  const config = buildRunningConfig(
     { "server.1": "zk-old1:2888:3888", "other.1": "10.0.0.21", ...members },
     "/etc/zookeeper/zoo.cfg",
   );
-  const one = serving(source, "zk-old1", "leader", { config });
-  return (await findCrossReferences(runtime, { servers: [one] }, other)).map(formatProblem);
+  const facts = buildServingFacts(source, "zk-old1", "leader", { config });
+  return (await findCrossReferences(runtime, { servers: [facts] }, other)).map(formatProblem);
 }
 
 test.each([
@@ -31,7 +31,7 @@ test.each([
   ["by a name, as its own host resolves it", "zk-new1:2888:3888"],
   ["as one address of several", "10.0.0.9:2888:3888|zk-new1:2888:3888:observer;2181"],
 ])("finds a server of the other ensemble %s", async (_, value) => {
-  expect(await find({ "server.4": value })).toEqual([
+  expect(await findReferences({ "server.4": value })).toEqual([
     expect.stringMatching(
       /^zk-old1:\/etc\/zookeeper\/zoo\.cfg: found server\.4=.*, a server of the other ensemble;/,
     ),
@@ -39,10 +39,10 @@ test.each([
 });
 
 test("finds an address in the configuration when the other ensemble is declared by name", async () => {
-  expect(await find({ "server.4": "10.0.0.21:2888:3888" }, named)).toHaveLength(1);
+  expect(await findReferences({ "server.4": "10.0.0.21:2888:3888" }, named)).toHaveLength(1);
 });
 
 test("reports nothing for unrelated ensembles, or for a name that does not resolve", async () => {
-  expect(await find({ "server.2": "10.0.0.12:2888:3888", "server.3": "[fe80::1]:2888:3888" })).toEqual([]);
-  expect(await find({ "server.2": "nowhere:2888:3888" })).toEqual([]);
+  expect(await findReferences({ "server.2": "10.0.0.12:2888:3888", "server.3": "[fe80::1]:2888:3888" })).toEqual([]);
+  expect(await findReferences({ "server.2": "nowhere:2888:3888" })).toEqual([]);
 });

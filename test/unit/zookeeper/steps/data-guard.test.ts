@@ -1,8 +1,8 @@
 /** Tests whether an undo may restart the fenced source, based on the files of three fake servers. */
-import { needsDecision } from "../../../../core/engine/advice";
+import { requiresDecision } from "../../../../core/engine/advice";
 import { CannotUndo } from "../../../../core/engine/undo";
 import { dataGuard, dataGuardStep } from "../../../../core/zookeeper/steps/undo/data-guard";
-import { Disk } from "./disk";
+import { FakeDiskHost } from "./disk";
 import { buildLog, FACTS, fenceSource, MOVE, type OldServer } from "./fenced-source";
 
 const AT_ZXID_8: OldServer = { reported: 8, logged: 8 };
@@ -13,7 +13,7 @@ async function fenceAndChangeDisks(server: OldServer, logs: readonly (number | "
   const { runtime, results, toContext } = await fenceSource(server, server, server);
   for (const [index, lastZxid] of logs.entries()) {
     const name = `old${index + 1}`;
-    const disk = new Disk(
+    const disk = new FakeDiskHost(
       name,
       lastZxid === 0 || lastZxid === "unreachable" ? {} : { "log.1": buildLog(lastZxid) },
     );
@@ -43,7 +43,7 @@ test.each([
 
     const error = await undo().catch((failure: Error) => failure);
 
-    expect(needsDecision(error)).toBe(true);
+    expect(requiresDecision(error)).toBe(true);
     expect(error?.message).toContain(found);
     expect(error?.message).toMatch(
       /up to 0x8.*most recent copy is in version-2 below \/data and \/logs on new1/,

@@ -3,14 +3,14 @@ import type { JsonObject, Step } from "../../../../core/engine/step";
 import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
 import { TailWriter } from "../../../../core/zookeeper/protocol/files/tail-writer";
 import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
-import { unframed } from "../../../../core/zookeeper/protocol/quorum-packet";
+import { toUnframedBytes } from "../../../../core/zookeeper/protocol/quorum-packet";
 import { stopScript } from "../../../../core/zookeeper/server/stop-server";
 import { fenceStep, stop } from "../../../../core/zookeeper/steps/service/stop";
 import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/definition/move";
-import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
+import { createTestContext, fakeEnsemble, FakeRuntime } from "../../runtime";
 import { SRVR_3_4_14 } from "../../host/fourlw-recorded";
-import { answering } from "../answering";
-import { Disk } from "./disk";
+import { createFakeServerSocket } from "../answering";
+import { FakeDiskHost } from "./disk";
 
 const OLD = ["old1", "old2", "old3"];
 const ENSEMBLES = { source: fakeEnsemble("source", OLD), target: fakeEnsemble("target", ["new1"]) };
@@ -27,9 +27,9 @@ export const MOVE = {
 
 export const FACTS: MoveFacts = {
   donor: "old1",
-  donorIs: "leader",
+  donorDescription: "leader",
   donorLeads: true,
-  compactOn: "new1",
+  compactionHost: "new1",
   reachableFrom: OLD,
   reachableTo: ["new1"],
 };
@@ -54,37 +54,37 @@ export function buildLog(lastZxid: number): Buffer {
     const txn = opensSession
       ? header.int(OpCode.createSession).int(30_000)
       : header.int(OpCode.delete).string(`/znode-${zxid}`);
-    writer.add(unframed(txn));
+    writer.add(toUnframedBytes(txn));
   }
   return Buffer.concat(writer.take());
 }
 
 /** Stops the followers and then old1, the donor. */
 export async function fenceSource(...servers: readonly [OldServer, OldServer, OldServer]) {
-  const runtime = new FakeRuntime([]).having({ ensemble: (side) => ENSEMBLES[side] });
-  runtime.hosts.set("new1", new Disk("new1"));
+  const runtime = new FakeRuntime([]).withArguments({ ensemble: (side) => ENSEMBLES[side] });
+  runtime.hosts.set("new1", new FakeDiskHost("new1"));
   const results = new Map<string, JsonObject>([
     ["stage", { lastZxid: String(STAGED_ZXID), trustEmpty: false, settings: [] }],
   ]);
   const toContext = (step: Step) => ({
-    ...contextOf(step, runtime),
+    ...createTestContext(step, runtime),
     has: (id: string) => results.has(id),
     result: (id: string) => results.get(id)!,
   });
   for (const [index, { reported, logged }] of [...servers.entries()].toReversed()) {
-    const host = new Disk(OLD[index]!, { "log.1": buildLog(logged) });
+    const host = new FakeDiskHost(OLD[index]!, { "log.1": buildLog(logged) });
     const mode = index === 0 ? "leader" : "follower";
     const srvr = SRVR_3_4_14.replace("standalone", mode).replace(
       /Zxid: \w+/,
       `Zxid: 0x${reported?.toString(16)}`,
     );
     host.dial = async () =>
-      reported === undefined ? answering("no quorum") : answering(mode, undefined, { srvr, "srvr\n": srvr });
+      reported === undefined ? createFakeServerSocket("no quorum") : createFakeServerSocket(mode, undefined, { srvr, "srvr\n": srvr });
     host.on(stopScript, () => undefined);
     runtime.hosts.set(host.name, host);
     const step = fenceStep(ENSEMBLES.source, host, { kill: true });
     results.set(step.id, (await stop.handler.apply(toContext(step))) ?? {});
-    host.dial = async () => answering("stopped");
+    host.dial = async () => createFakeServerSocket("stopped");
   }
   return { runtime, results, toContext };
 }

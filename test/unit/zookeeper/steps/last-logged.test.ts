@@ -2,25 +2,25 @@
 import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
 import { TailWriter } from "../../../../core/zookeeper/protocol/files/tail-writer";
 import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
-import { unframed } from "../../../../core/zookeeper/protocol/quorum-packet";
+import { toUnframedBytes } from "../../../../core/zookeeper/protocol/quorum-packet";
 import { readLastLoggedZxid } from "../../../../core/zookeeper/server/last-logged";
 import { fakeEnsemble, FakeRuntime } from "../../runtime";
-import { logOf, recorded } from "../protocol/recorded";
-import { Disk } from "./disk";
+import { encodeLog, readRecordedFile } from "../protocol/recorded";
+import { FakeDiskHost } from "./disk";
 import { buildLog } from "./fenced-source";
 
 function setUp(files: Readonly<Record<string, Buffer>>) {
   const runtime = new FakeRuntime([]);
-  const host = new Disk("zk1", files);
+  const host = new FakeDiskHost("zk1", files);
   runtime.hosts.set("zk1", host);
-  return { host, server: fakeEnsemble("source", ["zk1"], { dataDir: "/logs" }).on(runtime).server("zk1") };
+  return { host, server: fakeEnsemble("source", ["zk1"], { dataDir: "/logs" }).withHosts(runtime).server("zk1") };
 }
 
 /** A log whose only transaction, with zxid 1, stores `data` in a znode. */
 function buildLogWithData(data: Buffer): Buffer {
   const writer = new TailWriter("log.1", { after: 0n, sessions: [], unknown: new Set(), now: 0 });
   const header = new JuteWriter().long(1n).int(1).long(1n).long(0n).int(OpCode.setData);
-  writer.add(unframed(header.string("/large").buffer(data).int(0)));
+  writer.add(toUnframedBytes(header.string("/large").buffer(data).int(0)));
   return Buffer.concat(writer.take());
 }
 
@@ -29,7 +29,7 @@ const EMPTY = Buffer.alloc(0);
 test.each<[string, Record<string, Buffer>, bigint]>([
   [
     "logs of a real server",
-    { "log.1": recorded("3.7.1", "log.1"), "log.3a": recorded("3.7.1", "log.3a") },
+    { "log.1": readRecordedFile("3.7.1", "log.1"), "log.3a": readRecordedFile("3.7.1", "log.3a") },
     0x51n,
   ],
   ["no files", {}, 0n],
@@ -38,7 +38,7 @@ test.each<[string, Record<string, Buffer>, bigint]>([
   ["a last record that is very large", { "log.1": buildLogWithData(Buffer.alloc(100_000, 1)) }, 1n],
   [
     "znode data that looks like log records",
-    { "log.1": buildLogWithData(Buffer.concat([Buffer.alloc(100_000, 1), logOf(77n)])) },
+    { "log.1": buildLogWithData(Buffer.concat([Buffer.alloc(100_000, 1), encodeLog(77n)])) },
     1n,
   ],
 ])("%s", async (_, files, expected) => {

@@ -2,13 +2,13 @@
  * Compares how the relay, the search for client writes and the snapshot tail treat the same damaged or incomplete logs.
  */
 import { MigrationError } from "../../../../core/engine/errors";
-import { zxidIn } from "../../../../core/zookeeper/protocol/files/txn";
+import { readTxnZxid } from "../../../../core/zookeeper/protocol/files/txn";
 import { LogReader } from "../../../../core/zookeeper/relay/log-reader";
-import { changesAfter } from "../../../../core/zookeeper/server/data/changes-after";
+import { listChangesAfter } from "../../../../core/zookeeper/server/data/changes-after";
 import type { Server } from "../../../../core/zookeeper/server/ensemble";
-import { bringTail } from "../../../../core/zookeeper/steps/tail/bring-tail";
-import { logOf } from "../protocol/recorded";
-import { Disk } from "./disk";
+import { copyLogTail } from "../../../../core/zookeeper/steps/tail/bring-tail";
+import { encodeLog } from "../protocol/recorded";
+import { FakeDiskHost } from "./disk";
 
 type Files = Readonly<Record<string, Buffer>>;
 
@@ -19,9 +19,9 @@ const FOLDERS = { dataDir: "/logs", dataLogDir: "/logs" };
 const LIMITS = { juteMaxBuffer: 1 << 20, extendedTypes: false, containers: true, acceptDataLoss: false };
 
 const SNAPSHOT = Buffer.alloc(0);
-const FIRST = { "log.1": logOf(1n, 2n, 3n) };
-const TORN = { "log.1": logOf(1n, 2n, 3n, 4n).subarray(0, -10) };
-const NEW_EPOCH = { "log.100000001": logOf(EPOCH + 1n) };
+const FIRST = { "log.1": encodeLog(1n, 2n, 3n) };
+const TORN = { "log.1": encodeLog(1n, 2n, 3n, 4n).subarray(0, -10) };
+const NEW_EPOCH = { "log.100000001": encodeLog(EPOCH + 1n) };
 
 const [GAP, CHAIN, BROKEN] = ["live-log-gap", "log-chain-broken", "data-file-broken"];
 const REPLACED = "log-replaced-by-snapshot";
@@ -33,17 +33,17 @@ const REPLACED = "log-replaced-by-snapshot";
 type Row = [name: string, files: Files, relay: bigint | string, isComplete: boolean, tail: bigint | string];
 
 test.each<Row>([
-  ["consecutive logs", { ...FIRST, "log.4": logOf(4n) }, 4n, true, 4n],
-  ["a gap within a log", { "log.1": logOf(1n, 2n, 3n, 5n) }, GAP, false, CHAIN],
-  ["a gap between logs", { ...FIRST, "log.5": logOf(5n) }, GAP, false, CHAIN],
-  ["a purged start", { "log.4": logOf(4n) }, GAP, false, CHAIN],
-  ["an exact repeat", { "log.1": logOf(1n, 2n, 3n, 4n, 3n, 4n, 5n) }, 5n, true, 5n],
-  ["a repeat that skips", { "log.1": logOf(1n, 2n, 3n, 4n, 5n, 3n, 5n, 6n) }, 6n, true, CHAIN],
-  ["a log whose name is wrong", { ...FIRST, "log.5": logOf(4n) }, 4n, true, CHAIN],
+  ["consecutive logs", { ...FIRST, "log.4": encodeLog(4n) }, 4n, true, 4n],
+  ["a gap within a log", { "log.1": encodeLog(1n, 2n, 3n, 5n) }, GAP, false, CHAIN],
+  ["a gap between logs", { ...FIRST, "log.5": encodeLog(5n) }, GAP, false, CHAIN],
+  ["a purged start", { "log.4": encodeLog(4n) }, GAP, false, CHAIN],
+  ["an exact repeat", { "log.1": encodeLog(1n, 2n, 3n, 4n, 3n, 4n, 5n) }, 5n, true, 5n],
+  ["a repeat that skips", { "log.1": encodeLog(1n, 2n, 3n, 4n, 5n, 3n, 5n, 6n) }, 6n, true, CHAIN],
+  ["a log whose name is wrong", { ...FIRST, "log.5": encodeLog(4n) }, 4n, true, CHAIN],
 
   ["a new epoch", { ...FIRST, ...NEW_EPOCH }, EPOCH + 1n, true, EPOCH + 1n],
-  ["a new epoch without its start", { "log.1": logOf(1n, 2n, EPOCH + 2n) }, GAP, false, CHAIN],
-  ["a new epoch after logs that end early", { "log.1": logOf(1n), ...NEW_EPOCH }, GAP, true, EPOCH + 1n],
+  ["a new epoch without its start", { "log.1": encodeLog(1n, 2n, EPOCH + 2n) }, GAP, false, CHAIN],
+  ["a new epoch after logs that end early", { "log.1": encodeLog(1n), ...NEW_EPOCH }, GAP, true, EPOCH + 1n],
   [
     "a snapshot in place of the end of an epoch",
     { ...FIRST, "snapshot.0": SNAPSHOT, "snapshot.9": SNAPSHOT, ...NEW_EPOCH },
@@ -69,11 +69,11 @@ test.each<Row>([
   ],
 
   ["a torn end", TORN, 3n, true, 3n],
-  ["a torn record that the next log has", { ...TORN, "log.4": logOf(4n) }, 4n, true, 4n],
+  ["a torn record that the next log has", { ...TORN, "log.4": encodeLog(4n) }, 4n, true, 4n],
   ["a torn record before a new epoch", { ...TORN, ...NEW_EPOCH }, EPOCH + 1n, true, CHAIN],
-  ["an empty last log", { ...FIRST, "log.4": logOf() }, 3n, true, 3n],
-  ["an empty log before a new epoch", { ...FIRST, "log.4": logOf(), ...NEW_EPOCH }, EPOCH + 1n, true, CHAIN],
-  ["a wrong checksum", { "log.1": logOf(1n, 2n, 3n).fill(7, 140, 141) }, BROKEN, false, CHAIN],
+  ["an empty last log", { ...FIRST, "log.4": encodeLog() }, 3n, true, 3n],
+  ["an empty log before a new epoch", { ...FIRST, "log.4": encodeLog(), ...NEW_EPOCH }, EPOCH + 1n, true, CHAIN],
+  ["a wrong checksum", { "log.1": encodeLog(1n, 2n, 3n).fill(7, 140, 141) }, BROKEN, false, CHAIN],
   [
     "data far behind the end",
     { "log.1": Buffer.concat([FIRST["log.1"], Buffer.alloc(1_100_000), Buffer.from([1])]) },
@@ -82,25 +82,25 @@ test.each<Row>([
     CHAIN,
   ],
 ])("%s", async (_, files, relay, isComplete, tail) => {
-  const host = new Disk("zk1", files);
+  const host = new FakeDiskHost("zk1", files);
   expect({
     relay: await readAsRelay(host).catch(toErrorCode),
-    isComplete: (await changesAfter(host, FOLDERS, { zxid: String(AFTER) })) !== undefined,
+    isComplete: (await listChangesAfter(host, FOLDERS, { zxid: String(AFTER) })) !== undefined,
     tail: await readAsTail(host).catch(toErrorCode),
   }).toEqual({ relay, isComplete, tail });
 });
 
-async function readAsRelay(host: Disk): Promise<bigint> {
-  const server = { name: host.name, host, folders: { data: "/logs", log: "/logs" } } as unknown as Server;
+async function readAsRelay(host: FakeDiskHost): Promise<bigint> {
+  const server = { name: host.name, host, directories: { data: "/logs", log: "/logs" } } as unknown as Server;
   let last = AFTER;
-  for await (const payloads of new LogReader(server, AFTER).rest()) last = zxidIn(payloads.at(-1)!);
+  for await (const payloads of new LogReader(server, AFTER).readRemaining()) last = readTxnZxid(payloads.at(-1)!);
   return last;
 }
 
-async function readAsTail(host: Disk): Promise<bigint> {
-  const { originZxid } = await bringTail(
-    { from: host, folders: FOLDERS, last: undefined, atLeast: undefined },
-    { hosts: [new Disk("zk2")], dataLogDir: "/logs", limits: LIMITS },
+async function readAsTail(host: FakeDiskHost): Promise<bigint> {
+  const { originZxid } = await copyLogTail(
+    { from: host, directories: FOLDERS, last: undefined, atLeast: undefined },
+    { hosts: [new FakeDiskHost("zk2")], dataLogDir: "/logs", limits: LIMITS },
     { after: AFTER, sessions: [], unknown: new Set(), now: 0 },
   );
   return originZxid;

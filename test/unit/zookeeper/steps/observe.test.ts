@@ -3,34 +3,34 @@ import { Readable } from "node:stream";
 import { formatProblem } from "../../../../core/engine/errors";
 import type { EnsembleFacts } from "../../../../core/zookeeper/observation/observe";
 import {
-  chooseAnyhow,
-  chooseServing,
-  checkFolders,
+  chooseRollbackDonor,
+  chooseMigrationDonor,
+  checkDataDirArguments,
   checkLeaderHasSnapshot,
   checkQuorumServes,
 } from "../../../../core/zookeeper/observation/donor";
 import { FakeRuntime } from "../../runtime";
-import { logOf } from "../protocol/recorded";
-import { configOf, existing, serving } from "../samples";
-import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
+import { encodeLog } from "../protocol/recorded";
+import { buildRunningConfig, EXISTING_ENSEMBLE, buildServingFacts } from "../samples";
+import { toEnsemble } from "../../../../core/zookeeper/server/ensemble-of";
 import { listFilesScript } from "../../../../core/zookeeper/server/data/data-directory";
 
-const source = ensembleOf("source", { ...existing, clientPort: 2181 });
+const source = toEnsemble("source", { ...EXISTING_ENSEMBLE, clientPort: 2181 });
 
-function facts(change: Partial<EnsembleFacts> = {}): EnsembleFacts {
+function buildFacts(change: Partial<EnsembleFacts> = {}): EnsembleFacts {
   const servers = [
-    serving(source, "zk-old1", "follower"),
-    serving(source, "zk-old2", "leader"),
-    serving(source, "zk-old3", "follower"),
+    buildServingFacts(source, "zk-old1", "follower"),
+    buildServingFacts(source, "zk-old2", "leader"),
+    buildServingFacts(source, "zk-old3", "follower"),
   ];
   return { servers, leader: servers[1]!.server, version: "3.4.14", ...change };
 }
 
-const said = (problems: readonly Parameters<typeof formatProblem>[0][]) => problems.map(formatProblem);
+const formatProblems = (problems: readonly Parameters<typeof formatProblem>[0][]) => problems.map(formatProblem);
 
 test("chooses the leader of a serving ensemble", () => {
-  expect(chooseServing(facts())).toEqual({
-    chosen: { donor: "zk-old2", donorIs: "leader", donorLeads: true },
+  expect(chooseMigrationDonor(buildFacts())).toEqual({
+    chosen: { donor: "zk-old2", donorDescription: "leader", donorLeads: true },
     problems: [],
   });
 });
@@ -38,37 +38,37 @@ test("chooses the leader of a serving ensemble", () => {
 const unreachable = { server: source.servers[0]!, unreachable: "connection refused" };
 
 test("refuses an ensemble without a single leader or with an unreachable host, and lists each server's state", () => {
-  const down = serving(source, "zk-old3", "follower", { answer: { kind: "unanswered" } as never });
-  const headless = facts({ leader: undefined, servers: [...facts().servers.slice(0, 2), down] });
-  expect(said(chooseServing(headless).problems)).toEqual([
+  const down = buildServingFacts(source, "zk-old3", "follower", { answer: { kind: "unanswered" } as never });
+  const headless = buildFacts({ leader: undefined, servers: [...buildFacts().servers.slice(0, 2), down] });
+  expect(formatProblems(chooseMigrationDonor(headless).problems)).toEqual([
     expect.stringMatching(
       /^zk-old1, zk-old2, zk-old3: found no single leader: zk-old1 follower, zk-old2 leader, zk-old3 unanswered; /,
     ),
   ]);
-  const alone = facts({
+  const alone = buildFacts({
     servers: [
-      ...facts().servers.slice(1, 2),
+      ...buildFacts().servers.slice(1, 2),
       ...[1, 3].map((n) => ({ ...down, server: source.servers[n - 1]! })),
     ],
   });
-  expect(said(chooseServing(alone).problems)).toEqual([
+  expect(formatProblems(chooseMigrationDonor(alone).problems)).toEqual([
     expect.stringMatching(
       /^zk-old2, zk-old1, zk-old3: found no quorum: zk-old2 leader, zk-old1 unanswered, /,
     ),
   ]);
-  const choice = chooseServing(facts({ servers: [unreachable, ...facts().servers.slice(1)] }));
+  const choice = chooseMigrationDonor(buildFacts({ servers: [unreachable, ...buildFacts().servers.slice(1)] }));
   expect(choice.chosen).toBeUndefined();
-  expect(said(choice.problems)).toEqual([
+  expect(formatProblems(choice.problems)).toEqual([
     expect.stringMatching(/^zk-old1: found that it cannot be asked over SSH: connection refused/),
   ]);
 });
 
 test("tolerates one unreachable host of an ensemble that keeps serving, and reports each host if a quorum is unreachable", () => {
-  expect(checkQuorumServes(facts())).toEqual([]);
-  expect(checkQuorumServes(facts({ servers: [unreachable, ...facts().servers.slice(1)] }))).toEqual([]);
+  expect(checkQuorumServes(buildFacts())).toEqual([]);
+  expect(checkQuorumServes(buildFacts({ servers: [unreachable, ...buildFacts().servers.slice(1)] }))).toEqual([]);
   const another = { server: source.servers[2]!, unreachable: "no route" };
-  const minority = facts({ servers: [unreachable, ...facts().servers.slice(1, 2), another] });
-  expect(said(checkQuorumServes(minority))).toEqual([
+  const minority = buildFacts({ servers: [unreachable, ...buildFacts().servers.slice(1, 2), another] });
+  expect(formatProblems(checkQuorumServes(minority))).toEqual([
     expect.stringMatching(/^zk-old1: found that it cannot be asked over SSH: connection refused/),
     expect.stringMatching(/^zk-old3: found that it cannot be asked over SSH: no route/),
     expect.stringMatching(/found no quorum: zk-old1 unreachable, zk-old2 leader, zk-old3 unreachable; /),
@@ -80,25 +80,25 @@ describe("the rollback", () => {
 
   test("does not choose a leader that serves from memory and has no files", async () => {
     const runtime = new FakeRuntime(source.servers.map(({ name }) => name));
-    const choice = await chooseAnyhow(source.on(runtime), { ...facts(), acceptDataLoss: false });
+    const choice = await chooseRollbackDonor(source.withHosts(runtime), { ...buildFacts(), acceptDataLoss: false });
     expect(choice.chosen).toBeUndefined();
-    expect(said(choice.problems)).toContainEqual(expect.stringContaining("found no snapshot and no log"));
+    expect(formatProblems(choice.problems)).toContainEqual(expect.stringContaining("found no snapshot and no log"));
   });
 
   test("reports a gap in the logs of the leader and of a follower, and advises how to avoid data loss", async () => {
     const runtime = new FakeRuntime(source.servers.map(({ name }) => name));
     const logs = [{ name: "log.1", bytes: 100 }];
-    const servers = facts().servers.map(({ server, seen }) => {
-      const log = server.name === "zk-old3" ? logOf(1n, 2n, 3n) : logOf(1n, 3n);
+    const servers = buildFacts().servers.map(({ server, seen }) => {
+      const log = server.name === "zk-old3" ? encodeLog(1n, 2n, 3n) : encodeLog(1n, 3n);
       runtime.host(server.name).on(listFilesScript, () => ({ snapshots: [], logs }));
       Object.assign(runtime.host(server.name), {
         readStream: async () => Readable.from([log]),
       });
       return { server, seen: { ...seen!, logs } };
     });
-    const choice = await chooseAnyhow(source.on(runtime), { ...facts({ servers }), acceptDataLoss: false });
+    const choice = await chooseRollbackDonor(source.withHosts(runtime), { ...buildFacts({ servers }), acceptDataLoss: false });
     expect(choice.chosen?.donor).toBe("zk-old3");
-    expect(said(choice.problems)).toEqual([
+    expect(formatProblems(choice.problems)).toEqual([
       expect.stringMatching(/^zk-old1: .*log\.1: 0x3 directly after 0x1 .*Restart ZooKeeper on zk-old2/),
       expect.stringMatching(/^zk-old2: .*log\.1: 0x3 directly after 0x1 .*Restart ZooKeeper on zk-old2/),
       expect.stringMatching(/^zk-old1, zk-old2: found 1 usable disk of 3 \(zk-old3, /),
@@ -107,11 +107,11 @@ describe("the rollback", () => {
 
   test("reports the reason for every server if no disk is usable", async () => {
     const silent = { answer: { kind: "unanswered" } as never };
-    const servers = [serving(source, "zk-old1", "follower", silent), ...gone.slice(1)];
+    const servers = [buildServingFacts(source, "zk-old1", "follower", silent), ...gone.slice(1)];
     const runtime = new FakeRuntime(["zk-old1"]);
-    const choice = await chooseAnyhow(source.on(runtime), { servers, acceptDataLoss: true });
+    const choice = await chooseRollbackDonor(source.withHosts(runtime), { servers, acceptDataLoss: true });
     expect(choice.chosen).toBeUndefined();
-    expect(said(choice.problems)).toEqual([
+    expect(formatProblems(choice.problems)).toEqual([
       expect.stringMatching(/^zk-old1: found no snapshot and no log; /),
       expect.stringMatching(/^zk-old2: found that it cannot be asked over SSH: no route/),
       expect.stringMatching(/^zk-old3: found that it cannot be asked over SSH: no route/),
@@ -120,15 +120,15 @@ describe("the rollback", () => {
 });
 
 test("reports directories that differ from the running server's, ignoring a trailing slash", () => {
-  const at = (config: Record<string, string>) => ({
-    servers: [serving(source, "zk-old1", "leader", { config: configOf(config) })],
+  const buildFactsWithConfig = (config: Record<string, string>) => ({
+    servers: [buildServingFacts(source, "zk-old1", "leader", { config: buildRunningConfig(config) })],
   });
-  expect(checkFolders(at({ dataDir: "/data" }), { dataDir: "/data/", dataLogDir: "/data" })).toEqual([]);
-  expect(said(checkFolders(at({ dataDir: "/data", dataLogDir: "/var/lib/zookeeper" }), source))).toEqual([
+  expect(checkDataDirArguments(buildFactsWithConfig({ dataDir: "/data" }), { dataDir: "/data/", dataLogDir: "/data" })).toEqual([]);
+  expect(formatProblems(checkDataDirArguments(buildFactsWithConfig({ dataDir: "/data", dataLogDir: "/var/lib/zookeeper" }), source))).toEqual([
     expect.stringMatching(/^zk-old1:zoo\.cfg: found dataDir=\/data; expected dataDir=\/var\/lib\/zookeeper/),
   ]);
-  expect(said(checkFolders(at({ dataDir: "/data" }), source))).toHaveLength(2);
-  expect(checkFolders(facts(), source)).toEqual([]);
+  expect(formatProblems(checkDataDirArguments(buildFactsWithConfig({ dataDir: "/data" }), source))).toHaveLength(2);
+  expect(checkDataDirArguments(buildFacts(), source)).toEqual([]);
 });
 
 test.each<[string[], string[], number, string[]]>([
@@ -141,12 +141,12 @@ test.each<[string[], string[], number, string[]]>([
   "a leader with the snapshots %j, the logs %j and %d znodes has the problems %j",
   (snapshots, logs, nodeCount, codes) => {
     const toFiles = (names: string[]) => names.map((name) => ({ name, bytes: 1 }));
-    const leader = serving(source, "zk-old2", "leader", {
+    const leader = buildServingFacts(source, "zk-old2", "leader", {
       answer: { kind: "serving", mode: "leader", version: "3.4.14", zxid: 0x200000005n, nodeCount },
       snapshots: toFiles(snapshots),
       logs: toFiles(logs),
     });
-    const problems = checkLeaderHasSnapshot(facts({ servers: facts().servers.with(1, leader) }));
+    const problems = checkLeaderHasSnapshot(buildFacts({ servers: buildFacts().servers.with(1, leader) }));
     expect(problems.map(({ code }) => code)).toEqual(codes);
   },
 );

@@ -3,22 +3,22 @@ import { describeSteps } from "../../../../core/engine/plan-text";
 import type { Stage } from "../../../../core/engine/step";
 import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/definition/move";
 import { planMove } from "../../../../core/migration/plan/whole-ensemble";
-import { step } from "../../engine/scene";
-import { ensemble, existing } from "../samples";
+import { fakeStep } from "../../engine/scene";
+import { buildEnsembleArgs, EXISTING_ENSEMBLE } from "../samples";
 import type { Route } from "../../../../core/engine/route";
-import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
-import { namesIn } from "../../../../core/zookeeper/server/ensemble";
+import { toEnsemble } from "../../../../core/zookeeper/server/ensemble-of";
+import { listServerNames } from "../../../../core/zookeeper/server/ensemble";
 
-const source = ensembleOf("source", { ...existing, clientPort: 2181 });
-const target = ensembleOf("target", ensemble());
+const source = toEnsemble("source", { ...EXISTING_ENSEMBLE, clientPort: 2181 });
+const target = toEnsemble("target", buildEnsembleArgs());
 const pause: Stage = {
   phase: "fence",
-  steps: [step("pause", { host: "ops", description: "pause writers" })],
+  steps: [fakeStep("pause", { host: "ops", description: "pause writers" })],
 };
 
 const FORWARD: Route = { to: "target", strategy: "snapshot", fromKeepsServing: false, toServesOthers: false };
 
-function plan(args: Partial<MoveArgs> = {}, facts: Partial<MoveFacts> = {}) {
+function buildPlan(args: Partial<MoveArgs> = {}, facts: Partial<MoveFacts> = {}) {
   return planMove(
     {
       route: FORWARD,
@@ -30,43 +30,43 @@ function plan(args: Partial<MoveArgs> = {}, facts: Partial<MoveFacts> = {}) {
     },
     {
       donor: "zk-old2",
-      donorIs: "leader",
+      donorDescription: "leader",
       donorLeads: true,
-      compactOn: "zk-new1",
-      reachableFrom: namesIn(source),
-      reachableTo: namesIn(target),
+      compactionHost: "zk-new1",
+      reachableFrom: listServerNames(source),
+      reachableTo: listServerNames(target),
       ...facts,
     },
   );
 }
 
-const back = () =>
-  plan(
+const buildRollbackPlan = () =>
+  buildPlan(
     { route: { ...FORWARD, to: "source" }, from: target, to: source },
     {
       donor: "zk-new1",
-      donorIs: "last zxid 0x200000007",
+      donorDescription: "last zxid 0x200000007",
       donorLeads: false,
-      compactOn: "zk-new1",
+      compactionHost: "zk-new1",
       reachableFrom: ["zk-new1"],
-      reachableTo: namesIn(source),
+      reachableTo: listServerNames(source),
     },
   );
 
-const lines = (steps: readonly string[]) => steps.map((line) => line.replace(/ {2,}/g, "  "));
+const collapseSpaces = (steps: readonly string[]) => steps.map((line) => line.replace(/ {2,}/g, "  "));
 
 test("a snapshot migration stages the files, fences the source with the leader last, copies the tail, starts the target and verifies it", () => {
-  expect(lines(describeSteps(plan()))).toMatchSnapshot();
+  expect(collapseSpaces(describeSteps(buildPlan()))).toMatchSnapshot();
 });
 
 test("a live migration replicates to a closed target before the fence, and leaves only the last transactions for the pause", () => {
   expect(
-    lines(describeSteps(plan({ route: { ...FORWARD, strategy: "live" }, consumersAt: ["10.0.0.9"] }))),
+    collapseSpaces(describeSteps(buildPlan({ route: { ...FORWARD, strategy: "live" }, consumerAddresses: ["10.0.0.9"] }))),
   ).toMatchSnapshot();
 });
 
 test("a rollback has the same steps with the sides swapped, and tries unreachable hosts only after the pause", () => {
-  expect(lines(describeSteps(back()))).toMatchSnapshot();
+  expect(collapseSpaces(describeSteps(buildRollbackPlan()))).toMatchSnapshot();
 });
 
 test.each([
@@ -74,17 +74,17 @@ test.each([
   ["3.4.5", source.servers.slice(0, 1), ["zk.awaitQuorum", "zk.verifyTree"]],
   ["3.4.6", source.servers, ["zk.awaitQuorum", "zk.verifyTree"]],
 ])("a rollback to %s checks session ids only if they can collide (%#)", (version, servers, kinds) => {
-  const { stages } = plan(
+  const { stages } = buildPlan(
     { route: { ...FORWARD, to: "source" }, from: target, to: source.with({ version }) },
-    { donor: "zk-new1", reachableFrom: namesIn(target), reachableTo: namesIn({ servers }) },
+    { donor: "zk-new1", reachableFrom: listServerNames(target), reachableTo: listServerNames({ servers }) },
   );
   const afterStart = stages.filter(({ phase }) => phase === "start").slice(1);
   expect(afterStart.flatMap(({ steps }) => steps.map(({ kind }) => kind))).toEqual(kinds);
 });
 
 test.each([
-  ["forward", plan()],
-  ["back", back()],
+  ["forward", buildPlan()],
+  ["back", buildRollbackPlan()],
 ])(
   "%s: stops no server before staging, and starts no server before the data is distributed",
   (_, movePlan) => {
@@ -107,7 +107,7 @@ test.each([
 );
 
 test("keeps fenced servers stopped, and undoes a fence by a start and a backup by a restore", () => {
-  const steps = plan().stages.flatMap((stage) => stage.steps);
+  const steps = buildPlan().stages.flatMap((stage) => stage.steps);
   for (const { name } of source.servers) {
     expect(steps.find(({ id }) => id === `stop ${name}`)).toMatchObject({ undo: "start", lasting: true });
   }
@@ -118,19 +118,19 @@ test("keeps fenced servers stopped, and undoes a fence by a start and a backup b
 });
 
 test("checks that a donor chosen as leader still leads from just before the fence until it is stopped", () => {
-  const stages = (movePlan: ReturnType<typeof plan>) =>
+  const stages = (movePlan: ReturnType<typeof buildPlan>) =>
     movePlan.stages.map(({ steps }) => steps.map(({ id }) => id));
-  const forward = stages(plan());
+  const forward = stages(buildPlan());
   const index = forward.findIndex((ids) => ids.includes("zk-old2 still leads"));
   expect(forward.slice(index, index + 3)).toEqual([
     ["zk-old2 still leads", "data guard"],
     ["stop zk-old1", "stop zk-old3"],
     ["stop zk-old2"],
   ]);
-  const step = plan().stages[index]!.steps[0]!;
+  const step = buildPlan().stages[index]!.steps[0]!;
   expect(step).toMatchObject({ host: "zk-old2", kind: "zk.checkLeader", holdsUntil: "stop zk-old2" });
   expect(step.params["servers"]).toHaveLength(3);
-  for (const other of [back(), plan({ route: { ...FORWARD, fromKeepsServing: true } })]) {
+  for (const other of [buildRollbackPlan(), buildPlan({ route: { ...FORWARD, fromKeepsServing: true } })]) {
     expect(
       stages(other)
         .flat()
@@ -140,26 +140,26 @@ test("checks that a donor chosen as leader still leads from just before the fenc
 });
 
 test("tells the tail step which steps recorded the last zxid, with or without stopping the servers", () => {
-  const find = (movePlan: ReturnType<typeof plan>, id: string) =>
+  const findStep = (movePlan: ReturnType<typeof buildPlan>, id: string) =>
     movePlan.stages.flatMap((stage) => stage.steps).find((candidate) => candidate.id === id)!;
-  expect(find(plan(), "tail").params["fencedBy"]).toEqual(["stop zk-old1", "stop zk-old2", "stop zk-old3"]);
-  const quiet = plan({ route: { ...FORWARD, fromKeepsServing: true } });
+  expect(findStep(buildPlan(), "tail").params["fencedBy"]).toEqual(["stop zk-old1", "stop zk-old2", "stop zk-old3"]);
+  const quiet = buildPlan({ route: { ...FORWARD, fromKeepsServing: true } });
   const waiting = quiet.stages
     .flatMap(({ steps }) => steps)
     .filter(({ kind }) => kind === "zk.awaitNoWrites");
   expect(waiting.map(({ host }) => host)).toEqual(["zk-old2"]);
-  expect(find(quiet, "tail").params["fencedBy"]).toEqual([waiting[0]!.id]);
+  expect(findStep(quiet, "tail").params["fencedBy"]).toEqual([waiting[0]!.id]);
   expect(quiet.stages.flatMap(({ steps }) => steps).some(({ id }) => id === "stop zk-old1")).toBe(false);
 });
 
 test("compacts with a buffer that fits the largest znode of either side", () => {
-  const huge = plan({ from: source.with({ juteMaxBuffer: 128 << 20 }) });
+  const huge = buildPlan({ from: source.with({ juteMaxBuffer: 128 << 20 }) });
   const compact = huge.stages.flatMap(({ steps }) => steps).find(({ id }) => id === "compact");
   expect(compact?.params["juteMaxBuffer"]).toBe(128 << 20);
 });
 
 test("builds plans that are plain JSON, so that the journal can store them", () => {
-  expect(JSON.parse(JSON.stringify(plan()))).toEqual(JSON.parse(JSON.stringify(plan())));
-  const undefinedGone = JSON.parse(JSON.stringify(plan())) as unknown;
-  expect(plan()).toEqual(undefinedGone);
+  expect(JSON.parse(JSON.stringify(buildPlan()))).toEqual(JSON.parse(JSON.stringify(buildPlan())));
+  const undefinedGone = JSON.parse(JSON.stringify(buildPlan())) as unknown;
+  expect(buildPlan()).toEqual(undefinedGone);
 });

@@ -1,28 +1,28 @@
 /** Tests the check that the donor is still the leader, and that a refusal lists each server's answer. */
 import { Refusal } from "../../../../core/engine/errors";
-import { stillLeads } from "../../../../core/zookeeper/steps/fence/still-leads";
-import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
-import { answering, type State } from "../answering";
+import { checkLeader } from "../../../../core/zookeeper/steps/fence/still-leads";
+import { createTestContext, fakeEnsemble, FakeRuntime } from "../../runtime";
+import { createFakeServerSocket, type FakeServerState } from "../answering";
 
 // Waiting is disabled, so the first observation decides.
 jest.mock("../../../../core/engine/wait", () => ({ waitFor: (observe: () => unknown) => observe() }));
 
 const NAMES = ["zk1", "zk2", "zk3"];
 const source = fakeEnsemble("source", NAMES);
-const step = stillLeads.step(
+const step = checkLeader.step(
   { server: source.server("zk2") },
   { id: "zk2 still leads", params: { servers: NAMES, observers: [] } },
 );
 
-function ensemble(...states: readonly State[]) {
-  const runtime = new FakeRuntime(NAMES).having({ ensemble: () => source });
-  states.forEach((state, at) => (runtime.host(NAMES[at]!).dial = async () => answering(state)));
-  return contextOf(step, runtime);
+function buildContext(...states: readonly FakeServerState[]) {
+  const runtime = new FakeRuntime(NAMES).withArguments({ ensemble: () => source });
+  states.forEach((state, index) => (runtime.host(NAMES[index]!).dial = async () => createFakeServerSocket(state)));
+  return createTestContext(step, runtime);
 }
 
-const leads = stillLeads.handler;
+const handler = checkLeader.handler;
 
-test.each<[string, State[]]>([
+test.each<[string, FakeServerState[]]>([
   ["the donor leads", ["follower", "leader", "follower"]],
   ["the donor leads, and a follower is down", ["stopped", "leader", "follower"]],
   ["all servers were stopped before the run started over", ["stopped", "stopped", "stopped"]],
@@ -30,12 +30,12 @@ test.each<[string, State[]]>([
   ["the followers were stopped, and the donor has not noticed", ["stopped", "leader", "stopped"]],
   ["only a rebooted server is running, without a quorum", ["stopped", "stopped", "no quorum"]],
 ])("%s: passed", async (_, states) => {
-  const context = ensemble(...states);
-  expect(await leads.observe(context)).toMatchObject({ done: true });
-  await expect(leads.apply(context)).resolves.toBeUndefined();
+  const context = buildContext(...states);
+  expect(await handler.observe(context)).toMatchObject({ done: true });
+  await expect(handler.apply(context)).resolves.toBeUndefined();
 });
 
-test.each<[string, State[]]>([
+test.each<[string, FakeServerState[]]>([
   ["another server leads", ["leader", "follower", "follower"]],
   ["another server leads, and the donor is down", ["leader", "stopped", "follower"]],
   ["two servers claim to lead", ["leader", "leader", "follower"]],
@@ -46,13 +46,13 @@ test.each<[string, State[]]>([
     ["no quorum", "leader", "no quorum"],
   ],
 ])("%s: refused", async (_, states) => {
-  const context = ensemble(...states);
-  expect(await leads.observe(context)).toMatchObject({ done: false });
-  await expect(leads.apply(context)).rejects.toThrow(Refusal);
+  const context = buildContext(...states);
+  expect(await handler.observe(context)).toMatchObject({ done: false });
+  await expect(handler.apply(context)).rejects.toThrow(Refusal);
 });
 
 test("the refusal lists each server's answer, and says that running the command again plans a new move", async () => {
-  await expect(leads.apply(ensemble("leader", "follower", "unreachable"))).rejects.toThrow(
+  await expect(handler.apply(buildContext("leader", "follower", "unreachable"))).rejects.toThrow(
     "zk2: found zk1 leader 3.4.14, zk2 follower 3.4.14, zk3 is out of reach; expected zk2 in the lead, as when the move was " +
       "planned: its files are taken, and it is stopped last. Run the same command again: it plans the move from the server that leads then.",
   );

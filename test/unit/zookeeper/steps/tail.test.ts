@@ -1,8 +1,8 @@
 /** The tail step on fake hosts: when the donor's log counts as complete, and what a repeated step leaves behind. */
 import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/definition/move";
 import { tail, tailStep } from "../../../../core/zookeeper/steps/tail/tail";
-import { logOf, recorded } from "../protocol/recorded";
-import { LOGS } from "./disk";
+import { encodeLog, readRecordedFile } from "../protocol/recorded";
+import { LOG_DIRECTORY } from "./disk";
 import { buildLog, FACTS, fenceSource, MOVE } from "./fenced-source";
 
 type Source = Awaited<ReturnType<typeof fenceSource>>;
@@ -14,7 +14,7 @@ function runTail(
 ) {
   results.set("compact", { name: "snapshot.2" });
   const path = "/data/.pulumi-zookeeper-staging/data/version-2/snapshot.2";
-  runtime.host("new1").files.set(path, recorded("3.5.9", "snapshot.0"));
+  runtime.host("new1").files.set(path, readRecordedFile("3.5.9", "snapshot.0"));
   return tail.handler.apply(toContext(tailStep({ ...MOVE, ...move }, { ...FACTS, ...facts })));
 }
 
@@ -42,7 +42,7 @@ describe.each<[string, (source: Source, name: string) => void]>([
   ["has lost its files", ({ runtime }, name) => runtime.host(name).files.clear()],
   [
     "has a corrupt log",
-    ({ runtime }, name) => runtime.host(name).files.set(`${LOGS}/log.1`, buildLog(8).fill(1, 300, 310)),
+    ({ runtime }, name) => runtime.host(name).files.set(`${LOG_DIRECTORY}/log.1`, buildLog(8).fill(1, 300, 310)),
   ],
   ["was not stopped", ({ results }, name) => results.delete(`stop ${name}`)],
 ])("a follower that %s", (_, damage) => {
@@ -90,12 +90,12 @@ describe("without a leader, in a rollback", () => {
 });
 
 test.each<[string, Record<string, Buffer>]>([
-  ["an empty log follows the last one", { "log.1": buildLog(8), "log.9": logOf() }],
+  ["an empty log follows the last one", { "log.1": buildLog(8), "log.9": encodeLog() }],
   ["its last record is torn", { "log.1": buildLog(9).subarray(0, -5) }],
 ])("finds the end of a follower's log if %s", async (_, files) => {
   const source = await fenceWithLogs(5, 5, 5);
   for (const [name, bytes] of Object.entries(files))
-    source.runtime.host("old2").files.set(`${LOGS}/${name}`, bytes);
+    source.runtime.host("old2").files.set(`${LOG_DIRECTORY}/${name}`, bytes);
   await expect(runTail(source)).rejects.toThrow("old2 logged up to 0x8;");
 });
 

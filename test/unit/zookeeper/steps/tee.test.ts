@@ -4,11 +4,11 @@ import { tee } from "../../../../core/zookeeper/server/data/tee";
 
 const CHUNK = 1 << 20;
 
-async function* chunks(count: number): AsyncGenerator<Buffer> {
-  for (let at = 0; at < count; at++) yield Buffer.alloc(CHUNK, at);
+async function* generateChunks(count: number): AsyncGenerator<Buffer> {
+  for (let index = 0; index < count; index++) yield Buffer.alloc(CHUNK, index);
 }
 
-function counter(): { bytes: number; read(bytes: AsyncIterable<Buffer>): Promise<void> } {
+function createByteCounter(): { bytes: number; read(bytes: AsyncIterable<Buffer>): Promise<void> } {
   const counted = {
     bytes: 0,
     async read(bytes: AsyncIterable<Buffer>) {
@@ -20,26 +20,26 @@ function counter(): { bytes: number; read(bytes: AsyncIterable<Buffer>): Promise
 
 test("gives every reader the whole stream without leaking listeners", async () => {
   const warned = once(process, "warning");
-  const [one, two] = [counter(), counter()];
-  await tee(chunks(40), [one.read, two.read]);
-  expect([one.bytes, two.bytes]).toEqual([40 * CHUNK, 40 * CHUNK]);
+  const [firstReader, secondReader] = [createByteCounter(), createByteCounter()];
+  await tee(generateChunks(40), [firstReader.read, secondReader.read]);
+  expect([firstReader.bytes, secondReader.bytes]).toEqual([40 * CHUNK, 40 * CHUNK]);
   // Warnings are emitted on the next tick.
   const nothing = new Promise((resolve) => setImmediate(() => resolve("no warning")));
   expect(await Promise.race([warned, nothing])).toBe("no warning");
 });
 
 test("keeps feeding the other readers after one stops early", async () => {
-  const all = counter();
-  const first = async (bytes: AsyncIterable<Buffer>) => {
+  const all = createByteCounter();
+  const readFirstChunk = async (bytes: AsyncIterable<Buffer>) => {
     for await (const _ of bytes) return;
   };
-  await tee(chunks(8), [first, all.read]);
+  await tee(generateChunks(8), [readFirstChunk, all.read]);
   expect(all.bytes).toBe(8 * CHUNK);
 });
 
 test("ends all readers with the error of a reader that fails", async () => {
-  const failing = async (bytes: AsyncIterable<Buffer>) => {
+  const failOnFirstChunk = async (bytes: AsyncIterable<Buffer>) => {
     for await (const _ of bytes) throw new Error("not a snapshot");
   };
-  await expect(tee(chunks(8), [counter().read, failing])).rejects.toThrow("not a snapshot");
+  await expect(tee(generateChunks(8), [createByteCounter().read, failOnFirstChunk])).rejects.toThrow("not a snapshot");
 });

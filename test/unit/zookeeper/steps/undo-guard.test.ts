@@ -2,18 +2,18 @@
 import { MigrationError } from "../../../../core/engine/errors";
 import { stopScript } from "../../../../core/zookeeper/server/stop-server";
 import { undoGuard } from "../../../../core/zookeeper/steps/undo/undo-guard";
-import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
-import { logOf } from "../protocol/recorded";
-import { Disk } from "./disk";
+import { createTestContext, fakeEnsemble, FakeRuntime } from "../../runtime";
+import { encodeLog } from "../protocol/recorded";
+import { FakeDiskHost } from "./disk";
 
 const NAMES = ["zk1", "zk2", "zk3"];
 
 /** Undoes the guard on three servers whose logs have no write of a client. */
-function undoWith({ unstoppable = [] as string[], corrupt = [] as string[] }) {
-  const runtime = new FakeRuntime([]).having({ ensemble: (side) => fakeEnsemble(side, NAMES) });
+function undoGuardStepWith({ unstoppable = [] as string[], corrupt = [] as string[] }) {
+  const runtime = new FakeRuntime([]).withArguments({ ensemble: (side) => fakeEnsemble(side, NAMES) });
   for (const name of NAMES) {
-    const host = new Disk(name, {
-      "log.1": corrupt.includes(name) ? Buffer.alloc(20, 1) : logOf(1n, 2n, 3n),
+    const host = new FakeDiskHost(name, {
+      "log.1": corrupt.includes(name) ? Buffer.alloc(20, 1) : encodeLog(1n, 2n, 3n),
     });
     host.on(stopScript, () => {
       if (!unstoppable.includes(name)) return undefined;
@@ -26,17 +26,17 @@ function undoWith({ unstoppable = [] as string[], corrupt = [] as string[] }) {
     { params: { servers: NAMES, observers: [] } },
   );
   const afterTail = { has: (id: string) => id === "tail", result: () => ({ lastZxid: "2", zxid: "2" }) };
-  return undoGuard.handler.undo!({ ...contextOf(step, runtime), ...afterTail });
+  return undoGuard.handler.undo!({ ...createTestContext(step, runtime), ...afterTail });
 }
 
 test("proceeds if the servers that are still running are fewer than a quorum", async () => {
-  await expect(undoWith({ unstoppable: ["zk1"] })).resolves.toBeUndefined();
+  await expect(undoGuardStepWith({ unstoppable: ["zk1"] })).resolves.toBeUndefined();
 });
 
 test("refuses if a quorum may still run, although no log has a write yet", async () => {
-  await expect(undoWith({ unstoppable: ["zk1", "zk2"] })).rejects.toMatchObject({ code: "writes-unknown" });
+  await expect(undoGuardStepWith({ unstoppable: ["zk1", "zk2"] })).rejects.toMatchObject({ code: "writes-unknown" });
 });
 
 test("refuses if the logs of a quorum cannot be read", async () => {
-  await expect(undoWith({ corrupt: ["zk1", "zk2"] })).rejects.toMatchObject({ code: "writes-unknown" });
+  await expect(undoGuardStepWith({ corrupt: ["zk1", "zk2"] })).rejects.toMatchObject({ code: "writes-unknown" });
 });

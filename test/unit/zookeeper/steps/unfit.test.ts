@@ -1,13 +1,13 @@
 /** Tests which data a destination of a given version could not load, or would delete at start. */
 import { describeSnapshot } from "../../../../core/zookeeper/protocol/files/refit-snapshot";
-import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
-import { checkUnfit, limitsOf } from "../../../../core/zookeeper/steps/seed/unfit";
-import { plain } from "../protocol/recorded";
-import { existing } from "../samples";
+import { toEnsemble } from "../../../../core/zookeeper/server/ensemble-of";
+import { checkTreeLoadable, getServerLimits } from "../../../../core/zookeeper/steps/seed/unfit";
+import { streamRecordedSnapshot } from "../protocol/recorded";
+import { EXISTING_ENSEMBLE } from "../samples";
 import { parseExisting } from "../../inputs";
 
-const limitsIn = (version: string | undefined) =>
-  limitsOf(ensembleOf("source", parseExisting(existing)).with({ version, extendedTypes: true }), false);
+const getLimitsForVersion = (version: string | undefined) =>
+  getServerLimits(toEnsemble("source", parseExisting(EXISTING_ENSEMBLE)).with({ version, extendedTypes: true }), false);
 
 test.each([
   ["3.4.14", ["2 container znodes to load, for example /app/container, /app/container2"]],
@@ -17,8 +17,8 @@ test.each([
 ])(
   "checks whether containers can be rolled back to an existing ensemble of version %s",
   async (version, found) => {
-    const { summary } = await describeSnapshot("s", plain("3.9.3-gz", "snapshot.2e.gz"));
-    const problems = checkUnfit("zk-old1", limitsIn(version), summary);
+    const { summary } = await describeSnapshot("s", streamRecordedSnapshot("3.9.3-gz", "snapshot.2e.gz"));
+    const problems = checkTreeLoadable("zk-old1", getLimitsForVersion(version), summary);
     expect(problems.map((problem) => problem.found)).toEqual(found);
   },
 );

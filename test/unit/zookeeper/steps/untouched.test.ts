@@ -2,19 +2,19 @@
 import type { Run } from "../../../../core/engine/journal";
 import { parseSrvr } from "../../../../core/zookeeper/protocol/four-letter-words";
 import { cutover } from "../../../../core/zookeeper/steps/cutover/cutover";
-import { touchedSince } from "../../../../core/migration/state/untouched";
+import { detectUseSinceMove } from "../../../../core/migration/state/untouched";
 import { SRVR_3_4_14 } from "../../host/fourlw-recorded";
 import { fakeEnsemble, FakeRuntime } from "../../runtime";
-import { answering } from "../answering";
+import { createFakeServerSocket } from "../answering";
 
 const runtime = new FakeRuntime(["zk-new1"]);
-runtime.host("zk-new1").dial = async () => answering("leader");
-const target = fakeEnsemble("target", ["zk-new1"]).on(runtime);
+runtime.host("zk-new1").dial = async () => createFakeServerSocket("leader");
+const target = fakeEnsemble("target", ["zk-new1"]).withHosts(runtime);
 const now = parseSrvr(SRVR_3_4_14).zxid ?? 0n;
 
 /** Builds the run of a live move. `zxid` is the target's last zxid after the cutover. */
-function followedTo(zxid: bigint): Run {
-  const params = { donor: "zk-old1", knowsContainers: true, fencedBy: [] };
+function buildLiveRun(zxid: bigint): Run {
+  const params = { donor: "zk-old1", supportsContainers: true, fencedBy: [] };
   const step = cutover.step({ from: fakeEnsemble("source", ["zk-old1"]), to: target }, { params });
   const plan: Run["plan"] = {
     title: "",
@@ -39,6 +39,6 @@ function followedTo(zxid: bigint): Run {
 }
 
 test("the target of a live move counts as used once a client has written to it after the cutover", async () => {
-  expect(await touchedSince(followedTo(now), target)).toBe("untouched");
-  expect(await touchedSince(followedTo(now - 1n), target)).toBe("touched");
+  expect(await detectUseSinceMove(buildLiveRun(now), target)).toBe("untouched");
+  expect(await detectUseSinceMove(buildLiveRun(now - 1n), target)).toBe("touched");
 });

@@ -1,18 +1,18 @@
 /** The frontier visits every znode once, parents first, and holds only a small part of the tree at a time. */
-import { Frontier, type Directory, type Group, type Visitor } from "../../../../core/zookeeper/tree/frontier";
+import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "../../../../core/zookeeper/tree/frontier";
 
 interface Sized extends Directory {
   readonly depth: number;
 }
 
 /** Walks a tree of `depth` levels in which each directory has `fan` children. */
-async function walk(fan: number, depth: number, batch: number, workers: number) {
+async function walkUniformTree(fan: number, depth: number, batch: number, workers: number) {
   const frontier = new Frontier<Sized>({ batch, workers });
   const seen = new Set<string>([""]);
   let waiting = 0;
-  let most = 0;
-  const visitor: Visitor<Sized> = {
-    visit: async (groups: readonly Group<Sized>[]) => {
+  let maxWaiting = 0;
+  const visitor: TreeVisitor<Sized> = {
+    visit: async (groups: readonly ChildGroup<Sized>[]) => {
       await Promise.resolve();
       for (const { directory, names } of groups) {
         for (const name of names) {
@@ -33,13 +33,13 @@ async function walk(fan: number, depth: number, batch: number, workers: number) 
           Array.from({ length: fan }, (_, index) => String(index)),
         );
         waiting += fan;
-        most = Math.max(most, waiting);
+        maxWaiting = Math.max(maxWaiting, waiting);
       }
     },
   };
   frontier.addDirectory({ path: "", size: fan, depth: 0 });
   await frontier.walk(visitor);
-  return { visited: seen.size - 1, most };
+  return { visited: seen.size - 1, most: maxWaiting };
 }
 
 test.each([
@@ -53,21 +53,21 @@ test.each([
   async (fan, depth, batch, workers) => {
     let expected = 0;
     for (let level = 1; level <= depth; level++) expected += fan ** level;
-    expect((await walk(fan, depth, batch, workers)).visited).toBe(expected);
+    expect((await walkUniformTree(fan, depth, batch, workers)).visited).toBe(expected);
   },
 );
 
 test("the frontier holds a few directories at a time, not a level of the tree", async () => {
-  const { visited, most } = await walk(20, 4, 50, 4);
+  const { visited, most: maxWaiting } = await walkUniformTree(20, 4, 50, 4);
   expect(visited).toBe(168_420);
-  expect(most).toBeLessThan(1_000);
+  expect(maxWaiting).toBeLessThan(1_000);
 });
 
 test("the first failure ends the walk, after all workers have stopped", async () => {
   const frontier = new Frontier<Directory>({ batch: 1, workers: 3 });
   let running = 0;
   frontier.addChildren({ path: "", size: 9 }, ["a", "b", "c", "d", "e"]);
-  const visit = async ([group]: readonly Group<Directory>[]) => {
+  const visit = async ([group]: readonly ChildGroup<Directory>[]) => {
     running++;
     await Promise.resolve();
     running--;
@@ -80,14 +80,14 @@ test("the first failure ends the walk, after all workers have stopped", async ()
 test("deferred work is done before the walk ends", async () => {
   const frontier = new Frontier<Directory>({ batch: 2, workers: 2 });
   frontier.addChildren({ path: "", size: 3 }, ["a", "b", "c"]);
-  let aside = 0;
+  let deferred = 0;
   const done: number[] = [];
   await frontier.walk({
-    visit: async ([group]) => void (aside += group?.names.length ?? 0),
+    visit: async ([group]) => void (deferred += group?.names.length ?? 0),
     list: async () => {},
     rest: (full) => {
-      if (aside === 0 || full) return undefined;
-      aside--;
+      if (deferred === 0 || full) return undefined;
+      deferred--;
       return Promise.resolve().then(() => void done.push(1));
     },
   });

@@ -1,9 +1,9 @@
 /** A dump is the only copy of what is overwritten, so no later dump replaces it. */
 import { FakeRuntime, type FakeHost } from "../../runtime";
-import { keepDump } from "../../../../core/zookeeper/steps/tree/keep-dump";
+import { saveDump } from "../../../../core/zookeeper/steps/tree/keep-dump";
 
 /** Extends a fake host with file existence checks and streamed writes. */
-function writable(host: FakeHost): FakeHost {
+function addStreamWrites(host: FakeHost): FakeHost {
   return Object.assign(host, {
     run: async ([, , path]: readonly string[]) => ({
       code: host.files.has(String(path)) ? 0 : 1,
@@ -18,17 +18,17 @@ function writable(host: FakeHost): FakeHost {
   });
 }
 
-async function* dumpOf(text: string): AsyncGenerator<Buffer> {
+async function* streamText(text: string): AsyncGenerator<Buffer> {
   yield Buffer.from(text);
 }
 
 test("each dump gets a unique name, which is returned", async () => {
   const runtime = new FakeRuntime(["zk-old1"]);
-  const host = writable(runtime.host("zk-old1"));
+  const host = addStreamWrites(runtime.host("zk-old1"));
   const texts = ["the user's", "left by the first try", "by the second"];
   const kept: string[] = [];
   const file = { host, name: "set-aside-run-1" };
-  for (const text of texts) kept.push((await keepDump(runtime, file, dumpOf(text))).path);
+  for (const text of texts) kept.push((await saveDump(runtime, file, streamText(text))).path);
   expect(kept.map((path) => path.replace(/^.*\//, ""))).toEqual([
     "set-aside-run-1.dump.gz",
     "set-aside-run-1-2.dump.gz",

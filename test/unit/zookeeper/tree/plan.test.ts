@@ -1,14 +1,14 @@
 /** A tree move is planned without the servers that are not serving. */
-import { moveTo } from "../../../../core/engine/operation";
-import { stepsOf } from "../../../../core/engine/step";
-import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
+import { createMoveOperation } from "../../../../core/engine/operation";
+import { listSteps } from "../../../../core/engine/step";
+import { toEnsemble } from "../../../../core/zookeeper/server/ensemble-of";
 import { planTreeMove } from "../../../../core/migration/plan/tree";
-import { ensemble, existing } from "../samples";
+import { buildEnsembleArgs, EXISTING_ENSEMBLE } from "../samples";
 
-const from = ensembleOf("source", { ...existing, clientPort: 2181 });
-const to = ensembleOf("target", ensemble());
+const from = toEnsemble("source", { ...EXISTING_ENSEMBLE, clientPort: 2181 });
+const to = toEnsemble("target", buildEnsembleArgs());
 const move = {
-  operation: moveTo("target"),
+  operation: createMoveOperation("target"),
   from,
   to,
   excluded: [],
@@ -21,10 +21,10 @@ test("servers that do not serve are left out of the steps, and are named in the 
   expect(plan.title).toBe(
     "copy /pegasus/lab from zk-old2, zk-old3 to zk-new2, zk-new3, without zk-old1, zk-new1, not serving",
   );
-  const told = JSON.stringify(stepsOf(plan));
-  expect(told).toContain("zk-old2");
-  expect(told).toContain("zk-new2");
-  expect(told).not.toMatch(/zk-(old|new)1/);
+  const serializedSteps = JSON.stringify(listSteps(plan));
+  expect(serializedSteps).toContain("zk-old2");
+  expect(serializedSteps).toContain("zk-new2");
+  expect(serializedSteps).not.toMatch(/zk-(old|new)1/);
 });
 
 test("if nothing is copied, no server of the old ensemble has to be serving", () => {
@@ -35,7 +35,7 @@ test("if nothing is copied, no server of the old ensemble has to be serving", ()
 });
 
 test("the plan ends with the copy, followed by its verification", () => {
-  const steps = stepsOf(planTreeMove({ ...move, roots: ["/pegasus/lab"] }));
+  const steps = listSteps(planTreeMove({ ...move, roots: ["/pegasus/lab"] }));
   const kinds = steps.map(({ kind }) => kind);
   expect(kinds.slice(kinds.indexOf("tree.copy"))).toEqual(["tree.copy", "tree.verifyCopy"]);
 });

@@ -1,8 +1,8 @@
 /** Tests reading znodes from old servers that do not support multiRead. */
 import { Code } from "../../../../core/zookeeper/protocol/client";
-import { serverAt } from "../../../../core/zookeeper/protocol/client/connect";
+import { createConnector } from "../../../../core/zookeeper/protocol/client/connect";
 import { OpCode } from "../../../../core/zookeeper/protocol/client/records";
-import { namespaceOn } from "../../../../core/zookeeper/tree/namespace";
+import { createNamespace } from "../../../../core/zookeeper/tree/namespace";
 import { TreeReader } from "../../../../core/zookeeper/tree/read";
 import { FakeServer } from "../../host/fake-server";
 
@@ -25,12 +25,12 @@ class OldServer extends FakeServer {
 test("servers that do not answer a bulk read are asked for each znode", async () => {
   const dial = async () => new OldServer();
   const reader = await TreeReader.open(
-    namespaceOn({
+    createNamespace({
       name: "zk-old",
-      servers: [serverAt({ host: { name: "zk-old1", address: "10.0.0.11", dial }, port: 2181 })],
+      servers: [createConnector({ host: { name: "zk-old1", address: "10.0.0.11", dial }, port: 2181 })],
     }),
     1,
   );
-  expect(await reader.contents(["/a", "/b"])).toEqual([Buffer.from("data"), Buffer.from("data")]);
+  expect(await reader.readData(["/a", "/b"])).toEqual([Buffer.from("data"), Buffer.from("data")]);
   await reader.close();
 });
