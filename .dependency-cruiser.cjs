@@ -111,7 +111,7 @@ module.exports = {
         pathNot: "^core/(migration|host/ssh)/",
       },
       // The exceptions validate connection settings without connecting, or fetch a host's key without logging in.
-      to: { path: "^core/host/ssh/", pathNot: "/(login|ways-in|host-key|shown-key)\\.ts$" },
+      to: { path: "^core/host/ssh/", pathNot: "/(login|auth-methods|host-key|fetch-host-key)\\.ts$" },
     },
     {
       name: "products-see-only-the-host-interface",
@@ -125,10 +125,10 @@ module.exports = {
       severity: "error",
       from: {
         path: "^core/",
-        pathNot: "^core/zookeeper/(protocol/|server/(remote-server|ask-server|stopped)\\.ts$)",
+        pathNot: "^core/zookeeper/(protocol/|server/(remote-server|query-server|stopped)\\.ts$)",
       },
       to: {
-        path: "^core/zookeeper/(server/ask-server|protocol/four-letter-words/ask|protocol/client/(connect|session))\\.ts$",
+        path: "^core/zookeeper/(server/query-server|protocol/four-letter-words/ask|protocol/client/(connect|session))\\.ts$",
       },
     },
     {

@@ -45,7 +45,9 @@ function exportStack(stack: string | undefined): string {
  * @param state as `pulumi stack export --show-secrets` prints it
  */
 export function findMigrationInputs(state: string): Readonly<Record<string, unknown>> {
-  const { deployment } = JSON.parse(state, reviveSecret) as { deployment: { resources?: readonly Resource[] } };
+  const { deployment } = JSON.parse(state, reviveSecret) as {
+    deployment: { resources?: readonly Resource[] };
+  };
   const found = (deployment.resources ?? []).filter(({ type }) => type.endsWith(":ZkDataMigration"));
   const [migration] = found;
   if (migration?.inputs && found.length === 1) return migration.inputs;

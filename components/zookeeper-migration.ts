@@ -108,7 +108,10 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
    * Depends on the repointings, because until they finish, clients legitimately use the source and must not raise an
    * alert.
    */
-  private createMonitoring(name: string, monitoringArgs: Omit<ZooKeeperMonitoringArgs, "migration">): ZooKeeperMonitoring {
+  private createMonitoring(
+    name: string,
+    monitoringArgs: Omit<ZooKeeperMonitoringArgs, "migration">,
+  ): ZooKeeperMonitoring {
     return new ZooKeeperMonitoring(
       `${name}-monitoring`,
       { ...monitoringArgs, migration: this.migration },

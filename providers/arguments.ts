@@ -113,7 +113,7 @@ export interface EnsembleInheritFrom {
    */
   readonly hosts: Readonly<Record<string, Host>>;
   /**
-   * The port that clients dial (that of the running servers if it is left out).
+   * The client port (discovered from the running servers by default).
    */
   readonly clientPort?: number;
 }
@@ -136,7 +136,7 @@ export interface SecretFile {
    */
   readonly base64?: string;
   /**
-   * The short names of the hosts that get it (all if it is left out).
+   * The short names of the hosts that get it (all by default).
    */
   readonly hosts?: (string)[];
 }
@@ -161,7 +161,7 @@ export interface EnsembleJvm {
    */
   readonly initialHeap?: string;
   /**
-   * The most heap that the JVM may take.
+   * The maximum heap size of the JVM.
    * @default "5120m"
    */
   readonly maxHeap?: string;
@@ -200,7 +200,7 @@ export interface Ensemble {
    */
   readonly version?: string;
   /**
-   * The id of each server by its short name (1, 2, 3 in the order of the names if it is left out).
+   * The id of each server by its short name (by default 1, 2, 3 in the order of the names).
    */
   readonly myIds?: Readonly<Record<string, number>>;
   /**
@@ -208,12 +208,12 @@ export interface Ensemble {
    */
   readonly distribution: EnsembleDistribution;
   /**
-   * The port that clients dial.
+   * The port that clients connect to.
    * @default 2181
    */
   readonly clientPort?: number;
   /**
-   * The port that followers dial at the leader.
+   * The port on which followers connect to the leader.
    * @default 3181
    */
   readonly peerPort?: number;
@@ -223,43 +223,43 @@ export interface Ensemble {
    */
   readonly electionPort?: number;
   /**
-   * The folder that the release is unpacked in. Example: `/opt/zookeeper/data`.
+   * The directory into which the release is unpacked. Example: `/opt/zookeeper/data`.
    * @default "/opt/zookeeper"
    */
   readonly installDir?: string;
   /**
-   * The folder of the snapshots. Example: `/opt/zookeeper/data`.
+   * The directory for the snapshots. Example: `/opt/zookeeper/data`.
    * @default "/opt/zookeeper/data"
    */
   readonly dataDir?: string;
   /**
-   * The folder of the transaction logs. Example: `/opt/zookeeper/data`.
+   * The directory for the transaction logs. Example: `/opt/zookeeper/data`.
    * @default "/opt/zookeeper/log"
    */
   readonly dataLogDir?: string;
   /**
-   * The folder of the servers' own logs. Example: `/opt/zookeeper/data`.
+   * The directory for the servers' own logs. Example: `/opt/zookeeper/data`.
    * @default "/alidata1/log/zookeeper"
    */
   readonly logDir?: string;
   /**
-   * The running ensemble whose settings for clients are carried over when this one is installed, or false for none (the source of a ZooKeeperMigration if it is left out). Example: `false`.
+   * The running ensemble whose settings for clients are carried over when this one is installed, or false for none (the source of a ZooKeeperMigration by default). Example: `false`.
    */
   readonly inheritFrom?: false | EnsembleInheritFrom;
   /**
-   * The settings of the old ensemble that the new one shall go without. Example: `[skipACL, -Djute.maxbuffer]`.
+   * The settings of the old ensemble that the new one should not inherit. Example: `[skipACL, -Djute.maxbuffer]`.
    */
   readonly notInherited?: (string)[];
   /**
-   * The length of a tick in milliseconds (inherited if it is left out, or else 2000).
+   * The length of a tick in milliseconds (inherited by default, or else 2000).
    */
   readonly tickTime?: number;
   /**
-   * The ticks that a follower may take to join (inherited if it is left out, or else 10).
+   * The ticks that a follower may take to join (inherited by default, or else 10).
    */
   readonly initLimit?: number;
   /**
-   * The ticks that a follower may lag behind (inherited if it is left out, or else 5).
+   * The ticks that a follower may lag behind (inherited by default, or else 5).
    */
   readonly syncLimit?: number;
   /**
@@ -287,12 +287,12 @@ export interface Ensemble {
    */
   readonly log4j?: EnsembleLog4j;
   /**
-   * The user that runs the servers (made if it does not exist).
+   * The user that runs the servers (created if it does not exist).
    * @default "zookeeper"
    */
   readonly runAs?: string;
   /**
-   * What starts and stops the servers (if it is left out: as installed, or else systemd where all hosts run it).
+   * What starts and stops the servers (by default: as installed, or else systemd where all hosts run it).
    */
   readonly service?: "zkServer" | "systemd";
   /**
@@ -317,23 +317,23 @@ export interface ExistingEnsemble {
    */
   readonly hosts: Readonly<Record<string, Host>>;
   /**
-   * The port that clients dial (that of the running servers if it is left out).
+   * The client port (discovered from the running servers by default).
    */
   readonly clientPort?: number;
   /**
-   * The folder that holds version-2 with the snapshots (that of the running servers if it is left out). Example: `/opt/zookeeper/data`.
+   * The directory that holds version-2 with the snapshots (discovered from the running servers by default). Example: `/opt/zookeeper/data`.
    */
   readonly dataDir?: string;
   /**
-   * The folder that holds version-2 with the transaction logs (that of the running servers if it is left out). Example: `/opt/zookeeper/data`.
+   * The directory that holds version-2 with the transaction logs (discovered from the running servers by default). Example: `/opt/zookeeper/data`.
    */
   readonly dataLogDir?: string;
   /**
-   * The command that starts a server on its own host (that of its unit or container if it is left out). Example: `/opt/zookeeper/bin/zkServer.sh start`.
+   * The command that starts a server on its own host (derived from its unit or container by default). Example: `/opt/zookeeper/bin/zkServer.sh start`.
    */
   readonly start?: string;
   /**
-   * The command that stops a server on its own host (that of its unit or container if it is left out). Example: `/opt/zookeeper/bin/zkServer.sh stop`.
+   * The command that stops a server on its own host (derived from its unit or container by default). Example: `/opt/zookeeper/bin/zkServer.sh stop`.
    */
   readonly stop?: string;
   /**
@@ -388,7 +388,7 @@ export interface ClickHouseQuery {
    */
   readonly insecureSkipVerify?: boolean;
   /**
-   * The user that asks.
+   * The user that runs the queries.
    * @default "default"
    */
   readonly user?: string;
@@ -402,7 +402,7 @@ export interface ClickHouseQuery {
    */
   readonly database?: string;
   /**
-   * The cluster on which the canary tries distributed DDL (if it is left out, it does not).
+   * The cluster on which the canary tests distributed DDL (not tested if it is left out).
    */
   readonly cluster?: string;
 }
@@ -464,7 +464,7 @@ export interface ClickHouse {
    */
   readonly fence?: "readOnly" | "stopped";
   /**
-   * How ClickHouse is asked.
+   * How ClickHouse is queried.
    */
   readonly query?: ClickHouseQuery;
   /**
@@ -539,7 +539,7 @@ export interface Pegasus {
    */
   readonly clusterRoot?: string;
   /**
-   * Whether a recovery goes on without replica servers that do not answer.
+   * Whether a recovery continues without replica servers that do not answer.
    * @default false
    */
   readonly skipBadNodes?: boolean;
@@ -549,7 +549,7 @@ export interface Pegasus {
    */
   readonly skipLostPartitions?: boolean;
   /**
-   * Whether something of the metadata may be lost.
+   * Whether parts of the metadata may be lost.
    * @default false
    */
   readonly acceptLost?: boolean;
@@ -723,11 +723,11 @@ export interface Migration {
    */
   readonly strategy?: "auto" | "live" | "snapshot" | MigrationStrategyTree | MigrationStrategyNone;
   /**
-   * Who uses ZooKeeper, each by a name.
+   * The applications that use ZooKeeper, by name.
    */
   readonly consumers?: Readonly<Record<string, ClickHouse | Pegasus | Kafka | GenericConsumer>> | readonly (ClickHouse | Pegasus | Kafka | GenericConsumer)[];
   /**
-   * Who can no longer write: stopSource stops the old ensemble, consumersOnly leaves it running for others.
+   * How writes are stopped: stopSource stops the old ensemble, consumersOnly leaves it running for others.
    * @default "stopSource"
    */
   readonly fence?: "stopSource" | "consumersOnly";
@@ -742,12 +742,12 @@ export interface Migration {
    */
   readonly cleanUpSource?: boolean;
   /**
-   * Whether a rollback that would lose something may go on.
+   * Whether a rollback may proceed even if it loses data.
    * @default false
    */
   readonly acceptDataLoss?: boolean;
   /**
-   * Whether clients that are no consumers may be cut off.
+   * Whether clients that are not declared as consumers may be disconnected.
    * @default false
    */
   readonly acceptForeignClients?: boolean;
@@ -761,7 +761,7 @@ export interface Migration {
    */
   readonly verify?: Readonly<Record<string, (string | Command)[]>>;
   /**
-   * What follows a repointing that fails: stop there, or roll back to the source.
+   * What to do if repointing a consumer fails: stop, or roll back to the source.
    * @default "stop"
    */
   readonly onFailure?: "stop" | "rollBack";
@@ -770,7 +770,7 @@ export interface Migration {
    */
   readonly onCall?: (MigrationOnCall)[];
   /**
-   * The folder of plan pages and reports on the machine that runs Pulumi.
+   * The directory for plan pages and reports on the machine that runs Pulumi.
    * @default "reports"
    */
   readonly reports?: string;
@@ -916,12 +916,12 @@ export interface Monitoring {
    */
   readonly thresholds?: MonitoringThresholds;
   /**
-   * The folder of the files on the machine that runs Pulumi.
+   * The directory of the files on the machine that runs Pulumi.
    * @default "monitoring"
    */
   readonly files?: string;
   /**
-   * The folder of the files on the Prometheus host. Example: `/opt/zookeeper/data`.
+   * The directory of the files on the Prometheus host. Example: `/opt/zookeeper/data`.
    * @default "/etc/prometheus/zookeeper"
    */
   readonly directory?: string;
@@ -989,12 +989,12 @@ export interface ZooKeeperMonitoring {
    */
   readonly thresholds?: MonitoringThresholds;
   /**
-   * The folder of the files on the machine that runs Pulumi.
+   * The directory of the files on the machine that runs Pulumi.
    * @default "monitoring"
    */
   readonly files?: string;
   /**
-   * The folder of the files on the Prometheus host. Example: `/opt/zookeeper/data`.
+   * The directory of the files on the Prometheus host. Example: `/opt/zookeeper/data`.
    * @default "/etc/prometheus/zookeeper"
    */
   readonly directory?: string;

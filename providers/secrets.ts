@@ -6,7 +6,7 @@
  * config set --secret --path` encrypts it only in the configuration file.)
  */
 import * as pulumi from "@pulumi/pulumi";
-import { getFieldMetadata, isMap, getChildSchema } from "../core/arguments/place";
+import { getFieldMetadata, isMap, getChildSchema } from "../core/arguments/schema-lookup";
 
 /**
  * Returns the value with every part that `schema` declares secret marked as a Pulumi secret, including inside outputs.
@@ -20,6 +20,9 @@ export function markSecrets(schema: unknown, value: unknown): unknown {
     return value.map((element, index) => markSecrets(getChildSchema(schema, value, index), element));
   if (!isMap(value)) return value;
   return Object.fromEntries(
-    Object.entries(value).map(([key, inner]) => [key, markSecrets(getChildSchema(schema, value, key), inner)]),
+    Object.entries(value).map(([key, inner]) => [
+      key,
+      markSecrets(getChildSchema(schema, value, key), inner),
+    ]),
   );
 }

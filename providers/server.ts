@@ -8,8 +8,8 @@ import * as migrations from "../core/resources/migration";
 import * as monitorings from "../core/resources/monitoring";
 import * as repointings from "../core/resources/repoint";
 import { setProgressSink } from "../core/migration/session/progress";
-import { logToEngineAndExit, logToTerminalAndExit } from "./ending";
-import { watchForEngineExit } from "./engine-gone";
+import { logToEngineAndExit, logToTerminalAndExit } from "./exit-message";
+import { watchForEngineExit } from "./engine-watchdog";
 import { getEngineAddress, createEngineLog } from "./engine-log";
 import { withCurrentSettings } from "./with-current-settings";
 import { getTerminalColumns, wrapLines } from "./wrap";
@@ -49,7 +49,10 @@ function withLogFlush(lifecycle: Lifecycle): Lifecycle {
   return {
     check: wrapMethod(async (olds, news) => {
       const { inputs, failures } = await check(olds, news);
-      return { inputs, failures: failures.map((failure) => ({ ...failure, reason: wrapOnNewLine(failure.reason) })) };
+      return {
+        inputs,
+        failures: failures.map((failure) => ({ ...failure, reason: wrapOnNewLine(failure.reason) })),
+      };
     }),
     diff: wrapMethod(diff),
     create: wrapMethod(create),

@@ -1,5 +1,10 @@
 /** Lets `read` and `delete`, which get only stored properties, log in as the operator who runs them. */
-import { extractArguments, stripStackTrace, type Lifecycle, type Properties } from "../core/resources/lifecycle";
+import {
+  extractArguments,
+  stripStackTrace,
+  type Lifecycle,
+  type Properties,
+} from "../core/resources/lifecycle";
 import type { ResourceKind } from "../stacks/current-settings";
 
 export function withCurrentSettings(kind: ResourceKind, lifecycle: Lifecycle): Lifecycle {

@@ -5,7 +5,10 @@ import { isatty, WriteStream } from "node:tty";
 /** The width of the terminal on which the engine prints. Undefined if it prints into a file or a pipe. */
 export function getTerminalColumns(): number | undefined {
   try {
-    const output = openSync(existsSync("/proc/self") ? `/proc/${findEnginePid()}/fd/1` : "/dev/tty", NONBLOCKING_WRITE_FLAGS);
+    const output = openSync(
+      existsSync("/proc/self") ? `/proc/${findEnginePid()}/fd/1` : "/dev/tty",
+      NONBLOCKING_WRITE_FLAGS,
+    );
     if (!isatty(output)) return void closeSync(output);
     const terminal = new WriteStream(output);
     terminal.destroy();

@@ -42,7 +42,7 @@ export function listUsableLabNumbers() {
   return Array.from({ length: Math.max(1, count) }, (_, index) => first + index);
 }
 
-/** Puts the labs' disks in memory if there is enough for three labs. See test/lab/ground.ts. */
+/** Puts the labs' disks in memory if there is enough for three labs. See test/lab/machine-state.ts. */
 export function getInMemoryDisksEnv() {
   return totalmem() > 3 * LAB_MEMORY_BYTES ? { PULUMI_ZOOKEEPER_LAB_IN_MEMORY: "1" } : {};
 }

@@ -8,7 +8,7 @@
 import { z } from "zod";
 import { secretText } from "../core/arguments/fields";
 import { hostSchema, loginSchema } from "../core/arguments/hosts";
-import { isMap, getChildSchema } from "../core/arguments/place";
+import { isMap, getChildSchema } from "../core/arguments/schema-lookup";
 import { readArguments } from "../core/arguments/read";
 import type { Problem } from "../core/engine/errors";
 import { consumerSecrets } from "../core/consumers/drivers";
@@ -75,7 +75,9 @@ export function readConfiguration(
   texts: Readonly<Record<string, string>>,
   open: (configFile?: string) => SshConfigLookup = createSshConfigLookup,
 ): StackConfiguration {
-  const written = Object.fromEntries(Object.entries(texts).map(([key, text]) => [key, parseConfigValue(text)]));
+  const written = Object.fromEntries(
+    Object.entries(texts).map(([key, text]) => [key, parseConfigValue(text)]),
+  );
   const read = readArguments(stackSchema, written);
   const wrong = "problems" in read ? read.problems : [];
   // Wrong values are reported and then left out, so that the rest can be checked too.
@@ -142,7 +144,11 @@ function withSecrets(consumer: PlainObject, stack: PlainObject): PlainObject {
 }
 
 /** Sets the value at the path unless the user has set it. The input has not been validated yet. */
-export function withDefault(written: PlainObject, [key = "", ...rest]: readonly string[], value: unknown): PlainObject {
+export function withDefault(
+  written: PlainObject,
+  [key = "", ...rest]: readonly string[],
+  value: unknown,
+): PlainObject {
   if (rest.length === 0) return { [key]: value, ...written };
   return { ...written, [key]: withDefault({ ...(written[key] as PlainObject | undefined) }, rest, value) };
 }

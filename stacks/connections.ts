@@ -6,7 +6,7 @@
  */
 import { existsSync } from "node:fs";
 import { userInfo } from "node:os";
-import { isMap } from "../core/arguments/place";
+import { isMap } from "../core/arguments/schema-lookup";
 import { defineProblem, type Problem } from "../core/engine/errors";
 import { resolveLocalPath, toPortablePath } from "../core/host/local-path";
 import type { SshConfigLookup, SshEntry } from "./openssh";
@@ -51,7 +51,9 @@ export class ConnectionResolver {
     const { proxy: sharedProxy, ...shared } = login.shared;
     const { proxy = sharedProxy, ...given } = { ...shared, ...written };
     const entry = this.lookUpSshEntry(given);
-    const connection = entry ? { ...given, ...toConnectionSettings(given, entry, login.otherwiseUser) } : given;
+    const connection = entry
+      ? { ...given, ...toConnectionSettings(given, entry, login.otherwiseUser) }
+      : given;
     const jumps = login.jumps + 1;
     const connectThrough = (jump: unknown, by: Omit<Login, "jumps">) => ({
       ...connection,

@@ -7,7 +7,7 @@
  */
 import { existsSync, readFileSync } from "node:fs";
 import { parse } from "yaml";
-import { isMap } from "../core/arguments/place";
+import { isMap } from "../core/arguments/schema-lookup";
 import { getSelfUrn, type Properties } from "../core/resources/lifecycle";
 import { dropMissingKeyFiles, replaceOperatorSettings } from "../core/resources/operator-settings";
 import { resolveLocalPath } from "../core/host/local-path";

@@ -6,7 +6,7 @@
 import { connectionSchema } from "../core/arguments/hosts";
 import type { Connection } from "../core/host/contract";
 import { formatFingerprint, parseHostKey } from "../core/host/ssh/host-key";
-import { fetchPresentedHostKey } from "../core/host/ssh/shown-key";
+import { fetchPresentedHostKey } from "../core/host/ssh/fetch-host-key";
 import { readConfiguration } from "./configuration";
 import type { CompletedConnection } from "./logins";
 
@@ -52,7 +52,10 @@ async function describeHostKey(place: string, { names, connection }: HostAddress
     }
     return {
       isRight: true,
-      lines: [`${title} ${formatKeyFingerprint(key)}${known === undefined ? "" : ", as known"}`, `${place} ${key}`],
+      lines: [
+        `${title} ${formatKeyFingerprint(key)}${known === undefined ? "" : ", as known"}`,
+        `${place} ${key}`,
+      ],
     };
   } catch (error) {
     return { isRight: false, lines: [`${title} ${error instanceof Error ? error.message : String(error)}`] };

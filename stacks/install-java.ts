@@ -7,7 +7,7 @@ import type { Connection, Hosts } from "../core/host/contract";
 import { buildCommandLine } from "../core/host/quote";
 import { readShellText } from "../core/host/script";
 import { checkConnection } from "../core/host/ssh/login";
-import { selectCredentials } from "../core/host/ssh/ways-in";
+import { selectCredentials } from "../core/host/ssh/auth-methods";
 import { throwIfProblems } from "./stack-configuration";
 
 /**
@@ -17,12 +17,19 @@ import { throwIfProblems } from "./stack-configuration";
  */
 export function installJava(hosts: Hosts): Record<string, Output<string>> {
   const entries = Object.entries(hosts);
-  throwIfProblems(entries.flatMap(([name, host]) => checkRemoteConnection(host.connection, `target.hosts.${name}.connection`)));
+  throwIfProblems(
+    entries.flatMap(([name, host]) =>
+      checkRemoteConnection(host.connection, `target.hosts.${name}.connection`),
+    ),
+  );
   return Object.fromEntries(
     entries.map(([name, { connection, sudo = false }]) => {
       // `remote.Command` makes the whole connection a secret.
       const { stdout } = new remote.Command(`java-${name}`, {
-        connection: { ...toRemoteConnection(connection), ...(connection.proxy && { proxy: toRemoteConnection(connection.proxy) }) },
+        connection: {
+          ...toRemoteConnection(connection),
+          ...(connection.proxy && { proxy: toRemoteConnection(connection.proxy) }),
+        },
         // sudo need only allow sh, as for the migration. Errors quote the command, so the script is not in it.
         create: buildCommandLine(["sh", "-s"], sudo),
         stdin: `${readShellText(join(__dirname, "install-java.sh"))}\n`,

@@ -3,7 +3,7 @@
  * with the place where it was made.
  */
 import { connectionSchema } from "../core/arguments/hosts";
-import { isMap } from "../core/arguments/place";
+import { isMap } from "../core/arguments/schema-lookup";
 import type { Problem } from "../core/engine/errors";
 import { checkConnection } from "../core/host/ssh/login";
 import type { PlainObject } from "./connections";
@@ -57,7 +57,10 @@ function listHostsWithoutKey(connection: unknown): string[] {
   if (!isMap(connection)) return [];
   const { host, port = 22, hostKey, insecureIgnoreHostKey, proxy } = connection;
   const isKnown = hostKey !== undefined || insecureIgnoreHostKey === true || typeof host !== "string";
-  return [...listHostsWithoutKey(proxy), ...(isKnown ? [] : [port === 22 ? host : `${host}:${String(port)}`])];
+  return [
+    ...listHostsWithoutKey(proxy),
+    ...(isKnown ? [] : [port === 22 ? host : `${host}:${String(port)}`]),
+  ];
 }
 
 function mergeDuplicateProblems(problems: readonly Problem[]): Problem[] {

@@ -5,7 +5,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
-import { isMap } from "../core/arguments/place";
+import { isMap } from "../core/arguments/schema-lookup";
 import type { Problem } from "../core/engine/errors";
 
 /** @param directory the directory of Pulumi.yaml. A stack file that is kept elsewhere is not checked. */

@@ -40,7 +40,8 @@ export type SshConfigLookup = (query: SshQuery) => SshEntry | undefined;
 
 /** @param configFile is read instead of ~/.ssh/config and the system's file. `none` reads no file, as with `ssh -F`. */
 export function createSshConfigLookup(configFile?: string): SshConfigLookup {
-  const files = configFile === undefined ? ["~/.ssh/config", "/etc/ssh/ssh_config"] : [resolveLocalPath(configFile)];
+  const files =
+    configFile === undefined ? ["~/.ssh/config", "/etc/ssh/ssh_config"] : [resolveLocalPath(configFile)];
   if (configFile !== undefined && configFile !== "none" && !existsSync(resolveLocalPath(configFile)))
     throw new MigrationError(
       "ssh-config-missing",
@@ -164,7 +165,9 @@ function findKnownHostKey(
     lines.map((found) => found.filter((line) => line.mark === mark).map(({ key }) => key));
   const revoked = new Set(listKeysWithMark("@revoked").flat());
   const usable = listKeysWithMark().map((keys) => keys.filter((key) => !revoked.has(key)));
-  return usable.flatMap((keys) => PREFERRED_KEY_TYPES.flatMap((type) => keys.filter((key) => key.startsWith(type))))[0];
+  return usable.flatMap((keys) =>
+    PREFERRED_KEY_TYPES.flatMap((type) => keys.filter((key) => key.startsWith(type))),
+  )[0];
 }
 
 interface KnownLine {

@@ -12,7 +12,10 @@ import { checkMisplacedKeys } from "./misplaced-keys";
  */
 export function loadValidConfiguration(namespace: string): Pick<StackConfiguration, "name" | "args"> {
   const { name, args, problems } = readStackConfiguration(namespace);
-  throwIfProblems([...checkMisplacedKeys(pulumi.getRootDirectory(), pulumi.getStack(), namespace), ...problems]);
+  throwIfProblems([
+    ...checkMisplacedKeys(pulumi.getRootDirectory(), pulumi.getStack(), namespace),
+    ...problems,
+  ]);
   return { name, args };
 }
 

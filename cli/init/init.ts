@@ -65,7 +65,10 @@ async function writeStack(options: InitOptions, operator: OperatorPrompt): Promi
     consumers: await buildConsumersConfig(source, operator),
   };
   if (operator.problems.length > 0) throw new Refusal(operator.problems);
-  const others = source.others.length === 0 ? [] : [OTHER_CLIENTS_HEADING, ...source.others.map((client) => `- ${client}`)];
+  const others =
+    source.others.length === 0
+      ? []
+      : [OTHER_CLIENTS_HEADING, ...source.others.map((client) => `- ${client}`)];
   writeStackFile(file, values, { source: describeSource(source), consumers: others });
   const formatNames = (group: readonly Machine[]) => group.map(({ name }) => name).join(", ");
   for (const line of [
@@ -93,7 +96,10 @@ function describeSource({ version, found: { dataDir, dataLogDir, supervisors = {
   ];
 }
 
-async function resolveServiceCommands({ machines, found, commands }: Source, operator: OperatorPrompt): Promise<PlainObject> {
+async function resolveServiceCommands(
+  { machines, found, commands }: Source,
+  operator: OperatorPrompt,
+): Promise<PlainObject> {
   if (machines.every(({ name }) => found.supervisors?.[name])) return {};
   const askForCommand = (verb: string) =>
     operator.ask(`source.${verb}`, `the command that ${verb}s an old server on its own host`);

@@ -45,7 +45,8 @@ export class MachineRegistry {
     );
     if (earlier) return earlier;
     const given = this.buildHostArgs(address, {});
-    const key = given.connection.hostKey === undefined ? await this.confirmHostKey(address, given.connection) : {};
+    const key =
+      given.connection.hostKey === undefined ? await this.confirmHostKey(address, given.connection) : {};
     const host = this.buildHostArgs(address, key);
     const [hostname, addresses] = await withHosts([{ name: address, host }], async (getHost) => {
       const opened = getHost(address);
@@ -113,9 +114,12 @@ const noSshServerProblem = defineProblem("init-host-unreachable", (where: string
   fix: "Check the address. For a port or a jump host, add the host to ~/.ssh/config.",
 }));
 
-const hostKeyNotAcceptedProblem = defineProblem("init-host-key-not-accepted", (where: string, keyFingerprint: string) => ({
-  where,
-  found: `the host key ${keyFingerprint}, which is not in known_hosts`,
-  expected: "a key that you have accepted",
-  fix: "Compare it with ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub there. Then accept it in a terminal, or add --accept-host-keys.",
-}));
+const hostKeyNotAcceptedProblem = defineProblem(
+  "init-host-key-not-accepted",
+  (where: string, keyFingerprint: string) => ({
+    where,
+    found: `the host key ${keyFingerprint}, which is not in known_hosts`,
+    expected: "a key that you have accepted",
+    fix: "Compare it with ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub there. Then accept it in a terminal, or add --accept-host-keys.",
+  }),
+);

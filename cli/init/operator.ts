@@ -13,7 +13,9 @@ export class OperatorPrompt {
     answers: readonly string[],
     private readonly acceptsKeys: boolean,
   ) {
-    this.answers = new Map(answers.map((answer) => [answer.split("=", 1).join(), answer.slice(answer.indexOf("=") + 1)]));
+    this.answers = new Map(
+      answers.map((answer) => [answer.split("=", 1).join(), answer.slice(answer.indexOf("=") + 1)]),
+    );
   }
 
   log(line: string): void {

@@ -25,7 +25,10 @@ export async function findRelease(
 ) {
   const defaultVersion = ensembleSchema.shape.version.parse(undefined);
   const versionInFileName = /\d+\.\d+\.\d+/.exec(basename(distribution ?? ""))?.[0];
-  const version = release ?? versionInFileName ?? (valid(running) && running && gt(running, defaultVersion) ? running : defaultVersion);
+  const version =
+    release ??
+    versionInFileName ??
+    (valid(running) && running && gt(running, defaultVersion) ? running : defaultVersion);
   if (distribution !== undefined) {
     const path = resolveLocalPath(distribution);
     const hash = createHash("sha512");

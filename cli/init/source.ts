@@ -45,7 +45,11 @@ export async function findSource(where: string, registry: MachineRegistry): Prom
     const host = hostOf(first.name);
     const server = await findServer(host, { clientPort: port === undefined ? undefined : Number(port) });
     if (!server) throw new Refusal([serverNotFoundProblem(where)]);
-    return { server, peers: await resolvePeers(host, server), commands: await detectZkServerCommands(host, server) };
+    return {
+      server,
+      peers: await resolvePeers(host, server),
+      commands: await detectZkServerCommands(host, server),
+    };
   });
   const machines: Machine[] = [];
   for (const { isOwn, dialled } of peers) {
@@ -69,7 +73,9 @@ export async function findSource(where: string, registry: MachineRegistry): Prom
   });
   const others = named.flatMap((client, index) => {
     const login = logins.get(client.peer.address);
-    return recognized[index] ? [] : `${formatClient(client)}${typeof login === "string" ? ` (${login})` : ""}`;
+    return recognized[index]
+      ? []
+      : `${formatClient(client)}${typeof login === "string" ? ` (${login})` : ""}`;
   });
   return { machines, found, version, commands, consumers, others: [...new Set(others), ...uncounted].sort() };
 }
@@ -100,7 +106,10 @@ const checkStartedBy = defineScript<{ pid: number; script: string; dataDir: stri
  * Recognizes a server started by zkServer.sh, which puts its own directory on the class path and a pid file in
  * `dataDir`.
  */
-async function detectZkServerCommands(host: Host, { process, config }: RunningServer): Promise<Commands | undefined> {
+async function detectZkServerCommands(
+  host: Host,
+  { process, config }: RunningServer,
+): Promise<Commands | undefined> {
   const bin = /(?:^|:)(\/[^:\n]+\/bin)\/\.\.\//m.exec(process.args.join("\n"))?.[1];
   if (bin === undefined || !config.path?.startsWith("/") || config.container) return undefined;
   const script = `${bin}/zkServer.sh`;
@@ -140,14 +149,19 @@ function observeSource(servers: readonly Machine[], clientPort: number, clients:
       }),
     );
     const uncounted = [...unnamed].flatMap(([name, more]) =>
-      more.state === "absent" ? [] : `${getKnownValue(more) ?? "perhaps"} more on ${name}, which cannot be seen`,
+      more.state === "absent"
+        ? []
+        : `${getKnownValue(more) ?? "perhaps"} more on ${name}, which cannot be seen`,
     );
     return { found, version: facts.version, named, recognized, uncounted };
   });
 }
 
 /** @returns for each client address, the machine or the reason why the login failed */
-async function logInToClients(clients: readonly Client[], registry: MachineRegistry): Promise<Map<string, Machine | string>> {
+async function logInToClients(
+  clients: readonly Client[],
+  registry: MachineRegistry,
+): Promise<Map<string, Machine | string>> {
   const addresses = clients.flatMap(({ program, peer: { address } }) =>
     program || isLoopback(address) ? [] : address,
   );

@@ -3,7 +3,7 @@ import * as pulumi from "@pulumi/pulumi";
 import type { ConstructResult } from "@pulumi/pulumi/provider";
 import type { ZooKeeperMigrationArgs } from "../../components/zookeeper-migration";
 import { ZooKeeperMigration } from "../../components/zookeeper-migration";
-import { isMap } from "../../core/arguments/place";
+import { isMap } from "../../core/arguments/schema-lookup";
 import { COMPONENT_TYPE } from "../../core/migration/session/component-type";
 
 /** The arguments whose keys the component must read, for example to create a resource for each consumer. */

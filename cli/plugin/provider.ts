@@ -56,7 +56,10 @@ export function createPluginProvider(lifecycles: Lifecycles, { version, schema }
 
     async check(urn, olds: Properties, news: Properties) {
       const { lifecycle, schema } = findResourceType(urn);
-      const { inputs, failures } = await lifecycle.check(unwrapProperties(olds), { ...withReviewFlag(news), selfUrn: urn });
+      const { inputs, failures } = await lifecycle.check(unwrapProperties(olds), {
+        ...withReviewFlag(news),
+        selfUrn: urn,
+      });
       return { inputs: wrapSecrets(inputs, { schema, came: news }), failures: [...failures] };
     },
 
@@ -70,7 +73,10 @@ export function createPluginProvider(lifecycles: Lifecycles, { version, schema }
 
     async update(id, urn, olds: Properties, news: Properties) {
       const { lifecycle, schema } = findResourceType(urn);
-      return wrapResultSecrets(lifecycle.update(id, unwrapProperties(olds), unwrapProperties(news)), { schema, came: news });
+      return wrapResultSecrets(lifecycle.update(id, unwrapProperties(olds), unwrapProperties(news)), {
+        schema,
+        came: news,
+      });
     },
 
     async read(id, urn, state: Properties = {}) {
@@ -81,7 +87,8 @@ export function createPluginProvider(lifecycles: Lifecycles, { version, schema }
       return { id, props: wrapSecrets(props, { schema, came: state }) };
     },
 
-    delete: (id, urn, state: Properties) => findResourceType(urn).lifecycle.delete(id, unwrapProperties(state)),
+    delete: (id, urn, state: Properties) =>
+      findResourceType(urn).lifecycle.delete(id, unwrapProperties(state)),
   };
 }
 
@@ -94,7 +101,9 @@ function unwrapProperties(properties: Properties): Properties {
  * the review information.
  */
 function withReviewFlag(news: Properties): Properties {
-  return "selfUrn" in news ? unwrapProperties(news) : { ...unwrapProperties(news), [REVIEWING_PROPERTY]: true };
+  return "selfUrn" in news
+    ? unwrapProperties(news)
+    : { ...unwrapProperties(news), [REVIEWING_PROPERTY]: true };
 }
 
 /** Wraps the secrets in the result of a create or update, or in the partial state that a failure carries. */
@@ -106,7 +115,8 @@ async function wrapResultSecrets<T extends { readonly outs: Properties }>(
     const answer = await work;
     return { ...answer, outs: wrapSecrets(answer.outs, wrapped) };
   } catch (error) {
-    if (error instanceof Error && "properties" in error) error.properties = wrapSecrets(error.properties, wrapped);
+    if (error instanceof Error && "properties" in error)
+      error.properties = wrapSecrets(error.properties, wrapped);
     throw error;
   }
 }

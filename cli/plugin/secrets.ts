@@ -5,7 +5,7 @@
  * that it is one.
  */
 import { runtime } from "@pulumi/pulumi";
-import { getFieldMetadata, isMap, getChildSchema } from "../../core/arguments/place";
+import { getFieldMetadata, isMap, getChildSchema } from "../../core/arguments/schema-lookup";
 
 export function unwrapSecrets(value: unknown): unknown {
   if (runtime.isRpcSecret(value)) return unwrapSecrets(runtime.unwrapRpcSecret(value));
@@ -32,5 +32,7 @@ export function wrapSecrets(value: unknown, { schema, came }: SecretSources): un
   });
   if (Array.isArray(value)) return value.map((element, index) => wrapSecrets(element, descend(index)));
   if (!isMap(value)) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, wrapSecrets(inner, descend(key))]));
+  return Object.fromEntries(
+    Object.entries(value).map(([key, inner]) => [key, wrapSecrets(inner, descend(key))]),
+  );
 }

@@ -73,7 +73,9 @@ export const loginSchema = baseConnectionSchema.omit({ host: true, hostKey: true
 export const hostSchema = z
   .strictObject({
     connection: connectionSchema,
-    address: hostAddressSchema.optional().describe("what peers and clients dial, if it is not connection.host"),
+    address: hostAddressSchema
+      .optional()
+      .describe("what peers and clients dial, if it is not connection.host"),
     sudo: z.boolean().optional().describe("whether commands are run through sudo"),
   })
   .describe("a host with its connection")
@@ -112,7 +114,10 @@ export const userCommandSchema = z
   .meta({ examples: ["{ run: systemctl stop datax, on: ck1 }"] });
 
 /** Expands a shell command into one user command for each host. */
-export function toPerHostCommands(hosts: Readonly<Record<string, unknown>>, run: string): { run: string; on: string }[] {
+export function toPerHostCommands(
+  hosts: Readonly<Record<string, unknown>>,
+  run: string,
+): { run: string; on: string }[] {
   return Object.keys(hosts).map((on) => ({ run, on }));
 }
 

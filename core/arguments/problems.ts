@@ -5,7 +5,7 @@
 import { z } from "zod";
 import { defineProblem, type Problem } from "../engine/errors";
 import { formatExpected, formatFound, formatAlternatives } from "./describe";
-import { getFieldMetadata, isMap, resolveSchema, findClosestOption, getChildSchema } from "./place";
+import { getFieldMetadata, isMap, resolveSchema, findClosestOption, getChildSchema } from "./schema-lookup";
 import { findClosestName } from "./suggest";
 
 type Issue = z.core.$ZodIssue;
@@ -37,7 +37,11 @@ export function toArgumentProblems(schema: z.ZodType, value: unknown, issue: Iss
     case "invalid_key":
       return [invalidNameProblem(location, issue)];
     case "custom":
-      return [isCustomProblem(issue.params) ? { where: location.where, ...issue.params } : describeInvalidValue(location, issue.message)];
+      return [
+        isCustomProblem(issue.params)
+          ? { where: location.where, ...issue.params }
+          : describeInvalidValue(location, issue.message),
+      ];
     case "invalid_format":
       return [describeInvalidValue(location, issue.message)];
     default:
@@ -64,7 +68,11 @@ function describeInvalidValue(location: ArgumentLocation, rule?: string): Proble
     code: isMissing(location.value) ? "argument-missing" : "argument-invalid",
     where: location.where || "arguments",
     found: formatFound(location.value, about),
-    expected: formatExpected(resolved, about, rule ?? (isMissing(location.value) ? about.description : undefined)),
+    expected: formatExpected(
+      resolved,
+      about,
+      rule ?? (isMissing(location.value) ? about.description : undefined),
+    ),
     fix: suggestFix(location, resolved),
   };
 }
@@ -92,22 +100,26 @@ function suggestFix({ value, where }: ArgumentLocation, wanted: unknown): string
   return `Correct ${where || "them"}.`;
 }
 
-const unknownArgumentProblem = defineProblem("argument-unknown", (location: ArgumentLocation, key: string) => {
-  const resolved = resolveSchema(location.schema, location.value);
-  const known = resolved instanceof z.ZodObject ? Object.keys(resolved.shape) : [];
-  // The most common mistake is a key that is one level too high: `host` belongs into `connection`.
-  const deeper = known.find((parentKey) => {
-    const inner = resolved instanceof z.ZodObject ? resolveSchema(resolved.shape[parentKey], undefined) : undefined;
-    return inner instanceof z.ZodObject && Object.hasOwn(inner.shape, key);
-  });
-  const suggestion = findClosestName(key, known) ?? (deeper === undefined ? undefined : `${deeper}.${key}`);
-  return {
-    where: location.where === "" ? key : `${location.where}.${key}`,
-    found: "an argument that does not exist",
-    expected: known.length > 0 ? `one of ${known.join(", ")}` : "no such argument",
-    fix: suggestion === undefined ? "Remove it." : `Did you mean ${suggestion}?`,
-  };
-});
+const unknownArgumentProblem = defineProblem(
+  "argument-unknown",
+  (location: ArgumentLocation, key: string) => {
+    const resolved = resolveSchema(location.schema, location.value);
+    const known = resolved instanceof z.ZodObject ? Object.keys(resolved.shape) : [];
+    // The most common mistake is a key that is one level too high: `host` belongs into `connection`.
+    const deeper = known.find((parentKey) => {
+      const inner =
+        resolved instanceof z.ZodObject ? resolveSchema(resolved.shape[parentKey], undefined) : undefined;
+      return inner instanceof z.ZodObject && Object.hasOwn(inner.shape, key);
+    });
+    const suggestion = findClosestName(key, known) ?? (deeper === undefined ? undefined : `${deeper}.${key}`);
+    return {
+      where: location.where === "" ? key : `${location.where}.${key}`,
+      found: "an argument that does not exist",
+      expected: known.length > 0 ? `one of ${known.join(", ")}` : "no such argument",
+      fix: suggestion === undefined ? "Remove it." : `Did you mean ${suggestion}?`,
+    };
+  },
+);
 
 /** Reports only the issues of the union option that the user most likely meant. */
 function describeUnionIssue(
@@ -119,9 +131,14 @@ function describeUnionIssue(
   if (issue.errors.length === 0) return [describeInvalidEnum(location, listAllowedValues(issue))];
   const errors = issue.errors[findClosestOption(location.schema, location.value)] ?? [];
   const isAllWrong = errors.some(({ path, code }) => path.length === 0 && code.startsWith("invalid"));
-  const words = issue.errors.flat().flatMap((nested) => (nested.path.length === 0 ? listAllowedValues(nested) : []));
-  if (isAllWrong) return [describeInvalidEnum(location, words, getFieldMetadata(location.schema).description)];
-  return errors.flatMap((nested) => describeNestedIssue({ ...nested, path: [...issue.path, ...nested.path] }));
+  const words = issue.errors
+    .flat()
+    .flatMap((nested) => (nested.path.length === 0 ? listAllowedValues(nested) : []));
+  if (isAllWrong)
+    return [describeInvalidEnum(location, words, getFieldMetadata(location.schema).description)];
+  return errors.flatMap((nested) =>
+    describeNestedIssue({ ...nested, path: [...issue.path, ...nested.path] }),
+  );
 }
 
 function listAllowedValues(issue: object): string[] {
@@ -130,7 +147,11 @@ function listAllowedValues(issue: object): string[] {
 }
 
 /** Describes a value that is not among the allowed words, and suggests the closest word. */
-function describeInvalidEnum(location: ArgumentLocation, words: readonly string[], rule = formatAlternatives(words)): Problem {
+function describeInvalidEnum(
+  location: ArgumentLocation,
+  words: readonly string[],
+  rule = formatAlternatives(words),
+): Problem {
   const suggestion = typeof location.value === "string" ? findClosestName(location.value, words) : undefined;
   const problem = describeInvalidValue(location, rule);
   return suggestion === undefined ? problem : { ...problem, fix: `Did you mean ${suggestion}?` };

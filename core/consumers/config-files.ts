@@ -9,7 +9,7 @@ import { checkReplaceable } from "../journal/replaceable";
 import type { Host } from "../host/contract";
 import type { RuntimeContext } from "../zookeeper/steps/definition/runtime";
 import type { Ensemble, EnsemblePair } from "../zookeeper/server/ensemble";
-import { createServerClassifier } from "./connected";
+import { createServerClassifier } from "./connections";
 
 /** Describes how to read and write one file. Servers are `host:port`, or just `host` if the file omits ports. */
 export interface ConfigFile {
@@ -47,7 +47,10 @@ export interface HostScope {
   readonly host: Host;
 }
 
-export function loadConfigFiles({ runtime, host }: HostScope, files: readonly ConfigFile[]): Promise<LoadedConfigFile[]> {
+export function loadConfigFiles(
+  { runtime, host }: HostScope,
+  files: readonly ConfigFile[],
+): Promise<LoadedConfigFile[]> {
   const read = async (path: string) => {
     const [cutOff, file] = await Promise.all([
       readInterruptedWrite({ host, migration: runtime.migration, path }),
@@ -91,12 +94,17 @@ export function diffConfigFile(file: ConfigFile, before: Buffer, after: Buffer):
  * Returns the planned diff of each file, keyed by `host:path`. Unchanged files are omitted, as are missing and
  * uneditable files, which the checks report.
  */
-export function diffConfigFiles(files: readonly LoadedConfigFile[] = [], to: Ensemble): Record<string, string[]> {
+export function diffConfigFiles(
+  files: readonly LoadedConfigFile[] = [],
+  to: Ensemble,
+): Record<string, string[]> {
   const diffs = files.map(({ content, ...file }) => {
     const path = formatFileLocation(file);
     const diff =
       content &&
-      tryEditing(() => diffConfigFile({ ...file, path }, content, writeServerLists(file, content, toServerLists(file, to))));
+      tryEditing(() =>
+        diffConfigFile({ ...file, path }, content, writeServerLists(file, content, toServerLists(file, to))),
+      );
     return [path, diff ?? []] as const;
   });
   return Object.fromEntries(diffs.filter(([, diff]) => diff.length > 0));
@@ -106,7 +114,9 @@ export function diffConfigFiles(files: readonly LoadedConfigFile[] = [], to: Ens
 export function computeFileChecksums(files: readonly LoadedConfigFile[] = []): Record<string, string> {
   const computeChecksum = (content: Buffer) => `sha256 ${createHash("sha256").update(content).digest("hex")}`;
   return Object.fromEntries(
-    files.flatMap((file) => (file.content ? [[formatFileLocation(file), computeChecksum(file.content)]] : [])),
+    files.flatMap((file) =>
+      file.content ? [[formatFileLocation(file), computeChecksum(file.content)]] : [],
+    ),
   );
 }
 
@@ -135,7 +145,10 @@ export interface FileProblems {
 }
 
 /** Checks a file on its own, for drivers that cannot query which configuration their servers have loaded. */
-export async function checkConfigFile(context: HostScope & EnsemblePair, file: LoadedConfigFile): Promise<FileProblems> {
+export async function checkConfigFile(
+  context: HostScope & EnsemblePair,
+  file: LoadedConfigFile,
+): Promise<FileProblems> {
   const { host, from, to } = context;
   const { content } = file;
   const where = formatFileLocation(file);

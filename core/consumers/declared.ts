@@ -1,7 +1,7 @@
 /** Extracts the arguments that a consumer's schema marks as hosts, commands, accepted losses or stack secrets. */
 import { z } from "zod";
 import { toPerHostCommands } from "../arguments/hosts";
-import { getFieldMetadata, isMap, resolveSchema, type FieldMetadata } from "../arguments/place";
+import { getFieldMetadata, isMap, resolveSchema, type FieldMetadata } from "../arguments/schema-lookup";
 import type { Hosts, UserCommand } from "../host/contract";
 
 interface Field extends FieldMetadata {
@@ -33,7 +33,8 @@ export interface ConsumerDeclaration {
 
 export function readDeclared(schema: z.ZodType, args: unknown): ConsumerDeclaration {
   const fields = listFields(schema, args);
-  const selectMarked = (mark: FieldMetadata["mark"]) => fields.filter((field) => field.mark === mark && field.value);
+  const selectMarked = (mark: FieldMetadata["mark"]) =>
+    fields.filter((field) => field.mark === mark && field.value);
   const hosts = Object.assign({}, ...selectMarked("hosts").map(({ value }) => value)) as Hosts;
   const commands = selectMarked("command").map(({ path, value }) => [
     path.join("."),

@@ -38,7 +38,10 @@ export function createConsumerStepDefiner<Args extends ConsumerArgs>(schema: Con
         throw new MigrationError("consumer-kind-changed", text);
       }
       const from = args.ensemble(to === "target" ? "source" : "target");
-      return { consumer: consumer as Args, ...selectDialledEnsembles(consumer, { from, to: args.ensemble(to) }) };
+      return {
+        consumer: consumer as Args,
+        ...selectDialledEnsembles(consumer, { from, to: args.ensemble(to) }),
+      };
     },
     // A forged journal must not be able to run a consumer's command on an unrelated host.
     checkHost({ consumer }, host) {

@@ -31,7 +31,7 @@ export interface ConsumerArgs {
 /** @typeParam Facts the result of `observe`, which is never stored */
 export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object> {
   /**
-   * The schema marks the consumer's hosts, commands, secrets and accepted losses. See `About` in `arguments/place.ts`.
+   * The schema marks the consumer's hosts, commands, secrets and accepted losses. See `About` in `arguments/schema-lookup.ts`.
    */
   readonly schema: ConsumerSchema<Args>;
   /** The definition of every kind of step that the driver's plans may contain. */

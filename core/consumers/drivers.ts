@@ -41,12 +41,20 @@ export function getConsumerDeclaration(consumer: ConsumerArgs): ConsumerDeclarat
 }
 
 /** @returns undefined if no driver knows that process */
-export async function recognizeConsumer(program: Program, host: Host): Promise<RecognizedConsumer | undefined> {
-  return (await Promise.all(UNTYPED_DRIVERS.map(async (driver) => driver.recognize?.(program, host)))).find(Boolean);
+export async function recognizeConsumer(
+  program: Program,
+  host: Host,
+): Promise<RecognizedConsumer | undefined> {
+  return (await Promise.all(UNTYPED_DRIVERS.map(async (driver) => driver.recognize?.(program, host)))).find(
+    Boolean,
+  );
 }
 
 export const consumerSecrets = UNTYPED_DRIVERS.flatMap(({ schema }) =>
   listStackSecrets(schema).map((secret) => ({ ...secret, kind: schema.shape.kind.value })),
 );
 
-export const consumerHandlers = indexHandlersByKind([userCommand, ...UNTYPED_DRIVERS.flatMap(({ steps }) => steps)]);
+export const consumerHandlers = indexHandlersByKind([
+  userCommand,
+  ...UNTYPED_DRIVERS.flatMap(({ steps }) => steps),
+]);

@@ -71,7 +71,9 @@ export function formatUnifiedDiff(path: string, change: TextChange, findSecrets:
   const { hunks } = structuredPatch(path, path, before, after, undefined, undefined, { context });
   const lines = [`--- ${path}`, `+++ ${path}`];
   for (const hunk of hunks) {
-    lines.push(`@@ -${formatHunkRange(hunk.oldStart, hunk.oldLines)} +${formatHunkRange(hunk.newStart, hunk.newLines)} @@`);
+    lines.push(
+      `@@ -${formatHunkRange(hunk.oldStart, hunk.oldLines)} +${formatHunkRange(hunk.newStart, hunk.newLines)} @@`,
+    );
     let oldLine = hunk.oldStart - 1;
     let newLine = hunk.newStart - 1;
     for (const line of hunk.lines) {

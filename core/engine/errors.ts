@@ -174,7 +174,9 @@ export function formatOutput(output: CommandOutput): string {
 /** Like `Promise.all`, but waits for every promise and merges all refusals into a single {@link Refusal}. */
 export async function gatherOrRefuse<T>(promises: readonly Promise<T>[]): Promise<T[]> {
   const settled = await Promise.allSettled(promises);
-  const failures = settled.flatMap((outcome) => (outcome.status === "rejected" ? [outcome.reason as unknown] : []));
+  const failures = settled.flatMap((outcome) =>
+    outcome.status === "rejected" ? [outcome.reason as unknown] : [],
+  );
   const refusals = failures.filter((failure) => failure instanceof Refusal);
   if (refusals.length > 0) throw new Refusal(refusals.flatMap(({ problems }) => problems));
   if (failures.length > 0) throw failures[0];

@@ -84,7 +84,9 @@ export function isPastPointOfNoReturn(run: Run): boolean {
 
 /** Lists every step that may be observed or applied if the run is resumed. */
 export function listResumableSteps(run: Run): Step[] {
-  return listSteps({ stages: run.plan.stages.slice(mustNotRepeatSteps(run) ? findFirstUnfinishedStage(run) : 0) });
+  return listSteps({
+    stages: run.plan.stages.slice(mustNotRepeatSteps(run) ? findFirstUnfinishedStage(run) : 0),
+  });
 }
 
 /** Past a move's point of no return, clients write to the destination, so no earlier step may be repeated. */

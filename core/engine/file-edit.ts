@@ -7,7 +7,9 @@ import type { Step } from "./step";
 const diffSchema = z.array(z.string());
 
 /** `where` is `host:path`, and is for display only. */
-export const editResultSchema = z.object({ diffs: z.array(z.object({ where: z.string(), diff: diffSchema })) });
+export const editResultSchema = z.object({
+  diffs: z.array(z.object({ where: z.string(), diff: diffSchema })),
+});
 export type EditResult = z.output<typeof editResultSchema>;
 
 /** Returns the diffs of the files that the step changed during the run. */

@@ -7,7 +7,7 @@
  *
  * This file defines the entries and reconstructs runs from them. A {@link JournalStore} persists them.
  */
-import { createSerialQueue } from "./in-order";
+import { createSerialQueue } from "./serial-queue";
 import { formatOperation } from "./operation";
 import type { JsonObject, Plan, Step } from "./step";
 import { listSteps } from "./step";
@@ -254,7 +254,9 @@ export class Journal {
   ): Promise<Journal> {
     const journal = new Journal(begin.run, store, clock);
     const { owner, plan, number } = begin;
-    await journal.write([{ event: "begin", format: JOURNAL_FORMAT, owner, plan: toStoredPlan(plan), number }]);
+    await journal.write([
+      { event: "begin", format: JOURNAL_FORMAT, owner, plan: toStoredPlan(plan), number },
+    ]);
     return journal;
   }
 

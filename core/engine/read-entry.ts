@@ -56,13 +56,19 @@ const planSchema = z.object({
   choices: z.string().optional(),
   places: z.record(z.string(), z.string()).optional(),
   found: z.record(z.string(), z.string()).optional(),
-  stages: z.array(z.object({ phase: z.enum(PHASE_NAMES), steps: z.array(stepSchema), quorum: quorumSchema.optional() })),
+  stages: z.array(
+    z.object({ phase: z.enum(PHASE_NAMES), steps: z.array(stepSchema), quorum: quorumSchema.optional() }),
+  ),
 });
 
 const positionSchema = z.object({ run: nameSchema, seq: z.int().min(0), at: z.iso.datetime() });
 
 /** Identifies a run in any format, so these names must never change. Format 1 had no `format` field. */
-const anyFormatBeginSchema = z.object({ event: z.literal("begin"), run: nameSchema, format: z.int().default(1) });
+const anyFormatBeginSchema = z.object({
+  event: z.literal("begin"),
+  run: nameSchema,
+  format: z.int().default(1),
+});
 
 const entrySchema = z.discriminatedUnion("event", [
   positionSchema.extend({

@@ -29,7 +29,10 @@ export function toStoredPlan(plan: Plan): StoredPlan {
     undo,
     ...step
   }: Step) => (undo === undefined ? step : { ...step, hasUndo: true as const });
-  return { ...plan, stages: plan.stages.map((stage) => ({ ...stage, steps: stage.steps.map(toStoredStep) })) };
+  return {
+    ...plan,
+    stages: plan.stages.map((stage) => ({ ...stage, steps: stage.steps.map(toStoredStep) })),
+  };
 }
 
 /** Sanitizes text from a journal, because a control character could hide what follows it in a terminal. */
@@ -41,7 +44,9 @@ export function replaceControlCharacters(text: string): string {
 export function fromStoredPlan(plan: StoredPlan, describe?: StepDescriber): Plan {
   const restoreStep = ({ hasUndo, ...step }: StoredStep): Step => {
     const fallbackText = replaceControlCharacters(`${step.id} [${step.kind}]`);
-    const { undo = `undo ${fallbackText}`, ...texts } = describe?.(step, plan.operation) ?? { description: fallbackText };
+    const { undo = `undo ${fallbackText}`, ...texts } = describe?.(step, plan.operation) ?? {
+      description: fallbackText,
+    };
     return { ...step, ...texts, ...(hasUndo && { undo }) };
   };
   return {

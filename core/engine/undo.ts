@@ -39,7 +39,12 @@ export async function undoRun<Runtime>(
         await undoing;
         await getHandler(execution, step).undo?.(createHandlerContext(execution, step, run.found));
         await execution.journal.write([{ event: "undone", step: step.id }]);
-        emitStepEvent(execution.progress, { step, state: "undone", plan: run.plan, seconds: getSecondsSince(startedAt) });
+        emitStepEvent(execution.progress, {
+          step,
+          state: "undone",
+          plan: run.plan,
+          seconds: getSecondsSince(startedAt),
+        });
       } catch (error) {
         failures.push({ step, error: toError(error) });
       }

@@ -192,7 +192,11 @@ export interface Host {
    * dot on standard input every five seconds. Resolves when it prints its first line.
    * @param input what the script reads first. Unlike arguments, this is hidden from `ps` and `pkill -f`.
    */
-  spawn<Params>(script: Script<Params, unknown>, params: NoInfer<Params>, input?: string): Promise<HeldProcess>;
+  spawn<Params>(
+    script: Script<Params, unknown>,
+    params: NoInfer<Params>,
+    input?: string,
+  ): Promise<HeldProcess>;
   /** Starts a persistent shell on the host, which makes later scripts faster. Call this before the write pause. */
   warmUp(): Promise<void>;
   /**

@@ -22,7 +22,10 @@ export interface TemporaryListeners {
 }
 
 /** The listeners close each connection at once, without reading or sending anything. */
-export async function openTemporaryListeners(host: Host, ports: readonly number[]): Promise<TemporaryListeners> {
+export async function openTemporaryListeners(
+  host: Host,
+  ports: readonly number[],
+): Promise<TemporaryListeners> {
   const perl = readShellText(join(__dirname, "scripts/listen.pl"));
   const python = readShellText(join(__dirname, "scripts/listen.py"));
   const held = await ifReachable(host.spawn(listenOnPortsScript, { perl, python, args: ports }));

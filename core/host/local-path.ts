@@ -16,11 +16,14 @@ export function resolveLocalPath(userPath: string, from = process.cwd()): string
 export function toPortablePath(userPath: string): string {
   if (!isAbsolute(userPath)) return userPath;
   const toRelativePath = (directory: string | undefined) => {
-    const path = directory === undefined || directory === dirname(directory) ? ".." : relative(directory, userPath);
+    const path =
+      directory === undefined || directory === dirname(directory) ? ".." : relative(directory, userPath);
     return path.split("/")[0] === ".." ? undefined : path;
   };
   const inHome = toRelativePath(homedir());
-  return toRelativePath(findProjectDirectory(process.cwd())) ?? (inHome === undefined ? userPath : `~/${inHome}`);
+  return (
+    toRelativePath(findProjectDirectory(process.cwd())) ?? (inHome === undefined ? userPath : `~/${inHome}`)
+  );
 }
 
 /**

@@ -30,7 +30,9 @@ export async function findConnectedPrograms(host: Host, ports: readonly number[]
       .map(({ own, peer }) => ({ own, peer }));
     const listening = sockets.filter(({ isListening, pids }) => isListening && pids.includes(pid));
     const listens = [...new Set(listening.map(({ own }) => own.port))];
-    return connections.length > 0 ? { pid, name: getProgramName(args), user, args, listens, connections } : [];
+    return connections.length > 0
+      ? { pid, name: getProgramName(args), user, args, listens, connections }
+      : [];
   });
 }
 
@@ -40,7 +42,8 @@ const JVM_OPTION_WITH_VALUE = /^(-cp|-classpath|-p|--[a-z-]+)$/;
 function getProgramName([program = "", ...args]: readonly string[]): string {
   // sshd and others overwrite their arguments with a process title.
   const name = posix.basename(program.split(/:? /)[0] ?? "");
-  const isMain = (arg: string, index: number) => !/^[-@]/.test(arg) && !JVM_OPTION_WITH_VALUE.test(args[index - 1] ?? "");
+  const isMain = (arg: string, index: number) =>
+    !/^[-@]/.test(arg) && !JVM_OPTION_WITH_VALUE.test(args[index - 1] ?? "");
   const main = name === "java" ? args.find(isMain) : undefined;
   return posix.basename(main ?? name).replace(/[^\w.+$-]/g, "?") || "?";
 }

@@ -5,7 +5,7 @@
 import { HostUnreachable } from "../engine/errors";
 import type { Endpoint, Host } from "./contract";
 import { Deadline } from "./deadline";
-import { dialWithDeadline } from "./dial-within";
+import { dialWithDeadline } from "./dial-with-deadline";
 import { defineScript, type ScriptOutput } from "./script";
 
 /** A process that listens on a port. */
@@ -142,7 +142,9 @@ export async function isAcceptingConnections(server: Endpoint, timeoutMs: number
   try {
     const createTimeoutError = () =>
       new HostUnreachable(server.host.name, { code: "port-accepts-too-late", reason: "no answer", fix: "" });
-    (await dialWithDeadline(server, new Deadline(timeoutMs), createTimeoutError)).on("error", () => {}).destroy();
+    (await dialWithDeadline(server, new Deadline(timeoutMs), createTimeoutError))
+      .on("error", () => {})
+      .destroy();
     return true;
   } catch (error) {
     if (error instanceof HostUnreachable) return false;
@@ -189,7 +191,8 @@ function parseSocketAddress(end: string): SocketAddress {
 
 /** An IPv4 client of a server that listens on IPv6 is shown as `::ffff:10.0.0.1`. */
 function formatIpAddress(bytes: readonly number[]): string {
-  if (bytes.length === 4 || bytes.slice(0, 12).join() === IPV4_MAPPED_PREFIX) return bytes.slice(-4).join(".");
+  if (bytes.length === 4 || bytes.slice(0, 12).join() === IPV4_MAPPED_PREFIX)
+    return bytes.slice(-4).join(".");
   const groups = bytes.flatMap((byte, index) =>
     index % 2 === 0 ? [(byte * 256 + (bytes[index + 1] ?? 0)).toString(16)] : [],
   );

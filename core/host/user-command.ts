@@ -29,7 +29,10 @@ export interface UserCommandOptions {
   readonly enter?: string;
 }
 
-export function renderUserCommand(text: string, { mark, seconds, args, enter = "" }: UserCommandOptions): string {
+export function renderUserCommand(
+  text: string,
+  { mark, seconds, args, enter = "" }: UserCommandOptions,
+): string {
   const words = [mark, String(seconds), enter, text, ...args].map(quote).join(" ");
   return `set -- ${words}\n${readShellText(join(__dirname, "scripts/user-command.sh"))}`;
 }

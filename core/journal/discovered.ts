@@ -8,7 +8,7 @@
 import type { z } from "zod";
 import { ifLoggedIn, ifReachable } from "../engine/errors";
 import type { Host } from "../host/contract";
-import { getMigrationDirectory, createMigrationDirectory } from "./folder";
+import { getMigrationDirectory, createMigrationDirectory } from "./state-directory";
 
 const getDiscoveredPath = (id: string) => `${getMigrationDirectory(id)}/discovered.json`;
 
@@ -40,11 +40,15 @@ export async function readDiscovered<T>(
     const answers = groups.map(async (hosts) => {
       const texts: string[] = [];
       const readFromHost = async (host: Host) => {
-        const answer = await ifLoggedIn(host.readFile(getDiscoveredPath(id)).then((file) => String(file ?? "")));
+        const answer = await ifLoggedIn(
+          host.readFile(getDiscoveredPath(id)).then((file) => String(file ?? "")),
+        );
         if (answer !== undefined) texts.push(answer);
         if (answer && answer === findMajorityText(texts, hosts.length)) resolve(answer);
       };
-      const failed = (await Promise.allSettled(hosts.map(readFromHost))).find((result) => result.status === "rejected");
+      const failed = (await Promise.allSettled(hosts.map(readFromHost))).find(
+        (result) => result.status === "rejected",
+      );
       if (failed && texts.length <= hosts.length / 2) throw failed.reason;
       return findMajorityText(texts, texts.length);
     });

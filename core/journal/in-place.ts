@@ -7,7 +7,7 @@
  */
 import { posix } from "node:path";
 import type { Host } from "../host/contract";
-import { getMigrationDirectory, makePrivateDirectoryScript } from "./folder";
+import { getMigrationDirectory, makePrivateDirectoryScript } from "./state-directory";
 import { defineScript } from "../host/script";
 
 export const checkMountPointScript = defineScript<{ path: string }>(

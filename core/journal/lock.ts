@@ -14,7 +14,7 @@
 import { MigrationError } from "../engine/errors";
 import type { HeldProcess, Host } from "../host/contract";
 import { defineScript } from "../host/script";
-import { STATE_DIRECTORY } from "./folder";
+import { STATE_DIRECTORY } from "./state-directory";
 import { isQuorum } from "./quorum";
 
 export const holdLockScript = defineScript(__dirname, "scripts/hold-lock.sh");
@@ -50,7 +50,11 @@ interface QuorumLockOptions extends LockOptions {
 }
 
 /** @param owner is shown to others who want the lock: `ana@ops1, pid 4711, since 2026-01-02T03:04:05Z` */
-export async function lockHosts(hosts: readonly Host[], owner: string, options: QuorumLockOptions = {}): Promise<Lock> {
+export async function lockHosts(
+  hosts: readonly Host[],
+  owner: string,
+  options: QuorumLockOptions = {},
+): Promise<Lock> {
   const { sourceHosts = hosts.length } = options;
   const settled = await Promise.allSettled(hosts.map((host) => lockHost(host, owner, options)));
   const holders = settled.map((result) => (result.status === "fulfilled" ? result.value : undefined));

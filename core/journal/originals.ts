@@ -5,8 +5,14 @@
  * bytes that the user had. A file that already names the target is not copied.
  */
 import { Refusal } from "../engine/errors";
-import { getMigrationDirectory } from "./folder";
-import { isMountPoint, readInterruptedWrite, getSavedContentPath, writeInPlace, type EditedFile } from "./in-place";
+import { getMigrationDirectory } from "./state-directory";
+import {
+  isMountPoint,
+  readInterruptedWrite,
+  getSavedContentPath,
+  writeInPlace,
+  type EditedFile,
+} from "./in-place";
 import { defineScript } from "../host/script";
 import type { FileOptions, Host } from "../host/contract";
 import { resolveServers } from "../host/addresses";

@@ -20,7 +20,10 @@ export function isQuorum(present: readonly boolean[], sourceHosts = DEFAULT_SOUR
   const others = present.length - sourceHosts;
   const isWeighted = sourceHosts > 1 && sourceHosts < others;
   const getVoteWeight = (index: number) => (!isWeighted ? 1 : index < sourceHosts ? others : sourceHosts);
-  const lead = present.reduce((sum, answered, index) => sum + (answered ? getVoteWeight(index) : -getVoteWeight(index)), 0);
+  const lead = present.reduce(
+    (sum, answered, index) => sum + (answered ? getVoteWeight(index) : -getVoteWeight(index)),
+    0,
+  );
   return lead > 0 || (lead === 0 && present[0] === true);
 }
 

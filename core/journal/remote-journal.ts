@@ -16,9 +16,9 @@ import type { Entry, JournalStore } from "../engine/journal";
 import { parseJournalEntry } from "../engine/read-entry";
 import type { Host } from "../host/contract";
 import { pingScript } from "../host/reachable";
-import type { IsTrusted, JournalLine } from "./copied";
-import { canCopyLine, TRUSTS_NO_PLAN } from "./copied";
-import { getMigrationDirectory } from "./folder";
+import type { IsTrusted, JournalLine } from "./copy-policy";
+import { canCopyLine, TRUSTS_NO_PLAN } from "./copy-policy";
+import { getMigrationDirectory } from "./state-directory";
 import { isQuorum } from "./quorum";
 
 export class RemoteJournal implements JournalStore {
@@ -96,7 +96,10 @@ export class RemoteJournal implements JournalStore {
   }
 
   /** @returns the result on each host, in the order of the hosts; undefined for a host where it has failed */
-  private async runOnQuorum<T>(verb: string, operation: (host: Host) => Promise<T>): Promise<(T | undefined)[]> {
+  private async runOnQuorum<T>(
+    verb: string,
+    operation: (host: Host) => Promise<T>,
+  ): Promise<(T | undefined)[]> {
     const settled = await Promise.allSettled(this.hosts.map(operation));
     if (
       isQuorum(

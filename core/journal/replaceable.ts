@@ -9,8 +9,11 @@ import { checkLinks } from "../host/safe-paths";
 
 const EXPECTED = "a file that can be replaced";
 
-export const findObstaclesScript = defineScript<{ path: string }>(__dirname, "scripts/find-obstacles.sh").returning(
-  (output) => Object.entries(OBSTACLES).flatMap(([kind, describe]) => output.all(kind).map(describe)),
+export const findObstaclesScript = defineScript<{ path: string }>(
+  __dirname,
+  "scripts/find-obstacles.sh",
+).returning((output) =>
+  Object.entries(OBSTACLES).flatMap(([kind, describe]) => output.all(kind).map(describe)),
 );
 
 export async function checkReplaceable(host: Host, path: string): Promise<Problem[]> {

@@ -14,7 +14,13 @@ import { buildMigrationAlerts } from "./alerts/migration";
 import { renderDashboardJson, buildDashboardProvider } from "./dashboard/dashboard";
 import { applyMonitoringDefaults, listMonitoredSides, type Monitoring, type MonitoringArgs } from "./args";
 import { RECORDING_RULES } from "./recording";
-import { HOST_TARGETS, buildHostTargets, buildScrapeJobs, SERVER_TARGETS, buildServerTargets } from "./scrape";
+import {
+  HOST_TARGETS,
+  buildHostTargets,
+  buildScrapeJobs,
+  SERVER_TARGETS,
+  buildServerTargets,
+} from "./scrape";
 import { renderTextfileCronLine, renderTextfileScript } from "./textfile";
 
 export interface MonitoringFile {
@@ -54,7 +60,10 @@ export function buildAlertGroups(monitoring: Monitoring): Readonly<Record<string
   return {
     "zookeeper-hosts": hasHosts ? buildHostAlerts(monitoring) : [],
     "zookeeper-availability": hasPort ? buildAvailabilityAlerts() : [],
-    "zookeeper-load": [...(hasPort ? buildLoadAlerts(monitoring) : []), ...(hasJvm ? buildJvmAlerts(monitoring) : [])],
+    "zookeeper-load": [
+      ...(hasPort ? buildLoadAlerts(monitoring) : []),
+      ...(hasJvm ? buildJvmAlerts(monitoring) : []),
+    ],
     "zookeeper-migration": buildMigrationAlerts(monitoring),
   };
 }

@@ -29,7 +29,10 @@ export const RECORDING_RULES: readonly RecordingRule[] = [
     record: "zookeeper:writes:rate2m",
     expr: `sum ${GROUP_BY} (rate(proposal_count[2m])) or max ${GROUP_BY} (rate(zookeeper_srvr_zxid_counter[2m]))`,
   },
-  { record: "zookeeper:znodes:max", expr: `max ${GROUP_BY} (znode_count) or max ${GROUP_BY} (zookeeper_srvr_znodes)` },
+  {
+    record: "zookeeper:znodes:max",
+    expr: `max ${GROUP_BY} (znode_count) or max ${GROUP_BY} (zookeeper_srvr_znodes)`,
+  },
   { record: "zookeeper:data_bytes:max", expr: `max ${GROUP_BY} (approximate_data_size)` },
   { record: "zookeeper:fsync_ms:mean5m", expr: "rate(fsynctime_sum[5m]) / rate(fsynctime_count[5m])" },
 ];

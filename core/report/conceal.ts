@@ -1,8 +1,8 @@
 /**
  * Replaces the values of all secret arguments wherever they appear, also in the output of the user's own commands. Reports
- * and plan pages use it, and `migration/session/concealed.ts` does for the journal, the progress and errors.
+ * and plan pages use it, and `session/conceal-secrets.ts` does for the journal, the progress and errors.
  */
-import { getFieldMetadata, getChildSchema } from "../arguments/place";
+import { getFieldMetadata, getChildSchema } from "../arguments/schema-lookup";
 
 const REDACTED = "•••";
 
@@ -14,7 +14,8 @@ export function collectSecrets(schema: unknown, value: unknown): string[] {
   if (typeof value === "string") return getFieldMetadata(schema).secret ? listPrintedForms(value) : [];
   if (typeof value !== "object" || value === null) return [];
   // Everything inside a secret list or map is secret too.
-  const getSchema = (key: string) => (getFieldMetadata(schema).secret ? schema : getChildSchema(schema, value, key));
+  const getSchema = (key: string) =>
+    getFieldMetadata(schema).secret ? schema : getChildSchema(schema, value, key);
   return Object.entries(value).flatMap(([key, inner]) => collectSecrets(getSchema(key), inner));
 }
 
@@ -37,5 +38,7 @@ function replaceSecrets(value: unknown, secrets: readonly string[]): unknown {
   }
   if (Array.isArray(value)) return value.map((element) => replaceSecrets(element, secrets));
   if (typeof value !== "object" || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, replaceSecrets(inner, secrets)]));
+  return Object.fromEntries(
+    Object.entries(value).map(([key, inner]) => [key, replaceSecrets(inner, secrets)]),
+  );
 }

@@ -12,7 +12,7 @@ import { formatOperation } from "../engine/operation";
 import type { Json, JsonObject, Phase } from "../engine/step";
 import { listSteps } from "../engine/step";
 import { isConsumerForwarded, buildTimeline, findWritesResumedTime } from "../engine/timeline";
-import { findMoveRun } from "./switchovers";
+import { findMoveRun } from "./run-groups";
 
 export interface NamedInterval extends Interval {
   readonly name: string;
@@ -133,7 +133,10 @@ function toReportedRun(run: Run): ReportedRun {
     owner: getOperatorName(run.owner),
     begun: run.begun,
     outcome: getOutcome(run),
-    phases: [...buildTimeline(run).map(({ phase, ...span }) => ({ ...span, name: phase })), ...findUndoInterval(run)],
+    phases: [
+      ...buildTimeline(run).map(({ phase, ...span }) => ({ ...span, name: phase })),
+      ...findUndoInterval(run),
+    ],
     steps: run.plan.stages.flatMap(({ phase, steps }) =>
       steps.map((step) => ({
         phase,

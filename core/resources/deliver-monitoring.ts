@@ -68,7 +68,8 @@ export async function removeMonitoring(args: MonitoringArguments, caller: Caller
   if (args.migration.finalized)
     return caller.log("the migration is finalized: its monitoring stays as it is");
   const migration = await discoverMigration(args.migration).catch(ignoreUserError);
-  const entries = migration && withMigrationRuntime(migration, (runtime) => readMigrationEntries(runtime, migration));
+  const entries =
+    migration && withMigrationRuntime(migration, (runtime) => readMigrationEntries(runtime, migration));
   const owner = findOtherOwner((await entries?.catch(ignoreUserError)) ?? [], "monitoring", caller);
   if (owner === undefined)
     await publishMonitoringFiles({ ...args, ...(migration && { migration }) }, "source", caller);
@@ -134,7 +135,10 @@ function toMonitoringArgs(args: MonitoringArguments, active: ActiveSide): Monito
 }
 
 /** After the move, the source still serves if other clients use it. */
-function getMonitoringRoles({ migration }: MonitoringArguments, active: ActiveSide): Record<ActiveSide, Role> {
+function getMonitoringRoles(
+  { migration }: MonitoringArguments,
+  active: ActiveSide,
+): Record<ActiveSide, Role> {
   if (active === "source") return { source: "serving", target: "idle" };
   return {
     source: getRequestedRoute(migration, active).fromKeepsServing ? "serving" : "stopped",

@@ -38,7 +38,7 @@ import {
 import { discoverEnsemble } from "../migration/session/discover";
 import { replaceOperatorSettings } from "./operator-settings";
 import { completeEnsemble } from "../zookeeper/discovery/complete";
-import { toEnsemble } from "../zookeeper/server/ensemble-of";
+import { toEnsemble } from "../zookeeper/server/build-ensemble";
 
 export const ensembleLifecycle: Lifecycle = withSchemaCheck({
   async check(olds, news) {
@@ -54,7 +54,9 @@ export const ensembleLifecycle: Lifecycle = withSchemaCheck({
     const args = await discoverEnsemble(read.args).catch(rethrowWithoutStack);
     // If the first installation has failed, all arguments may still be corrected.
     const fixed =
-      old && olds["neverRan"] !== true ? checkImmutableArguments(await completeInstalledArgs(old, read.args), args) : [];
+      old && olds["neverRan"] !== true
+        ? checkImmutableArguments(await completeInstalledArgs(old, read.args), args)
+        : [];
     if (fixed.length > 0) return refuseInputs(news, fixed);
     const review = await reviewEnsemble(args, readInstallation(olds));
     if (review.problems.length > 0) {
@@ -63,13 +65,18 @@ export const ensembleLifecycle: Lifecycle = withSchemaCheck({
     }
     if (!review.plan) return acceptInputs(news, { unsettled: same || undefined });
     const { plan, diffs } = review;
-    if (isPreviewCheck(news)) createCaller(getSelfUrn(news)).log(formatFacts(formatInstallRows(args, plan, review)));
+    if (isPreviewCheck(news))
+      createCaller(getSelfUrn(news)).log(formatFacts(formatInstallRows(args, plan, review)));
     const parts = fingerprintPlanParts({ installs: plan.title, steps: describeSteps(plan), ...diffs });
     return acceptInputs(news, { plan: parts, unsettled: same || undefined });
   },
 
   async diff(_id, olds, news) {
-    return { changes: (await hasWorkOnHosts(olds, news)) || !areArgumentsEqual(extractArguments(olds), extractArguments(news)) };
+    return {
+      changes:
+        (await hasWorkOnHosts(olds, news)) ||
+        !areArgumentsEqual(extractArguments(olds), extractArguments(news)),
+    };
   },
 
   async create(inputs) {
@@ -90,16 +97,24 @@ export const ensembleLifecycle: Lifecycle = withSchemaCheck({
     try {
       // Only the login changed, so only the state is updated. This must work with a broken ensemble, as a rollback may
       // follow.
-      if (!areArgumentsEqual(extractArguments(olds), extractArguments(news)) && !(await hasWorkOnHosts(olds, news))) {
+      if (
+        !areArgumentsEqual(extractArguments(olds), extractArguments(news)) &&
+        !(await hasWorkOnHosts(olds, news))
+      ) {
         const { connectString, servers, rollbackPlan, timeline, drift } = olds;
-        return { outs: toResourceOutputs({ ...news, connectString, servers, rollbackPlan, timeline, drift }) };
+        return {
+          outs: toResourceOutputs({ ...news, connectString, servers, rollbackPlan, timeline, drift }),
+        };
       }
-      if (neverRan === true) await removeFailedInstallation(replaceOperatorSettings(olds, news), await resolveEnsembleArgs(news));
+      if (neverRan === true)
+        await removeFailedInstallation(replaceOperatorSettings(olds, news), await resolveEnsembleArgs(news));
       return {
         outs: await applyEnsemble(await resolveEnsembleArgs(news), news, olds),
       };
     } catch (error) {
-      throw error instanceof Refusal ? stripStackTrace(error) : toPartialFailure(error, id, { ...news, neverRan });
+      throw error instanceof Refusal
+        ? stripStackTrace(error)
+        : toPartialFailure(error, id, { ...news, neverRan });
     }
   },
 
@@ -182,11 +197,20 @@ function rethrowWithoutStack(error: unknown): never {
 /** Removes a first installation that has failed, if the corrected arguments put the ensemble somewhere else. */
 async function removeFailedInstallation(olds: Properties, wanted: EnsembleArgs): Promise<void> {
   const failed = await resolveEnsembleArgs(olds);
-  if (checkImmutableArguments(failed, wanted).length > 0) await removeEnsemble(failed, createCaller(getSelfUrn(olds)));
+  if (checkImmutableArguments(failed, wanted).length > 0)
+    await removeEnsemble(failed, createCaller(getSelfUrn(olds)));
 }
 
-async function applyEnsemble(args: EnsembleArgs, inputs: Properties, olds: Properties = {}): Promise<Properties> {
-  const timeline = await ensureEnsemble(args, createCaller(getSelfUrn(inputs), getSelfUrn(olds)), readInstallation(olds));
+async function applyEnsemble(
+  args: EnsembleArgs,
+  inputs: Properties,
+  olds: Properties = {},
+): Promise<Properties> {
+  const timeline = await ensureEnsemble(
+    args,
+    createCaller(getSelfUrn(inputs), getSelfUrn(olds)),
+    readInstallation(olds),
+  );
   const ids = assignServerIds(args);
   const { connectString, clientPort } = toEnsemble("target", args);
   return toResourceOutputs({
@@ -211,7 +235,8 @@ function checkImmutableArguments(old: EnsembleArgs, wanted: EnsembleArgs): Probl
     listHostNames(args.hosts)
       .map((name) => `${name}=${getHostAddress(args.hosts, name)}`)
       .join(", ");
-  const formatIds = (args: EnsembleArgs) => [...assignServerIds(args)].map(([name, id]) => `${name}=${id}`).join(", ");
+  const formatIds = (args: EnsembleArgs) =>
+    [...assignServerIds(args)].map(([name, id]) => `${name}=${id}`).join(", ");
   const fix =
     "Create a second ZooKeeperEnsemble on the new hosts, move the data to it with a ZkDataMigration, then remove this one.";
   if (formatHosts(old) !== formatHosts(wanted)) {

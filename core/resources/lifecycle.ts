@@ -67,8 +67,11 @@ export function extractArguments(properties: Properties): Properties {
 
 /** Compares two sets of arguments, ignoring `inheritFrom`, which matters only during installation. */
 export function areArgumentsEqual(old: object, wanted: object): boolean {
-  const omitInheritFrom = (key: string, value: unknown) => (key === "inheritFrom" && value ? undefined : value);
-  const [before, after] = [old, wanted].map((args): unknown => JSON.parse(JSON.stringify(args, omitInheritFrom)));
+  const omitInheritFrom = (key: string, value: unknown) =>
+    key === "inheritFrom" && value ? undefined : value;
+  const [before, after] = [old, wanted].map((args): unknown =>
+    JSON.parse(JSON.stringify(args, omitInheritFrom)),
+  );
   return isDeepStrictEqual(before, after);
 }
 

@@ -71,7 +71,8 @@ export const migrationLifecycle: Lifecycle = withSchemaCheck({
         const plan = isAsBefore ? olds["plan"] : fingerprintPlanParts({ takesOver });
         return acceptInputs(news, { plan, planPage: olds["planPage"] });
       }
-      if ("problems" in shown) return refuseInputs(news, concealSecrets(shown.problems, collectMigrationSecrets(args)));
+      if ("problems" in shown)
+        return refuseInputs(news, concealSecrets(shown.problems, collectMigrationSecrets(args)));
       const { plan, summary, page } = shown;
       if (isPreviewCheck(news)) caller.log(formatFacts(formatPreviewRows(summary, page)));
       const { files = {}, ...parts } = plan as { readonly files?: Readonly<Record<string, string>> };
@@ -92,7 +93,10 @@ export const migrationLifecycle: Lifecycle = withSchemaCheck({
     // After a rollback that was killed, Pulumi's state is not up to date. The journal is.
     try {
       return {
-        changes: !(await isMigrationUpToDate(await discoverMigration(args), createCaller(getSelfUrn(news), getSelfUrn(olds)))),
+        changes: !(await isMigrationUpToDate(
+          await discoverMigration(args),
+          createCaller(getSelfUrn(news), getSelfUrn(olds)),
+        )),
       };
     } catch (error) {
       throw stripStackTrace(error);
@@ -100,13 +104,19 @@ export const migrationLifecycle: Lifecycle = withSchemaCheck({
   },
 
   async create(inputs) {
-    return applyMigration(parseResourceArgs(migrationSchema, inputs), inputs, createCaller(getSelfUrn(inputs)));
+    return applyMigration(
+      parseResourceArgs(migrationSchema, inputs),
+      inputs,
+      createCaller(getSelfUrn(inputs)),
+    );
   },
 
   async update(_id, olds, news) {
     const args = parseResourceArgs(migrationSchema, news);
     if (isFinalizedInState(olds, args)) return { outs: toFinalizedOutputs(news, olds) };
-    return { outs: (await applyMigration(args, news, createCaller(getSelfUrn(news), getSelfUrn(olds)))).outs };
+    return {
+      outs: (await applyMigration(args, news, createCaller(getSelfUrn(news), getSelfUrn(olds)))).outs,
+    };
   },
 
   async read(id, props) {
@@ -115,7 +125,10 @@ export const migrationLifecycle: Lifecycle = withSchemaCheck({
     try {
       return {
         id,
-        props: toResourceOutputs({ ...props, activeSide: await readActiveSide(await discoverMigration(args)) }),
+        props: toResourceOutputs({
+          ...props,
+          activeSide: await readActiveSide(await discoverMigration(args)),
+        }),
       };
     } catch (error) {
       throw stripStackTrace(error);
@@ -171,7 +184,11 @@ async function runMove(written: WrittenMigration, inputs: Properties, by: Caller
       rollbackPlan: args.finalized
         ? FINALIZED_ROLLBACK_PLAN
         : describeSteps(
-            planRollbackOffline(args, listOfflineConsumers(args, moved.history), findMigrationRoute(moved.history)),
+            planRollbackOffline(
+              args,
+              listOfflineConsumers(args, moved.history),
+              findMigrationRoute(moved.history),
+            ),
           ),
     });
   } catch (error) {
@@ -187,9 +204,12 @@ async function withReviewedStrategy(args: MigrationArgs): Promise<MigrationArgs>
 
 /** Returns whether Pulumi's state has this migration as finalized. With other servers as its target, it is a new one. */
 function isFinalizedInState(olds: Properties, args: WrittenMigration): boolean {
-  const before = olds["finalized"] === true ? readArguments(migrationSchema, extractArguments(olds)) : undefined;
+  const before =
+    olds["finalized"] === true ? readArguments(migrationSchema, extractArguments(olds)) : undefined;
   return (
-    before !== undefined && "args" in before && getEnsembleId(before.args.target) === getEnsembleId(args.target)
+    before !== undefined &&
+    "args" in before &&
+    getEnsembleId(before.args.target) === getEnsembleId(args.target)
   );
 }
 

@@ -41,12 +41,14 @@ export const repointLifecycle: Lifecycle = withSchemaCheck({
     const problems = [...checkConsumerNames(read.args.migration), ...checkConsumerDeclared(read.args)];
     if (problems.length > 0) return refuseInputs(news, problems);
     const before = readArguments(repointSchema, extractArguments(olds));
-    const isSame = olds["plan"] !== undefined && "args" in before && areArgumentsEqual(before.args, read.args);
+    const isSame =
+      olds["plan"] !== undefined && "args" in before && areArgumentsEqual(before.args, read.args);
     try {
       if (read.args.migration.finalized) return await checkFinalized(read.args, olds, news);
       if (isSame && !(await hasDrifted(read.args))) return acceptInputs(news, { plan: olds["plan"] });
       const { summary, steps, diffs } = await reviewRepoint(await discoverRepointArgs(read.args));
-      if (isPreviewCheck(news) && summary.length > 0) createCaller(getSelfUrn(news)).log(formatFacts(summary));
+      if (isPreviewCheck(news) && summary.length > 0)
+        createCaller(getSelfUrn(news)).log(formatFacts(summary));
       return acceptInputs(news, { plan: fingerprintPlanParts({ steps, ...diffs }) });
     } catch (error) {
       if (error instanceof Refusal) return refuseInputs(news, error.problems);
@@ -128,7 +130,9 @@ async function checkFinalized(
   news: Properties,
 ): Promise<CheckResult> {
   const problems = olds["plan"] === undefined ? await checkWasRepointed(migration, consumer.name) : [];
-  return problems.length > 0 ? refuseInputs(news, problems) : acceptInputs(news, { plan: olds["plan"] ?? {} });
+  return problems.length > 0
+    ? refuseInputs(news, problems)
+    : acceptInputs(news, { plan: olds["plan"] ?? {} });
 }
 
 async function applyRepoint(id: string, inputs: Properties, olds: Properties = {}): Promise<Properties> {

@@ -16,7 +16,9 @@ export interface Definition {
 /** Returns an entry for each place in the sources that defines an error code, sorted by code. */
 export function findCodes(): Definition[] {
   return PRODUCT_DIRS.flatMap((directory) =>
-    readdirSync(join(ROOT, directory), { recursive: true, encoding: "utf8" }).map((name) => join(directory, name)),
+    readdirSync(join(ROOT, directory), { recursive: true, encoding: "utf8" }).map((name) =>
+      join(directory, name),
+    ),
   )
     .filter((file) => file.endsWith(".ts"))
     .flatMap((file) => extractCodes(readFileSync(join(ROOT, file), "utf8")).map((code) => ({ code, file })))

@@ -4,9 +4,13 @@
  */
 import { z } from "zod";
 import { connectionSchema, hostsSchema, userCommandSchema } from "../../core/arguments/hosts";
-import { getFieldMetadata } from "../../core/arguments/place";
+import { getFieldMetadata } from "../../core/arguments/schema-lookup";
 import { migrationSchema, repointSchema } from "../../core/migration/state/schema";
-import { monitoringOptionsSchema, componentSchema, monitoringSchema } from "../../core/resources/monitoring-args";
+import {
+  monitoringOptionsSchema,
+  componentSchema,
+  monitoringSchema,
+} from "../../core/resources/monitoring-args";
 import { ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/config/args";
 
 export type Shape =
@@ -86,7 +90,8 @@ export class Model {
     if (schema instanceof z.ZodObject) return { kind: "object", name: this.addObjectType(schema, name) };
     if (schema instanceof z.ZodRecord) return { kind: "map", of: this.toShape(schema.valueType, name) };
     if (schema instanceof z.ZodArray) return { kind: "list", of: this.toShape(schema.element, name) };
-    if (schema instanceof z.ZodUnion) return toChoiceShape(schema.options.map((option) => this.toOptionShape(option, name)));
+    if (schema instanceof z.ZodUnion)
+      return toChoiceShape(schema.options.map((option) => this.toOptionShape(option, name)));
     if (schema instanceof z.ZodEnum) return { kind: "text", words: schema.options.map(String) };
     if (schema instanceof z.ZodLiteral) {
       const [word] = schema.values;
@@ -138,7 +143,8 @@ export class Model {
 function findObjectSchema(schema: unknown): z.ZodObject {
   if (schema instanceof z.ZodObject) return schema;
   if (schema instanceof z.ZodRecord) return findObjectSchema(schema.valueType);
-  const option = schema instanceof z.ZodUnion && schema.options.find((candidate) => candidate instanceof z.ZodObject);
+  const option =
+    schema instanceof z.ZodUnion && schema.options.find((candidate) => candidate instanceof z.ZodObject);
   if (option instanceof z.ZodObject) return option;
   throw new Error("there is no object in this schema");
 }

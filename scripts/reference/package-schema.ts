@@ -3,7 +3,7 @@ import type { Field, Model, Shape } from "./model";
 import type { Output, Resource } from "./resources";
 import { OUTPUT_TYPES, RESOURCES } from "./resources";
 import { capitalizeFirst } from "./model";
-import { formatField } from "./say";
+import { formatField } from "./format-field";
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -31,7 +31,9 @@ export function buildPackageSchema(model: Model): Json {
         { type: "object", ...toOutputSpecs(fields) },
       ]),
     ]),
-    resources: Object.fromEntries(RESOURCES.map((resource) => [toTypeToken(resource.name), toResourceSpec(model, resource)])),
+    resources: Object.fromEntries(
+      RESOURCES.map((resource) => [toTypeToken(resource.name), toResourceSpec(model, resource)]),
+    ),
   };
 }
 
@@ -50,7 +52,11 @@ function toPropertySpecs(fields: readonly Field[]): Json {
   return Object.fromEntries(
     fields.map((field) => [
       field.key,
-      { description: describeFieldWithDefault(field), ...toPulumiType(field.shape), secret: field.isSecret || undefined },
+      {
+        description: describeFieldWithDefault(field),
+        ...toPulumiType(field.shape),
+        secret: field.isSecret || undefined,
+      },
     ]),
   );
 }
@@ -69,7 +75,10 @@ function toOutputSpecs(outputs: Readonly<Record<string, Output>>): Json {
   const all = Object.entries(outputs);
   return {
     properties: Object.fromEntries(
-      all.map(([key, { text, shape }]) => [key, { description: `${capitalizeFirst(text)}.`, ...toPulumiType(shape) }]),
+      all.map(([key, { text, shape }]) => [
+        key,
+        { description: `${capitalizeFirst(text)}.`, ...toPulumiType(shape) },
+      ]),
     ),
     required: all.filter(([, { isOptional }]) => isOptional !== true).map(([key]) => key),
   };

@@ -3,7 +3,7 @@ import type { Field, Model, Shape } from "./model";
 import { capitalizeFirst } from "./model";
 import type { Resource } from "./resources";
 import { RESOURCES } from "./resources";
-import { formatField } from "./say";
+import { formatField } from "./format-field";
 
 const PAGE_HEADER = `# Reference
 
@@ -16,7 +16,9 @@ is described in [configuration.yaml](configuration.yaml).
 
 export function renderReferencePage(model: Model): string {
   const resourceNames = new Set(RESOURCES.map(({ name }) => name));
-  const parts = [...model.types.values()].filter(({ name }) => !resourceNames.has(name) && !name.startsWith("Stack"));
+  const parts = [...model.types.values()].filter(
+    ({ name }) => !resourceNames.has(name) && !name.startsWith("Stack"),
+  );
   const links = RESOURCES.map(({ name, text }) => `- [${name}](#${name.toLowerCase()}): ${text}`);
   return [
     PAGE_HEADER + links.join("\n"),
@@ -29,7 +31,9 @@ export function renderReferencePage(model: Model): string {
 }
 
 function renderResourceSection(model: Model, { name, text, argumentsType, outputs }: Resource): string {
-  const rows = Object.entries(outputs).map(([key, output]) => `| \`${key}\` | ${capitalizeFirst(output.text)}. |`);
+  const rows = Object.entries(outputs).map(
+    ([key, output]) => `| \`${key}\` | ${capitalizeFirst(output.text)}. |`,
+  );
   return [
     `## ${name}`,
     `${capitalizeFirst(text)}.`,

@@ -1,7 +1,7 @@
 /** `docs/stack.schema.json`: the JSON Schema with which an editor completes and validates `Pulumi.*.yaml`. */
 import { stackSchema } from "../../stacks/configuration";
 import type { Field, Model, Shape } from "./model";
-import { formatField } from "./say";
+import { formatField } from "./format-field";
 
 type Json = Readonly<Record<string, unknown>>;
 

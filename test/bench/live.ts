@@ -13,15 +13,15 @@ import { formatTimeline } from "../../core/engine/timeline";
 import type { MigrationArgs } from "../../core/migration/state/args";
 import { ensureEnsemble } from "../../core/migration/operations/install";
 import { moveData } from "../../core/migration/operations/move";
-import { formatServiceCommand } from "../../core/zookeeper/server/ensemble-of";
+import { formatServiceCommand } from "../../core/zookeeper/server/build-ensemble";
 import type { Lab } from "../lab/lab";
 import { filterByRole, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
 import { queryServerMode, waitForLabQuorum } from "../lab/old-zookeeper";
 import { runOrThrow } from "../lab/shell";
 import { parseMigration } from "../unit/inputs";
 import { startClient } from "./clients";
-import { delayConnections } from "./far-away";
-import { median, printVerdict } from "./figures";
+import { delayConnections } from "./latency-proxy";
+import { median, printVerdict } from "./measurements";
 import { prioritizeRole, withLiveLab } from "./live-lab";
 import { pollUntil } from "../lab/wait";
 
@@ -121,7 +121,9 @@ function measureTreeSize(znodes: number, { roundTrip, verbose }: Options): Promi
       else await forceSnapshots(lab);
       await prioritizeRole(lab, "old-zookeeper");
       const byScp = await measureSeconds(() => copyAndStart(lab, args));
-      await Promise.all(fresh.map(({ name }) => runOrThrow(lab.host(name).buildNsenterCommand(["sh", "-c", WIPE]))));
+      await Promise.all(
+        fresh.map(({ name }) => runOrThrow(lab.host(name).buildNsenterCommand(["sh", "-c", WIPE]))),
+      );
       const move = async (to: "target" | "source") =>
         log(formatTimeline((await moveData(args, to, caller)).timeline));
       let whole = NaN;
@@ -130,8 +132,16 @@ function measureTreeSize(znodes: number, { roundTrip, verbose }: Options): Promi
         async () => (whole = await measureSeconds(() => move("target"))),
       );
       await prioritizeRole(lab, "new-zookeeper");
-      const back = znodes < HUGE_TREE_ZNODES ? await measurePause([...fresh, ...old], () => move("source")) : undefined;
-      return { znodes, restart: znodes < HUGE_TREE_ZNODES ? median(restarts) : undefined, forward, back, whole, byScp };
+      const back =
+        znodes < HUGE_TREE_ZNODES ? await measurePause([...fresh, ...old], () => move("source")) : undefined;
+      return {
+        znodes,
+        restart: znodes < HUGE_TREE_ZNODES ? median(restarts) : undefined,
+        forward,
+        back,
+        whole,
+        byScp,
+      };
     } finally {
       endDelay?.();
     }
@@ -160,7 +170,9 @@ async function findLeader(servers: readonly HostSpec[]): Promise<HostSpec> {
 
 async function restartLeader(lab: Lab): Promise<void> {
   const { name } = await findLeader(lab.oldEnsemble);
-  await runOrThrow(lab.host(name).buildNsenterCommand([`${lab.inventory.source.home}/bin/zkServer.sh`, "restart"]));
+  await runOrThrow(
+    lab.host(name).buildNsenterCommand([`${lab.inventory.source.home}/bin/zkServer.sh`, "restart"]),
+  );
   await waitForLabQuorum(lab.oldEnsemble, 600_000);
 }
 
@@ -202,7 +214,8 @@ async function copyAndStart(lab: Lab, { target }: MigrationArgs): Promise<void> 
   await leader.exec(["sh", "-c", "umask 077; cat >/tmp/key"], readFileSync(key, "utf8"));
   await Promise.all(
     fresh.map(async ({ name, address }) => {
-      const runOnHost = (script: string) => runOrThrow(lab.host(name).buildNsenterCommand(["sh", "-c", script]));
+      const runOnHost = (script: string) =>
+        runOrThrow(lab.host(name).buildNsenterCommand(["sh", "-c", script]));
       // The text that the lab's .bashrc prints at login would break scp.
       await runOnHost(`mkdir -p ${DATA_DIRECTORIES}; mv /root/.bashrc /root/.noise`);
       await runOrThrow(leader.buildNsenterCommand(["sh", "-c", SCP, "sh", "/tmp/key", address]));

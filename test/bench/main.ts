@@ -1,7 +1,7 @@
 /** `npm run bench -- NAME`: measurements against real servers. Each is a command in its own file. */
 import { Command } from "commander";
 import { MigrationError } from "../../core/engine/errors";
-import { createReplicationCommand } from "./follow";
+import { createReplicationCommand } from "./replication";
 import { createLiveCommand } from "./live";
 import { createPegasusCommand } from "./pegasus";
 import { createSwitchoverCommand } from "./switchover";

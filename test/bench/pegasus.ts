@@ -73,7 +73,8 @@ async function benchPegasus({ runs, method, strategy }: Options): Promise<void> 
         }
       }
       for (const way of ["forward", "back"] as const) table.push(toTableRow(currentMethod, way, moves[way]));
-      if (![...moves.forward, ...moves.back].every((move) => meetsGuarantees(currentMethod, move))) process.exitCode = 1;
+      if (![...moves.forward, ...moves.back].every((move) => meetsGuarantees(currentMethod, move)))
+        process.exitCode = 1;
     }
   } finally {
     await scene.close();
@@ -83,7 +84,11 @@ async function benchPegasus({ runs, method, strategy }: Options): Promise<void> 
 
 async function moveOnce(
   scene: PegasusScene,
-  { method, strategy, way }: { method: PegasusMethod; strategy: Options["strategy"]; way: "forward" | "back" },
+  {
+    method,
+    strategy,
+    way,
+  }: { method: PegasusMethod; strategy: Options["strategy"]; way: "forward" | "back" },
 ): Promise<Move> {
   const args = scene.buildArgs(method, (_consumer, args) => {
     args["active"] = way === "forward" ? "target" : "source";
@@ -136,7 +141,8 @@ const HEAD = [
 
 function toTableRow(method: PegasusMethod, way: string, moves: readonly Move[]): (string | number)[] {
   const countMoves = (predicate: (move: Move) => boolean) => moves.filter(predicate).length;
-  const formatLongest = (getSeconds: (move: Move) => number) => `${Math.max(...moves.map(getSeconds)).toFixed(1)} s`;
+  const formatLongest = (getSeconds: (move: Move) => number) =>
+    `${Math.max(...moves.map(getSeconds)).toFixed(1)} s`;
   return [
     method,
     way,

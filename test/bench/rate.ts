@@ -7,11 +7,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { ensureEnsemble } from "../../core/migration/operations/install";
 import { moveData } from "../../core/migration/operations/move";
-import { replicate } from "../../core/zookeeper/steps/cutover/follow-step";
+import { replicate } from "../../core/zookeeper/steps/cutover/replicate";
 import type { Lab } from "../lab/lab";
 import { parseMigration } from "../unit/inputs";
 import { startClient } from "./clients";
-import { printVerdict } from "./figures";
+import { printVerdict } from "./measurements";
 import { withLiveLab } from "./live-lab";
 
 const FLOOD_MS = 30_000;
@@ -36,7 +36,14 @@ export function benchRate(): Promise<void> {
     console.log(
       `${transactions} multis: the source took ${source.toFixed(0)} a second, the relay ${relay.toFixed(0)}`,
     );
-    if (!printVerdict("relay to source", (relay / source).toFixed(2), relay / source >= MIN_RATE_RATIO, `at least ${MIN_RATE_RATIO}`))
+    if (
+      !printVerdict(
+        "relay to source",
+        (relay / source).toFixed(2),
+        relay / source >= MIN_RATE_RATIO,
+        `at least ${MIN_RATE_RATIO}`,
+      )
+    )
       process.exitCode = 1;
   });
 }

@@ -68,7 +68,9 @@ async function benchSwitchover(options: Options): Promise<void> {
     const forward = buildSwitchoverArgs(lab.inventory, "target", options);
     const back = buildSwitchoverArgs(lab.inventory, "source", options);
     // The hosts print text at login. A person ignores it, but the script would take it for an answer.
-    await Promise.all(lab.specs.map(({ name }) => runOrThrow(lab.host(name).buildNsenterCommand(["rm", "/root/.bashrc"]))));
+    await Promise.all(
+      lab.specs.map(({ name }) => runOrThrow(lab.host(name).buildNsenterCommand(["rm", "/root/.bashrc"]))),
+    );
     await ageEnsemble(lab);
     await ensureEnsemble(forward.target, { log: () => undefined });
     log("the new ensemble is installed");
@@ -81,7 +83,8 @@ async function benchSwitchover(options: Options): Promise<void> {
       rates: pausesWriters(options) ? { ...RATES, znodes: 20 } : { ...RATES, ...NEVER_PAUSED },
       startTarget: () => ensureEnsemble(forward.target, { log: () => undefined }),
     };
-    const publishedResults = options.only === "ours" ? undefined : await measureProcedure(bench, "published", published);
+    const publishedResults =
+      options.only === "ours" ? undefined : await measureProcedure(bench, "published", published);
     if (publishedResults) await lab.restore(SAVED_LAB_NAME);
     const ourResults = options.only === "published" ? undefined : await measureProcedure(bench, "ours", ours);
     printResults(options, publishedResults, ourResults);
@@ -111,14 +114,19 @@ async function measureProcedure(
   await startTarget();
   const replicas = lab.clickhouse.map((host) => host.name);
   const load = await Load.start(mkdtempSync(join(tmpdir(), "bench-")), rates);
-  const measureDirection = async (direction: Direction, to: "target" | "source"): Promise<SwitchoverMeasurement> => {
+  const measureDirection = async (
+    direction: Direction,
+    to: "target" | "source",
+  ): Promise<SwitchoverMeasurement> => {
     const from = Date.now();
     await waitForInserts(load, replicas, from);
     const phases = await switchover(to);
     await waitForInserts(load, replicas, Date.now());
     const pause = measurePauseSeconds(load, from, Date.now());
     const { inserts, failures, slowestInsertMs } = load.getStatementStats(from);
-    log(`${name} ${direction}: no insert for ${pause.toFixed(1)} s; ${inserts.failed} of ${inserts.sent} failed`);
+    log(
+      `${name} ${direction}: no insert for ${pause.toFixed(1)} s; ${inserts.failed} of ${inserts.sent} failed`,
+    );
     if (failures[0] !== undefined) log(`the first failure: ${failures[0]}`);
     return { phases, pause, inserts, slowestInsert: slowestInsertMs / 1000 };
   };
@@ -143,7 +151,8 @@ function waitForInserts(load: Load, replicas: readonly string[], since: number):
       const inserts = load.entries().filter((entry) => entry.kind === "insert" && entry.at >= since);
       const behind = replicas.filter(
         (replica) =>
-          inserts.filter((insert) => "replica" in insert && insert.replica === replica).length < MIN_INSERTS_AROUND_MOVE,
+          inserts.filter((insert) => "replica" in insert && insert.replica === replica).length <
+          MIN_INSERTS_AROUND_MOVE,
       );
       return Promise.resolve(behind.length === 0 ? undefined : `${behind.join(", ")} behind`);
     },
@@ -153,14 +162,20 @@ function waitForInserts(load: Load, replicas: readonly string[], since: number):
 
 /** Returns the longest gap between acknowledged inserts, in seconds. */
 function measurePauseSeconds(load: Load, from: number, to: number): number {
-  const inserts = load.entries().filter((insert) => insert.kind === "insert" && insert.at >= from && insert.at <= to);
+  const inserts = load
+    .entries()
+    .filter((insert) => insert.kind === "insert" && insert.at >= from && insert.at <= to);
   const times = inserts.map(({ at }) => at);
   return findLongestPause("writers", times).ms / 1000;
 }
 
 const DIRECTIONS = ["forward", "back"] as const;
 
-function printResults(choices: Choices, published: Measurements | undefined, ours: Measurements | undefined): void {
+function printResults(
+  choices: Choices,
+  published: Measurements | undefined,
+  ours: Measurements | undefined,
+): void {
   const runs = DIRECTIONS.flatMap((direction) =>
     Object.entries({ published, ours }).flatMap(([who, both]) =>
       both ? [{ title: `${who}, ${direction}`, ...both[direction] }] : [],

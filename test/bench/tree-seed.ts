@@ -16,7 +16,10 @@ const CHILDREN = 1_000;
 
 /** @param servers how many of the ensemble's servers to use; all by default */
 export function toNamespace({ name, hosts }: Ensemble, servers = hosts.length): Namespace {
-  return createNamespace({ name, servers: hosts.slice(-servers).map((host) => createConnector({ host, port: 0 })) });
+  return createNamespace({
+    name,
+    servers: hosts.slice(-servers).map((host) => createConnector({ host, port: 0 })),
+  });
 }
 
 /** An ensemble given only by its servers, each `127.0.0.1:PORT`. */
@@ -40,7 +43,8 @@ export async function seedTree(endpoint: Namespace, root: string, shape: TreeSha
 /** A session keeps the order of its requests, so we can send children before their parents are acknowledged. */
 async function writeAll(client: ZooKeeperClient, operations: Generator<MultiOp>): Promise<void> {
   const writeBatches = async () => {
-    for (let batch = takeBatch(operations); batch.length > 0; batch = takeBatch(operations)) await client.multi(batch);
+    for (let batch = takeBatch(operations); batch.length > 0; batch = takeBatch(operations))
+      await client.multi(batch);
   };
   await Promise.all(Array.from({ length: IN_FLIGHT }, writeBatches));
 }

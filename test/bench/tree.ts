@@ -20,7 +20,7 @@ import { startEnsemble, type Ensemble } from "./ensemble";
 import type { MemoryReport } from "./tree-memory";
 import { toNamespace, seedTree, type TreeShape } from "./tree-seed";
 import { installZkShell, timeZkShellCopy } from "./zk-shell";
-import { median, printVerdict } from "./figures";
+import { median, printVerdict } from "./measurements";
 
 const DATA_BYTES = 100;
 const ROUNDS = 5;
@@ -68,7 +68,12 @@ async function benchTree({ znodes, memoryZnodes }: TreeBenchOptions): Promise<vo
   }
 }
 
-async function measureCopyRates(old: Ensemble, fresh: Ensemble, znodes: number, shell: string): Promise<boolean[]> {
+async function measureCopyRates(
+  old: Ensemble,
+  fresh: Ensemble,
+  znodes: number,
+  shell: string,
+): Promise<boolean[]> {
   const target = toNamespace(fresh);
   // Reading from one server is cheaper than from three, which would only compete for so few cores.
   const source = { ...toNamespace(old, 1), name: "old" };
@@ -86,7 +91,9 @@ async function measureCopyRates(old: Ensemble, fresh: Ensemble, znodes: number, 
     const ended = readCpuSeconds(old, fresh);
     atMost.push((between.all - began.all) / (ended.old + ended.fresh - between.old - between.fresh));
     reading = ((ended.old - between.old) / znodes) * 1e6;
-    console.log(`round ${round}: bare multis ${formatRate(bare.at(-1))}, tree copy ${formatRate(copies.at(-1))}`);
+    console.log(
+      `round ${round}: bare multis ${formatRate(bare.at(-1))}, tree copy ${formatRate(copies.at(-1))}`,
+    );
   }
   await verifyCopy(source, { ...target, chroot: "/copy1" });
   const shellRate =
@@ -112,7 +119,12 @@ async function measureCopyRates(old: Ensemble, fresh: Ensemble, znodes: number, 
       shareOfIdeal >= MIN_SHARE_OF_IDEAL_RATE,
       `at least ${MIN_SHARE_OF_IDEAL_RATE * 100} %`,
     ),
-    printVerdict("times zk-shell", speedup.toFixed(0), speedup >= MIN_SPEEDUP_OVER_SHELL, `at least ${MIN_SPEEDUP_OVER_SHELL}`),
+    printVerdict(
+      "times zk-shell",
+      speedup.toFixed(0),
+      speedup >= MIN_SPEEDUP_OVER_SHELL,
+      `at least ${MIN_SPEEDUP_OVER_SHELL}`,
+    ),
   ];
 }
 
@@ -123,12 +135,7 @@ function readCpuSeconds(old: Ensemble, fresh: Ensemble): { old: number; fresh: n
   return { ...servers, all: servers.old + servers.fresh + (user + system) / 1e6 };
 }
 
-async function timeCopy(
-  source: Namespace,
-  target: Namespace,
-  root: string,
-  znodes: number,
-): Promise<number> {
+async function timeCopy(source: Namespace, target: Namespace, root: string, znodes: number): Promise<number> {
   const began = performance.now();
   const { created } = await copyTree({ source, target, roots: [root] });
   if (created !== znodes)
@@ -158,7 +165,12 @@ async function measureMemory(old: Ensemble, fresh: Ensemble, znodes: number): Pr
   console.log(
     `a copy of ${report.znodes} znodes in ${report.seconds.toFixed(0)} s, ${formatRate(report.znodes / report.seconds)}`,
   );
-  return printVerdict("peak RSS", `${report.peakMb} MB`, report.peakMb < MAX_PEAK_MB, `below ${MAX_PEAK_MB} MB`);
+  return printVerdict(
+    "peak RSS",
+    `${report.peakMb} MB`,
+    report.peakMb < MAX_PEAK_MB,
+    `below ${MAX_PEAK_MB} MB`,
+  );
 }
 
 function formatRate(value = 0): string {

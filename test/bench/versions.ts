@@ -28,7 +28,11 @@ async function runVersionMatrix(words: readonly string[], { sample }: { sample: 
     );
   const rows: Row[] = [];
   for (const testCase of chosen) {
-    const row = { name: formatCaseName(testCase), date: new Date().toISOString().slice(0, 10), ...(await runRoundTrip(testCase)) };
+    const row = {
+      name: formatCaseName(testCase),
+      date: new Date().toISOString().slice(0, 10),
+      ...(await runRoundTrip(testCase)),
+    };
     console.log(`${row.name}: ${row.fault ?? `${row.pauses.join(", ")} s`}`);
     if (!sample) await saveRow(row);
     rows.push(row);

@@ -43,7 +43,12 @@ export async function installZkShell(): Promise<string> {
  * Copies `root` to the same path.
  * @returns seconds that the whole program takes, as its users run it
  */
-export async function timeZkShellCopy(program: string, from: string, to: string, root: string): Promise<number> {
+export async function timeZkShellCopy(
+  program: string,
+  from: string,
+  to: string,
+  root: string,
+): Promise<number> {
   const began = performance.now();
   const command = `cp zk://${from}${root} zk://${to}${root} true true`;
   const { stdout, stderr } = await run(program, ["--run-once", command, from], { timeout: 300_000 });

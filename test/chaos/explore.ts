@@ -10,9 +10,9 @@
 import { appendFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { formatActivateCommand } from "../../core/engine/advice";
-import { STATE_DIRECTORY } from "../../core/journal/folder";
+import { STATE_DIRECTORY } from "../../core/journal/state-directory";
 import { collectNewCrashes } from "../lab/clickhouse-log";
-import { saveFailureLogs } from "../lab/evidence";
+import { saveFailureLogs } from "../lab/failure-logs";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
 import { Load } from "../lab/load/process";
 import { bundleMover, runOperatorCommand, type Command, type CommandResult } from "./command";
@@ -22,7 +22,7 @@ import { describeLastEntry } from "./last-entry";
 import { blockSsh, unblockSsh, selectHosts, type Outage } from "./outage";
 import { INTERRUPTED_CREATE } from "./resources";
 import type { Side, Subject } from "./subject";
-import { InvariantMonitor } from "./watch";
+import { InvariantMonitor } from "./invariant-monitor";
 
 /** The stack between two commands: it is empty, its consumers are on the target, or they are back on the source. */
 export type State = "nothing" | "target" | "source";
@@ -107,7 +107,13 @@ export class Explorer {
     await bundleMover();
     await subject.lab.save(SAVED_LAB_NAME);
     const load = await Load.start(directory, subject.load);
-    return new Explorer(subject, directory, load, new Invariants(subject, load), new InvariantMonitor(subject));
+    return new Explorer(
+      subject,
+      directory,
+      load,
+      new Invariants(subject, load),
+      new InvariantMonitor(subject),
+    );
   }
 
   /** Runs every direction once without a kill, to learn the texts of the files and the number of crash points. */
@@ -205,12 +211,17 @@ export class Explorer {
       if (ended.how === "succeeded") return undefined;
       return { where: "before the outage", findings: [createStuckFinding(`${command} ${ended.how}`, ended)] };
     }
-    const findings = ended.how === "succeeded" ? await catchFinding("stuck", () => this.load.waitForWrites()) : [];
+    const findings =
+      ended.how === "succeeded" ? await catchFinding("stuck", () => this.load.waitForWrites()) : [];
     if (ended.how !== "succeeded" && ended.how !== "failed")
       findings.push(createStuckFinding(`${command} ${ended.how}`, ended));
     await Promise.all(hosts.map(unblockSsh));
     // After a destroy, no later command would complete the deferred steps, so run the command that its warning names.
-    if (command === "destroy" && ended.how === "succeeded" && ended.output.includes(formatActivateCommand("source")))
+    if (
+      command === "destroy" &&
+      ended.how === "succeeded" &&
+      ended.output.includes(formatActivateCommand("source"))
+    )
       await this.runCommand("source", 0);
     const names = hosts.map(({ name }) => name).join(", ");
     return {
@@ -261,7 +272,9 @@ export class Explorer {
       role === "new-zookeeper" && this.subject.movesAll
         ? [STATE_DIRECTORY, ZK_DATA_DIR, ZK_DATA_LOG_DIR]
         : [STATE_DIRECTORY];
-    await Promise.all(lab.specs.map((spec) => lab.host(spec.name).exec(["rm", "-rf", ...listTracePaths(spec)])));
+    await Promise.all(
+      lab.specs.map((spec) => lab.host(spec.name).exec(["rm", "-rf", ...listTracePaths(spec)])),
+    );
   }
 
   private async reachState(state: State): Promise<void> {
@@ -285,7 +298,9 @@ export class Explorer {
   private async runAndFollowAdvice(command: Command, crashAt = 0): Promise<CommandResult> {
     const ended = await this.runCommand(command, crashAt);
     const refused = "pulumi config set active source && pulumi up, then pulumi destroy";
-    const hasAdvice = [`ensemble, ${INTERRUPTED_CREATE}`, refused].some((words) => ended.output.includes(words));
+    const hasAdvice = [`ensemble, ${INTERRUPTED_CREATE}`, refused].some((words) =>
+      ended.output.includes(words),
+    );
     if (ended.how === "killed" || command !== "destroy" || !hasAdvice) return ended;
     const back = await this.runCommand("source", 0);
     return back.how === "succeeded" ? this.runCommand("destroy", 0) : back;

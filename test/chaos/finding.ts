@@ -1,5 +1,6 @@
 /** What the explorer looks for; each kind is a column of its table. */
-export type FindingKind = "lost" | "split brain" | "stuck" | "history" | "half written" | "left over" | "fatal";
+export type FindingKind =
+  "lost" | "split brain" | "stuck" | "history" | "half written" | "left over" | "fatal";
 export const FINDING_KINDS: readonly FindingKind[] = [
   "lost",
   "split brain",

@@ -15,7 +15,7 @@ import { verifyLedger } from "../lab/load/verify";
 import { pollUntil } from "../lab/wait";
 import { isEphemeral, readStats } from "../e2e/harness/tree";
 import { catchFinding, type ChaosFinding } from "./finding";
-import { waitForNoLeftovers } from "./left-overs";
+import { waitForNoLeftovers } from "./leftovers";
 import { listClientConnections, listSideServers, type Side, type Subject } from "./subject";
 import { findForwardingLeftovers } from "../lab/forwarding";
 
@@ -41,7 +41,8 @@ export class Invariants {
       await this.waitUntilAllServe(active);
       if (this.isForwarded(active)) await this.waitUntilAllServe("source");
     });
-    const both = fenced.length > 0 ? [] : await catchFinding("split brain", () => this.waitUntilOnlySideServes(active));
+    const both =
+      fenced.length > 0 ? [] : await catchFinding("split brain", () => this.waitUntilOnlySideServes(active));
     if (fenced.length + both.length > 0) return [...fenced, ...both];
     await this.load.sendCommand("pause");
     const entries = this.load.entries();
@@ -52,9 +53,10 @@ export class Invariants {
       ...(await catchFinding("left over", async () =>
         waitForNoLeftovers(lab, this.isForwarded(active) ? listSideServers(lab, "source") : []),
       )),
-      ...(this.subject.args["forwardClientPort"] && active === "source" ? await findForwardingLeftovers(lab) : []).map(
-        (what): ChaosFinding => ({ kind: "left over", what }),
-      ),
+      ...(this.subject.args["forwardClientPort"] && active === "source"
+        ? await findForwardingLeftovers(lab)
+        : []
+      ).map((what): ChaosFinding => ({ kind: "left over", what })),
     ];
     this.checked = entries.length;
     await this.load.sendCommand("resume");

@@ -11,7 +11,7 @@ import { MOVER } from "./command";
 import { DIRECTIONS, Explorer, BaselineFailed, SERIES_MODES, type Outcome, type KillSeries } from "./explore";
 import { FINDINGS_EXIT_CODE, type ChaosFinding } from "./finding";
 import { getLabOptions, createSubject, type SubjectName } from "./subjects";
-import { ProgressLog } from "./tried";
+import { ProgressLog } from "./progress-log";
 
 export interface Shard {
   readonly subject: SubjectName;
@@ -54,7 +54,9 @@ async function exploreShard(shard: Shard, verdict: LaneResult): Promise<void> {
   let explorer: Explorer | undefined;
   try {
     explorer = await Explorer.begin(createSubject(lab, subject), directory);
-    const tried = shard.resume ? ProgressLog.resume(getProgressFile(shard), MOVER) : ProgressLog.begin(getProgressFile(shard), MOVER);
+    const tried = shard.resume
+      ? ProgressLog.resume(getProgressFile(shard), MOVER)
+      : ProgressLog.begin(getProgressFile(shard), MOVER);
     verdict.relays = tried.relays;
     verdict.outcomes = tried.outcomes;
     if (shard.resume)
@@ -67,7 +69,8 @@ async function exploreShard(shard: Shard, verdict: LaneResult): Promise<void> {
     const selectOwnShare = <T>(all: readonly T[]) => all.filter((_, index) => index % parts === part);
     const gaps = generateKillGaps(seed);
     const relays = directions.flatMap((direction) => SERIES_MODES.map((mode) => ({ direction, mode })));
-    const hasFindings = () => [...tried.relays, ...tried.outcomes].some(({ findings }) => findings.length > 0);
+    const hasFindings = () =>
+      [...tried.relays, ...tried.outcomes].some(({ findings }) => findings.length > 0);
     const shouldStop = () => interrupted || (shard.bail && hasFindings());
     for (const { direction, mode } of shard.relays && fault === "kill" ? selectOwnShare(relays) : []) {
       if (shouldStop()) break;

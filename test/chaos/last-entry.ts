@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import type { Operation } from "../../core/engine/operation";
 import { formatOperation } from "../../core/engine/operation";
-import { STATE_DIRECTORY } from "../../core/journal/folder";
+import { STATE_DIRECTORY } from "../../core/journal/state-directory";
 import type { LabHost } from "../lab/host";
 import type { Lab } from "../lab/lab";
 

@@ -59,7 +59,9 @@ async function main({ scenario, lanes, ...choices }: Options): Promise<void> {
     [...relays, ...outcomes, { findings: atLast }].some(({ findings }) => findings.length > 0),
   );
   const failed = ends.find(({ code }) => code !== 0);
-  process.exitCode = hasFindings ? FINDINGS_EXIT_CODE : (failed?.code ?? (interrupted ? SIGINT_EXIT_CODE : 0));
+  process.exitCode = hasFindings
+    ? FINDINGS_EXIT_CODE
+    : (failed?.code ?? (interrupted ? SIGINT_EXIT_CODE : 0));
 }
 
 /** The exit code of a command that ^C ended, as in a shell. */

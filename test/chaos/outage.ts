@@ -9,7 +9,7 @@ import type { Lab } from "../lab/lab";
 import { groupProcessesByNamespace, tryOrUndefined } from "../lab/processes";
 import { runOrThrow } from "../lab/shell";
 import { pollUntil } from "../lab/wait";
-import { findHeldLock } from "./left-overs";
+import { findHeldLock } from "./leftovers";
 import { listSideServers, type Side } from "./subject";
 
 export interface Outage {

@@ -62,7 +62,10 @@ export class StackState {
     if (failures.length > 0) throw new Error(failures.map(({ reason }) => reason).join("\n"));
     const recordResource = (id: string, outs: Properties) =>
       this.write({
-        resources: [...this.stored.resources.filter((recorded) => recorded.name !== name), { name, id, inputs, outs }],
+        resources: [
+          ...this.stored.resources.filter((recorded) => recorded.name !== name),
+          { name, id, inputs, outs },
+        ],
         creating: this.stored.creating.filter((pending) => pending !== name),
       });
     try {

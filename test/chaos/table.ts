@@ -26,7 +26,9 @@ export function formatResultsTable(verdicts: readonly LaneResult[]): string {
         );
       }
       for (const recovery of ["again", "back"] as const) {
-        const points = outcomes.filter((outcome) => outcome.direction === name && outcome.recovery === recovery);
+        const points = outcomes.filter(
+          (outcome) => outcome.direction === name && outcome.recovery === recovery,
+        );
         const then = recovery === "again" ? `the same command (${command})` : `the rollback (${back})`;
         const describe = ({ outage }: Outcome) =>
           outage ? `${then}, after losing ${formatOutage(outage)}` : then;
@@ -39,7 +41,13 @@ export function formatResultsTable(verdicts: readonly LaneResult[]): string {
   }
   const relays = verdicts.flatMap((verdict) => verdict.relays);
   const outcomes = verdicts.flatMap((verdict) => verdict.outcomes);
-  table.push(["all", "", "", countKills(relays) + outcomes.length, ...countFindings([...relays, ...outcomes])]);
+  table.push([
+    "all",
+    "",
+    "",
+    countKills(relays) + outcomes.length,
+    ...countFindings([...relays, ...outcomes]),
+  ]);
   return table.toString();
 }
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { Host } from "../../core/host/contract";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
 import { completeEnsemble } from "../../core/zookeeper/discovery/complete";
-import { checkSecurity } from "../../core/zookeeper/security/check-own";
+import { checkSecurity } from "../../core/zookeeper/security/check-security";
 import { issueCertificate, createCertificateAuthority } from "../lab/security";
 import { buildEnsembleInput, buildHostArgs } from "../unit/zookeeper/samples";
 
@@ -19,7 +19,12 @@ async function checkCertificate(
   issueOptions: Parameters<typeof issueCertificate>[3],
   { address = SERVER.address, days = 0 } = {},
 ): Promise<string[]> {
-  await issueCertificate({ folder: directory, password: "unused" }, "own", [{ ...SERVER, address }], issueOptions);
+  await issueCertificate(
+    { folder: directory, password: "unused" },
+    "own",
+    [{ ...SERVER, address }],
+    issueOptions,
+  );
   jest.useFakeTimers({ now: Date.now() + days * 86_400_000, advanceTimers: true });
   const given = buildEnsembleInput({
     hosts: buildHostArgs([SERVER.name], SERVER.address),
@@ -29,7 +34,10 @@ async function checkCertificate(
       "ssl.quorum.trustStore.location": "/etc/ca.pem",
     },
     files: Object.fromEntries(
-      ["own", "ca"].map((name) => [name, { path: `/etc/${name}.pem`, localPath: `${directory}/${name}.pem` }]),
+      ["own", "ca"].map((name) => [
+        name,
+        { path: `/etc/${name}.pem`, localPath: `${directory}/${name}.pem` },
+      ]),
     ),
   });
   const host = { ...SERVER, query: async () => [] } as unknown as Host;

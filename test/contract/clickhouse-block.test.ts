@@ -44,7 +44,11 @@ describe.each([
     ];
     const host = createShellHost("ck1", before.join("\n"));
     const block: FirewallBlock = { host, migration: "migration-1", consumer: "clickhouse", side: "source" };
-    const probeConnections = () => [canConnect(CLICKHOUSE_UID, 2181), canConnect(CLICKHOUSE_UID, 2182), canConnect(0, 2181)];
+    const probeConnections = () => [
+      canConnect(CLICKHOUSE_UID, 2181),
+      canConnect(CLICKHOUSE_UID, 2182),
+      canConnect(0, 2181),
+    ];
 
     for (const _again of [1, 2]) await addBlock(block, CLICKHOUSE_UID, ["127.0.0.1:2181"]);
     await removeBlock({ ...block, side: "target" });

@@ -44,6 +44,8 @@ test.each<Version>(["3.4.14", "3.7.1"])(
       const job = `touch -d '8 days ago' ./*; find . \\( -name 'log*' -o -name 'snap*' \\) -mtime +7 -delete; true`;
       execFileSync("sh", ["-c", job], { cwd: `${dataDir}/version-2`, stdio: "ignore" });
     };
-    expect(await startAfter(version, disableAndPurge)).toMatch(new RegExp(`did not start:.*${NO_LOG_DIR}`, "s"));
+    expect(await startAfter(version, disableAndPurge)).toMatch(
+      new RegExp(`did not start:.*${NO_LOG_DIR}`, "s"),
+    );
   },
 );

@@ -50,7 +50,9 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     const zk1 = await openHost("zk1", { connection: sshd.connection });
     const response = await sendFourLetterWord({ host: zk1, port: server.port }, "srvr");
     expect(response).toMatchObject({ kind: "answered", text: expect.stringContaining("Mode: standalone") });
-    await expect(sendFourLetterWord({ host: zk1, port: await allocatePort() }, "srvr")).resolves.toEqual({ kind: "refused" });
+    await expect(sendFourLetterWord({ host: zk1, port: await allocatePort() }, "srvr")).resolves.toEqual({
+      kind: "refused",
+    });
     await zk1.close();
     await sshd.stop();
   });
@@ -69,16 +71,22 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
 test("3.7.1 by default answers srvr only", async () => {
   const server = await startServer("3.7.1");
   expect(parseSrvr(await queryText(server, "srvr")).version).toBe("3.7.1");
-  await expect(sendFourLetterWord({ host: here, port: server.port }, "mntr")).resolves.toEqual({ kind: "notWhitelisted" });
+  await expect(sendFourLetterWord({ host: here, port: server.port }, "mntr")).resolves.toEqual({
+    kind: "notWhitelisted",
+  });
 });
 
 test.each(["3.4.14", "3.7.1"] as const)("%s without a quorum runs but does not serve", async (version) => {
   const server = await startServer(version, { alone: true });
-  await expect(sendFourLetterWord({ host: here, port: server.port }, "srvr")).resolves.toEqual({ kind: "notServing" });
+  await expect(sendFourLetterWord({ host: here, port: server.port }, "srvr")).resolves.toEqual({
+    kind: "notServing",
+  });
 });
 
 test("a closed port is reported as refused", async () => {
-  await expect(sendFourLetterWord({ host: here, port: await allocatePort() }, "srvr")).resolves.toEqual({ kind: "refused" });
+  await expect(sendFourLetterWord({ host: here, port: await allocatePort() }, "srvr")).resolves.toEqual({
+    kind: "refused",
+  });
 });
 
 test.each<[string, (socket: Socket) => void]>([

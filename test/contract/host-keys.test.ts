@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { formatFingerprint, parseHostKey } from "../../core/host/ssh/host-key";
 import { printHostKeys } from "../../stacks/host-keys";
-import { setUpSshFixture } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-fixture";
 
 const scene = setUpSshFixture();
 

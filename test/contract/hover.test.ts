@@ -6,7 +6,7 @@ import { join } from "node:path";
 import ts from "typescript";
 import type { Field, Shape } from "../../scripts/reference/model";
 import { Model } from "../../scripts/reference/model";
-import { formatField } from "../../scripts/reference/say";
+import { formatField } from "../../scripts/reference/format-field";
 
 const model = new Model();
 const entry = join(__dirname, "../../components/index.ts");
@@ -31,10 +31,15 @@ function findUndocumentedFields(types: readonly ts.Type[], fields: readonly Fiel
   return fields.flatMap((field) => {
     const place = `${path}.${field.key}`;
     const written = types.flatMap((type) => checker.getPropertyOfType(type, field.key) ?? []);
-    const texts = written.map((property) => ts.displayPartsToString(property.getDocumentationComment(checker)));
+    const texts = written.map((property) =>
+      ts.displayPartsToString(property.getDocumentationComment(checker)),
+    );
     // A jump host has the same type as the connection, so we check it only once.
     const inner = field.key === "proxy" ? [] : written.map((property) => checker.getTypeOfSymbol(property));
-    return [...(texts.includes(formatField(field)) ? [] : [place]), ...findUndocumentedInShape(inner, field.shape, place)];
+    return [
+      ...(texts.includes(formatField(field)) ? [] : [place]),
+      ...findUndocumentedInShape(inner, field.shape, place),
+    ];
   });
 }
 
@@ -43,7 +48,8 @@ function findUndocumentedInShape(types: readonly ts.Type[], shape: Shape, path: 
   const all = types.flatMap((type) => (type.isUnion() ? type.types : [type]));
   if (all.length === 0) return [];
   if (shape.kind === "object") return findUndocumentedFields(all, model.getType(shape.name).fields, path);
-  if (shape.kind === "choice") return shape.of.flatMap((option) => findUndocumentedInShape(all, option, path));
+  if (shape.kind === "choice")
+    return shape.of.flatMap((option) => findUndocumentedInShape(all, option, path));
   if (shape.kind !== "map" && shape.kind !== "named" && shape.kind !== "list") return [];
   const kind = shape.kind === "list" ? ts.IndexKind.Number : ts.IndexKind.String;
   const inner = all.flatMap((type) => checker.getIndexTypeOfType(type, kind) ?? []);

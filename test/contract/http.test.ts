@@ -19,7 +19,10 @@ let port: number;
 beforeAll(async () => {
   sshd = await startSshd();
   remote = await openHost("meta1", { connection: sshd.connection });
-  server = createServer((incoming, outgoing) => void handleRequest(incoming, outgoing)).listen(0, "127.0.0.1");
+  server = createServer((incoming, outgoing) => void handleRequest(incoming, outgoing)).listen(
+    0,
+    "127.0.0.1",
+  );
   await once(server, "listening");
   port = (server.address() as AddressInfo).port;
 });
@@ -48,8 +51,15 @@ async function handleRequest(incoming: IncomingMessage, outgoing: ServerResponse
 }
 
 test("uses only the dialler's connection, and never resolves the host's name locally", async () => {
-  const elsewhere: Dialler = { name: "meta1", address: "meta1.invalid", dial: () => createLoopbackDialler().dial(port) };
-  expect(await requestText({ host: elsewhere, port }, "/text")).toMatchObject({ status: 200, body: "not json" });
+  const elsewhere: Dialler = {
+    name: "meta1",
+    address: "meta1.invalid",
+    dial: () => createLoopbackDialler().dial(port),
+  };
+  expect(await requestText({ host: elsewhere, port }, "/text")).toMatchObject({
+    status: 200,
+    body: "not json",
+  });
 });
 
 describe.each(["tcp", "ssh"])("over %s", (way) => {
@@ -96,13 +106,17 @@ describe.each(["tcp", "ssh"])("over %s", (way) => {
     const late = await captureRejection(requestText(getEndpoint(), "/never", { timeoutMs: 100 }));
     expect(late).toBeInstanceOf(HostUnreachable);
     expect(late.message).toContain(`http://127.0.0.1:${port}/never: no complete answer within 100 ms`);
-    const cut = await captureRejection(requestText(getEndpoint(), "/cut", { headers: { authorization: "hunter2" } }));
+    const cut = await captureRejection(
+      requestText(getEndpoint(), "/cut", { headers: { authorization: "hunter2" } }),
+    );
     expect(cut).toBeInstanceOf(HostUnreachable);
     expect(cut.message).not.toContain("hunter2");
   });
 
   test("fails if the port is closed or the peer does not speak HTTP", async () => {
-    await expect(captureRejection(requestText({ host: getDialler(), port: await allocatePort() }, "/"))).resolves.toMatchObject({
+    await expect(
+      captureRejection(requestText({ host: getDialler(), port: await allocatePort() }, "/")),
+    ).resolves.toMatchObject({
       kind: "refused",
     });
     const other = createTcpServer((socket) => socket.end("imok")).listen(0, "127.0.0.1");

@@ -7,11 +7,14 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createKeys } from "../lab/disk";
-import { removeLab, readLabRecord, reserveLab } from "../lab/ground";
+import { removeLab, readLabRecord, reserveLab } from "../lab/machine-state";
 import { listScenarioHosts, getLabStateDir } from "../lab/layout";
 import { createLabSecurity } from "../lab/security";
 
-jest.mock("../lab/network", () => ({ listLabNamespaces: async () => [], removeNetwork: async () => undefined }));
+jest.mock("../lab/network", () => ({
+  listLabNamespaces: async () => [],
+  removeNetwork: async () => undefined,
+}));
 jest.mock("../lab/cgroup", () => ({ removeCgroups: async () => undefined }));
 jest.mock("../lab/inventory", () => ({ removeInventory: () => undefined }));
 jest.mock("../lab/stack-config", () => ({ removeStackConfig: () => undefined }));

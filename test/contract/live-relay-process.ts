@@ -17,7 +17,13 @@ export interface RelayInput {
 }
 
 async function main(): Promise<void> {
-  const { connection, from, to, seed, supportsContainers: knowsContainers } = JSON.parse(await text(process.stdin)) as RelayInput;
+  const {
+    connection,
+    from,
+    to,
+    seed,
+    supportsContainers: knowsContainers,
+  } = JSON.parse(await text(process.stdin)) as RelayInput;
   const host = await openHost("here", { connection });
   const toPeers = (servers: Servers) => servers.map((place) => createPeer(host, place));
   const relay = await Relay.start({

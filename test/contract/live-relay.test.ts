@@ -9,7 +9,7 @@ import { findLeaderPeer } from "../../core/zookeeper/relay/peers";
 import { Relay, type RelayOptions } from "../../core/zookeeper/relay/relay";
 import { pollUntil } from "../lab/wait";
 import type { RelayInput } from "./live-relay-process";
-import { setUpSshFixture } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-fixture";
 import { Ensemble, seedEnsemble } from "./zookeeper-ensemble";
 import { Load } from "./zookeeper-load";
 import { listDifferences, readComparableTree } from "./zookeeper-trees";
@@ -51,7 +51,12 @@ async function seedDestination(from: Ensemble, to: Ensemble): Promise<RelayOptio
   const newer = gte(from.version, to.version) ? from : to;
   const zxid = await seedEnsemble(from, to, newer, knowsContainers);
   await to.start();
-  return { from: from.servers.map(({ server }) => server), to: to.servers, seed: zxid, supportsContainers: knowsContainers };
+  return {
+    from: from.servers.map(({ server }) => server),
+    to: to.servers,
+    seed: zxid,
+    supportsContainers: knowsContainers,
+  };
 }
 
 async function startRelay(options: RelayOptions): Promise<Relay> {
@@ -60,7 +65,10 @@ async function startRelay(options: RelayOptions): Promise<Relay> {
   return relay;
 }
 
-function startRelayProcess(old: Ensemble, { to, seed, supportsContainers: knowsContainers }: RelayOptions): ChildProcess {
+function startRelayProcess(
+  old: Ensemble,
+  { to, seed, supportsContainers: knowsContainers }: RelayOptions,
+): ChildProcess {
   const child = spawn(process.execPath, ["--import", "tsx", `${__dirname}/live-relay-process.ts`], {
     stdio: ["pipe", "pipe", "inherit"],
   });

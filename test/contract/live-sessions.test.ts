@@ -10,7 +10,7 @@ import { closeOldSessions } from "../../core/consumers/steps/old-sessions";
 import type { ConnectOptions, ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { Relay, type RelayOptions } from "../../core/zookeeper/relay/relay";
 import { pollUntil } from "../lab/wait";
-import { setUpSshFixture } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-fixture";
 import { Ensemble, seedEnsemble } from "./zookeeper-ensemble";
 
 /** Long enough for a busy machine. An extended timeout is at least two minutes. */

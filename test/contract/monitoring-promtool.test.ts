@@ -14,7 +14,7 @@ import type { AlertCase } from "./monitoring-alert-cases/case";
 import { HOST_CASES } from "./monitoring-alert-cases/host";
 import { LOAD_CASES } from "./monitoring-alert-cases/load";
 import { MIGRATION_CASES } from "./monitoring-alert-cases/migration";
-import { ANY_ALERT_FREE_MOMENTS, HEALTHY_MIGRATION } from "./monitoring-alert-cases/switchover";
+import { ANY_ALERT_FREE_MOMENTS, HEALTHY_MIGRATION } from "./monitoring-alert-cases/healthy-migration";
 import { runPromtool } from "./prometheus-tools";
 
 const PARTS: Readonly<Record<string, readonly AlertCase[]>> = {
@@ -64,7 +64,9 @@ test("the configuration, and the rules and targets that it names, are valid", as
 });
 
 test("the fragment of scrape jobs is a valid configuration by itself", async () => {
-  expect(await runPromtool("check", "config", join(folder, "scrape/zookeeper.yml"))).toMatchObject({ code: 0 });
+  expect(await runPromtool("check", "config", join(folder, "scrape/zookeeper.yml"))).toMatchObject({
+    code: 0,
+  });
 });
 
 test("promtool rejects a broken rule, which shows that the other checks can fail", async () => {
@@ -75,7 +77,11 @@ test("promtool rejects a broken rule, which shows that the other checks can fail
 
 test("every alert has a case that fires and one that stays silent", () => {
   const listAlertNames = (fires: boolean) =>
-    [...new Set(CASES.filter((alertCase) => alertCase.fires.length > 0 === fires).map((alertCase) => alertCase.alert))].sort();
+    [
+      ...new Set(
+        CASES.filter((alertCase) => alertCase.fires.length > 0 === fires).map((alertCase) => alertCase.alert),
+      ),
+    ].sort();
   const all = alerts.map(({ name }) => name).sort();
   expect(listAlertNames(true)).toEqual(all);
   expect(listAlertNames(false)).toEqual(all);

@@ -39,7 +39,9 @@ test("a zxid of a later epoch keeps every bit", async () => {
 
 test("drops the earlier metrics when the server loses its quorum", async () => {
   expect(await collectMetricsForResponse(recorded)).toHaveProperty("zookeeper_srvr_clients");
-  expect(await collectMetricsForResponse("This ZooKeeper instance is not currently serving requests\n")).toEqual({
+  expect(
+    await collectMetricsForResponse("This ZooKeeper instance is not currently serving requests\n"),
+  ).toEqual({
     zookeeper_srvr_up: 0,
   });
 });

@@ -6,14 +6,14 @@ import type { Host } from "../../core/host/contract";
 import { drain } from "../../core/zookeeper/protocol/files/drain";
 import { createEmptyVerdict, walkLog } from "../../core/zookeeper/protocol/files/log";
 import { FRAME_BYTES } from "../../core/zookeeper/protocol/files/log-end";
-import { describeSnapshot } from "../../core/zookeeper/protocol/files/refit-snapshot";
+import { describeSnapshot } from "../../core/zookeeper/protocol/files/rewrite-snapshot";
 import {
   getCompactedPath,
   compactOffline,
   awaitSnapshotScript,
 } from "../../core/zookeeper/steps/seed/offline-start";
 import { streamInChunks, encodeLog, readRecordedFile } from "../unit/zookeeper/protocol/recorded";
-import { setUpSshFixture } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-fixture";
 import { locateRelease } from "./zookeeper";
 
 const scene = setUpSshFixture();

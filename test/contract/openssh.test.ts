@@ -42,10 +42,19 @@ Host *
     keyFiles: ["~/.ssh/prod-ops"],
     jumps: ["ops@first:2200", "second"],
   });
-  expect(resolveHost({ host: "old" })).toMatchObject({ user: "root", agent: "/run/agent.sock", jumps: ["bastion"] });
+  expect(resolveHost({ host: "old" })).toMatchObject({
+    user: "root",
+    agent: "/run/agent.sock",
+    jumps: ["bastion"],
+  });
   expect(resolveHost({ host: "older" })?.proxyCommand).toBe("corkscrew proxy 8080 %h %p");
   // If the configuration names no user, we do not take the name of the person who runs this.
-  expect(resolveHost({ host: "other" })).toMatchObject({ host: "other", port: 22, user: undefined, jumps: [] });
+  expect(resolveHost({ host: "other" })).toMatchObject({
+    host: "other",
+    port: 22,
+    user: undefined,
+    jumps: [],
+  });
   expect(createSshConfigLookup("none")({ host: "zk1" })).toMatchObject({ host: "zk1", port: 22, jumps: [] });
 });
 
@@ -73,6 +82,10 @@ test("finds a host's key, hashed or plain and with or without a port, but never 
 
 test("reports an invalid or missing configuration", () => {
   writeFileSync(config, "Hots zk1\n");
-  expect(() => createSshConfigLookup(config)({ host: "zk1" })).toThrow(/cannot read its own configuration: .*hots/is);
-  expect(() => createSshConfigLookup(join(directory, "none-such"))).toThrow(/ssh.configFile: found no file .*none-such/);
+  expect(() => createSshConfigLookup(config)({ host: "zk1" })).toThrow(
+    /cannot read its own configuration: .*hots/is,
+  );
+  expect(() => createSshConfigLookup(join(directory, "none-such"))).toThrow(
+    /ssh.configFile: found no file .*none-such/,
+  );
 });

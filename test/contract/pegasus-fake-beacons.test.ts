@@ -26,7 +26,10 @@ function parseBeaconEvents(log: string, first: string): string[] {
 }
 
 test("as recorded, a replica server loses its lease although the meta returns within it, after 14.1 s", async () => {
-  const recorded = parseBeaconEvents(readRecordedText("replica_beacons_meta_back_after_14s.txt"), "pg-meta2:34601");
+  const recorded = parseBeaconEvents(
+    readRecordedText("replica_beacons_meta_back_after_14s.txt"),
+    "pg-meta2:34601",
+  );
   const [first = ""] = cluster.metas;
   // A fake of the first meta. It leads, is stopped for two of its beacons, starts during the third, and leads again.
   const leads = { err: "ERR_OK", isMaster: true, leaderSince: 1 };
@@ -63,7 +66,9 @@ test.each(["hosts_list", "recover_from_replica_server", "fd_lease_seconds"])(
   "2.4 runs, but its /config does not know %s",
   async (option) => {
     const meta = cluster.startMeta(0, { ...NO_ZOOKEEPER, release: "2.4" });
-    expect(await waitForValue("the port", () => httpGet(meta.address, `/config?name=${option}`))).toMatchObject({
+    expect(
+      await waitForValue("the port", () => httpGet(meta.address, `/config?name=${option}`)),
+    ).toMatchObject({
       status: 200,
       body: `ERR_OBJECT_NOT_FOUND: ${option} is not found`,
     });

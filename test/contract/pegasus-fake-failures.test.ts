@@ -7,13 +7,21 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { readApp } from "../unit/pegasus/read-app";
 import { readConfigOption, readHttp } from "../../core/consumers/pegasus/read/http";
-import { findUnhealthyTables, classifyRecovery } from "../../core/consumers/pegasus/read/judge";
+import { findUnhealthyTables, classifyRecovery } from "../../core/consumers/pegasus/read/findings";
 import { readGetMetaLevel, readSetMetaLevel } from "../../core/consumers/pegasus/read/meta-level";
 import { readRecover } from "../../core/consumers/pegasus/read/recover";
 import { readShell } from "../../core/consumers/pegasus/read/shell";
 import type { MetaSession } from "../lab/pegasus/meta/zookeeper";
 import { PegasusCluster, type StandIn, httpGet, waitForValue } from "./pegasus-cluster";
-import { type PegasusFixture, runShellCommand, fetchApps, waitUntilHealthy, isLeading, fetchNodes, openPegasusFixture } from "./pegasus-scene";
+import {
+  type PegasusFixture,
+  runShellCommand,
+  fetchApps,
+  waitUntilHealthy,
+  isLeading,
+  fetchNodes,
+  openPegasusFixture,
+} from "./pegasus-fixture";
 
 jest.setTimeout(60_000);
 
@@ -66,17 +74,21 @@ describe("how the real servers failed", () => {
   });
 
   test("after SIGTERM, the primary exits with 0, its lock node remains, and the backup leads after the timeout", async () => {
-    const ballots = (await runShellCommand(cluster, "app t1 -d", readApp)).replicas?.map(({ ballot }) => ballot);
+    const ballots = (await runShellCommand(cluster, "app t1 -d", readApp)).replicas?.map(
+      ({ ballot }) => ballot,
+    );
     expect(await cluster.stop(primary)).toBe(0);
     const lock = "/pegasus/onebox/lock/dsn.meta.server.leader";
     const first = [...(await session.listChildren(lock))].sort()[0];
     expect(await session.get(`${lock}/${first}`)).toBe(primary.address);
-    await waitForValue("the backup to lead", () => /start meta_service succeed/.test(cluster.readLog(backup)));
+    await waitForValue("the backup to lead", () =>
+      /start meta_service succeed/.test(cluster.readLog(backup)),
+    );
     [primary, backup] = [backup, primary];
     await waitUntilHealthy(primary);
-    expect((await runShellCommand(cluster, "app t1 -d", readApp)).replicas?.map(({ ballot }) => ballot)).toEqual(
-      ballots,
-    );
+    expect(
+      (await runShellCommand(cluster, "app t1 -d", readApp)).replicas?.map(({ ballot }) => ballot),
+    ).toEqual(ballots);
   });
 
   test("without ZooKeeper, a meta answers /config and then aborts with 134, and /meta/cluster crashes it with 139", async () => {
@@ -110,7 +122,9 @@ describe("how the real servers failed", () => {
   test("a recovery after the leases have expired waits, reports a dead port, and then restores everything", async () => {
     await waitForValue("INACTIVE replicas", () => replicas.every((server) => areAllReplicasInactive(server)));
     primary = cluster.startMeta(0, { hosts, root: "/pegasus/recovered", recover: true });
-    await waitForValue("waiting for recovery", () => /administrator should recover/.test(cluster.readLog(primary)));
+    await waitForValue("waiting for recovery", () =>
+      /administrator should recover/.test(cluster.readLog(primary)),
+    );
     await waitForValue(
       "three beacons",
       async () => (await fetchNodes(primary))?.filter(({ alive }) => alive).length === 3,
@@ -153,7 +167,9 @@ describe("how the real servers failed", () => {
     deleteReplica(1, "2.3");
     replicas = [0, 1, 2].map((index) => cluster.startReplica(index));
     primary = cluster.startMeta(0, { hosts, root: "/pegasus/lossy", recover: true });
-    await waitForValue("waiting for recovery", () => /administrator should recover/.test(cluster.readLog(primary)));
+    await waitForValue("waiting for recovery", () =>
+      /administrator should recover/.test(cluster.readLog(primary)),
+    );
     await waitForValue(
       "three beacons",
       async () => (await fetchNodes(primary))?.filter(({ alive }) => alive).length === 3,
@@ -188,7 +204,9 @@ describe("how the real servers failed", () => {
     await waitUntilHealthy(primary);
     await cluster.stop(primary);
     primary = cluster.startMeta(0, { hosts, root: "/pegasus/hasty", recover: true });
-    await waitForValue("waiting for recovery", () => /administrator should recover/.test(cluster.readLog(primary)));
+    await waitForValue("waiting for recovery", () =>
+      /administrator should recover/.test(cluster.readLog(primary)),
+    );
     expect(classifyRecovery(await runShellCommand(cluster, "recover -f good.txt", readRecover))).toEqual({
       kind: "complete",
     });

@@ -15,7 +15,7 @@ import {
   readSeparatedRun,
 } from "../unit/pegasus/recorded";
 import { PegasusCluster, httpGet, waitForValue } from "./pegasus-cluster";
-import { type PegasusFixture, openPegasusFixture } from "./pegasus-scene";
+import { type PegasusFixture, openPegasusFixture } from "./pegasus-fixture";
 
 jest.setTimeout(30_000);
 
@@ -66,7 +66,9 @@ describe("the shape of every answer", () => {
     const real = readSeparatedRun(name);
     expect(normalizeRun(await scene.cluster.runShell(command))).toEqual(normalizeRun(real));
     const output = / -o (\S+)/.exec(command)?.[1];
-    expect(normalizeLines(output === undefined ? "" : scene.cluster.readOrWriteFile(output))).toEqual(normalizeLines(real.written));
+    expect(normalizeLines(output === undefined ? "" : scene.cluster.readOrWriteFile(output))).toEqual(
+      normalizeLines(real.written),
+    );
   });
 
   describe("with a table that has envs", () => {
@@ -95,7 +97,10 @@ describe("the shape of every answer", () => {
   });
 
   test("shell_unknown_command.txt: the shell aborts while it prints its help, which is longer in the real shell", async () => {
-    const truncateHelp = (run: ShellRun) => ({ ...normalizeRun(run), stdout: normalizeLines(run.stdout).slice(0, 12) });
+    const truncateHelp = (run: ShellRun) => ({
+      ...normalizeRun(run),
+      stdout: normalizeLines(run.stdout).slice(0, 12),
+    });
     const ours = await scene.cluster.runShell("clusterinfo");
     expect(truncateHelp(ours)).toEqual(truncateHelp(readSeparatedRun("shell_unknown_command.txt")));
   });
@@ -125,7 +130,13 @@ describe("the shape of every answer", () => {
   ])("%s", async (name, server, path) => {
     const ours = await httpGet([...scene.cluster.metas, ...scene.cluster.replicas][server] ?? "", path);
     const real = readRecordedReply(name);
-    expect(ours && { ...ours, headers: maskVariableText(JSON.stringify(ours.headers)), body: maskVariableText(ours.body) }).toEqual({
+    expect(
+      ours && {
+        ...ours,
+        headers: maskVariableText(JSON.stringify(ours.headers)),
+        body: maskVariableText(ours.body),
+      },
+    ).toEqual({
       ...real,
       headers: maskVariableText(JSON.stringify(real.headers)),
       body: maskVariableText(real.body),
@@ -161,7 +172,9 @@ describe("the shape of every answer", () => {
         ok: true,
         value: { primaryMetaServer: meta.address.replace("localhost", "127.0.0.1") },
       });
-      expect(listJsonKeys((await scene.session.get("/pegasus/older/apps/1/0")) ?? "")).not.toContain("hp_primary");
+      expect(listJsonKeys((await scene.session.get("/pegasus/older/apps/1/0")) ?? "")).not.toContain(
+        "hp_primary",
+      );
     } finally {
       await other.remove();
     }

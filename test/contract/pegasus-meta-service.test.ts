@@ -10,9 +10,9 @@ import { connect, createServer, type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { STATE_DIRECTORY } from "../../core/journal/folder";
-import { findMetasUsingEnsemble } from "../../core/consumers/pegasus/joined-ensemble";
-import { observeLoadedConfig } from "../../core/consumers/pegasus/loaded";
+import { STATE_DIRECTORY } from "../../core/journal/state-directory";
+import { findMetasUsingEnsemble } from "../../core/consumers/pegasus/destination-ensemble";
+import { observeLoadedConfig } from "../../core/consumers/pegasus/loaded-config";
 import {
   checkTools,
   hasPendingRestart,
@@ -112,8 +112,10 @@ function createOperator(change: Partial<MetaService> = {}) {
 const writeConfig = (list: string, more = "") =>
   writeFileSync(service.path, `[zookeeper]\nhosts_list = ${list}\n${more}`);
 const readStarts = () => readFileSync(join(folder, "starts"), "utf8").trim().split("\n");
-const readLoadedConfig = (servers = NEW, left = OLD) => observeLoadedConfig(host, { ...service, servers, left });
-const waitForCommandExit = () => waitForValue("the end of the command", async () => !(await hasPendingRestart(createOperator())));
+const readLoadedConfig = (servers = NEW, left = OLD) =>
+  observeLoadedConfig(host, { ...service, servers, left });
+const waitForCommandExit = () =>
+  waitForValue("the end of the command", async () => !(await hasPendingRestart(createOperator())));
 
 async function stopMeta(change: Partial<MetaService> = {}) {
   const meta = createOperator(change);
@@ -241,7 +243,11 @@ describe("what a meta has loaded", () => {
     writeConfig(list);
     await restartService(createOperator());
     writeConfig(NEW);
-    expect(await readLoadedConfig(NEW, list)).toEqual({ hostsList: list, isCertain: true, recover: undefined });
+    expect(await readLoadedConfig(NEW, list)).toEqual({
+      hostsList: list,
+      isCertain: true,
+      recover: undefined,
+    });
     ensemble.close();
   });
 });

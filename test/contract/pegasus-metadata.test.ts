@@ -6,16 +6,20 @@ import type { JsonObject } from "../../core/engine/step";
 import { observeMetadata, RECOVERY_MARKER } from "../../core/consumers/pegasus/metadata";
 import { readApps } from "../../core/consumers/pegasus/read/apps";
 import { buildAppEnvsQuery } from "../../core/consumers/pegasus/read/envs";
-import { findUnhealthyTables } from "../../core/consumers/pegasus/read/judge";
+import { findUnhealthyTables } from "../../core/consumers/pegasus/read/findings";
 import { loadSettings, saveSettings } from "../../core/consumers/pegasus/table-settings";
 import { callLeader } from "../lab/pegasus/server/protocol";
 import { readRecordedText } from "../unit/pegasus/recorded";
 import { FakeRuntime } from "../unit/runtime";
 import { PegasusCluster, waitForValue, type StandIn } from "./pegasus-cluster";
-import { runShellCommand, isLeading } from "./pegasus-scene";
-import { setUpZooKeeperFixture } from "./zkwire-scene";
+import { runShellCommand, isLeading } from "./pegasus-fixture";
+import { setUpZooKeeperFixture } from "./zookeeper-fixture";
 import { createLoopbackDialler } from "./zookeeper";
-import { fakeEnsembleFromConnectString, handlers, createPegasusStepContext } from "../unit/pegasus/scene";
+import {
+  fakeEnsembleFromConnectString,
+  handlers,
+  createPegasusStepContext,
+} from "../unit/pegasus/step-context";
 
 jest.setTimeout(90_000);
 
@@ -72,7 +76,8 @@ test("recover_loses_envs.txt: the fake loses the same settings, and the restore 
   const cluster = await PegasusCluster.create();
   const hosts = `127.0.0.1:${zookeeper.server.port}`;
   const listTables = () => runShellCommand(cluster, "ls -a -d", readApps);
-  const waitForHealthyTables = () => waitForValue("healthy tables", async () => findUnhealthyTables(await listTables()).length === 0);
+  const waitForHealthyTables = () =>
+    waitForValue("healthy tables", async () => findUnhealthyTables(await listTables()).length === 0);
   const readEnvs = () => {
     const { command, read } = buildAppEnvsQuery(["t2", "t3"]);
     return runShellCommand(cluster, command, read);
@@ -84,7 +89,10 @@ test("recover_loses_envs.txt: the fake loses the same settings, and the restore 
       (await callLeader([primary?.name ?? ""], "write", { gpid: pid, key: "a", value: "c" })).err === "ERR_OK"
     );
   };
-  const waitForLeader = async (meta: StandIn) => (await waitForValue("a leader", () => isLeading(cluster, meta)), meta);
+  const waitForLeader = async (meta: StandIn) => (
+    await waitForValue("a leader", () => isLeading(cluster, meta)),
+    meta
+  );
   try {
     const first = await waitForLeader(cluster.startMeta(0, { hosts, root: left }));
     const replicas = [0, 1, 2].map((index) => cluster.startReplica(index));
@@ -115,7 +123,9 @@ test("recover_loses_envs.txt: the fake loses the same settings, and the restore 
     await waitForValue("waiting for recovery", () =>
       cluster.readLog(recovering).includes("administrator should recover"),
     );
-    expect(await runShellCommand(cluster, `recover -s ${cluster.replicas.join(",")}`, String)).toContain("ERR_OK");
+    expect(await runShellCommand(cluster, `recover -s ${cluster.replicas.join(",")}`, String)).toContain(
+      "ERR_OK",
+    );
     await waitForHealthyTables();
     expect(await readEnvs()).toEqual([{}, { "replica.write_throttling": "1000*delay*100" }]);
     expect((await listTables()).at(-1)).toMatchObject({ name: "gone", status: "AVAILABLE" });
@@ -134,7 +144,9 @@ test("recover_loses_envs.txt: the fake loses the same settings, and the restore 
 });
 
 /** A table as a real meta wrote it. */
-const REAL = JSON.parse(/b'(\{"status".*)'/.exec(readRecordedText("zk_dump_full.txt"))?.[1] ?? "") as JsonObject;
+const REAL = JSON.parse(
+  /b'(\{"status".*)'/.exec(readRecordedText("zk_dump_full.txt"))?.[1] ?? "",
+) as JsonObject;
 const DROPPED = { status: "app_status::AS_DROPPED" };
 
 async function createZnode(path: string, data = ""): Promise<void> {
@@ -168,7 +180,8 @@ const saveEarlierRecord = (isCurrent: boolean) =>
   });
 
 test("lists everything that a recovery would lose, and nothing for an ordinary cluster", async () => {
-  const listLosses = async () => (await observeMetadata(getEnsemble(), { root: left, lock: `${left}/lock` }))?.lost;
+  const listLosses = async () =>
+    (await observeMetadata(getEnsemble(), { root: left, lock: `${left}/lock` }))?.lost;
   await createTables(left, {});
   for (const path of ["backup", "bulk_load", "lock/dsn.meta.server.leader", "apps/1/duplication"])
     await createZnode(`${left}/${path}`);
@@ -207,7 +220,11 @@ test("the abandoned ensemble overrides the earlier record, and other fields stay
 });
 
 test("a dropped table that comes back has its last envs, and does not take the name of a live one", async () => {
-  await createTables(left, { app_name: "orders" }, { ...DROPPED, app_name: "orders", envs: { users: "alice" } });
+  await createTables(
+    left,
+    { app_name: "orders" },
+    { ...DROPPED, app_name: "orders", envs: { users: "alice" } },
+  );
   await runSaveStep({ acceptLost: true });
   expect(await restoreTables([{ app_name: "orders__1" }, { app_name: "orders" }])).toMatchObject([
     { app_name: "orders" },

@@ -9,7 +9,12 @@ import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { RESERVED_ADDRESS } from "../../core/zookeeper/protocol/srvr";
-import { closeClientPort, checkFirewalls, isPortClosed, openClientPort } from "../../core/zookeeper/server/port-rule";
+import {
+  closeClientPort,
+  checkFirewalls,
+  isPortClosed,
+  openClientPort,
+} from "../../core/zookeeper/server/port-rule";
 import { findAssets } from "../lab/assets";
 import { fakeEnsemble, FakeHost } from "../unit/runtime";
 
@@ -38,7 +43,9 @@ describe.each<[string, Record<string, string>]>([
       },
     });
   const listReachableAddresses = () =>
-    ADDRESSES.filter((address) => runInNamespace("bash", "-c", `exec 3<>/dev/tcp/${address}/${port}`).status === 0);
+    ADDRESSES.filter(
+      (address) => runInNamespace("bash", "-c", `exec 3<>/dev/tcp/${address}/${port}`).status === 0,
+    );
 
   beforeAll(async () => {
     directory = mkdtempSync(join(tmpdir(), "firewall-"));
@@ -60,14 +67,20 @@ describe.each<[string, Record<string, string>]>([
   });
 
   test("the preview tests the rule without closing the port", async () => {
-    const { servers } = fakeEnsemble("target", [host.name]).withHosts({ host: () => host, hostNames: [host.name] });
+    const { servers } = fakeEnsemble("target", [host.name]).withHosts({
+      host: () => host,
+      hostNames: [host.name],
+    });
     expect(await checkFirewalls(servers)).toEqual([]);
     expect(await isPortClosed({ host, port: 0 })).toBe(false);
   });
 
   test("a closed port is reachable only at the reserved address, until it is opened", async () => {
     await closeClientPort(host, { port });
-    expect([await isPortClosed({ host, port }), listReachableAddresses()]).toEqual([true, [RESERVED_ADDRESS]]);
+    expect([await isPortClosed({ host, port }), listReachableAddresses()]).toEqual([
+      true,
+      [RESERVED_ADDRESS],
+    ]);
     await openClientPort(host, { port });
     expect([await isPortClosed({ host, port }), listReachableAddresses()]).toEqual([false, ADDRESSES]);
   });

@@ -1,9 +1,9 @@
 /** A real server loses the log in which staging ended. The test stages again, as a repeated command would. */
 import { cpSync, rmSync } from "node:fs";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
-import { copyLogTail } from "../../core/zookeeper/steps/tail/bring-tail";
-import { copyFileSet, type CopiedSet } from "../../core/zookeeper/steps/seed/copy-set";
-import { setUpSshFixture } from "./ssh-scene";
+import { copyLogTail } from "../../core/zookeeper/steps/tail/copy-log-tail";
+import { copyFileSet, type CopiedSet } from "../../core/zookeeper/steps/seed/copy-file-set";
+import { setUpSshFixture } from "./ssh-fixture";
 import { createLoopbackDialler, startZooKeeper, type ZooKeeper } from "./zookeeper";
 import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/config/setting-values";
 
@@ -28,7 +28,8 @@ test("refuses the tail if the staged log is purged, and copies every write after
   const dataDir = `${origin.directory}/data`;
   const folders = { dataDir, dataLogDir: dataDir };
   const [staging, brought] = [scene.path("staging"), scene.path("brought")];
-  const stageFiles = () => copyFileSet({ from: host, directories: folders, on: host, folder: staging }, { where: "new", limits });
+  const stageFiles = () =>
+    copyFileSet({ from: host, directories: folders, on: host, folder: staging }, { where: "new", limits });
   const copyTail = ({ set, last }: CopiedSet) =>
     copyLogTail(
       { from: host, directories: folders, last, atLeast: undefined },

@@ -153,7 +153,9 @@ test("SIGKILL ends the running part, and the next run still runs the requested p
   setBehaviour("faults", `echo $$ >${pidFile}; exec sleep 600`);
   const [program = "", ...args] = buildCommand({ rerun: ["live", "faults", "forwarding"] });
   const runner = spawn(program, args, { stdio: "ignore" });
-  await pollUntil("the part runs", async () => (readTextOrEmpty(pidFile).endsWith("\n") ? undefined : "no pid yet"));
+  await pollUntil("the part runs", async () =>
+    readTextOrEmpty(pidFile).endsWith("\n") ? undefined : "no pid yet",
+  );
   const pid = Number(readTextOrEmpty(pidFile));
 
   runner.kill("SIGKILL");

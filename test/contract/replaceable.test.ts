@@ -5,7 +5,7 @@ import { dirname } from "node:path";
 import { checkReplaceable } from "../../core/journal/replaceable";
 import type { Host } from "../../core/host/contract";
 import { createShellHost } from "../unit/shell";
-import { setUpSshFixture } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-fixture";
 import { PLAIN_USER } from "./sshd";
 
 const ssh = setUpSshFixture();

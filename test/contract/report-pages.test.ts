@@ -69,7 +69,8 @@ const findOverflowingElements = (page: Page) =>
   page.evaluate(() => {
     const out = Array.from(document.querySelectorAll("body *")).filter(
       (element) =>
-        !element.closest("pre") && element.getBoundingClientRect().right > document.documentElement.clientWidth + 1,
+        !element.closest("pre") &&
+        element.getBoundingClientRect().right > document.documentElement.clientWidth + 1,
     );
     return out.map((element) => `${element.tagName} ${element.textContent?.slice(0, 60)}`);
   });
@@ -91,9 +92,15 @@ const measureLowestContrast = (page: Page) =>
       return (parse(color)[3] ?? 1) === 0 ? findBackground(element.parentElement) : color;
     };
     const ratios = Array.from(document.querySelectorAll("body *"))
-      .filter((element) => !element.closest("svg") && Array.from(element.childNodes).some((node) => node.nodeType === 3))
+      .filter(
+        (element) =>
+          !element.closest("svg") && Array.from(element.childNodes).some((node) => node.nodeType === 3),
+      )
       .map((element) => {
-        const [text, background] = [getLuminance(getComputedStyle(element).color), getLuminance(findBackground(element))];
+        const [text, background] = [
+          getLuminance(getComputedStyle(element).color),
+          getLuminance(findBackground(element)),
+        ];
         return (Math.max(text, background) + 0.05) / (Math.min(text, background) + 0.05);
       });
     return Math.min(...ratios);

@@ -16,7 +16,7 @@ import {
 import { basename, join, relative } from "node:path";
 import { Readable } from "node:stream";
 import { loadConfigFiles, type ConfigFile } from "../../core/consumers/config-files";
-import { STATE_DIRECTORY } from "../../core/journal/folder";
+import { STATE_DIRECTORY } from "../../core/journal/state-directory";
 import { saveOriginal, readEditedFile, rewriteFile } from "../../core/journal/originals";
 import { checkReplaceable } from "../../core/journal/replaceable";
 import { cleanSourceStep, cleanSource } from "../../core/zookeeper/steps/finalize/clean-source";
@@ -34,12 +34,12 @@ import { NO_LOG, NO_LOG_DIR } from "../../core/zookeeper/protocol/files/file-nam
 import { configure } from "../../core/zookeeper/steps/install/configure";
 import { backUpVersionDirs } from "../../core/zookeeper/server/data/backup";
 import { compactOffline } from "../../core/zookeeper/steps/seed/offline-start";
-import { writeToServers } from "../../core/zookeeper/server/data/write-to-each";
+import { writeToServers } from "../../core/zookeeper/server/data/write-to-servers";
 import { createTestContext, fakeEnsemble, FakeRuntime } from "../unit/runtime";
 import { createShellHost } from "../unit/shell";
 import { buildEnsembleArgs } from "../unit/zookeeper/samples";
 import { makeServiceDir, plantLink, SERVICE_UID } from "./service-user";
-import { setUpSshFixture } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-fixture";
 import { fetchRelease, fetchStep } from "../../core/zookeeper/steps/install/fetch";
 import { getArchivePath } from "../../core/zookeeper/steps/install/release";
 
@@ -190,7 +190,8 @@ test("a release is downloaded into a user's directory, but not through that user
   const runtime = Object.assign(new FakeRuntime([]).withArguments({ installed: () => installed }), {
     host: () => host,
   });
-  const download = () => fetchRelease.handler.apply(createTestContext(fetchStep(installed, "zk-new1"), runtime));
+  const download = () =>
+    fetchRelease.handler.apply(createTestContext(fetchStep(installed, "zk-new1"), runtime));
 
   await download();
   expect(readdirSync(home)).toEqual([basename(getArchivePath(installed))]);
@@ -235,7 +236,9 @@ describe("a data directory", () => {
     const source = fakeEnsemble("source", ["zk1"], { dataDir: home, dataLogDir: home });
     const runtime = new FakeRuntime([]).withArguments({ ensemble: () => source });
     runtime.hosts.set("zk1", createShellHost("zk1"));
-    const cleaning = cleanSource.handler.apply(createTestContext(cleanSourceStep(source.server("zk1")), runtime));
+    const cleaning = cleanSource.handler.apply(
+      createTestContext(cleanSourceStep(source.server("zk1")), runtime),
+    );
     await expect(cleaning).rejects.toThrow(UNTRUSTED);
     expectRootsFilesUntouched();
   });
@@ -297,7 +300,11 @@ describe("restored files belong to the server's user", () => {
     // The second time is a run that starts over.
     for (let attempt = 0; attempt < 2; attempt++) {
       await backUpVersionDirs(host, { dataDir, dataLogDir: dataDir, run: "r" });
-      await writeToServers([host], { folder: dataDir, name: "snapshot.1" }, Readable.from([Buffer.from("x")]));
+      await writeToServers(
+        [host],
+        { folder: dataDir, name: "snapshot.1" },
+        Readable.from([Buffer.from("x")]),
+      );
       const owners = ["version-2", "version-2/snapshot.1"].map((name) => statSync(join(dataDir, name)).uid);
       expect(owners).toEqual([SERVICE_UID, SERVICE_UID]);
     }

@@ -9,7 +9,7 @@ import { stopServer } from "../../core/zookeeper/server/stop-server";
 import { pollUntil } from "../lab/wait";
 import { fakeEnsemble } from "../unit/runtime";
 import { allocatePort } from "./free-port";
-import { setUpSshFixture } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-fixture";
 
 const scene = setUpSshFixture();
 
@@ -56,7 +56,9 @@ test.each([
   expect(hasCommandEnded()).toBe(false);
   writeFileSync(join(directory, "go"), "");
   await server.start();
-  await pollUntil("the stop command has ended", async () => (hasCommandEnded() ? undefined : "it still runs"));
+  await pollUntil("the stop command has ended", async () =>
+    hasCommandEnded() ? undefined : "it still runs",
+  );
   expect(await server.status()).toEqual({ kind: "notServing" });
 });
 

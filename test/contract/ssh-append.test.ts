@@ -3,7 +3,7 @@ import { readFileSync, statSync } from "node:fs";
 import { CommandFailed, HostUnreachable } from "../../core/engine/errors";
 import { execText } from "./inline-script";
 import { captureRejection } from "./rejection";
-import { setUpSshFixture } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-fixture";
 
 const scene = setUpSshFixture();
 

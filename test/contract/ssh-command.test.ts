@@ -6,7 +6,7 @@ import { runLocally } from "../../core/host/local";
 import { STDIN_SHELL_ARGV, renderUserCommand } from "../../core/host/user-command";
 import { readCommandLine, listAllPids } from "../lab/processes";
 import { createInlineScript } from "./inline-script";
-import { setUpSshFixture } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-fixture";
 
 const scene = setUpSshFixture();
 
@@ -18,7 +18,10 @@ const runners: [string, (text: string, seconds: number) => Promise<RunResult>][]
 ];
 
 async function runOnHost(text: string, seconds: number, sudo: boolean): Promise<RunResult> {
-  const host = (await scene.open({}, {}, sudo)).withHostLock({ file: scene.path("turn"), owner: `sudo ${sudo}` });
+  const host = (await scene.open({}, {}, sudo)).withHostLock({
+    file: scene.path("turn"),
+    owner: `sudo ${sudo}`,
+  });
   return host.userCommand(text, { timeoutMs: seconds * 1000, accept: "any" });
 }
 

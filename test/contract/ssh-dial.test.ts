@@ -7,7 +7,7 @@ import { openHost } from "../../core/host/ssh";
 import { execText, createInlineScript } from "./inline-script";
 import { hashStream } from "./digest";
 import { captureRejection } from "./rejection";
-import { setUpSshFixture } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-fixture";
 import { allocatePort } from "./free-port";
 import { startSshd } from "./sshd";
 

@@ -17,7 +17,7 @@ import { execText } from "./inline-script";
 import { hashStream } from "./digest";
 import { captureRejection } from "./rejection";
 import { buffer } from "node:stream/consumers";
-import { setUpSshFixture } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-fixture";
 
 const scene = setUpSshFixture();
 const { open, path } = scene;
@@ -48,7 +48,9 @@ describe("files", () => {
     await expect(scene.zk1.readFile(path("missing"))).resolves.toBeUndefined();
     await expect(scene.zk1.readFile("/missing/dir/file")).resolves.toBeUndefined();
     await expect(captureRejection(scene.zk1.readFile("/etc"))).resolves.toBeInstanceOf(CommandFailed);
-    await expect(captureRejection(scene.zk1.readStream(path("missing")))).resolves.toBeInstanceOf(CommandFailed);
+    await expect(captureRejection(scene.zk1.readStream(path("missing")))).resolves.toBeInstanceOf(
+      CommandFailed,
+    );
   });
 
   test("refuses to read a file above 64 MiB whole", async () => {
@@ -151,7 +153,9 @@ describe("files", () => {
       yield Buffer.alloc(3_000_000);
       throw new Error("the source broke");
     }
-    await expect(captureRejection(scene.zk1.writeStream(path("never"), generateAndFail()))).resolves.toMatchObject({
+    await expect(
+      captureRejection(scene.zk1.writeStream(path("never"), generateAndFail())),
+    ).resolves.toMatchObject({
       message: "the source broke",
     });
     await execText(scene.zk1, "while ls -A $1 | grep -q pulumi; do sleep 0.01; done", [scene.sshd.directory]);

@@ -3,9 +3,9 @@ import { readFileSync, writeFileSync } from "node:fs";
 import type { PublicKeyAuthMethod } from "ssh2";
 import { HostUnreachable, Refusal } from "../../core/engine/errors";
 import { formatFingerprint, parseHostKey } from "../../core/host/ssh/host-key";
-import { listAuthMethods } from "../../core/host/ssh/ways-in";
+import { listAuthMethods } from "../../core/host/ssh/auth-methods";
 import { captureRejection } from "./rejection";
-import { setUpSshFixture } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-fixture";
 import { allocatePort } from "./free-port";
 import { generateKeyPair, readPublicKey } from "./sshd";
 
@@ -65,7 +65,10 @@ describe("host keys and login keys", () => {
     const locked = { privateKey: readFileSync(path("locked"), "utf8") };
     const error = await captureRejection(open(locked));
     expect(error.message).toContain("hosts.zk1.connection.privateKey");
-    writeFileSync(path("user.pub"), `${readPublicKey(path("user.pub"))}\n${readPublicKey(path("locked.pub"))}\n`);
+    writeFileSync(
+      path("user.pub"),
+      `${readPublicKey(path("user.pub"))}\n${readPublicKey(path("locked.pub"))}\n`,
+    );
     const host = await open({ ...locked, privateKeyPassword: "correct horse" });
     await expect(host.run(["true"])).resolves.toMatchObject({ code: 0 });
   });
@@ -76,7 +79,11 @@ describe("host keys and login keys", () => {
     const [first, second] = [
       { host: "zk1", privateKey },
       { host: "zk2", privateKeyFile: path("shared") },
-    ].map((connection) => listAuthMethods({ ...connection, privateKeyPassword: "correct horse" })[0]?.method as PublicKeyAuthMethod);
+    ].map(
+      (connection) =>
+        listAuthMethods({ ...connection, privateKeyPassword: "correct horse" })[0]
+          ?.method as PublicKeyAuthMethod,
+    );
     expect(first?.key).toHaveProperty("type", "ssh-ed25519");
     expect(second?.key).toBe(first?.key);
     const error = await captureRejection(open({ privateKey, privateKeyPassword: "wrong horse" }));

@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { CommandFailed, HostUnreachable } from "../../core/engine/errors";
 import { execText, createInlineScript } from "./inline-script";
 import { captureRejection } from "./rejection";
-import { setUpSshFixture } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-fixture";
 
 const scene = setUpSshFixture();
 const { open, path } = scene;
@@ -72,7 +72,9 @@ describe("run", () => {
     await expect(execText(scene.zk1, "kill -9 $$", [], { accept: "any" })).resolves.toMatchObject({
       code: 137,
     });
-    await expect(captureRejection(scene.zk1.run(["no-such-program"]))).resolves.toMatchObject({ exitCode: 127 });
+    await expect(captureRejection(scene.zk1.run(["no-such-program"]))).resolves.toMatchObject({
+      exitCode: 127,
+    });
   });
 
   test("standard input reaches the program, closed when there is none", async () => {
@@ -82,7 +84,9 @@ describe("run", () => {
   });
 
   test("standard input appears in no error", async () => {
-    const error = await captureRejection(execText(scene.zk1, "cat > /dev/null; exit 1", [], { stdin: "hunter2" }));
+    const error = await captureRejection(
+      execText(scene.zk1, "cat > /dev/null; exit 1", [], { stdin: "hunter2" }),
+    );
     expect(error.message).not.toContain("hunter2");
   });
 

@@ -8,7 +8,7 @@ import { defineScript, type ScriptOptions } from "../../core/host/script";
 import { allocatePort } from "./free-port";
 import { createInlineScript } from "./inline-script";
 import { captureRejection } from "./rejection";
-import { setUpSshFixture } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-fixture";
 
 const scene = setUpSshFixture();
 
@@ -46,7 +46,9 @@ describe.each([false, true])("warmed up: %s", (isWarm) => {
   );
 
   test.each(["exec", "query"] as const)("%s names the script that failed", async (method) => {
-    const error = await captureRejection((await openHost())[method](createInlineScript("echo why >&2; exit 3"), []));
+    const error = await captureRejection(
+      (await openHost())[method](createInlineScript("echo why >&2; exit 3"), []),
+    );
     expect(error).toBeInstanceOf(CommandFailed);
     expect(error.message).toMatch(/^zk1: inline\.sh ended with exit code 3: why/);
   });
@@ -57,7 +59,9 @@ describe.each([false, true])("warmed up: %s", (isWarm) => {
   });
 
   test("query returns exactly what the script printed, also after an early exit", async () => {
-    const { stdout } = await (await openHost()).query(createInlineScript("printf partial; exit 0; echo more"), []);
+    const { stdout } = await (
+      await openHost()
+    ).query(createInlineScript("printf partial; exit 0; echo more"), []);
     expect(stdout).toBe("partial");
   });
 });

@@ -121,7 +121,16 @@ function renderSshdConfig(directory: string, port: number, settings: readonly st
 
 async function spawnListener(directory: string): Promise<ChildProcess> {
   const base = join(findAssets().labPackages, "base");
-  const argv = ["--mount", "sh", "-c", MOUNT_AND_START_SSHD, "sh", base, directory, join(directory, "config")];
+  const argv = [
+    "--mount",
+    "sh",
+    "-c",
+    MOUNT_AND_START_SSHD,
+    "sh",
+    base,
+    directory,
+    join(directory, "config"),
+  ];
   const child = spawn("unshare", argv, { stdio: ["ignore", "ignore", "pipe"] });
   let stderr = "";
   await new Promise<void>((resolve, reject) => {
@@ -151,7 +160,9 @@ exec /usr/sbin/sshd -D -e -f "$3"`;
 
 /** The sshd processes below `pid`. They serve the connections. */
 function listSshdDescendants(pid: number): number[] {
-  const children = listProcesses().filter((candidate) => candidate.parent === pid && candidate.name.startsWith("sshd"));
+  const children = listProcesses().filter(
+    (candidate) => candidate.parent === pid && candidate.name.startsWith("sshd"),
+  );
   return children.flatMap((candidate) => [candidate.pid, ...listSshdDescendants(candidate.pid)]);
 }
 

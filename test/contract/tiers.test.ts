@@ -65,7 +65,9 @@ test("there is at most one lab for each core", async () => {
 });
 
 test("a part that hangs times out", async () => {
-  const { lines } = await runFakeParts([{ name: "contract", runs: "alone", command: "sleep 600", minutes: 0.001 }]);
+  const { lines } = await runFakeParts([
+    { name: "contract", runs: "alone", command: "sleep 600", minutes: 0.001 },
+  ]);
   expect(lines).toContainEqual(expect.stringContaining("given up after 0.001 min"));
   expect(lines.at(-1)).toBe("0 passed, 1 failed");
 });

@@ -9,17 +9,21 @@ import { execute } from "../../core/engine/execute";
 import { Journal } from "../../core/engine/journal";
 import { createMoveOperation, type ActiveSide } from "../../core/engine/operation";
 import { z } from "zod";
-import { defineEnsembleStep, indexHandlersByKind, alwaysApply } from "../../core/zookeeper/steps/definition/define-step";
+import {
+  defineEnsembleStep,
+  indexHandlersByKind,
+  alwaysApply,
+} from "../../core/zookeeper/steps/definition/define-step";
 import { OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { serviceHandlers } from "../../core/zookeeper/steps/service/kinds";
 import { treeHandlers } from "../../core/zookeeper/steps/tree/kinds";
 import { planTreeMove } from "../../core/migration/plan/tree";
-import { fixedClock, MemoryStore } from "../unit/engine/scene";
+import { fixedClock, MemoryStore } from "../unit/engine/fake-execution";
 import { fakeEnsemble, FakeRuntime } from "../unit/runtime";
 import { createLoopbackDialler, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
-jest.mock("../../core/zookeeper/steps/tree/keep-dump", () => ({
+jest.mock("../../core/zookeeper/steps/tree/save-dump", () => ({
   hasSavedDump: async () => false,
   async saveDump(_runtime: unknown, _file: unknown, dump: AsyncIterable<Buffer>) {
     let bytes = 0;
@@ -72,7 +76,10 @@ interface MoveOptions {
  */
 async function runMove({ meanwhile, digests }: MoveOptions = {}): Promise<string> {
   const runtime = Object.assign(new FakeRuntime(["old", "new"]), { secret: () => digests });
-  const ensembles = { source: createEnsemble("source", "old", old), target: createEnsemble("target", "new", next) };
+  const ensembles = {
+    source: createEnsemble("source", "old", old),
+    target: createEnsemble("target", "new", next),
+  };
   runtime.withArguments({ ensemble: (side) => ensembles[side], treeRoots: () => [root] });
   for (const host of runtime.hosts.values()) host.dial = (port) => createLoopbackDialler().dial(port);
   const fence = defineEnsembleStep({

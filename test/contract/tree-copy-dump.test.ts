@@ -61,7 +61,11 @@ afterAll(async () => {
 test("a dump loads under another root as the same tree, including counters and ACLs", async () => {
   const contents = await loadTree("the dump", toStreamFactory(dump), createTestNamespace("/restored"));
   expect(contents).toMatchObject({ from: "zk", roots: ROOTS, znodes: 1508 });
-  const compared = await compareTrees({ source: createTestNamespace(), target: createTestNamespace("/restored"), roots: ROOTS });
+  const compared = await compareTrees({
+    source: createTestNamespace(),
+    target: createTestNamespace("/restored"),
+    roots: ROOTS,
+  });
   expect(compared).toMatchObject({ equal: true, znodes: 1508 });
   const mode = { mode: "persistentSequential" } as const;
   const [made, expected] = [
@@ -72,7 +76,9 @@ test("a dump loads under another root as the same tree, including counters and A
 });
 
 test("refuses to load over existing znodes", async () => {
-  const error = await loadTree("the dump", toStreamFactory(dump), createTestNamespace()).catch((refused: Error) => refused);
+  const error = await loadTree("the dump", toStreamFactory(dump), createTestNamespace()).catch(
+    (refused: Error) => refused,
+  );
   expect(error).toBeInstanceOf(Refusal);
   expect((error as Error).message).toMatch(
     /zk: \/kept: found a znode with 5 children; expected nothing there/,

@@ -35,7 +35,10 @@ afterAll(async () => {
   await Promise.all([old.stop(), next.stop()]);
 });
 
-function createTestNamespace(server: ZooKeeper, options: { chroot?: string; digest?: string } = {}): Namespace {
+function createTestNamespace(
+  server: ZooKeeper,
+  options: { chroot?: string; digest?: string } = {},
+): Namespace {
   const { chroot, digest } = options;
   const digests = digest === undefined ? [] : [digest];
   return createNamespace({
@@ -47,9 +50,19 @@ function createTestNamespace(server: ZooKeeper, options: { chroot?: string; dige
 }
 
 const copyRoots = (roots: string[], options: CopyOptions = {}) =>
-  copyTree({ source: createTestNamespace(old), target: createTestNamespace(next), roots, options: { readers: 4, ...options } });
+  copyTree({
+    source: createTestNamespace(old),
+    target: createTestNamespace(next),
+    roots,
+    options: { readers: 4, ...options },
+  });
 const compareRoots = (roots: string[], options = {}) =>
-  compareTrees({ source: createTestNamespace(old), target: createTestNamespace(next), roots, options: { readers: 4, ...options } });
+  compareTrees({
+    source: createTestNamespace(old),
+    target: createTestNamespace(next),
+    roots,
+    options: { readers: 4, ...options },
+  });
 
 test("a server that cannot be reached is left out, and is not asked again", async () => {
   let dialCount = 0;
@@ -202,7 +215,10 @@ describe("ACLs", () => {
   });
 
   test("are kept, parents included, with the owner's digest", async () => {
-    const sides = [createTestNamespace(old, { digest: OWNER }), createTestNamespace(next, { digest: OWNER })] as const;
+    const sides = [
+      createTestNamespace(old, { digest: OWNER }),
+      createTestNamespace(next, { digest: OWNER }),
+    ] as const;
     const request = { source: sides[0], target: sides[1], roots: ["/closed/child"] };
     expect(await copyTree(request)).toMatchObject({ created: 1 });
     expect(await compareTrees(request)).toMatchObject({ equal: true });
@@ -279,7 +295,9 @@ test("refuses a missing, nested or malformed root", async () => {
   const missing = await captureRejection(copyRoots(["/nowhere", "/whole"]));
   expect(missing).toBeInstanceOf(Refusal);
   expect(missing.message).toMatch(/3\.4\.14: \/nowhere: found no such znode/);
-  expect((await captureRejection(copyRoots(["/a", "/a/b"]))).message).toMatch(/root \/a\/b: found it within \/a/);
+  expect((await captureRejection(copyRoots(["/a", "/a/b"]))).message).toMatch(
+    /root \/a\/b: found it within \/a/,
+  );
   expect((await captureRejection(copyRoots(["/a/"]))).message).toMatch(/found no path/);
 });
 
@@ -287,7 +305,9 @@ test("removes a tree, unless it contains an ephemeral znode", async () => {
   await seedTree(target, "/gone");
   const client = await connectZooKeeper({ host: here, port: next.port });
   await client.create("/gone/g1/ü1/alive", null, { mode: "ephemeral" });
-  expect((await captureRejection(removeTree(createTestNamespace(next), ["/gone"]))).message).toMatch(/1 ephemeral znode/);
+  expect((await captureRejection(removeTree(createTestNamespace(next), ["/gone"]))).message).toMatch(
+    /1 ephemeral znode/,
+  );
   await client.close();
   expect(await removeTree(createTestNamespace(next), ["/gone", "/not-there"])).toBe(809);
   expect(await target.exists("/gone")).toBeUndefined();

@@ -3,7 +3,7 @@ import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { tryHosts } from "../../core/migration/preflight/try-hosts";
 import type { Host } from "../../core/host/contract";
 import { captureRejection } from "./rejection";
-import { setUpSshFixture } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-fixture";
 import { PLAIN_USER } from "./sshd";
 
 const scene = setUpSshFixture();

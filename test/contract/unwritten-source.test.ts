@@ -1,9 +1,9 @@
 /** Staging a real 3.4.14 that no client has used, which has neither a snapshot nor a log. */
 import { mkdtempSync, readdirSync } from "node:fs";
 import { stage } from "../../core/zookeeper/steps/seed/stage";
-import { getServerLimits } from "../../core/zookeeper/steps/seed/unfit";
+import { getServerLimits } from "../../core/zookeeper/steps/seed/server-limits";
 import { createTestContext, fakeEnsemble, FakeRuntime, type FakeHost } from "../unit/runtime";
-import { setUpSshFixture } from "./ssh-scene";
+import { setUpSshFixture } from "./ssh-fixture";
 import { startZooKeeper } from "./zookeeper";
 
 const scene = setUpSshFixture();
@@ -16,7 +16,9 @@ test("stages the empty tree, also when the step is repeated", async () => {
     expect(readdirSync(`${dataDir}/version-2`)).toEqual([]);
     const from = fakeEnsemble("source", [name], { clientPort: zookeeper.port, dataDir, dataLogDir: dataDir });
     const to = fakeEnsemble("target", [name], { dataDir: mkdtempSync(scene.path("target-")) });
-    const runtime = new FakeRuntime([]).withArguments({ ensemble: (side) => (side === "source" ? from : to) });
+    const runtime = new FakeRuntime([]).withArguments({
+      ensemble: (side) => (side === "source" ? from : to),
+    });
     runtime.hosts.set(name, scene.zk1 as FakeHost);
     const fromTraits = { juteMaxBuffer: from.juteMaxBuffer, extendedTypes: false };
     const params = { donor: name, servers: [name], limits: getServerLimits(to, false), fromTraits };

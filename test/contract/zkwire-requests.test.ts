@@ -3,7 +3,7 @@ import { Code, KeeperError, OPEN_ACL, type MultiOp } from "../../core/zookeeper/
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { MultiFailed } from "../../core/zookeeper/protocol/client/errors";
 import { captureRejection } from "./rejection";
-import { setUpZooKeeperFixture } from "./zkwire-scene";
+import { setUpZooKeeperFixture } from "./zookeeper-fixture";
 import { createLoopbackDialler, startZooKeeper } from "./zookeeper";
 
 const here = createLoopbackDialler();
@@ -143,7 +143,9 @@ describe("features of newer versions", () => {
     const made = await client.create2("/two", Buffer.from("x"));
     expect(made).toMatchObject({ path: "/two", stat: { version: 0, dataLength: 1 } });
     await expect(client.create("/container", null, { mode: "container" })).resolves.toBe("/container");
-    await expect(captureRejection(client.create("/ttl", null, { mode: { ttlMs: 1000 } }))).resolves.toMatchObject({
+    await expect(
+      captureRejection(client.create("/ttl", null, { mode: { ttlMs: 1000 } })),
+    ).resolves.toMatchObject({
       keeperCode: Code.unimplemented,
     });
     await client.close();

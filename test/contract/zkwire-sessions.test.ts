@@ -14,7 +14,7 @@ import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { RequestTimedOut, SessionExpired } from "../../core/zookeeper/protocol/client/errors";
 import { captureRejection } from "./rejection";
 import { startSshd } from "./sshd";
-import { setUpZooKeeperFixture } from "./zkwire-scene";
+import { setUpZooKeeperFixture } from "./zookeeper-fixture";
 import { createLoopbackDialler, startZooKeeper } from "./zookeeper";
 
 const here = createLoopbackDialler();
@@ -128,7 +128,9 @@ test("a server without a quorum closes the connection, and the error mentions th
 test("detects from the first bytes that a peer is not ZooKeeper", async () => {
   const web = createServer((socket) => socket.end("HTTP/1.1 400 Bad Request\r\n\r\n")).listen(0, "127.0.0.1");
   await once(web, "listening");
-  const error = await captureRejection(connectZooKeeper({ host: here, port: (web.address() as AddressInfo).port }));
+  const error = await captureRejection(
+    connectZooKeeper({ host: here, port: (web.address() as AddressInfo).port }),
+  );
   expect(error.message).toMatch(/^here: no session: the answer is not from a ZooKeeper server/);
   web.close();
 });

@@ -10,7 +10,7 @@ import { join } from "node:path";
 import type { JsonObject } from "../../core/engine/step";
 import type { Host } from "../../core/host/contract";
 import type { RuntimeContext } from "../../core/zookeeper/steps/definition/runtime";
-import { copyFileSet } from "../../core/zookeeper/steps/seed/copy-set";
+import { copyFileSet } from "../../core/zookeeper/steps/seed/copy-file-set";
 import { distribute } from "../../core/zookeeper/steps/seed/distribute";
 import { compactOffline } from "../../core/zookeeper/steps/seed/offline-start";
 import { pollUntil } from "../lab/wait";
@@ -54,7 +54,11 @@ export class Ensemble {
     const servers: Member[] = [];
     const peers: string[] = [];
     for (const id of [1, 2, 3]) {
-      const [clientPort, port, electionPort] = [await allocatePort(), await allocatePort(), await allocatePort()];
+      const [clientPort, port, electionPort] = [
+        await allocatePort(),
+        await allocatePort(),
+        await allocatePort(),
+      ];
       const own = join(folder, String(id));
       const quorum = { address: "127.0.0.1", port };
       const place = { clientPort, quorum, dataLogDir: join(own, "data") };
@@ -163,7 +167,10 @@ export async function seedEnsemble(
   for (const { dataLogDir } of to.servers) {
     // As in a rollback, so that the staging directory is outside the directory that is written.
     const ensemble = (side: "source" | "target") =>
-      fakeEnsemble(side, ["here"], { dataDir: side === "target" ? to.folder : dataLogDir, dataLogDir }).withHosts({
+      fakeEnsemble(side, ["here"], {
+        dataDir: side === "target" ? to.folder : dataLogDir,
+        dataLogDir,
+      }).withHosts({
         hostNames: ["here"],
         host: () => host,
       });

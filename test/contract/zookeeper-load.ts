@@ -116,7 +116,12 @@ export class Load {
     }
   }
 
-  private async sendNextRequest(client: ZooKeeperClient, root: string, ownPaths: string[], round: number): Promise<void> {
+  private async sendNextRequest(
+    client: ZooKeeperClient,
+    root: string,
+    ownPaths: string[],
+    round: number,
+  ): Promise<void> {
     const data = Buffer.alloc(round % 200, "x");
     const latest = ownPaths[ownPaths.length - 1] ?? root;
     const recordPath = (path: string) => void (ownPaths.push(path), this.made.add(path));

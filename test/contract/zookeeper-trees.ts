@@ -26,7 +26,8 @@ export function listDifferences(before: Tree, after: Tree): string[] {
   const differing = [...paths].filter((path) => before.znodes.get(path) !== after.znodes.get(path));
   const lines = differing.map((path) => `${path}: ${before.znodes.get(path)} → ${after.znodes.get(path)}`);
   const mismatch = before.order.findIndex((path, index) => path !== after.order[index]);
-  if (mismatch >= 0) lines.push(`changed in another order: ${before.order[mismatch]}, ${after.order[mismatch]}`);
+  if (mismatch >= 0)
+    lines.push(`changed in another order: ${before.order[mismatch]}, ${after.order[mismatch]}`);
   return lines.slice(0, 10);
 }
 

@@ -151,7 +151,8 @@ log4j.appender.OUT.layout.ConversionPattern=%d %p %c - %m%n
 
 async function listAbsentPeerSettings(): Promise<string[]> {
   const lines = ["initLimit=10", "syncLimit=5"];
-  for (const id of [1, 2, 3]) lines.push(`server.${id}=127.0.0.1:${await allocatePort()}:${await allocatePort()}`);
+  for (const id of [1, 2, 3])
+    lines.push(`server.${id}=127.0.0.1:${await allocatePort()}:${await allocatePort()}`);
   return lines;
 }
 

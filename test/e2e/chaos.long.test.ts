@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { generateKillGaps } from "../chaos/choose";
 import { DIRECTIONS, Explorer } from "../chaos/explore";
 import { createSubject } from "../chaos/subjects";
-import { InvariantMonitor } from "../chaos/watch";
+import { InvariantMonitor } from "../chaos/invariant-monitor";
 import { withMigrationRuntime } from "../../core/migration/session/open";
 import { buildLabArguments } from "../lab/arguments";
 import { bootLab, type Lab } from "../lab/lab";

@@ -15,7 +15,7 @@ import { ENSEMBLE_FILES, METRIKA_XML } from "../lab/clickhouse-config";
 import type { HostSpec } from "../lab/layout";
 import { pollUntil } from "../lab/wait";
 import { runWithFaultBetweenSteps, crashAt, withoutFirewall } from "./direct/faults";
-import { afterStep } from "./direct/places";
+import { afterStep } from "./direct/run-points";
 import { expectWriterRows, insertRow } from "./direct/rows";
 import { SOURCE_SERVER_SCRIPT, Scene, captureRun } from "./direct/scene";
 
@@ -66,7 +66,8 @@ const readHostFile = ({ name }: HostSpec, path: string) => scene.runOnHost(name,
 const mapBothReplicas = <T>(act: (host: HostSpec) => Promise<T>) => Promise.all([ck1, ck2].map(act));
 const reloadConfigs = () => mapBothReplicas((host) => queryClickHouse(host, "SYSTEM RELOAD CONFIG"));
 const readServerPids = () => mapBothReplicas((host) => readHostFile(host, "/run/clickhouse-server.pid"));
-const formatNodeXml = (address: string, port = 2181) => `<node><host>${address}</host><port>${port}</port></node>`;
+const formatNodeXml = (address: string, port = 2181) =>
+  `<node><host>${address}</host><port>${port}</port></node>`;
 const formatConfigXml = (content: string) => `<clickhouse>${content}</clickhouse>\n`;
 const listFirewallTables = () => mapBothReplicas(({ name }) => scene.runOnHost(name, "nft list tables"));
 const queryZooKeeperConnections = (host: HostSpec) =>
@@ -122,7 +123,8 @@ describe("the loaded configuration is queried from the server", () => {
       ),
     };
     const names = ["default", "hidden", "second"];
-    for (const [path, text] of Object.entries(files)) await mapBothReplicas((host) => writeHostFile(host, path, text));
+    for (const [path, text] of Object.entries(files))
+      await mapBothReplicas((host) => writeHostFile(host, path, text));
     await reloadConfigs();
     await waitForWritableTables(scene.lab.clickhouse);
     for (const name of names) {
@@ -149,7 +151,10 @@ describe("the loaded configuration is queried from the server", () => {
       expect(await queryClickHouse(ck2, `SELECT count() FROM lab.${name}_t`)).toBe("2");
     }
     expect(await readServerPids()).toEqual(before);
-    const journal = await scene.runOnHost("zk-old1", "cat /var/lib/pulumi-zookeeper/migration-*/journal.jsonl");
+    const journal = await scene.runOnHost(
+      "zk-old1",
+      "cat /var/lib/pulumi-zookeeper/migration-*/journal.jsonl",
+    );
     expect(said + journal).not.toContain("s3cret");
   });
 
@@ -157,7 +162,11 @@ describe("the loaded configuration is queried from the server", () => {
     const other =
       'mkdir -p /tmp/other; printf "dataDir=/tmp/other\\nclientPort=2182\\n" >/tmp/other.cfg; "$1" start /tmp/other.cfg';
     await scene.runOnHost("zk-old1", other, SOURCE_SERVER_SCRIPT);
-    await writeHostFile(ck1, ZOOKEEPER_XML, formatConfigXml(`<zookeeper>${formatNodeXml(old, 2182)}</zookeeper>`));
+    await writeHostFile(
+      ck1,
+      ZOOKEEPER_XML,
+      formatConfigXml(`<zookeeper>${formatNodeXml(old, 2182)}</zookeeper>`),
+    );
     await pollUntil("ck1 is on the other ensemble", async () => {
       await queryClickHouse(ck1, "SYSTEM RELOAD CONFIG");
       return (await queryZooKeeperConnections(ck1)).endsWith("2182") ? undefined : "not yet";
@@ -200,8 +209,14 @@ describe("the loaded configuration is queried from the server", () => {
     expect(quiet).toContain("system.query_log shows none since yesterday, so no writers.pause is needed");
 
     await queryClickHouse(ck1, "CREATE SETTINGS PROFILE hasty SETTINGS insert_keeper_max_retries = 0");
-    await queryClickHouse(ck2, "INSERT INTO lab.audit (writer, id) SETTINGS insert_quorum = 2 VALUES ('quorum', 1)");
-    await queryClickHouse(ck1, "CREATE TABLE lab.everywhere ON CLUSTER lab_cluster (id UInt8) ENGINE = Memory");
+    await queryClickHouse(
+      ck2,
+      "INSERT INTO lab.audit (writer, id) SETTINGS insert_quorum = 2 VALUES ('quorum', 1)",
+    );
+    await queryClickHouse(
+      ck1,
+      "CREATE TABLE lab.everywhere ON CLUSTER lab_cluster (id UInt8) ENGINE = Memory",
+    );
     await queryClickHouse(ck1, "ALTER TABLE lab.events ADD COLUMN more UInt8");
     await mapBothReplicas((host) => queryClickHouse(host, "SYSTEM FLUSH LOGS"));
     const busy = await previewAsText();
@@ -225,7 +240,11 @@ describe("the prerequisites of the cutover are checked before the fence", () => 
       new RegExp(`REFUSED ck2:${CONFIG_D}/drop.xml: found .*Repair or remove the file`),
     );
 
-    await writeHostFile(ck2, `${CONFIG_D}/drop.xml`, formatConfigXml("<max_table_size_to_drop>never</max_table_size_to_drop>"));
+    await writeHostFile(
+      ck2,
+      `${CONFIG_D}/drop.xml`,
+      formatConfigXml("<max_table_size_to_drop>never</max_table_size_to_drop>"),
+    );
     const { output: said, failed } = await scene.up(buildArgs());
     expect(failed).toMatch(/ck2: found that SYSTEM RELOAD CONFIG fails: .*never/);
     expect(said).not.toMatch(FENCED);
@@ -251,7 +270,10 @@ describe("the prerequisites of the cutover are checked before the fence", () => 
       "cd /etc/clickhouse-server; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ck " +
       '-addext "subjectAltName=IP:$1" -keyout key.pem -out cert.pem 2>/dev/null; chmod 644 key.pem; cat cert.pem';
     const caFile = join(directory, "ca.pem");
-    writeFileSync(caFile, (await mapBothReplicas(({ name, address }) => scene.runOnHost(name, make, address))).join("\n"));
+    writeFileSync(
+      caFile,
+      (await mapBothReplicas(({ name, address }) => scene.runOnHost(name, make, address))).join("\n"),
+    );
     const files =
       "<certificateFile>/etc/clickhouse-server/cert.pem</certificateFile><privateKeyFile>/etc/clickhouse-server/key.pem</privateKeyFile>";
     const https = `<https_port>8443</https_port><openSSL><server>${files}<verificationMode>none</verificationMode></server></openSSL>`;
@@ -264,9 +286,9 @@ describe("the prerequisites of the cutover are checked before the fence", () => 
     expect(await previewAsText(buildArgs({ query: { https: true } }))).toMatch(
       /REFUSED ck1: .*self.signed.*query\.caFile/,
     );
-    expect(await previewAsText(buildArgs({ query: { https: true, caFile, serverName: "other.example.com" } }))).toMatch(
-      /REFUSED ck1: .*other\.example\.com/,
-    );
+    expect(
+      await previewAsText(buildArgs({ query: { https: true, caFile, serverName: "other.example.com" } })),
+    ).toMatch(/REFUSED ck1: .*other\.example\.com/);
     await expectUpSucceeds(buildArgs({ query: { https: true, caFile } }));
   });
 });
@@ -328,7 +350,9 @@ describe("fence consumersOnly", () => {
   test("a migration and a rollback stop no server and fail no insert or SELECT", async () => {
     const before = await readServerPids();
     await withUnpausedLoad(async () => {
-      expect(await expectUpSucceeds(buildConsumersOnlyArgs())).toContain("block ClickHouse's connections to the old servers");
+      expect(await expectUpSucceeds(buildConsumersOnlyArgs())).toContain(
+        "block ClickHouse's connections to the old servers",
+      );
       expect(await queryZooKeeperConnections(ck1)).not.toContain(old);
       await expectUpSucceeds(buildConsumersOnlyArgs({ active: "source" }));
     });
@@ -340,7 +364,9 @@ describe("fence consumersOnly", () => {
     expect((await scene.migrate(buildConsumersOnlyArgs())).failed).toBe("");
     await scene.lab.host("ck1").kill();
     await scene.lab.host("ck1").start();
-    await pollUntil("ck1 takes a row", () => insertRow(scene.lab.clickhouse, "booted", 1).then(() => undefined));
+    await pollUntil("ck1 takes a row", () =>
+      insertRow(scene.lab.clickhouse, "booted", 1).then(() => undefined),
+    );
     expect((await scene.up(buildConsumersOnlyArgs())).failed).toMatch(
       /ck1 \(connected to .*\) was started after it was fenced/,
     );

@@ -14,7 +14,7 @@ import type { Arguments } from "../lab/arguments";
 import { waitForLabQuorum } from "../lab/old-zookeeper";
 import { pollUntil } from "../lab/wait";
 import { crashAt, expectSuccessOrAdvice, runWithConcurrentFault, withCommandTimeout } from "./direct/faults";
-import { afterStep } from "./direct/places";
+import { afterStep } from "./direct/run-points";
 import { expectWriterRows, insertRow } from "./direct/rows";
 import { SOURCE_SERVER_SCRIPT, Scene } from "./direct/scene";
 import { CLICKHOUSE_HOST_FAULTS, moveWithLostClickHouseHost } from "./faults/clickhouse-host";
@@ -44,7 +44,10 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
   });
 
   describe("a write to the source after the copy stops the migration, and the rollback keeps the write", () => {
-    async function expectRefusalThenRollBack(buildSideArgs: (active: ActiveSide) => MigrationArgs, afterReboot: () => Promise<unknown>) {
+    async function expectRefusalThenRollBack(
+      buildSideArgs: (active: ActiveSide) => MigrationArgs,
+      afterReboot: () => Promise<unknown>,
+    ) {
       const result = await runWithConcurrentFault(
         (onStep) => scene.up(buildSideArgs("target"), onStep),
         afterStep("zk.verifyTree"),
@@ -63,7 +66,10 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
     }
 
     test("with fence consumersOnly, when a ClickHouse host reboots", async () => {
-      const buildConsumersOnlyArgs = (active: ActiveSide) => ({ ...buildArgs(active), fence: "consumersOnly" as const });
+      const buildConsumersOnlyArgs = (active: ActiveSide) => ({
+        ...buildArgs(active),
+        fence: "consumersOnly" as const,
+      });
       const failed = await expectRefusalThenRollBack(buildConsumersOnlyArgs, async () => undefined);
       expect(failed).toContain("ck1 (connected to 10.");
       expect(failed).toContain("was started after it was fenced");

@@ -21,7 +21,8 @@ const AUXILIARY_XML = "/etc/clickhouse-server/config.d/auxiliary.xml";
 
 const stage = useStage({ scenario: "clickhouse-auxiliary", clickhouseLayout: "config.d" });
 const getHostSpec = (name: string) => stage.lab.host(name).spec;
-const queryAllReplicas = (sql: string) => Promise.all(stage.clickhouse.map((host) => queryClickHouse(host, sql)));
+const queryAllReplicas = (sql: string) =>
+  Promise.all(stage.clickhouse.map((host) => queryClickHouse(host, sql)));
 const readReplicaFiles = (path: string) =>
   stage.clickhouse.map(({ name }) => stage.lab.host(name).readFile(path)?.toString());
 const queryAuxiliarySessions = () =>
@@ -35,7 +36,11 @@ beforeAll(async () => {
   await expectEverythingWorks();
   const sessions = await queryAuxiliarySessions();
   for (const session of sessions) expect(session).toContain(`${getHostSpec("zk-other1").address}\t`);
-  before = { sessions, main: readReplicaFiles(ENSEMBLE_FILES["config.d"]), auxiliary: readReplicaFiles(AUXILIARY_XML) };
+  before = {
+    sessions,
+    main: readReplicaFiles(ENSEMBLE_FILES["config.d"]),
+    auxiliary: readReplicaFiles(AUXILIARY_XML),
+  };
   await stage.startUnpausedLoad();
 });
 
@@ -69,10 +74,9 @@ test("after finalizing, everything works without the source and its data", async
 
 async function expectWorkingOnEnsemble(side: "old" | "new"): Promise<void> {
   // There is no need to poll, because the move has already verified that all tables are writable.
-  expect(await queryAllReplicas("SELECT countIf(database = 'many'), sum(is_readonly) FROM system.replicas")).toEqual([
-    "300\t0",
-    "300\t0",
-  ]);
+  expect(
+    await queryAllReplicas("SELECT countIf(database = 'many'), sum(is_readonly) FROM system.replicas"),
+  ).toEqual(["300\t0", "300\t0"]);
   await expectEverythingWorks();
   await stage.expectClientsUndisturbed(side);
   expect(await queryAuxiliarySessions()).toEqual(before.sessions);
@@ -96,18 +100,24 @@ async function createAllFeatures(): Promise<void> {
   await queryReplicasInOrder("CREATE DATABASE many");
   await forEachTable((name) => queryReplicasInOrder(buildCreateTableSql(name, "/clickhouse/tables")));
   await queryReplicasInOrder(buildCreateTableSql("lab.elsewhere", "other:/tables"));
-  await queryReplicasInOrder("CREATE TABLE lab.map (n UInt32, text String) ENGINE = KeeperMap('/map') PRIMARY KEY n");
+  await queryReplicasInOrder(
+    "CREATE TABLE lab.map (n UInt32, text String) ENGINE = KeeperMap('/map') PRIMARY KEY n",
+  );
   await queryReplicasInOrder(
     "CREATE DATABASE shared ENGINE = Replicated('/clickhouse/databases/shared', '{shard}', '{replica}')",
   );
-  await queryClickHouse(getHostSpec("ck1"), "CREATE TABLE shared.rows (n UInt32) ENGINE = ReplicatedMergeTree ORDER BY n");
+  await queryClickHouse(
+    getHostSpec("ck1"),
+    "CREATE TABLE shared.rows (n UInt32) ENGINE = ReplicatedMergeTree ORDER BY n",
+  );
 }
 
 let round = 0;
 
 async function expectEverythingWorks(): Promise<void> {
   const n = ++round;
-  const [writer, reader] = n % 2 === 0 ? [getHostSpec("ck1"), getHostSpec("ck2")] : [getHostSpec("ck2"), getHostSpec("ck1")];
+  const [writer, reader] =
+    n % 2 === 0 ? [getHostSpec("ck1"), getHostSpec("ck2")] : [getHostSpec("ck2"), getHostSpec("ck1")];
   await forEachTable((name) => queryClickHouse(writer, `INSERT INTO ${name} VALUES (${n})`));
   for (const sql of [
     `INSERT INTO lab.elsewhere VALUES (${n})`,

@@ -6,7 +6,9 @@ import { useStage } from "./harness/stage";
 const stage = useStage({ clickhouseVersion: ["24.8", "25.8"] });
 
 test("up and destroy fail no statement, restart no server and lose no row", async () => {
-  const versions = await Promise.all(stage.clickhouse.map((host) => queryClickHouse(host, "SELECT version()")));
+  const versions = await Promise.all(
+    stage.clickhouse.map((host) => queryClickHouse(host, "SELECT version()")),
+  );
   expect(versions).toEqual([expect.stringMatching(/^24\.8\./), expect.not.stringMatching(/^24\.8\./)]);
   await stage.startUnpausedLoad();
 

@@ -1,7 +1,13 @@
 /** ClickHouse connects to ZooKeeper with mutual TLS. Its clients are never paused. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { CLICKHOUSE_SERVICE, METRIKA_XML, queryClickHouse, queryConnectedZooKeeper, waitForWritableTables } from "../lab/clickhouse";
+import {
+  CLICKHOUSE_SERVICE,
+  METRIKA_XML,
+  queryClickHouse,
+  queryConnectedZooKeeper,
+  waitForWritableTables,
+} from "../lab/clickhouse";
 import { ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
 import { CLIENT_USER, ZK_SECURE_PORT } from "../lab/security";
 import { runOrThrow } from "../lab/shell";
@@ -24,7 +30,8 @@ const stage = useStage({ security: "tls" });
 
 const runOnHost = ({ name }: HostSpec, argv: string[], input?: string) =>
   runOrThrow(stage.lab.host(name).buildNsenterCommand(argv), input);
-const writeConfigFile = (host: HostSpec, file: string, text: string) => runOnHost(host, ["tee", `${CONFIG_DIRECTORY}/${file}`], text);
+const writeConfigFile = (host: HostSpec, file: string, text: string) =>
+  runOnHost(host, ["tee", `${CONFIG_DIRECTORY}/${file}`], text);
 const readMetrikaXml = ({ name }: HostSpec) => String(stage.lab.host(name).readFile(METRIKA_XML));
 
 async function switchToTlsPort(host: HostSpec): Promise<void> {
@@ -46,7 +53,8 @@ function configureSecure(): void {
 beforeAll(async () => {
   await Promise.all(stage.clickhouse.map(switchToTlsPort));
   await waitForWritableTables(stage.clickhouse);
-  for (const host of stage.clickhouse) expect(await queryConnectedZooKeeper(host)).toMatch(`:${ZK_SECURE_PORT}`);
+  for (const host of stage.clickhouse)
+    expect(await queryConnectedZooKeeper(host)).toMatch(`:${ZK_SECURE_PORT}`);
 });
 
 test("without secure, the preview says that ClickHouse needs it", async () => {

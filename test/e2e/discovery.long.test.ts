@@ -7,7 +7,7 @@ import { pollUntil } from "../lab/wait";
 import { discoverArgs, runPreview } from "./direct/discovered";
 import { SOURCE_SERVER_SCRIPT, Scene } from "./direct/scene";
 import { readTree, withZooKeeper, createZnodes } from "./direct/tree";
-import { closeConnectionPool } from "../../core/host/ssh/spare";
+import { closeConnectionPool } from "../../core/host/ssh/connection-pool";
 
 const CONF = "/opt/zookeeper-3.4.14/conf";
 
@@ -59,7 +59,10 @@ test("servers in systemd units migrate with their settings, survive a power cut 
   expect((await scene.migrate(await discoverArgs(buildRawArgs({}, { strategy: "live" })))).failed).toBe("");
   await createZnodes(scene.lab.inventory.new, "/after", 3);
   const tree = await readTree(scene.lab.inventory.new);
-  expect(await observeStatus(await discoverArgs(buildRawArgs()))).toMatchObject({ level: "ok", active: "target" });
+  expect(await observeStatus(await discoverArgs(buildRawArgs()))).toMatchObject({
+    level: "ok",
+    active: "target",
+  });
 
   const fresh = scene.newEnsemble.map(({ name }) => scene.lab.host(name));
   await Promise.all(fresh.map((host) => host.kill()));
@@ -81,7 +84,7 @@ test("servers in systemd units migrate with their settings, survive a power cut 
   let args = await discoverArgs(buildRawArgs());
   await jest.isolateModulesAsync(async () => {
     args = await (await import("./direct/discovered")).discoverArgs(buildRawArgs());
-    await (await import("../../core/host/ssh/spare")).closeConnectionPool();
+    await (await import("../../core/host/ssh/connection-pool")).closeConnectionPool();
   });
   expect((await scene.destroy(args)).failed).toBe("");
   expect(await readTree(scene.lab.inventory.old)).toEqual(tree);
@@ -136,13 +139,19 @@ test("servers in containers migrate and roll back live", async () => {
 
     const args = await discoverArgs(wanted);
     await scene.installTarget(args.target);
-    expect(await scene.migrate(args)).toMatchObject({ failed: "", output: expect.stringContaining("follow") });
+    expect(await scene.migrate(args)).toMatchObject({
+      failed: "",
+      output: expect.stringContaining("follow"),
+    });
     expect(await Promise.all(oldEnsemble.map(queryServerMode))).toEqual(
       Array(3).fill(expect.stringContaining("ECONNREFUSED")),
     );
     await createZnodes(inventory.new, "/after", 3);
     const tree = await readTree(inventory.new);
-    expect(await scene.destroy(args)).toMatchObject({ failed: "", output: expect.stringContaining("follow") });
+    expect(await scene.destroy(args)).toMatchObject({
+      failed: "",
+      output: expect.stringContaining("follow"),
+    });
     expect(await readTree(inventory.old)).toEqual(tree);
   } finally {
     // A reset does not restore a host's network configuration.

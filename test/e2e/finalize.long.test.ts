@@ -22,8 +22,14 @@ test("finalized rules out a rollback and allows deleting the source's data, and 
   name = "renamed";
   const moved = fingerprintDisks(stage.lab.specs, LIVE_DATA_DIRECTORIES);
   stage.configure(enableCleanUp);
-  expect(expectSuccess(await stage.pulumi.up())).toContain("no host is touched: this migration now belongs to");
-  expect(diffFingerprints(moved, fingerprintDisks(stage.lab.specs, LIVE_DATA_DIRECTORIES)).filter(isOutsideJournal)).toEqual([]);
+  expect(expectSuccess(await stage.pulumi.up())).toContain(
+    "no host is touched: this migration now belongs to",
+  );
+  expect(
+    diffFingerprints(moved, fingerprintDisks(stage.lab.specs, LIVE_DATA_DIRECTORIES)).filter(
+      isOutsideJournal,
+    ),
+  ).toEqual([]);
 
   stage.configure((config) => {
     enableCleanUp(config);
@@ -52,7 +58,11 @@ test("finalized rules out a rollback and allows deleting the source's data, and 
   const output = expectSuccess(await stage.pulumi.destroy());
   expect(output).toMatch(/finalized: no host is touched/);
   expect(diffFingerprints(before, fingerprintDisks(stage.lab.specs, LIVE_DATA_DIRECTORIES))).toEqual([]);
-  expect((await Promise.all(stage.new.map(queryServerMode))).sort()).toEqual(["follower", "follower", "leader"]);
+  expect((await Promise.all(stage.new.map(queryServerMode))).sort()).toEqual([
+    "follower",
+    "follower",
+    "leader",
+  ]);
   await waitForWritableTables(stage.clickhouse);
 });
 
@@ -60,7 +70,11 @@ test("finalized rules out a rollback and allows deleting the source's data, and 
 const isOutsideJournal = (change: string) => !change.includes("/var/lib/pulumi-zookeeper");
 
 /** The data directories of running servers, which change all the time. */
-const LIVE_DATA_DIRECTORIES = ["/opt/zookeeper/data/version-2", "/opt/zookeeper/log/version-2", "/var/lib/clickhouse"];
+const LIVE_DATA_DIRECTORIES = [
+  "/opt/zookeeper/data/version-2",
+  "/opt/zookeeper/log/version-2",
+  "/var/lib/clickhouse",
+];
 
 function checkSourceDataExists(): Promise<string[]> {
   return Promise.all(

@@ -51,7 +51,10 @@ test("a migration preserves every persistent znode and its next sequence number"
       "/clickhouse/tables/01-01/metrics/log",
     ];
     for (const parent of parents) {
-      expect([parent, await probeNextSequenceNumber(target, parent)]).toEqual([parent, await probeNextSequenceNumber(source, parent)]);
+      expect([parent, await probeNextSequenceNumber(target, parent)]).toEqual([
+        parent,
+        await probeNextSequenceNumber(source, parent),
+      ]);
     }
   });
 
@@ -149,7 +152,8 @@ async function expectConnectedOnlyTo(side: "old" | "new"): Promise<void> {
       [],
     ]);
   }
-  for (const { name } of off) expect([name, await listConnectedClients(stage.lab.host(name))]).toEqual([name, []]);
+  for (const { name } of off)
+    expect([name, await listConnectedClients(stage.lab.host(name))]).toEqual([name, []]);
 }
 
 /**

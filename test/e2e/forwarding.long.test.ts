@@ -19,11 +19,19 @@ let java: Witness;
 let kazoos: Witness[] = [];
 beforeAll(async () => {
   // ZooKeeper 3.6.4 does not answer the four-letter word `cons` by default.
-  scene = await Scene.openWithoutTarget({ scenario: "apps", sourceVersion: "3.6.4", systemd: true, metrics: false });
+  scene = await Scene.openWithoutTarget({
+    scenario: "apps",
+    sourceVersion: "3.6.4",
+    systemd: true,
+    metrics: false,
+  });
   const { old } = scene.lab.inventory;
   await startKafka(scene, old);
   java = await Witness.startJava(scene, old);
-  kazoos = await Promise.all([Witness.startKazoo(scene, old), Witness.startKazoo(scene, "127.0.0.1:2181", "zk-old2")]);
+  kazoos = await Promise.all([
+    Witness.startKazoo(scene, old),
+    Witness.startKazoo(scene, "127.0.0.1:2181", "zk-old2"),
+  ]);
 }, 900_000);
 afterAll(() => {
   for (const witness of [java, ...kazoos]) witness?.kill();
@@ -76,7 +84,8 @@ test("after up, status lists every forwarded client by address and session", asy
   const addresses = [BRIDGE_ADDRESS, "127.0.0.1", ...listBrokers().map(({ address }) => address)];
   await pollUntil("all six sessions are listed", async () => {
     const clients = (await listForwardedClients(args)).filter(({ session }) => session);
-    return clients.length === 6 && addresses.every((expectedAddress) => clients.some(({ address }) => address === expectedAddress))
+    return clients.length === 6 &&
+      addresses.every((expectedAddress) => clients.some(({ address }) => address === expectedAddress))
       ? undefined
       : JSON.stringify(clients);
   });
@@ -128,7 +137,9 @@ async function expectRepointed(active: "target" | "source"): Promise<void> {
   expect(said).not.toContain("systemctl stop kafka");
   const servers = scene.lab.inventory[active === "target" ? "new" : "old"];
   for (const { name } of listBrokers()) {
-    expect(String(scene.lab.host(name).readFile(KAFKA_CONFIG))).toContain(`zookeeper.connect=${servers}/kafka\n`);
+    expect(String(scene.lab.host(name).readFile(KAFKA_CONFIG))).toContain(
+      `zookeeper.connect=${servers}/kafka\n`,
+    );
     expect(readKafkaLog(scene, name)).not.toContain("Proceeding to do an unclean shutdown");
   }
   await java.waitForInSyncReplicas();

@@ -13,7 +13,8 @@ import { SOURCE_SERVER_SCRIPT } from "./direct/scene";
 
 const stage = useStage({ scenario: "full", systemd: true, znodes: 50 });
 
-const runInit = (...more: string[]) => stage.runCli("init", ...buildInitOptions(stage.lab.inventory), ...more);
+const runInit = (...more: string[]) =>
+  stage.runCli("init", ...buildInitOptions(stage.lab.inventory), ...more);
 
 test("init overwrites nothing, accepts no key by itself, and asks for what it cannot find", async () => {
   expect((await runInit()).stderr).toContain("[init-stack-configured]");

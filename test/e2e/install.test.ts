@@ -35,7 +35,9 @@ test("the release is downloaded, verified, run by systemd, updated server by ser
     expect((await captureRun((log) => removeEnsemble(buildArgs("448m"), { log }))).failed).toBe("");
     expect(await readUnitProperties()).toMatchObject({ LoadState: "not-found", ActiveState: "inactive" });
     for (const { name } of scene.newEnsemble) {
-      expect(await scene.runOnHost(name, `ls -d ${UNIT} /opt/zookeeper/apache-* 2>/dev/null || true`)).toBe("");
+      expect(await scene.runOnHost(name, `ls -d ${UNIT} /opt/zookeeper/apache-* 2>/dev/null || true`)).toBe(
+        "",
+      );
     }
   });
 });

@@ -14,7 +14,14 @@ const directory = mkdtempSync(join(tmpdir(), "elsewhere-"));
 let tarball = "";
 
 beforeAll(async () => {
-  const packOutput = await runOrThrow(["npm", "pack", "--silent", "--pack-destination", directory, getCheckoutDir()]);
+  const packOutput = await runOrThrow([
+    "npm",
+    "pack",
+    "--silent",
+    "--pack-destination",
+    directory,
+    getCheckoutDir(),
+  ]);
   tarball = join(directory, packOutput.trim().split("\n").at(-1) ?? "");
 });
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -123,7 +130,10 @@ function writeProject(name: string, files: Readonly<Record<string, unknown>>): s
 }
 
 async function packProject(own: string): Promise<string> {
-  return join(directory, (await runOrThrow(["npm", "pack", "--silent", "--pack-destination", directory, own])).trim());
+  return join(
+    directory,
+    (await runOrThrow(["npm", "pack", "--silent", "--pack-destination", directory, own])).trim(),
+  );
 }
 
 async function previewProgram(program: string): Promise<string> {

@@ -14,7 +14,10 @@ sed -i /JAVA_TOOL_OPTIONS/d /root/.bashrc`;
 let scene: Scene;
 beforeAll(async () => {
   const home =
-    (await runOrThrow([process.execPath, `${getCheckoutDir()}/scripts/java-8.mjs`])).trim().split("\n").at(-1) ?? "";
+    (await runOrThrow([process.execPath, `${getCheckoutDir()}/scripts/java-8.mjs`]))
+      .trim()
+      .split("\n")
+      .at(-1) ?? "";
   scene = await Scene.openWithoutTarget({ scenario: "zookeeper", systemd: true });
   await Promise.all(scene.lab.specs.map(({ name }) => scene.runOnHost(name, INSTALL, home)));
   const restart = `${SOURCE_SERVER_SCRIPT} stop; sed -i /JVMFLAGS/d /opt/zookeeper-3.4.14/conf/java.env; ${SOURCE_SERVER_SCRIPT} start`;

@@ -3,7 +3,7 @@ import { pollUntil } from "../lab/wait";
 import { restartBroker, startKafka, Witness } from "./clients/real-clients";
 import { discoverArgs, runPreview } from "./direct/discovered";
 import { runWithFaultBetweenSteps } from "./direct/faults";
-import { afterStep } from "./direct/places";
+import { afterStep } from "./direct/run-points";
 import { Scene } from "./direct/scene";
 import { withZooKeeper } from "./direct/tree";
 

@@ -85,12 +85,14 @@ async function moveWhileProbingPorts(
   const { timeline } = await moveData(args, to, SILENT).finally(() => over.abort());
   const [replication, cutover] = [findPhaseSpan(timeline, "replicate"), findPhaseSpan(timeline, "cutover")];
   expect(Date.parse(replication.to)).toBeLessThanOrEqual(Date.parse(cutover.from));
-  for (const openedAt of await Promise.all(opened)) expect(openedAt).toBeGreaterThanOrEqual(Date.parse(cutover.from));
+  for (const openedAt of await Promise.all(opened))
+    expect(openedAt).toBeGreaterThanOrEqual(Date.parse(cutover.from));
 }
 
 function findPhaseSpan(timeline: readonly PhaseSpan[], phase: PhaseSpan["phase"]): PhaseSpan {
   const span = timeline.find((candidate) => candidate.phase === phase);
-  if (!span) throw new Error(`no phase ${phase} in ${timeline.map((candidate) => candidate.phase).join(", ")}`);
+  if (!span)
+    throw new Error(`no phase ${phase} in ${timeline.map((candidate) => candidate.phase).join(", ")}`);
   return span;
 }
 

@@ -9,7 +9,7 @@ import { SessionWriter } from "../lab/load/session-writer";
 import { pollUntil } from "../lab/wait";
 import { discoverArgs, runPreview } from "./direct/discovered";
 import { runWithFaultBetweenSteps } from "./direct/faults";
-import { afterStep } from "./direct/places";
+import { afterStep } from "./direct/run-points";
 import { Scene } from "./direct/scene";
 import { readTree, createZnodes } from "./direct/tree";
 

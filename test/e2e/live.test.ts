@@ -27,7 +27,9 @@ afterEach(() => started.splice(0).forEach((child) => child.kill("SIGKILL")));
 
 test("if a host has no firewall, the preview says that the data will move by snapshot", async () => {
   const preview = await withoutFirewall(stage.lab.host("zk-old2"), () => stage.pulumi.preview());
-  expect(expectSuccess(preview)).toMatch(/Warning +by snapshot, with a longer pause than live, because of zk-old2: /);
+  expect(expectSuccess(preview)).toMatch(
+    /Warning +by snapshot, with a longer pause than live, because of zk-old2: /,
+  );
 });
 
 test("a live migration loses no acknowledged write", async () => {
@@ -72,7 +74,10 @@ test("standby keeps the rollback ready, even after a kill, and the rollback then
 function startStandby() {
   const cli = join(getCheckoutDir(), "dist/cli/pulumi-zookeeper.js");
   const env = { ...process.env, ...stage.pulumi.env };
-  const child = spawn(process.execPath, [cli, "standby", "--stack", STACK_NAME], { cwd: getCheckoutDir(), env });
+  const child = spawn(process.execPath, [cli, "standby", "--stack", STACK_NAME], {
+    cwd: getCheckoutDir(),
+    env,
+  });
   started.push(child);
   const run = { child, output: "", done: once(child, "exit").then(([code]: unknown[]) => code) };
   for (const stream of [child.stdout, child.stderr])

@@ -10,7 +10,7 @@ import { RECORDING_RULES } from "../../core/monitoring/recording";
 import { CLICKHOUSE_SERVICE } from "../lab/clickhouse";
 import { pollUntil } from "../lab/wait";
 import { BOTH_SIDES } from "../unit/monitoring/args";
-import { listAllQueries, parseMetricNames, findQueryMetricNames } from "../unit/monitoring/names";
+import { listAllQueries, parseMetricNames, findQueryMetricNames } from "../unit/monitoring/metric-names";
 import { Prometheus, PROMETHEUS_HOST } from "./direct/prometheus";
 import { SOURCE_SERVER_SCRIPT, Scene } from "./direct/scene";
 import { withZooKeeper, createZnodes } from "./direct/tree";
@@ -23,7 +23,9 @@ beforeAll(async () => {
   files = mkdtempSync(join(tmpdir(), "monitoring-"));
   scene = await Scene.open("clickhouse", { metrics: true });
   // ClickHouse itself is not needed; one of its hosts runs Prometheus.
-  await Promise.all(scene.lab.clickhouse.map(({ name }) => scene.runOnHost(name, `${CLICKHOUSE_SERVICE} stop`)));
+  await Promise.all(
+    scene.lab.clickhouse.map(({ name }) => scene.runOnHost(name, `${CLICKHOUSE_SERVICE} stop`)),
+  );
   await scene.installTarget(scene.buildTargetArgs());
   prometheus = new Prometheus(scene, files);
   prometheus.install();

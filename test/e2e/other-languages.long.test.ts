@@ -32,27 +32,28 @@ const SDK = "sdks/zookeeper";
  * Installs a program's dependencies. `host` is the language host's directory.
  * @returns extra directories for PATH
  */
-const DEPENDENCY_INSTALLERS: Readonly<Record<string, (program: string, host: string) => Promise<string[]>>> = {
-  async python(program) {
-    await runOrThrow(["python3", "-m", "venv", join(program, "venv")]);
-    const requirements = join(program, "requirements.txt");
-    await runOrThrow([
-      join(program, "venv/bin/pip"),
-      "install",
-      "--quiet",
-      "--no-compile",
-      "-r",
-      requirements,
-      join(program, SDK),
-    ]);
-    // The language host that the set-up builds is too old for the `virtualenv` option of the current Pulumi CLI.
-    return [join(program, "venv/bin")];
-  },
-  async go(program, host) {
-    await runOrThrow(["env", `PATH=${host}:${process.env.PATH}`, "go", "-C", program, "mod", "tidy"]);
-    return [];
-  },
-};
+const DEPENDENCY_INSTALLERS: Readonly<Record<string, (program: string, host: string) => Promise<string[]>>> =
+  {
+    async python(program) {
+      await runOrThrow(["python3", "-m", "venv", join(program, "venv")]);
+      const requirements = join(program, "requirements.txt");
+      await runOrThrow([
+        join(program, "venv/bin/pip"),
+        "install",
+        "--quiet",
+        "--no-compile",
+        "-r",
+        requirements,
+        join(program, SDK),
+      ]);
+      // The language host that the set-up builds is too old for the `virtualenv` option of the current Pulumi CLI.
+      return [join(program, "venv/bin")];
+    },
+    async go(program, host) {
+      await runOrThrow(["env", `PATH=${host}:${process.env.PATH}`, "go", "-C", program, "mod", "tidy"]);
+      return [];
+    },
+  };
 
 /** Go takes minutes to compile. `OTHER_LANGUAGES=python,yaml npm run test:journeys -- other-languages` leaves it out. */
 const languages = process.env.OTHER_LANGUAGES?.split(",") ?? ["python", "yaml", "go"];
@@ -121,9 +122,25 @@ async function installPlugin(): Promise<string> {
   const modules = join(shared, "node_modules");
   if (existsSync(modules)) return modules;
   mkdirSync(shared);
-  const packed = await runOrThrow(["npm", "pack", "--silent", "--pack-destination", shared, getCheckoutDir()]);
+  const packed = await runOrThrow([
+    "npm",
+    "pack",
+    "--silent",
+    "--pack-destination",
+    shared,
+    getCheckoutDir(),
+  ]);
   const tarball = join(shared, getLastLine(packed));
-  await runOrThrow(["npm", "install", "--prefix", shared, "--prefer-offline", "--no-audit", "--no-fund", tarball]);
+  await runOrThrow([
+    "npm",
+    "install",
+    "--prefix",
+    shared,
+    "--prefer-offline",
+    "--no-audit",
+    "--no-fund",
+    tarball,
+  ]);
   return modules;
 }
 

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { METRIKA_XML, waitForWritableTables } from "../lab/clickhouse";
 import type { Load } from "../lab/load/process";
 import { PegasusCluster } from "./direct/pegasus";
-import { FIRST_STEP } from "./direct/places";
+import { FIRST_STEP } from "./direct/run-points";
 import { listConnectedServers } from "./harness/connections";
 import { expectSuccess } from "./harness/expect";
 import { waitForRunPoint } from "./harness/journal";

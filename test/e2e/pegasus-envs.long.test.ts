@@ -5,7 +5,7 @@
  */
 import type { ActiveSide } from "../../core/engine/operation";
 import { runWithFaultBetweenSteps, crashAt } from "./direct/faults";
-import { afterStep } from "./direct/places";
+import { afterStep } from "./direct/run-points";
 import { PegasusScene, type PegasusMethod } from "./direct/pegasus";
 
 const ALLOWED = "replica_access_controller.allowed_users";
@@ -62,7 +62,9 @@ test("a rollback by recovery is refused for what it would lose, and once accepte
   expect(refused.output).not.toContain("stop (");
 
   const back = buildArgs("recover", "source", { acceptLost: true });
-  expect((await pegasus.scene.up(back, crashAt(afterStep("stop recovered meta")))).failed).toContain("dies here");
+  expect((await pegasus.scene.up(back, crashAt(afterStep("stop recovered meta")))).failed).toContain(
+    "dies here",
+  );
   expect((await pegasus.scene.up(back)).failed).toBe("");
 
   expect(await listLiveTables()).toEqual(before);
@@ -71,7 +73,10 @@ test("a rollback by recovery is refused for what it would lose, and once accepte
 test("a rollback ignores the envs of a recovery that was killed before it restored them", async () => {
   await runOnOrdersTable(`set_app_envs ${ALLOWED} carol`);
   const before = await listLiveTables();
-  const killed = await pegasus.scene.up(buildArgs("recover", "target"), crashAt(afterStep("stop recovered meta")));
+  const killed = await pegasus.scene.up(
+    buildArgs("recover", "target"),
+    crashAt(afterStep("stop recovered meta")),
+  );
   expect(killed.failed).toContain("dies here");
 
   const { output: said, failed } = await pegasus.scene.up(buildArgs("recover", "source"));

@@ -6,7 +6,7 @@
  */
 import type { ActiveSide } from "../../core/engine/operation";
 import { expectSuccessOrAdvice, runWithConcurrentFault, withCommandTimeout } from "./direct/faults";
-import { afterStep, BACKUP_META_STOPPED, PRIMARY_META_STOPPED, type RunPoint } from "./direct/places";
+import { afterStep, BACKUP_META_STOPPED, PRIMARY_META_STOPPED, type RunPoint } from "./direct/run-points";
 import { PegasusScene, type PegasusClusterState, type PegasusMethod } from "./direct/pegasus";
 import { createPegasusFaults, buildShortTimeoutArgs } from "./direct/pegasus-faults";
 
@@ -21,7 +21,8 @@ beforeAll(async () => {
 afterAll(() => pegasus?.close());
 
 const faults = createPegasusFaults(() => pegasus);
-const buildArgs = (method: PegasusMethod, active: ActiveSide) => buildShortTimeoutArgs(pegasus, method, active);
+const buildArgs = (method: PegasusMethod, active: ActiveSide) =>
+  buildShortTimeoutArgs(pegasus, method, active);
 
 test.each<[string, keyof typeof faults, PegasusMethod, ActiveSide, RunPoint]>([
   ["pg-meta1", "reboots", "copy", "target", afterStep("pg.ensureStopped")],
@@ -72,7 +73,9 @@ test.each<[PegasusMethod, ActiveSide, string]>([
     await Promise.all(dead.map(begin));
 
     try {
-      expect(await withCommandTimeout(pegasus.scene.up(buildArgs(method, active)))).toMatchObject({ failed: "" });
+      expect(await withCommandTimeout(pegasus.scene.up(buildArgs(method, active)))).toMatchObject({
+        failed: "",
+      });
       await pegasus.expectHealthyOnEnsemble(active === "target" ? "new" : "old", before);
     } finally {
       for (const name of dead) await end(name);

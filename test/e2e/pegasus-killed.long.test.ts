@@ -16,7 +16,7 @@ import { queryClusterView } from "../lab/pegasus-hosts";
 import { pollUntil } from "../lab/wait";
 import { runWithFaultBetweenSteps, crashAt } from "./direct/faults";
 import { PegasusScene, type PegasusClusterState } from "./direct/pegasus";
-import { afterStep, PRIMARY_META_STOPPED, type RunPoint } from "./direct/places";
+import { afterStep, PRIMARY_META_STOPPED, type RunPoint } from "./direct/run-points";
 
 const WORK_DIRECTORY = join(getCheckoutDir(), `.lab/killed-${LAB_NUMBER}`);
 const [ARGS, POINTS] = [join(WORK_DIRECTORY, "args.json"), join(WORK_DIRECTORY, "points.txt")];
@@ -138,9 +138,9 @@ test("if the primary is started after the last copy, its file is not edited and 
 test("an env that is changed on a meta that has come back is kept, and the same command finishes", async () => {
   expect(await pegasus.scene.up(buildArgs("source"))).toMatchObject({ failed: "" });
   for (const active of ["target", "source"] as const) {
-    expect((await pegasus.scene.up(buildArgs(active), crashAt(afterStep("pg.ensureStopped")))).failed).toContain(
-      "dies here",
-    );
+    expect(
+      (await pegasus.scene.up(buildArgs(active), crashAt(afterStep("pg.ensureStopped")))).failed,
+    ).toContain("dies here");
     await waitForLeadingMeta("the kill");
     await pegasus.runShell(`use t1\nset_app_envs business.info ${active}`);
     before = { ...before, tables: (await pegasus.observe()).tables };
@@ -177,7 +177,8 @@ async function runUntilNextKill(): Promise<boolean> {
 /** Waits until a meta leads and every partition is healthy. No meta may lead on the other ensemble. */
 async function waitForLeadingMeta(after: string): Promise<{ side: string; seconds: string }> {
   const began = performance.now();
-  const readLeaderHostsList = async (metas = pegasus.metas) => (await queryClusterView(metas)).view?.zookeeperHosts;
+  const readLeaderHostsList = async (metas = pegasus.metas) =>
+    (await queryClusterView(metas)).view?.zookeeperHosts;
   await pollUntil(
     `a meta that leads, after ${after}`,
     async () => ((await readLeaderHostsList()) ? undefined : "it starts"),
@@ -187,7 +188,9 @@ async function waitForLeadingMeta(after: string): Promise<{ side: string; second
   // `observe` would try to create a table, which the meta level `blind` does not allow.
   if ((await queryClusterView(pegasus.metas)).view?.level !== "blind") await pegasus.observe();
   const results = await Promise.allSettled(pegasus.metas.map((meta) => readLeaderHostsList([meta])));
-  const lists = results.flatMap((result) => (result.status === "fulfilled" && result.value ? [result.value] : []));
+  const lists = results.flatMap((result) =>
+    result.status === "fulfilled" && result.value ? [result.value] : [],
+  );
   expect(lists).toHaveLength(1);
   return { side: lists[0] === pegasus.getConnectString("new") ? "new" : "old", seconds };
 }

@@ -9,7 +9,12 @@ import { METRIKA_XML, queryClickHouse, waitForWritableTables } from "../lab/clic
 import { BRIDGE_ADDRESS, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
 import { queryServerMode, waitForLabQuorum } from "../lab/old-zookeeper";
 import { openNativeSession } from "../lab/zookeeper-session";
-import { diffFingerprints, fingerprintDisks, fingerprintSettledDisks, readLoggedTransactions } from "./harness/disks";
+import {
+  diffFingerprints,
+  fingerprintDisks,
+  fingerprintSettledDisks,
+  readLoggedTransactions,
+} from "./harness/disks";
 import { expectSuccess, expectRefusal } from "./harness/expect";
 import { useStage } from "./harness/stage";
 
@@ -26,7 +31,10 @@ const IGNORED_PATHS = [`${ZK_DATA_LOG_DIR}/version-2`];
 beforeAll(async () => {
   for (const host of stage.clickhouse) {
     await queryClickHouse(host, "SYSTEM FLUSH LOGS");
-    const directory = await queryClickHouse(host, "SELECT data_paths[1] FROM system.tables WHERE name = 'query_log'");
+    const directory = await queryClickHouse(
+      host,
+      "SELECT data_paths[1] FROM system.tables WHERE name = 'query_log'",
+    );
     IGNORED_PATHS.push(directory.replace(/\/$/, ""));
   }
 });
@@ -40,13 +48,18 @@ test("a preview says what will be done, and changes nothing on any host", async 
   const modes = await Promise.all(stage.old.map(queryServerMode));
   const leader = stage.old[modes.indexOf("leader")]?.name ?? "no leader";
   const unknownClient = await openNativeSession(stage.lab.inventory.old);
-  const [before, logged] = [await fingerprintSettledDisks(stage.lab.specs, IGNORED_PATHS), await readSourceTransactions()];
+  const [before, logged] = [
+    await fingerprintSettledDisks(stage.lab.specs, IGNORED_PATHS),
+    await readSourceTransactions(),
+  ];
   const preview = await stage.pulumi.preview();
   const after = fingerprintDisks(stage.lab.specs, IGNORED_PATHS);
   expect(diffFingerprints(before, after)).toEqual([]);
   // Other clients may write in their existing sessions, but the preview must not have opened a session.
   for (const [index, since] of (await readSourceTransactions()).entries()) {
-    expect(since.slice(logged[index]?.length).filter(({ type }) => type === OpCode.createSession)).toEqual([]);
+    expect(since.slice(logged[index]?.length).filter(({ type }) => type === OpCode.createSession)).toEqual(
+      [],
+    );
   }
   await unknownClient.close();
   const text = expectSuccess(preview);

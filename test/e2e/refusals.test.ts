@@ -90,7 +90,8 @@ const getHost = (ensemble: Ensemble, name: string) => {
 };
 
 /** Extracts the error code from the end of each line. */
-const extractErrorCodes = (output: string) => output.split("\n").map((line) => /\[([\w-]+)\]$/.exec(line)?.[1]);
+const extractErrorCodes = (output: string) =>
+  output.split("\n").map((line) => /\[([\w-]+)\]$/.exec(line)?.[1]);
 
 test("the unmodified lab passes all checks", async () => {
   expect(await previewTargetProblems(() => undefined)).toBe("");
@@ -136,7 +137,10 @@ describe("the target's hosts", () => {
   });
 
   test("a host with too little disk space is refused", async () => {
-    await scene.runOnHost("zk-new2", "mkdir -p /alidata1/log && mount -t tmpfs -o size=20m tmpfs /alidata1/log");
+    await scene.runOnHost(
+      "zk-new2",
+      "mkdir -p /alidata1/log && mount -t tmpfs -o size=20m tmpfs /alidata1/log",
+    );
     const output = await previewTargetProblems(() => undefined);
     await scene.runOnHost("zk-new2", "umount /alidata1/log && rmdir -p /alidata1/log 2>/dev/null || true");
     expect(extractErrorCodes(output)).toEqual(["install-disk-full"]);
@@ -343,7 +347,9 @@ describe("the release", () => {
   test("a wrong SHA-512 of a downloaded file is refused before anything is installed", async () => {
     const { path, sha512 } = scene.lab.inventory.distribution;
     await withDownloadServer(path, async (url) => {
-      const args = scene.buildTargetArgs((target) => (target["distribution"] = { url, sha512: WRONG_SHA512 }));
+      const args = scene.buildTargetArgs(
+        (target) => (target["distribution"] = { url, sha512: WRONG_SHA512 }),
+      );
       const { failed } = await captureRun((log) => ensureEnsemble(args, { log }));
       expect(failed).toContain(`zk-new1: ${url}: found SHA-512 ${sha512}; expected SHA-512 ${WRONG_SHA512}`);
       expect(failed).toContain("Nothing was installed.");

@@ -11,7 +11,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { readArguments } from "../../core/arguments/read";
 import { JOURNAL_FORMAT } from "../../core/engine/stored-plan";
-import { getMigrationDirectory } from "../../core/journal/folder";
+import { getMigrationDirectory } from "../../core/journal/state-directory";
 import { checkResume, isTrustedEntry } from "../../core/migration/session/check-run";
 import { getMigrationId, type MigrationArgs } from "../../core/migration/state/args";
 import { previewMigration } from "../../core/migration/operations/preview";
@@ -38,7 +38,12 @@ beforeAll(async () => {
   scene = await Scene.openWithoutTarget();
   await Promise.all(
     scene.lab.specs.map(async ({ name }) => {
-      await scene.runOnHost(name, 'printf %s "$1" > "$2"', buildSudoers(PLAIN_USER), `/etc/sudoers.d/${PLAIN_USER}`);
+      await scene.runOnHost(
+        name,
+        'printf %s "$1" > "$2"',
+        buildSudoers(PLAIN_USER),
+        `/etc/sudoers.d/${PLAIN_USER}`,
+      );
       await scene.runOnHost(name, HIDE_PROGRAMS_SCRIPT, "curl", "wget", "rsync", "python3", "perl", "nc");
     }),
   );
@@ -74,7 +79,9 @@ test("the sudoers list of SECURITY.md is enough, modes and owners are right, and
   expect(await readModeAndOwner("ck1", METRIKA_XML)).toBe(config);
   for (const { name } of scene.newEnsemble) {
     expect(await readModeAndOwner(name, "/var/lib/pulumi-zookeeper")).toBe("700 root:root");
-    expect(await readModeAndOwner(name, "/opt/zookeeper/data/version-2")).toMatch(/^7[05][05] zookeeper:zookeeper$/);
+    expect(await readModeAndOwner(name, "/opt/zookeeper/data/version-2")).toMatch(
+      /^7[05][05] zookeeper:zookeeper$/,
+    );
     // No file may belong to the operator's user or be writable by group or others.
     expect(await scene.runOnHost(name, FIND_UNSAFE_FILES_SCRIPT, PLAIN_USER)).toBe("");
   }
@@ -82,7 +89,8 @@ test("the sudoers list of SECURITY.md is enough, modes and owners are right, and
   expect(await scene.up(back)).toMatchObject({ failed: "" });
   expect(await readTree(scene.lab.inventory.old)).toMatchObject(before);
   expect(await readModeAndOwner("ck1", METRIKA_XML)).toBe(config);
-  for (const { name } of scene.lab.specs) expect(await scene.runOnHost(name, FIND_UNSAFE_FILES_SCRIPT, PLAIN_USER)).toBe("");
+  for (const { name } of scene.lab.specs)
+    expect(await scene.runOnHost(name, FIND_UNSAFE_FILES_SCRIPT, PLAIN_USER)).toBe("");
   expect(await findFilesOnHosts(scene.lab, "-name pwned")).toEqual([]);
 });
 

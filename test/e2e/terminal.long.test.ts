@@ -17,7 +17,7 @@ import { pollUntil } from "../lab/wait";
 import { expectSuccess } from "./harness/expect";
 import { createHold, WAIT_WHILE_HELD } from "./harness/hold";
 import { waitForRunPoint } from "./harness/journal";
-import { afterStep } from "./direct/places";
+import { afterStep } from "./direct/run-points";
 import { useStage } from "./harness/stage";
 import { parseMigration } from "../unit/inputs";
 
@@ -57,7 +57,8 @@ async function expectRunSucceeds(started: TerminalRun): Promise<TerminalRun> {
   return started;
 }
 
-const runInTerminal = (args: readonly string[], columns?: number) => expectRunSucceeds(startInTerminal(args, columns));
+const runInTerminal = (args: readonly string[], columns?: number) =>
+  expectRunSucceeds(startInTerminal(args, columns));
 
 function startRecording(args: readonly string[]): TerminalRun {
   rmSync(events, { force: true });
@@ -68,7 +69,8 @@ function startRecording(args: readonly string[]): TerminalRun {
 async function replayAtAllWidths(command = ""): Promise<TerminalRun[]> {
   const kind = { preview: ["update", "--preview"], destroy: ["destroy"] }[command] ?? ["update"];
   const screens: TerminalRun[] = [];
-  for (const columns of WIDTHS) screens.push(await runInTerminal(["replay-events", ...kind, events], columns));
+  for (const columns of WIDTHS)
+    screens.push(await runInTerminal(["replay-events", ...kind, events], columns));
   return screens;
 }
 
@@ -76,7 +78,10 @@ async function replayAtAllWidths(command = ""): Promise<TerminalRun[]> {
  * Runs a command, and expects all patterns on its last screen at every width.
  * @returns the runs at all widths
  */
-async function runAndExpectScreens(args: readonly string[], ...patterns: readonly RegExp[]): Promise<TerminalRun[]> {
+async function runAndExpectScreens(
+  args: readonly string[],
+  ...patterns: readonly RegExp[]
+): Promise<TerminalRun[]> {
   const screens = [await expectRunSucceeds(startRecording(args)), ...(await replayAtAllWidths(args[0]))];
   expectScreensMatch(screens, patterns);
   return screens;

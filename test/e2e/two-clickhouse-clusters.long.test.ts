@@ -16,7 +16,10 @@ beforeAll(async () => {
   await stage.lab.host("ck2").exec(["sh", "-c", addRoot, "sh", METRIKA_XML]);
   await stage.lab.host("ck2").exec([CLICKHOUSE_SERVICE, "restart"]);
   await waitForWritableTables(ck2);
-  await queryClickHouse(ck2[0]!, "CREATE TABLE own (id UInt8) ENGINE = ReplicatedMergeTree('/own', 'ck2') ORDER BY id");
+  await queryClickHouse(
+    ck2[0]!,
+    "CREATE TABLE own (id UInt8) ENGINE = ReplicatedMergeTree('/own', 'ck2') ORDER BY id",
+  );
 });
 
 test("the preview refuses one consumer for both", async () => {
@@ -28,7 +31,11 @@ test("the preview refuses one consumer for both", async () => {
 
 test("init writes a consumer for each, and both are migrated", async () => {
   stage.pulumi.configure({ reports: undefined });
-  const { stdout } = await stage.runCli("init", ...buildInitOptions(stage.lab.inventory), "--accept-host-keys");
+  const { stdout } = await stage.runCli(
+    "init",
+    ...buildInitOptions(stage.lab.inventory),
+    "--accept-host-keys",
+  );
   expect(stdout).toContain("Consumers: clickhouse, clickhouse-2");
   expectSuccess(await stage.pulumi.run(["config", "set", "reports", stage.pulumi.reports]));
   expect(expectSuccess(await stage.pulumi.preview())).toMatch(/Left to up .*ClickHouse's canary table/);

@@ -16,7 +16,12 @@ esac`;
 
 let scene: Scene;
 beforeAll(async () => {
-  scene = await Scene.openWithoutTarget({ scenario: "full", znodes: 50, metrics: false, sourceSettings: ["skipACL=yes"] });
+  scene = await Scene.openWithoutTarget({
+    scenario: "full",
+    znodes: 50,
+    metrics: false,
+    sourceSettings: ["skipACL=yes"],
+  });
   const put = `printf '%s\\n' "$1" >/usr/local/bin/member; chmod +x /usr/local/bin/member
     printf 'connect=%s\\nretries=3\\n' "$2" >/etc/member.properties; member restart`;
   await Promise.all(MEMBERS.map((name) => scene.runOnHost(name, put, MEMBER, scene.lab.inventory.old)));

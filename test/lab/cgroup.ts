@@ -36,7 +36,8 @@ export async function createHostCgroup(host: string): Promise<string[]> {
  */
 export async function removeCgroups(host = ""): Promise<void> {
   const directory = findLabCgroup();
-  if (directory) await pollUntil("the lab's cgroups are empty", async () => void removeCgroupTree(join(directory, host)));
+  if (directory)
+    await pollUntil("the lab's cgroups are empty", async () => void removeCgroupTree(join(directory, host)));
 }
 
 function removeCgroupTree(directory: string): void {

@@ -7,7 +7,7 @@ import { Command, InvalidArgumentError, Option } from "commander";
 import { MigrationError } from "../../core/engine/errors";
 import { queryClickHouse } from "./clickhouse";
 import { CLICKHOUSE_VERSIONS, ENSEMBLE_FILES } from "./clickhouse-config";
-import { removeLab, requireLinuxRoot } from "./ground";
+import { removeLab, requireLinuxRoot } from "./machine-state";
 import { attachLab, bootLab, type LabOptions } from "./lab";
 import { getInventoryFile, SCENARIOS, type HostSpec } from "./layout";
 import { queryServerMode } from "./old-zookeeper";
@@ -96,7 +96,12 @@ program
     );
   });
 
-const addHostCommand = (name: string, description: string, done: string, action: (host: string) => Promise<void>) =>
+const addHostCommand = (
+  name: string,
+  description: string,
+  done: string,
+  action: (host: string) => Promise<void>,
+) =>
   program
     .command(name)
     .description(description)
@@ -111,7 +116,9 @@ addHostCommand("start", "power a host on", "is on", (host) => attachLab().host(h
 addHostCommand("partition", "take a host off the network", "is cut off", (host) =>
   attachLab().host(host).partition(),
 );
-addHostCommand("heal", "put a host back on the network", "is reachable", (host) => attachLab().host(host).heal());
+addHostCommand("heal", "put a host back on the network", "is reachable", (host) =>
+  attachLab().host(host).heal(),
+);
 addHostCommand("reset", "cut a host's power and give it an empty disk", "is reset", (host) =>
   attachLab().resetHost(host),
 );

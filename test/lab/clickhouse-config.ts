@@ -39,8 +39,12 @@ export function renderClickHouseConfig(replica: Replica): Record<string, string>
     `<interserver_http_host>${replica.name}</interserver_http_host>`,
   ];
   return {
-    ...(replica.version === "18.16" ? renderDebianConfig(hostSettings) : renderModernConfig(hostSettings, replica.layout)),
-    ...(replica.layout === "metrika" ? { [METRIKA_XML]: renderMetrikaXml(replica) } : renderConfigDirFiles(replica)),
+    ...(replica.version === "18.16"
+      ? renderDebianConfig(hostSettings)
+      : renderModernConfig(hostSettings, replica.layout)),
+    ...(replica.layout === "metrika"
+      ? { [METRIKA_XML]: renderMetrikaXml(replica) }
+      : renderConfigDirFiles(replica)),
     ...(replica.isAhead ? { [`${CONFIG_DIR}/config.d/upgrade.xml`]: MIXED_VERSION_CONFIG } : {}),
   };
 }
@@ -63,7 +67,10 @@ function renderDebianConfig(hostSettings: readonly string[]): Record<string, str
   return { [`${CONFIG_DIR}/config.xml`]: config };
 }
 
-function renderModernConfig(hostSettings: readonly string[], chosen: ClickHouseLayout): Record<string, string> {
+function renderModernConfig(
+  hostSettings: readonly string[],
+  chosen: ClickHouseLayout,
+): Record<string, string> {
   const included = [
     '<remote_servers incl="clickhouse_remote_servers"/>',
     '<zookeeper incl="zookeeper-servers" optional="true"/>',
@@ -72,7 +79,10 @@ function renderModernConfig(hostSettings: readonly string[], chosen: ClickHouseL
   const readTemplate = (name: string) => readFileSync(join(__dirname, "boot", `clickhouse-${name}`), "utf8");
   const lines = indentLines(chosen === "metrika" ? [...hostSettings, ...included] : hostSettings);
   return {
-    [`${CONFIG_DIR}/config.xml`]: readTemplate("config.xml").replace("</clickhouse>", `\n${lines}</clickhouse>`),
+    [`${CONFIG_DIR}/config.xml`]: readTemplate("config.xml").replace(
+      "</clickhouse>",
+      `\n${lines}</clickhouse>`,
+    ),
     [`${CONFIG_DIR}/users.xml`]: readTemplate("users.xml"),
   };
 }

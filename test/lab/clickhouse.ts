@@ -70,7 +70,11 @@ export function chooseClickHouseServers(
   return { layout: clickhouseLayout, replicas: Object.fromEntries(replicas) };
 }
 
-export function installClickHouse(disk: Disk, oldEnsemble: readonly layout.HostSpec[], servers: ClickHouseServers): void {
+export function installClickHouse(
+  disk: Disk,
+  oldEnsemble: readonly layout.HostSpec[],
+  servers: ClickHouseServers,
+): void {
   const server = servers.replicas[disk.host];
   if (!server) throw new Error(`${disk.host} is no replica of this lab`);
   // 18.16 comes as an overlay layer. A modern binary is almost a gigabyte, so it is mounted instead of copied.
@@ -178,7 +182,11 @@ async function createTable(host: layout.HostSpec, table: string, oldEnsemble: re
  * Runs a query over HTTP.
  * @throws Error with the server's message if the query fails
  */
-export async function queryClickHouse(host: layout.HostSpec, sql: string, timeoutMs = 30_000): Promise<string> {
+export async function queryClickHouse(
+  host: layout.HostSpec,
+  sql: string,
+  timeoutMs = 30_000,
+): Promise<string> {
   const response = await fetch(`http://${host.address}:${layout.CLICKHOUSE_HTTP_PORT}/`, {
     method: "POST",
     body: sql,

@@ -22,7 +22,9 @@ export function readNamespaceConnections(pid: number | undefined): Connection[] 
   return lines.flatMap((line) => {
     const [, local = "", remote = "", state, ...more] = line.trim().split(/\s+/);
     if (state !== ESTABLISHED) return [];
-    return [{ local: parseSocketAddress(local), remote: parseSocketAddress(remote), socket: `socket:[${more[5]}]` }];
+    return [
+      { local: parseSocketAddress(local), remote: parseSocketAddress(remote), socket: `socket:[${more[5]}]` },
+    ];
   });
 }
 

@@ -86,7 +86,11 @@ async function runPulumi(stack: PulumiStack, command: "preview" | Move["command"
     appendFileSync(STEPS_LOG, `${line}\n`);
     const phase = /\d\d:\d\d:\d\d {2}(.+)$/.exec(line)?.[1]?.trim() ?? "";
     if (unseen.delete(phase))
-      log(phase === PHASE_DESCRIPTIONS.fence ? "fence the ensemble: from here on, inserts wait in ClickHouse" : phase);
+      log(
+        phase === PHASE_DESCRIPTIONS.fence
+          ? "fence the ensemble: from here on, inserts wait in ClickHouse"
+          : phase,
+      );
   };
   const { code, output } = await stack[command]([], { onLine });
   if (code !== 0) {
@@ -113,10 +117,7 @@ async function logResult({ lab, load }: Demo, moves: readonly Move[]): Promise<v
   const wrong = [...missing, ...failures];
   if (wrong.length === 0 && moves.every(({ restarts }) => restarts === 0)) return;
   const expected = "Expected no failed statement, no restart, and every row once.";
-  throw new MigrationError(
-    "demo-writes-missing",
-    [expected, ...wrong.slice(0, MAX_ERROR_LINES)].join("\n"),
-  );
+  throw new MigrationError("demo-writes-missing", [expected, ...wrong.slice(0, MAX_ERROR_LINES)].join("\n"));
 }
 
 function throwIfCrashed(): void {

@@ -110,7 +110,8 @@ export class Disk {
     writeFileSync(join(directory, "shared"), "");
 
     this.makeDirectory("/etc");
-    for (const file of ["passwd", "group", "shadow"]) copyFileSync(`/etc/${file}`, this.resolvePath(`/etc/${file}`));
+    for (const file of ["passwd", "group", "shadow"])
+      copyFileSync(`/etc/${file}`, this.resolvePath(`/etc/${file}`));
     for (const account of ACCOUNTS) this.account(account);
     this.write("/etc/hostname", `${this.host}\n`);
     this.write("/etc/hosts", renderHostsFile(allHosts));
@@ -163,7 +164,9 @@ export const getHostKeyFile = (host: string) => join(getKeysDir(), `host-${host}
 /** Creates one key for each user and each host. A wiped disk gets the same keys, so that an inventory stays valid. */
 export async function createKeys(hosts: readonly HostSpec[]): Promise<void> {
   mkdirSync(getKeysDir(), { recursive: true, mode: 0o700 });
-  const files = ["root", PLAIN_USER].map(getClientKeyFile).concat(hosts.map((host) => getHostKeyFile(host.name)));
+  const files = ["root", PLAIN_USER]
+    .map(getClientKeyFile)
+    .concat(hosts.map((host) => getHostKeyFile(host.name)));
   await Promise.all(
     files.map((file) => runOrThrow(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "lab", "-f", file])),
   );

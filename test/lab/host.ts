@@ -11,8 +11,14 @@ import { join } from "node:path";
 import { readNamespaceConnections, listProcessSockets, type LabSocketAddress } from "./connections";
 import { getHostDir, getLayersDir, SSH_PORT, getLabStateDir, type HostSpec } from "./layout";
 import { getNamespaceName, plugInHost, unplugHost } from "./network";
-import { ROLE_SETUPS } from "./parts";
-import { readPidNamespace, readTextOrEmpty, groupProcessesByNamespace, readProcessStartTime, tryOrUndefined } from "./processes";
+import { ROLE_SETUPS } from "./roles";
+import {
+  readPidNamespace,
+  readTextOrEmpty,
+  groupProcessesByNamespace,
+  readProcessStartTime,
+  tryOrUndefined,
+} from "./processes";
 import { runAndCapture, type Output } from "./shell";
 import { pollUntil } from "./wait";
 import { createHostCgroup } from "./cgroup";
@@ -38,7 +44,9 @@ export class LabHost {
     await plugInHost(this.name);
     const directory = getHostDir(this.name);
     const console = openSync(join(directory, "console.log"), "a");
-    const layers = ROLE_SETUPS[this.spec.role].layers.map((layer) => `${join(getLayersDir(), layer)}:`).join("");
+    const layers = ROLE_SETUPS[this.spec.role].layers
+      .map((layer) => `${join(getLayersDir(), layer)}:`)
+      .join("");
     const boot = join(__dirname, "boot/first-process.sh");
     const child = spawn(
       "nsenter",
@@ -69,7 +77,9 @@ export class LabHost {
     await unplugHost(this.name);
     if (pid === undefined) return;
     process.kill(pid, "SIGKILL");
-    await pollUntil(`${this.name}: off`, async () => (this.isOn() ? `process ${pid} is still there` : undefined));
+    await pollUntil(`${this.name}: off`, async () =>
+      this.isOn() ? `process ${pid} is still there` : undefined,
+    );
     rmSync(join(getHostDir(this.name), "first-process"), { force: true });
   }
 

@@ -8,21 +8,35 @@ import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { lt } from "semver";
 import { MigrationError } from "../../core/engine/errors";
-import { closeConnectionPool } from "../../core/host/ssh/spare";
+import { closeConnectionPool } from "../../core/host/ssh/connection-pool";
 import { ensureAssets, ensureClickHouse, type Versions } from "./assets";
 import { chooseClickHouseServers, createTables, type ClickHouseOptions } from "./clickhouse";
 import { withCrashCheck } from "./clickhouse-log";
 import { createKeys, Disk } from "./disk";
-import { removeLab, copyLayersToMemory, readLabRecord, requireLinuxRoot, reserveLab, writeLabRecord } from "./ground";
+import {
+  removeLab,
+  copyLayersToMemory,
+  readLabRecord,
+  requireLinuxRoot,
+  reserveLab,
+  writeLabRecord,
+} from "./machine-state";
 import { LabHost } from "./host";
 import { readInventory, buildInventory, writeInventory, type Inventory } from "./inventory";
 import { writeStackConfig } from "./stack-config";
-import { getHostDir, listScenarioHosts, getSavedDisksDir, filterByRole, type HostSpec, type Scenario } from "./layout";
+import {
+  getHostDir,
+  listScenarioHosts,
+  getSavedDisksDir,
+  filterByRole,
+  type HostSpec,
+  type Scenario,
+} from "./layout";
 import { createNetwork } from "./network";
 import { bundlePegasus } from "./pegasus/bundle";
 import { queryServerMode, waitForLabQuorum } from "./old-zookeeper";
 import { SHELL_SEED } from "./pegasus-hosts";
-import { ROLE_SETUPS } from "./parts";
+import { ROLE_SETUPS } from "./roles";
 import { seedZnodes } from "./seed";
 import { runOrThrow } from "./shell";
 import { requireSystemd } from "./cgroup";
@@ -72,7 +86,11 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
   if (filterByRole(specs, "pegasus-meta").length > 0) await bundlePegasus();
   if (filterByRole(specs, "pegasus-meta").length > 0)
     log(`Pegasus's shells pick metas by the seed ${SHELL_SEED} (PULUMI_ZOOKEEPER_LAB_SEED)`);
-  await Promise.all([copyLayersToMemory(assets, versions.includes("18.16")), createKeys(specs), createNetwork(specs)]);
+  await Promise.all([
+    copyLayersToMemory(assets, versions.includes("18.16")),
+    createKeys(specs),
+    createNetwork(specs),
+  ]);
   const security = options.security && (await createLabSecurity(options.security, specs));
 
   const lab = new Lab(
@@ -174,7 +192,9 @@ export class Lab {
     await Promise.all(hosts.map((host) => host.shutDown()));
     rmSync(getSavedDisksDir(name), { recursive: true, force: true });
     mkdirSync(getSavedDisksDir(name), { recursive: true });
-    await Promise.all(hosts.map((host) => copyDirectory(host.ownDisk, join(getSavedDisksDir(name), host.name))));
+    await Promise.all(
+      hosts.map((host) => copyDirectory(host.ownDisk, join(getSavedDisksDir(name), host.name))),
+    );
     await this.startAll();
   }
 

@@ -63,7 +63,10 @@ export JMXDISABLE=true
 }
 
 /** Waits until there is exactly one leader and all others follow it. A single server must be standalone. */
-export async function waitForLabQuorum(ensemble: readonly layout.HostSpec[], timeoutMs?: number): Promise<void> {
+export async function waitForLabQuorum(
+  ensemble: readonly layout.HostSpec[],
+  timeoutMs?: number,
+): Promise<void> {
   await pollUntil(
     "one leader in the old ensemble",
     async () => {

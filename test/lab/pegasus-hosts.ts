@@ -24,7 +24,11 @@ export const SHELL_SEED = process.env.PULUMI_ZOOKEEPER_LAB_SEED ?? "1";
 /** The table that the lab creates once a meta leads, in addition to the default tables `stat` and `temp`. */
 const TABLE = { name: "t1", partitions: 4, replicas: 3, envs: { "rocksdb.usage_scenario": "normal" } };
 
-export function installPegasus(disk: Disk, spec: layout.HostSpec, allHosts: readonly layout.HostSpec[]): void {
+export function installPegasus(
+  disk: Disk,
+  spec: layout.HostSpec,
+  allHosts: readonly layout.HostSpec[],
+): void {
   const role = spec.role === "pegasus-meta" ? "meta" : "replica";
   const bin = join(__dirname, "pegasus/bin");
   disk.makeDirectory(`${PEGASUS_HOME}/bin`);
@@ -33,11 +37,16 @@ export function installPegasus(disk: Disk, spec: layout.HostSpec, allHosts: read
   disk.write(PEGASUS_CONFIG, renderConfigIni(spec, allHosts));
   disk.write(`${PEGASUS_HOME}/config.ini`, SHELL_CONFIG);
   disk.write(PEGASUS_SERVICE, SERVICE_SCRIPT.replaceAll("@ROLE@", role), 0o755);
-  disk.addBootScript("pegasus", role === "meta" ? META_BOOT_SCRIPT : `#!/bin/sh\nexec ${PEGASUS_SERVICE} start\n`);
+  disk.addBootScript(
+    "pegasus",
+    role === "meta" ? META_BOOT_SCRIPT : `#!/bin/sh\nexec ${PEGASUS_SERVICE} start\n`,
+  );
 }
 
 /** `pg-meta1:34601,pg-meta2:34601`, as `--cluster` needs it on a host of the lab. */
-export function formatMetaList(hosts: readonly { readonly name: string; readonly role: layout.Role }[]): string {
+export function formatMetaList(
+  hosts: readonly { readonly name: string; readonly role: layout.Role }[],
+): string {
   return hosts
     .filter((host) => host.role === "pegasus-meta")
     .map((host) => `${host.name}:${layout.PEGASUS_META_PORT}`)
@@ -54,10 +63,13 @@ export async function waitForHealthyPegasus(metas: readonly layout.HostSpec[]): 
   });
   await pollUntil("every partition with all of its replicas", async () => {
     // A table that was dropped before it had all of its replicas never gets them.
-    const apps = ((await queryClusterView(metas)).view?.apps ?? []).filter(({ status }) => status === "AVAILABLE");
+    const apps = ((await queryClusterView(metas)).view?.apps ?? []).filter(
+      ({ status }) => status === "AVAILABLE",
+    );
     const short = apps.flatMap((app) =>
       app.partitions.filter(
-        (partition) => partition.primary === undefined || partition.secondaries.length < app.max_replica_count - 1,
+        (partition) =>
+          partition.primary === undefined || partition.secondaries.length < app.max_replica_count - 1,
       ),
     );
     return apps.length === 0 || short.length > 0 ? `${short.length} partitions short of replicas` : undefined;
@@ -78,7 +90,9 @@ export async function callLeadingMeta<K extends keyof Calls>(
   name: K,
   request: Calls[K]["request"],
 ): Promise<Reply<K>> {
-  const replies = await Promise.all(listMetaAddresses(metas).map((address) => callServer(address, name, request, 2000)));
+  const replies = await Promise.all(
+    listMetaAddresses(metas).map((address) => callServer(address, name, request, 2000)),
+  );
   const leaderReply = replies.find(
     ({ err }) => !["ERR_NETWORK_FAILURE", "ERR_FORWARD_TO_OTHERS", "ERR_TIMEOUT"].includes(err),
   );

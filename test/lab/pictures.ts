@@ -42,7 +42,11 @@ async function main(): Promise<void> {
   }
 }
 
-async function screenshotTerminal(browser: Browser, stack: PulumiStack, args: readonly string[]): Promise<void> {
+async function screenshotTerminal(
+  browser: Browser,
+  stack: PulumiStack,
+  args: readonly string[],
+): Promise<void> {
   const run = new TerminalRun(stack, args, TERMINAL_SIZE);
   const code = await run.done;
   if (code !== 0) throw new Error(`pulumi ${args.join(" ")} ended with ${code}:\n${run.fullOutput}`);

@@ -43,7 +43,10 @@ export function groupProcessesByNamespace(): Map<string, RunningProcess[]> {
 }
 
 /** Returns the command lines of the process's parent and children. */
-export function readParentAndChildren(pid: number): { readonly parent: string; readonly children: readonly string[] } {
+export function readParentAndChildren(pid: number): {
+  readonly parent: string;
+  readonly children: readonly string[];
+} {
   const readParentPid = (processId: number) => Number(readStatFields(processId)?.[1]);
   const children = listAllPids().filter((processId) => readParentPid(processId) === pid);
   return { parent: readCommandLine(readParentPid(pid)), children: children.map(readCommandLine) };

@@ -184,7 +184,10 @@ export class PulumiRun {
     this.done = new Promise<PulumiResult>((resolve, reject) => {
       child.on("error", reject);
       // Processes that the CLI has left behind keep our pipe open, so "close" would never come.
-      child.on("exit", () => child.pid !== undefined && !this.keepsChildrenAlive && killProcessSession(child.pid));
+      child.on(
+        "exit",
+        () => child.pid !== undefined && !this.keepsChildrenAlive && killProcessSession(child.pid),
+      );
       child.on("close", (code) => resolve({ code: code ?? TIMEOUT_EXIT_CODE, output: this.text }));
     }).finally(() => clearTimeout(timer));
   }

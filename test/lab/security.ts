@@ -140,7 +140,9 @@ export function getSecureTargetArgs(security: Security): Record<string, unknown>
     file.replace(".", "-"),
     { path: `${SECURITY_DIR}/${file}`, localPath: join(security.folder, local) },
   ]);
-  const passwords = Object.entries(getTlsStoreSettings(security)).filter(([key]) => key.endsWith(".password"));
+  const passwords = Object.entries(getTlsStoreSettings(security)).filter(([key]) =>
+    key.endsWith(".password"),
+  );
   return {
     files: Object.fromEntries(files) as unknown,
     ...(!isSasl(security) && { secretSettings: Object.fromEntries(passwords) }),
@@ -169,8 +171,10 @@ function writeDigestLogins({ folder, password }: Security, servers: readonly Hos
 
 async function createKerberosRealm(made: Security, servers: readonly HostSpec[]): Promise<Security> {
   const kdc =
-    (await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/kerberos.mjs")])).trim().split("\n").at(-1) ??
-    "";
+    (await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/kerberos.mjs")]))
+      .trim()
+      .split("\n")
+      .at(-1) ?? "";
   const security = { ...made, kdc };
   const { folder, password } = security;
   const kdcs = filterByRole(servers, "old-zookeeper").map(({ address }) => `    kdc = ${address}\n`);
@@ -206,7 +210,11 @@ async function createKerberosRealm(made: Security, servers: readonly HostSpec[])
 
 /** Runs kadmin commands on the lab's master database. The hosts' KDCs keep the copies that they were given earlier. */
 export function runKadmin(security: Security, commands: readonly string[]): Promise<string> {
-  return runKerberos(security, ["kadmin.local", "-p", "lab"], commands.map((command) => `${command}\n`).join(""));
+  return runKerberos(
+    security,
+    ["kadmin.local", "-p", "lab"],
+    commands.map((command) => `${command}\n`).join(""),
+  );
 }
 
 const getLibraryDir = (home: string) =>
@@ -287,9 +295,22 @@ export async function issueCertificate(
     ...(names ? [`subjectAltName=${names}`] : []),
   ];
   const signer = ["-CA", `${folder}/${authority}.pem`, "-CAkey", `${folder}/${authority}.key`];
-  const request = ["openssl", "req", "-x509", ...NEW_KEY_OPTIONS, ...signer, "-subj", `/CN=${name}`, "-keyout", "-"];
+  const request = [
+    "openssl",
+    "req",
+    "-x509",
+    ...NEW_KEY_OPTIONS,
+    ...signer,
+    "-subj",
+    `/CN=${name}`,
+    "-keyout",
+    "-",
+  ];
   const pem = `${folder}/${name}.pem`;
-  writeFileSync(pem, `${await runOrThrow([...request, ...extensions.flatMap((extension) => ["-addext", extension])])}\n`);
+  writeFileSync(
+    pem,
+    `${await runOrThrow([...request, ...extensions.flatMap((extension) => ["-addext", extension])])}\n`,
+  );
   await runOrThrow(
     ["openssl", "pkcs12", "-export", "-in", pem, "-out", `${folder}/${name}.p12`, "-passout", "stdin"],
     `${password}\n`,

@@ -35,7 +35,9 @@ export async function seedZnodes(connectString: string, znodes: number): Promise
     for (let next = leaves.next(); !next.done; next = leaves.next()) await connection.createAll(next.value);
   };
   await Promise.all(
-    connections.flatMap((connection) => Array.from({ length: IN_FLIGHT_PER_SERVER }, () => sendRemainingBatches(connection))),
+    connections.flatMap((connection) =>
+      Array.from({ length: IN_FLIGHT_PER_SERVER }, () => sendRemainingBatches(connection)),
+    ),
   );
   await Promise.all(connections.map((connection) => connection.close()));
   return Math.round(znodes / ((Date.now() - startedAt) / 1000));

@@ -19,7 +19,8 @@ export async function pollUntil(
       error instanceof Error ? error.message : String(error),
     );
     if (reason === undefined) return;
-    if (performance.now() > deadline) throw new Error(`${condition}: not after ${timeoutMs / 1000} s: ${reason}`);
+    if (performance.now() > deadline)
+      throw new Error(`${condition}: not after ${timeoutMs / 1000} s: ${reason}`);
     await sleep(POLL_INTERVAL_MS);
   }
 }

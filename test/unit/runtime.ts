@@ -9,7 +9,7 @@ import { DialFailed } from "../../core/host/contract";
 import type { Host, HeldProcess, RunOptions, RunResult, Script, WrittenFile } from "../../core/host/contract";
 import { pingScript } from "../../core/host/reachable";
 import { findUnsafeLinksScript, makeDirectoriesScript, removePathScript } from "../../core/host/safe-paths";
-import { makePrivateDirectoryScript } from "../../core/journal/folder";
+import { makePrivateDirectoryScript } from "../../core/journal/state-directory";
 import { checkMountPointScript } from "../../core/journal/in-place";
 import { copyOriginalScript, readModeAndOwnerScript } from "../../core/journal/originals";
 import { findObstaclesScript } from "../../core/journal/replaceable";
@@ -18,7 +18,7 @@ import type { ExistingArgs } from "../../core/zookeeper/config/args";
 import type { Arguments, RuntimeContext } from "../../core/zookeeper/steps/definition/runtime";
 import { NO_ARGUMENTS } from "../../core/zookeeper/steps/definition/arguments";
 import type { Ensemble } from "../../core/zookeeper/server/ensemble";
-import { toEnsemble } from "../../core/zookeeper/server/ensemble-of";
+import { toEnsemble } from "../../core/zookeeper/server/build-ensemble";
 import { fakeIdleHost } from "./sockets";
 
 export class FakeHost implements Host {

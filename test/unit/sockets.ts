@@ -88,7 +88,9 @@ export const formatOwnAddress = (address: string) => Buffer.from(`  |-- ${addres
 /** The result of find-listeners.sh. */
 export function selectListeners({ listener, ports, args = [] }: Sockets, queriedPorts: readonly number[]) {
   if (listener === undefined) return [];
-  return queriedPorts.filter((port) => ports?.includes(port) ?? true).map((port) => ({ port, pid: listener, args }));
+  return queriedPorts
+    .filter((port) => ports?.includes(port) ?? true)
+    .map((port) => ({ port, pid: listener, args }));
 }
 
 /** The result of read-sockets.sh, on a host with one network namespace. */

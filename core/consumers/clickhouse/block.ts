@@ -15,7 +15,7 @@ import { findListeners, findListeningUids } from "../../host/sockets";
 import { applyRules, hasRules, probeRules, removeRules } from "../../host/firewall";
 import type { Rule, Ruleset } from "../../host/firewall/ruleset";
 import { splitServer } from "../../host/addresses";
-import { createAliasResolver, LOOPBACK } from "../connected";
+import { createAliasResolver, LOOPBACK } from "../connections";
 
 /** Identifies the rules that block one consumer from one ensemble on one host. */
 export interface FirewallBlock {
@@ -73,7 +73,10 @@ export async function removeBlock(block: FirewallBlock): Promise<void> {
   await removeRules(block.host, [toRuleset(block)]);
 }
 
-function toRuleset({ migration, consumer, side }: Omit<FirewallBlock, "host">, rules: readonly Rule[] = []): Ruleset {
+function toRuleset(
+  { migration, consumer, side }: Omit<FirewallBlock, "host">,
+  rules: readonly Rule[] = [],
+): Ruleset {
   const hash = createHash("sha256").update(`${migration} ${consumer} ${side}`).digest("hex");
   return { name: `pulumi_zookeeper_b${hash.slice(0, 8)}`, rules, dedicatedChain: "output" };
 }

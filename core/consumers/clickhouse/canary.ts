@@ -10,7 +10,7 @@ import { randomBytes } from "node:crypto";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
 import type { JsonObject } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { MAIN_ENSEMBLE } from "./loaded";
+import { MAIN_ENSEMBLE } from "./loaded-config";
 import { quoteSqlString, query, type ClickHouseServer } from "./query";
 
 const STATEMENT_TIMEOUT_MS = 60_000;
@@ -66,7 +66,10 @@ export async function runClickHouseCanary(
 }
 
 /** Returns undefined if the database does not exist. */
-export async function readDatabaseEngine(server: ClickHouseServer, database: string): Promise<string | undefined> {
+export async function readDatabaseEngine(
+  server: ClickHouseServer,
+  database: string,
+): Promise<string | undefined> {
   return (
     await query(server, `SELECT engine FROM system.databases WHERE name = ${quoteSqlString(database)}`)
   )[0]?.[0];
@@ -81,14 +84,19 @@ async function exerciseTable(
   await runOnReplicas(replicas, ({ server, engine }) => {
     const path = `${ensemble === MAIN_ENSEMBLE ? "" : `${ensemble}:`}/clickhouse/${table.name}`;
     // A Replicated database rejects an explicit ZooKeeper path.
-    const where = engine === REPLICATED_ENGINE ? "" : `(${quoteSqlString(path)}, ${quoteSqlString(server.host.name)})`;
+    const where =
+      engine === REPLICATED_ENGINE ? "" : `(${quoteSqlString(path)}, ${quoteSqlString(server.host.name)})`;
     const sql = `(day Date, id UInt64, spare UInt8) ENGINE = ReplicatedMergeTree${where} PARTITION BY toYYYYMM(day) ORDER BY id`;
     return query(server, `CREATE TABLE IF NOT EXISTS ${name} ${sql}`, STATEMENT_TIMEOUT_MS);
   });
   const servers = replicas.map(({ server }) => server);
   const shards = await findShards(servers, table);
   for (const { leader, members } of shards) {
-    await query(leader, `INSERT INTO ${name} VALUES ('2020-01-01', 1, 0), ('2020-02-01', 2, 0)`, STATEMENT_TIMEOUT_MS);
+    await query(
+      leader,
+      `INSERT INTO ${name} VALUES ('2020-01-01', 1, 0), ('2020-02-01', 2, 0)`,
+      STATEMENT_TIMEOUT_MS,
+    );
     await waitForRowCount(members, name, 2);
     await query(leader, `ALTER TABLE ${name} DROP PARTITION 202001`, STATEMENT_TIMEOUT_MS);
     await waitForRowCount(members, name, 1);
@@ -97,7 +105,8 @@ async function exerciseTable(
   // Skip DROP COLUMN in a Replicated database, where it took 50 s with two shards. CREATE TABLE has already exercised
   // that database's DDL queue.
   const altering = replicas.some(({ engine }) => engine === REPLICATED_ENGINE) ? [] : leaders;
-  for (const leader of altering) await query(leader, `ALTER TABLE ${name} DROP COLUMN spare`, STATEMENT_TIMEOUT_MS);
+  for (const leader of altering)
+    await query(leader, `ALTER TABLE ${name} DROP COLUMN spare`, STATEMENT_TIMEOUT_MS);
   if (cluster !== undefined) await testDistributedDdl(replicas, `${name}_ddl`, cluster);
   return {
     table: `${name}, created on ${formatHostNames(servers)} and dropped again`,
@@ -117,7 +126,9 @@ async function runOnReplicas(
   action: (replica: Replica) => Promise<unknown>,
 ): Promise<void> {
   for (const replica of replicas.filter(({ engine }) => engine === REPLICATED_ENGINE)) await action(replica);
-  const settled = await Promise.allSettled(replicas.filter(({ engine }) => engine !== REPLICATED_ENGINE).map(action));
+  const settled = await Promise.allSettled(
+    replicas.filter(({ engine }) => engine !== REPLICATED_ENGINE).map(action),
+  );
   for (const outcome of settled) if (outcome.status === "rejected") throw outcome.reason;
 }
 
@@ -125,7 +136,11 @@ async function runOnReplicas(
 async function dropTables({ server, engine }: Replica, { database, name }: Table): Promise<void> {
   const sql = `SELECT name FROM system.tables WHERE database = ${quoteSqlString(database)} AND match(name, '^${name}[0-9a-z_]+$')`;
   for (const [table] of await query(server, sql))
-    await query(server, `DROP TABLE IF EXISTS ${database}.${table}${getSyncClause(engine)}`, STATEMENT_TIMEOUT_MS);
+    await query(
+      server,
+      `DROP TABLE IF EXISTS ${database}.${table}${getSyncClause(engine)}`,
+      STATEMENT_TIMEOUT_MS,
+    );
 }
 
 /**
@@ -169,7 +184,11 @@ async function findShards(servers: readonly ClickHouseServer[], { database, name
 }
 
 /** Every host of the cluster must run the statement. ClickHouse's own error names any host that does not. */
-async function testDistributedDdl(replicas: readonly Replica[], table: string, cluster: string): Promise<void> {
+async function testDistributedDdl(
+  replicas: readonly Replica[],
+  table: string,
+  cluster: string,
+): Promise<void> {
   const [first] = replicas;
   if (!first) return;
   const runOnCluster = (verb: string, rest: string) =>

@@ -8,7 +8,7 @@ import { defineProblem, Refusal, type Problem } from "../../engine/errors";
 import { formatNodes, toServerAddresses, writeNodes, type ConfigLocation, type Node } from "./config-file";
 import type { ParsedFile, Configuration } from "./configuration";
 import type { ClickHouseArgs } from "./args";
-import { toElementPath, toEnsembleName } from "./loaded";
+import { toElementPath, toEnsembleName } from "./loaded-config";
 import type { Preflight } from "./observe";
 
 export interface ConfiguredServer {
@@ -27,7 +27,10 @@ export function checkEditable({ name, configuration }: ConfiguredServer): Proble
 }
 
 /** Explains why none of a server's files names an ensemble of the migration. */
-export function nodesNotFoundProblem({ name, configuration: { loaded, files } }: ConfiguredServer, side: string): Problem {
+export function nodesNotFoundProblem(
+  { name, configuration: { loaded, files } }: ConfiguredServer,
+  side: string,
+): Problem {
   if (!loaded) {
     return {
       code: "clickhouse-nodes-not-found",
@@ -53,7 +56,10 @@ export function nodesNotFoundProblem({ name, configuration: { loaded, files } }:
 const ADDRESS_ADVICE = "If it is the same server, set its address to the one that ClickHouse uses.";
 
 /** Every file must parse, because a reload is all-or-nothing and a server does not start with a broken file. */
-export function checkFilesLoadable({ name, configuration }: ConfiguredServer, { unloaded }: Preflight): Problem[] {
+export function checkFilesLoadable(
+  { name, configuration }: ConfiguredServer,
+  { unloaded }: Preflight,
+): Problem[] {
   if (!configuration.loaded) return [];
   const isEdited = ({ path }: ParsedFile) => configuration.edited.some((file) => file.path === path);
   return [...configuration.files.filter((file) => !isEdited(file)), ...unloaded].flatMap(
@@ -190,8 +196,10 @@ export function checkDeclaredLocation(
     return refuse(configPath, "ClickHouse does not load this file");
   const matchingFiles = edited.filter(({ path }) => claimed === undefined || path === claimed);
   const path = configPath ?? edited[0]?.path ?? "";
-  if (matchingFiles.length === 0) return refuse(path, "ClickHouse loads no server of the source from this file");
-  const matchesElement = (candidate: string) => element === undefined || `/${candidate}`.endsWith(`/${element}`);
+  if (matchingFiles.length === 0)
+    return refuse(path, "ClickHouse loads no server of the source from this file");
+  const matchesElement = (candidate: string) =>
+    element === undefined || `/${candidate}`.endsWith(`/${element}`);
   if (matchingFiles.some(({ elements }) => elements.some(matchesElement))) return [];
   const exists = files.some(({ elements }) => [...elements.keys()].some(matchesElement));
   return refuse(

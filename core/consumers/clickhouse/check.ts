@@ -2,13 +2,19 @@
 import { isDeepStrictEqual } from "node:util";
 import { isRollback, type ConsumerEndpoints } from "../driver";
 import type { Problem } from "../../engine/errors";
-import { checkDeclaredLocation, checkEditable, checkFilesLoadable, checkUsesSource, nodesNotFoundProblem } from "./check-configuration";
+import {
+  checkDeclaredLocation,
+  checkEditable,
+  checkFilesLoadable,
+  checkUsesSource,
+  nodesNotFoundProblem,
+} from "./check-configuration";
 import { toServerAddresses } from "./config-file";
 import type { Configuration } from "./configuration";
 import type { ClickHouseArgs } from "./args";
 import { findReplicaProblems } from "./health";
 import { isServerHealthy, type ClickHouseFacts, type Preflight, type ReplicaServerFacts } from "./observe";
-import { toElementPath } from "./loaded";
+import { toElementPath } from "./loaded-config";
 import { checkSingleRoot } from "../single-root";
 import type { EnsemblePair } from "../../zookeeper/server/ensemble";
 
@@ -70,17 +76,26 @@ function checkServer(
     ...checkEditable(configured),
     ...listPathsToChange(configuration, move).flatMap((path) => server.obstacles?.get(path) ?? []),
     // A rollback is attempted even if the server is unhealthy.
-    ...(preflight && (healthMatters || isServerHealthy(server)) ? checkFilesLoadable(configured, preflight) : []),
+    ...(preflight && (healthMatters || isServerHealthy(server))
+      ? checkFilesLoadable(configured, preflight)
+      : []),
   ];
   const isUnexplained = configuration.edited.length === 0 && uses.length + files.length === 0;
-  return [...uses, ...files, ...(isUnexplained ? [nodesNotFoundProblem(configured, move.from.side)] : []), ...health];
+  return [
+    ...uses,
+    ...files,
+    ...(isUnexplained ? [nodesNotFoundProblem(configured, move.from.side)] : []),
+    ...health,
+  ];
 }
 
 /** Returns the paths of the edited files that do not yet name the destination's servers. */
 function listPathsToChange({ edited, files, classifyNodes }: Configuration, { to }: EnsemblePair): string[] {
   const mustChange = (path: string, element: string) => {
     const nodes = files.find((file) => file.path === path)?.elements.get(element) ?? [];
-    return isRollback({ to }) ? classifyNodes(nodes).isFrom : !isDeepStrictEqual(toServerAddresses(nodes), to.addresses);
+    return isRollback({ to })
+      ? classifyNodes(nodes).isFrom
+      : !isDeepStrictEqual(toServerAddresses(nodes), to.addresses);
   };
   return edited.flatMap(({ path, elements }) =>
     elements.some((element) => mustChange(path, element)) ? [path] : [],

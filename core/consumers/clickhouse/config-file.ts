@@ -14,7 +14,7 @@ import type { NamedSides } from "../../journal/originals";
 import type { Host } from "../../host/contract";
 import { splitServer } from "../../host/addresses";
 import type { ConfigFile } from "../config-files";
-import { createServerClassifier, type Sides } from "../connected";
+import { createServerClassifier, type Sides } from "../connections";
 
 export interface Node {
   readonly host: string;
@@ -83,7 +83,11 @@ export type NodeClassifier = (nodes: readonly Node[]) => NamedSides;
  * `host`.
  * @param nodes every node that will be passed to the returned function
  */
-export async function createNodeClassifier(host: Host, sides: Sides, nodes: readonly Node[]): Promise<NodeClassifier> {
+export async function createNodeClassifier(
+  host: Host,
+  sides: Sides,
+  nodes: readonly Node[],
+): Promise<NodeClassifier> {
   const classifyServers = await createServerClassifier(host, sides, toServerAddresses(nodes));
   return (subset) => classifyServers(toServerAddresses(subset));
 }

@@ -8,7 +8,7 @@
 import { z } from "zod";
 import { EditError } from "../../editors/errors";
 import { MigrationError } from "../../engine/errors";
-import { getMigrationDirectory, createMigrationDirectory } from "../../journal/folder";
+import { getMigrationDirectory, createMigrationDirectory } from "../../journal/state-directory";
 import { readInterruptedWrite } from "../../journal/in-place";
 import { readOriginal } from "../../journal/originals";
 import type { Host } from "../../host/contract";
@@ -21,9 +21,9 @@ import {
   type NodeClassifier,
 } from "./config-file";
 import type { HostContext } from "../driver";
-import { toClickHouseServer } from "./asked-server";
+import { toClickHouseServer } from "./server";
 import type { ClickHouseArgs } from "./args";
-import { readLoadedConfig, type LoadedConfig } from "./loaded";
+import { readLoadedConfig, type LoadedConfig } from "./loaded-config";
 import type { ClickHouseServer } from "./query";
 
 export interface ParsedFile {
@@ -51,16 +51,26 @@ export interface Configuration {
 type ConfigContext = Omit<HostContext<ClickHouseArgs>, "facts">;
 
 /** The defaults of `configPath` and `element`. */
-const DEFAULT_LOCATION: ConfigLocation = { path: "/etc/clickhouse-server/metrika.xml", element: "zookeeper-servers" };
+const DEFAULT_LOCATION: ConfigLocation = {
+  path: "/etc/clickhouse-server/metrika.xml",
+  element: "zookeeper-servers",
+};
 
 /** The arguments `configPath` and `element` are trusted only if the server is down and no locations were recorded. */
 export async function readConfiguration(context: ConfigContext): Promise<Configuration> {
   const { host } = context;
   const { migration } = context.runtime;
   const { configPath: path = DEFAULT_LOCATION.path, element = DEFAULT_LOCATION.element } = context.consumer;
-  const [asked, recorded] = await Promise.all([tryReadLoaded(toClickHouseServer(context)), loadConfigLocations(context)]);
+  const [asked, recorded] = await Promise.all([
+    tryReadLoaded(toClickHouseServer(context)),
+    loadConfigLocations(context),
+  ]);
   const known = recorded ?? [{ path, element }];
-  const files = await readConfigFiles(host, migration, asked.loaded?.files ?? known.map((location) => location.path));
+  const files = await readConfigFiles(
+    host,
+    migration,
+    asked.loaded?.files ?? known.map((location) => location.path),
+  );
   const lists = files.flatMap(({ elements }) => [...elements.values()]);
   const classifyNodes = await createNodeClassifier(
     host,
@@ -75,10 +85,17 @@ export async function readConfiguration(context: ConfigContext): Promise<Configu
   );
   // Keep editing a known location if its file is damaged, or if no element names either ensemble any more.
   const changed = known.filter(
-    (location) => named.length === 0 || files.some((file) => file.path === location.path && isMissingOrBroken(file)),
+    (location) =>
+      named.length === 0 || files.some((file) => file.path === location.path && isMissingOrBroken(file)),
   );
-  const wereEditedBefore = changed.length > 0 && (recorded ?? (await readOriginal({ host, migration, path })));
-  return { ...asked, files, classifyNodes, edited: groupByFile([...named, ...(wereEditedBefore ? changed : [])], files) };
+  const wereEditedBefore =
+    changed.length > 0 && (recorded ?? (await readOriginal({ host, migration, path })));
+  return {
+    ...asked,
+    files,
+    classifyNodes,
+    edited: groupByFile([...named, ...(wereEditedBefore ? changed : [])], files),
+  };
 }
 
 function isMissingOrBroken({ content, error }: ParsedFile): boolean {
@@ -87,7 +104,9 @@ function isMissingOrBroken({ content, error }: ParsedFile): boolean {
 
 function groupByFile(places: readonly ConfigLocation[], files: readonly ParsedFile[]): EditedConfig[] {
   return files.flatMap(({ path, content }) => {
-    const elements = [...new Set(places.filter((location) => location.path === path).map((location) => location.element))];
+    const elements = [
+      ...new Set(places.filter((location) => location.path === path).map((location) => location.element)),
+    ];
     return elements.length > 0 ? [{ path, content, elements }] : [];
   });
 }
@@ -101,9 +120,16 @@ async function tryReadLoaded(server: ClickHouseServer): Promise<Pick<Configurati
   }
 }
 
-export function readConfigFiles(host: Host, migration: string, paths: readonly string[]): Promise<ParsedFile[]> {
+export function readConfigFiles(
+  host: Host,
+  migration: string,
+  paths: readonly string[],
+): Promise<ParsedFile[]> {
   const read = async (path: string): Promise<ParsedFile> => {
-    const [cutOff, file] = await Promise.all([readInterruptedWrite({ host, migration, path }), host.readFile(path)]);
+    const [cutOff, file] = await Promise.all([
+      readInterruptedWrite({ host, migration, path }),
+      host.readFile(path),
+    ]);
     const content = cutOff ?? file;
     try {
       return { path, content, elements: content ? listNodes(content, path) : new Map() };
@@ -117,7 +143,10 @@ export function readConfigFiles(host: Host, migration: string, paths: readonly s
 
 const recordSchema = z.array(z.object({ path: z.string().startsWith("/"), element: z.string() })).min(1);
 
-export async function saveConfigLocations(context: ConfigContext, edited: readonly EditedConfig[]): Promise<void> {
+export async function saveConfigLocations(
+  context: ConfigContext,
+  edited: readonly EditedConfig[],
+): Promise<void> {
   const places = edited.flatMap(({ path, elements }) => elements.map((element) => ({ path, element })));
   const { host, runtime } = context;
   await createMigrationDirectory(host, runtime.migration);

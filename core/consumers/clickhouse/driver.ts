@@ -71,7 +71,10 @@ function describeImpact(move: Move): string[] {
       stopped,
       `stopped while writes are paused, so inserts and SELECTs fail${whyNot.size > 0 ? ` (${[...whyNot].join("; ")})` : ""}`,
     ),
-    ...formatForServers(failing, "inserts fail during the pause, since ClickHouse retries them only from 23.8 on"),
+    ...formatForServers(
+      failing,
+      "inserts fail during the pause, since ClickHouse retries them only from 23.8 on",
+    ),
     ...formatForServers(restarted, "SELECTs fail while the replicas restart, all at the same time"),
     ...formatImpact(new Map(impacts), writers.pause.length > 0),
   ];

@@ -31,7 +31,8 @@ export async function readReplicas(
     "SELECT database, table, is_readonly, is_session_expired, active_replicas, total_replicas, zookeeper_path, " +
     "replica_name FROM system.replicas";
   const moving = `${all} WHERE zookeeper_name NOT IN (${staying.map(quoteSqlString).join(", ")})`;
-  const movingRows = staying.length > 0 ? await query(server, moving).catch(ignoreUnknownIdentifier) : undefined;
+  const movingRows =
+    staying.length > 0 ? await query(server, moving).catch(ignoreUnknownIdentifier) : undefined;
   const rows = movingRows ?? (await query(server, all));
   return rows.map(([database, table, readonly, expired, active, total, path = "", name = ""]) => ({
     table: `${database}.${table}`,
@@ -78,7 +79,13 @@ export function findReplicaProblems(replicas: readonly ReplicaFacts[]): HealthPr
   });
 }
 
-function findReplicaProblem({ table, isReadonly, isExpired, active, total }: ReplicaFacts): HealthProblem | undefined {
+function findReplicaProblem({
+  table,
+  isReadonly,
+  isExpired,
+  active,
+  total,
+}: ReplicaFacts): HealthProblem | undefined {
   const repair =
     `Look for the cause in the server's log. Then run SYSTEM RESTART REPLICA ${table}, or SYSTEM RESTORE REPLICA if its ` +
     "znodes are lost. To move without the table, DETACH it until after the move.";

@@ -4,7 +4,7 @@ import { MigrationError } from "../../engine/errors";
 import { defineScript } from "../../host/script";
 import { isLoopback } from "../../host/addresses";
 import type { ClusterIdentity } from "../driver";
-import { MAIN_ENSEMBLE, readLoadedConfig } from "./loaded";
+import { MAIN_ENSEMBLE, readLoadedConfig } from "./loaded-config";
 import { query, type ClickHouseServer } from "./query";
 
 /**

@@ -66,7 +66,8 @@ async function readAtRiskStatements(server: ClickHouseServer): Promise<Impact["a
       "WHERE event_date >= yesterday() AND query_kind != 'Select' AND kind != '' " +
       "AND position(query, 'pulumi_zookeeper_canary') = 0 ORDER BY initial_user",
   );
-  const listUsers = (kind: string) => rows.flatMap(([rowKind, user]) => (rowKind === kind && user ? [user] : []));
+  const listUsers = (kind: string) =>
+    rows.flatMap(([rowKind, user]) => (rowKind === kind && user ? [user] : []));
   return new Map(rows.map(([kind = ""]) => [kind, listUsers(kind)]));
 }
 
@@ -96,7 +97,9 @@ export function formatImpact(impacts: ReadonlyMap<string, Impact>, pauses: boole
 }
 
 function formatInsertWait(all: readonly Impact[]): string {
-  const seconds = Math.min(...all.map((impact) => computeRetrySeconds(impact, impact.settings.get(RETRIES) ?? 0)));
+  const seconds = Math.min(
+    ...all.map((impact) => computeRetrySeconds(impact, impact.settings.get(RETRIES) ?? 0)),
+  );
   if (seconds === 0) return `inserts fail during the pause, since ${RETRIES} is 0`;
   const timeout = Math.min(...all.map(({ settings }) => settings.get(ASYNC_TIMEOUT) ?? Infinity));
   const async = timeout < seconds ? ` (async inserts: ${timeout} s)` : "";

@@ -1,7 +1,7 @@
 /** Observes a ClickHouse replica set: its configuration, its version, and the state of its replicas. */
 import { dirname, extname } from "node:path";
 import { listHostNames } from "../../arguments/hosts";
-import { observeEnsembleConnections } from "../connected";
+import { observeEnsembleConnections } from "../connections";
 import { isRollback, type ConsumerContext } from "../driver";
 import type { Problem } from "../../engine/errors";
 import { ifReachable, Refusal, MigrationError } from "../../engine/errors";
@@ -10,7 +10,7 @@ import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import { listClientPorts } from "../../zookeeper/config/client-ports";
 import { isLoopback, readOwnAddresses } from "../../host/addresses";
-import { toClickHouseServer } from "./asked-server";
+import { toClickHouseServer } from "./server";
 import { observeBlockable, type Blockable } from "./block";
 import { readDatabaseEngine } from "./canary";
 import { createNodeClassifier, type Node } from "./config-file";
@@ -19,7 +19,7 @@ import type { ClickHouseArgs } from "./args";
 import { checkSeesAllTables, explainQueryFailure, findReplicaProblems, readReplicas } from "./health";
 import type { ReplicaFacts, QueryProblem } from "./health";
 import { observeImpact, type Impact } from "./impact";
-import { MAIN_ENSEMBLE, readSessions, type Session } from "./loaded";
+import { MAIN_ENSEMBLE, readSessions, type Session } from "./loaded-config";
 import { query, QueryFailed, type ClickHouseServer } from "./query";
 import { findUndeclaredReplicas, type UndeclaredReplica } from "./undeclared-replicas";
 import { readVersion, canReloadZooKeeper, canRetryInserts } from "./version";
@@ -77,7 +77,9 @@ type Context = ConsumerContext<ClickHouseArgs>;
 /** @throws Refusal if `query.caFile` cannot be read */
 export async function observeClickHouse(context: Context): Promise<ClickHouseFacts> {
   const { runtime, consumer } = context;
-  const declared = listHostNames(consumer.hosts).map((name) => toClickHouseServer({ host: runtime.host(name), consumer }));
+  const declared = listHostNames(consumer.hosts).map((name) =>
+    toClickHouseServer({ host: runtime.host(name), consumer }),
+  );
   const servers = await Promise.all(declared.map((server) => observeServer(server, context)));
   const answering = declared.flatMap((server, index) => {
     const replicas = servers[index]?.replicas;
@@ -122,7 +124,10 @@ async function observeServer(server: ClickHouseServer, context: Context): Promis
   }
 }
 
-function partitionEnsembles({ loaded, classifyNodes }: Configuration): Pick<ReplicaServerFacts, "moving" | "staying"> {
+function partitionEnsembles({
+  loaded,
+  classifyNodes,
+}: Configuration): Pick<ReplicaServerFacts, "moving" | "staying"> {
   const names = [...(loaded?.ensembles.keys() ?? [])];
   const moving = names.filter((name) =>
     Object.values(classifyNodes(loaded?.ensembles.get(name) ?? [])).includes(true),
@@ -221,7 +226,9 @@ async function observeConnection(
         sides,
         sessions.map(({ node }) => node),
       );
-      return { sessions: sessions.map((session) => ({ ...session, isOnFrom: classifyNodes([session.node]).isFrom })) };
+      return {
+        sessions: sessions.map((session) => ({ ...session, isOnFrom: classifyNodes([session.node]).isFrom })),
+      };
     }
     if (!moving.includes(MAIN_ENSEMBLE)) return { sessions: [] };
     // A server without replicated tables connects to ZooKeeper lazily, so force a connection.
@@ -234,14 +241,20 @@ async function observeConnection(
   }
 }
 
-async function findAliasedEnsembles(host: Host, known: KnownServerFacts, { runtime, from }: Context): Promise<string[]> {
+async function findAliasedEnsembles(
+  host: Host,
+  known: KnownServerFacts,
+  { runtime, from }: Context,
+): Promise<string[]> {
   const getNodes = (name: string): readonly Node[] => known.configuration.loaded?.ensembles.get(name) ?? [];
   const { staying = [] } = known;
   if (staying.length === 0) return [];
   const own = await Promise.all(
     from.servers.map(({ name }) => ifReachable(readOwnAddresses(runtime.host(name)))),
   );
-  const addresses = own.flatMap((hostAddresses) => [...(hostAddresses ?? [])]).filter((address) => !isLoopback(address));
+  const addresses = own
+    .flatMap((hostAddresses) => [...(hostAddresses ?? [])])
+    .filter((address) => !isLoopback(address));
   const aliases = addresses.flatMap((address) => listClientPorts(from).map((port) => `${address}:${port}`));
   const classifyNodes = await createNodeClassifier(
     host,

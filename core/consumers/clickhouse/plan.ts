@@ -66,7 +66,10 @@ function planFileTrials(move: Move, servers: readonly ReplicaServerFacts[], when
 export function planFence(move: Move): Stage[] {
   const { consumer, from, to, route, past } = move;
   const servers = listServerFacts(move);
-  const closed = [...(hasSharedEnsemble(route) ? [from.side] : []), ...(canJoinDestinationEarly(move) ? [to.side] : [])];
+  const closed = [
+    ...(hasSharedEnsemble(route) ? [from.side] : []),
+    ...(canJoinDestinationEarly(move) ? [to.side] : []),
+  ];
   const fence = (server: ReplicaServerFacts): Step[] => {
     const { blockable } = server;
     if (consumer.fence === "readOnly" && blockable && "uid" in blockable)

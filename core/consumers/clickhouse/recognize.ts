@@ -12,7 +12,10 @@ export function isClickHouse({ name, args }: Program): boolean {
   return name === "clickhouse-server" || (name === "clickhouse" && args[1]?.replace(/^--/, "") === "server");
 }
 
-export async function recognizeClickHouse(program: Program, host: Host): Promise<RecognizedConsumer | undefined> {
+export async function recognizeClickHouse(
+  program: Program,
+  host: Host,
+): Promise<RecognizedConsumer | undefined> {
   if (!isClickHouse(program)) return undefined;
   const [supervisor, service] = await Promise.all([
     findSupervisor(host, program.pid).then(getKnownValue),

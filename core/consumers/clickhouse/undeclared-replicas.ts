@@ -22,16 +22,22 @@ interface RespondingServer {
  * Returns the undeclared replicas of the first table that has any. Other tables usually have the same undeclared
  * replicas.
  */
-export async function findUndeclaredReplicas(servers: readonly RespondingServer[]): Promise<UndeclaredReplica[]> {
+export async function findUndeclaredReplicas(
+  servers: readonly RespondingServer[],
+): Promise<UndeclaredReplica[]> {
   const all = servers.flatMap(({ server, replicas }) => replicas.map((replica) => ({ server, replica })));
   const found = all.find(({ replica: { path, active, total } }) => {
-    const declared = new Set(all.filter((entry) => entry.replica.path === path).map((entry) => entry.replica.name));
+    const declared = new Set(
+      all.filter((entry) => entry.replica.path === path).map((entry) => entry.replica.name),
+    );
     // Inactive replicas are reported as a separate problem.
     return active === total && total > declared.size;
   });
   if (!found) return [];
   const { server, replica } = found;
-  const declared = all.filter((entry) => entry.replica.path === replica.path).map((entry) => entry.replica.name);
+  const declared = all
+    .filter((entry) => entry.replica.path === replica.path)
+    .map((entry) => entry.replica.name);
   const unknown = {
     table: replica.table,
     replica: `${replica.total - declared.length} more`,

@@ -9,12 +9,17 @@ import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, MigrationError, type Problem } from "../../engine/errors";
 import { hasSharedEnsemble, movesWholeEnsemble } from "../../engine/route";
 import { buildStages, type Step } from "../../engine/step";
-import { findSessionsClosedOnRestart } from "../../zookeeper/steps/cutover/kept-sessions";
+import { findSessionsClosedOnRestart } from "../../zookeeper/steps/cutover/keep-sessions";
 import { checkConfigFile, loadConfigFiles, type ConfigFile } from "../config-files";
 import type { ConsumerContext, ConsumerDriver, ConsumerMove, ConsumerSchema, HostContext } from "../driver";
 import { canJoinDestinationEarly } from "../driver";
 import { defineEditStep, defineTrialWriteStep } from "../steps/config-file";
-import { observeServiceConnections, defineServiceSteps, type Health, type ServiceArgs } from "../steps/service";
+import {
+  observeServiceConnections,
+  defineServiceSteps,
+  type Health,
+  type ServiceArgs,
+} from "../steps/service";
 import { genericSchema, type GenericArgs } from "./args";
 import { listDeclaredFiles } from "./files";
 
@@ -56,7 +61,9 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
   { listFiles: filesOf, health, observe, needsZooKeeperToStop }: ProgramKind<Args>,
 ): ConsumerDriver<Args, Facts> & { readonly schema: Schema } {
   const isStopped = ({ consumer, route }: Move) =>
-    consumer.fence === "stopped" || hasSharedEnsemble(route) || (needsZooKeeperToStop === true && !route.forwards);
+    consumer.fence === "stopped" ||
+    hasSharedEnsemble(route) ||
+    (needsZooKeeperToStop === true && !route.forwards);
   const keepsWorking = (move: Move) => move.route.forwards === true && !isStopped(move);
   const isFenced = (move: Move) => isStopped(move) || (canJoinDestinationEarly(move) && !keepsWorking(move));
   const kind = schema.shape.kind.value;
@@ -88,7 +95,11 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
       );
       const obstacles = all.flatMap((hostFacts) => hostFacts.obstacles);
       const own = obstacles.length === 0 ? await observe?.(context) : undefined;
-      return { obstacles, doubts: [...all, own].flatMap((hostFacts) => hostFacts?.doubts ?? []), last: own?.last };
+      return {
+        obstacles,
+        doubts: [...all, own].flatMap((hostFacts) => hostFacts?.doubts ?? []),
+        last: own?.last,
+      };
     },
     keepsSession: ({ fence }) => fence !== "stopped",
     check: ({ consumer, facts, route }, healthMatters) => [
@@ -115,7 +126,8 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
       const loads = consumer.reload === undefined ? "atStart" : "unknown";
       const flags = loads === "atStart" ? {} : ({ pointOfNoReturn: true } as const);
       const { past } = move;
-      const oldSessions = keepsWorking(move) && past?.fencedBy ? findSessionsClosedOnRestart(past.findLastResult) : [];
+      const oldSessions =
+        keepsWorking(move) && past?.fencedBy ? findSessionsClosedOnRestart(past.findLastResult) : [];
       const repoint = buildStages(
         "repoint",
         route.fromKeepsServing ? planPerHost(move, service.stayedStopped) : [],
@@ -124,7 +136,10 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
         ),
         ...service.rolling(move, groups, { mayReload: mayRun, oldSessions }),
       );
-      return [...buildStages("release", keepsWorking(move) ? planPerHost(move, service.stillHealthy) : []), ...repoint];
+      return [
+        ...buildStages("release", keepsWorking(move) ? planPerHost(move, service.stillHealthy) : []),
+        ...repoint,
+      ];
     },
     describe: (move) => ({
       impact: [
@@ -155,7 +170,10 @@ async function observeHost(
 ): Promise<Facts> {
   const context = { ...consumerContext, host: consumerContext.runtime.host(name) };
   try {
-    const [found, connection] = await Promise.all([loadConfigFiles(context, files), observeServiceConnections(context)]);
+    const [found, connection] = await Promise.all([
+      loadConfigFiles(context, files),
+      observeServiceConnections(context),
+    ]);
     const checked = await Promise.all(found.map((file) => checkConfigFile(context, file)));
     const isConnected = connection.isFrom && !connection.isTo;
     return {
@@ -166,17 +184,21 @@ async function observeHost(
       ],
     };
   } catch (error) {
-    if (error instanceof MigrationError) return { obstacles: [unobservedHostProblem(name, error)], doubts: [] };
+    if (error instanceof MigrationError)
+      return { obstacles: [unobservedHostProblem(name, error)], doubts: [] };
     throw error;
   }
 }
 
-const unobservedHostProblem = defineProblem("generic-host-unobserved", (where: string, error: MigrationError) => ({
-  where,
-  found: `that it cannot be checked: ${error.text}`,
-  expected: "every host of the consumer to be reachable, with the user runAs if that is set",
-  fix: "A host that is left behind would lose its ZooKeeper. Fix it, or take it out of the consumer's hosts.",
-}));
+const unobservedHostProblem = defineProblem(
+  "generic-host-unobserved",
+  (where: string, error: MigrationError) => ({
+    where,
+    found: `that it cannot be checked: ${error.text}`,
+    expected: "every host of the consumer to be reachable, with the user runAs if that is set",
+    fix: "A host that is left behind would lose its ZooKeeper. Fix it, or take it out of the consumer's hosts.",
+  }),
+);
 
 const notConnectedProblem = defineProblem("generic-not-connected", (where: string, found: string) => ({
   where,

@@ -1,6 +1,11 @@
 /** Builds the editable configuration files from a generic consumer's `files` argument. */
 import { extname } from "node:path";
-import { findSpansOutsideSettings, readServers, setServers, type SettingLocation } from "../../editors/connect-string/connect-string";
+import {
+  findSpansOutsideSettings,
+  readServers,
+  setServers,
+  type SettingLocation,
+} from "../../editors/connect-string/connect-string";
 import type { Format } from "../../editors/connect-string/find-setting";
 import { decodeText, editBytes } from "../../editors/text";
 import type { ConfigFile } from "../config-files";

@@ -57,7 +57,9 @@ async function observeCluster({ runtime, consumer, from, to, past, operation }: 
     };
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
-    return { doubts: [unhealthyClusterProblem(consumer.name, `that its state cannot be read: ${error.text}`)] };
+    return {
+      doubts: [unhealthyClusterProblem(consumer.name, `that its state cannot be read: ${error.text}`)],
+    };
   }
 }
 
@@ -69,7 +71,10 @@ const unhealthyClusterProblem = defineProblem("kafka-unhealthy", (name: string, 
 }));
 
 /** Recognizes `java … kafka.Kafka server.properties`, unless `--override` replaces the connect string in that file. */
-async function recognizeBroker({ name, args, pid, user }: Program, host: Host): Promise<RecognizedConsumer | undefined> {
+async function recognizeBroker(
+  { name, args, pid, user }: Program,
+  host: Host,
+): Promise<RecognizedConsumer | undefined> {
   const [file, ...overrides] = args.slice(args.indexOf(MAIN_CLASS) + 1);
   if (
     name !== MAIN_CLASS ||

@@ -13,7 +13,7 @@ import { waitFor } from "../../engine/wait";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { formatShellFailure } from "./read/answer";
 import { readApps, type App } from "./read/apps";
-import { CANARY_PREFIX, isCanary } from "./read/judge";
+import { CANARY_PREFIX, isCanary } from "./read/findings";
 import { readNodes } from "./read/nodes";
 import { queryShell, type ShellLocation } from "./shell";
 
@@ -69,12 +69,14 @@ class CanaryClient {
 
   /** Drops all canary tables, including those left by interrupted runs or restored by a recovery. */
   async dropCanaries(): Promise<void> {
-    const listCanaries = async () => (await this.listTables()).filter((app) => isCanary(app) && app.status !== "DROPPED");
+    const listCanaries = async () =>
+      (await this.listTables()).filter((app) => isCanary(app) && app.status !== "DROPPED");
     const found = await listCanaries();
     // `-r 1` keeps the dropped table for a second, the shortest time; the default is a week.
     for (const { name } of found) await this.runCommand(`drop ${name} -r 1`);
     if (found.length === 0) return;
-    const formatStatuses = (apps: readonly App[]) => apps.map(({ name, status }) => `${name} is ${status}`).join(", ");
+    const formatStatuses = (apps: readonly App[]) =>
+      apps.map(({ name, status }) => `${name} is ${status}`).join(", ");
     const observation = await waitFor(
       async () => {
         const remaining = await listCanaries();
@@ -103,7 +105,10 @@ class CanaryClient {
       timeoutSeconds: CREATE_TIMEOUT_SECONDS,
     });
     // Only the canary uses this table, so these errors mean that an earlier attempt succeeded and its reply was lost.
-    if (answer.ok || (answer.failure.kind === "server-error" && ALREADY_APPLIED_CODES.includes(answer.failure.code)))
+    if (
+      answer.ok ||
+      (answer.failure.kind === "server-error" && ALREADY_APPLIED_CODES.includes(answer.failure.code))
+    )
       return;
     const commandLine = command.replaceAll("\n", "; ");
     throw new MigrationError(
@@ -117,7 +122,10 @@ class CanaryClient {
     const observation = await waitFor(
       async () => {
         seen = (await this.listTables()).find((app) => app.name === name && app.status !== "DROPPED");
-        return { done: seen !== undefined && isExpected(seen), found: seen ? formatApp(seen) : "no such table" };
+        return {
+          done: seen !== undefined && isExpected(seen),
+          found: seen ? formatApp(seen) : "no such table",
+        };
       },
       { timeoutMs: HEALTH_TIMEOUT_MS, everyMs: 500 },
     );

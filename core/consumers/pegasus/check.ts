@@ -5,7 +5,7 @@ import { checkConfig, parseChroot, readLockPath, readSettings } from "./config";
 import type { PegasusArgs } from "./args";
 import type { ClusterState, PegasusMove, PegasusFacts } from "./observe";
 import type { LeaseWindow } from "./leases";
-import { findUnhealthyTables } from "./read/judge";
+import { findUnhealthyTables } from "./read/findings";
 import { AUTO_RESTART_TIMEOUT_SECONDS } from "./restart-command";
 
 export function checkPegasus({ consumer, facts, route }: PegasusMove, healthMatters: boolean): Problem[] {

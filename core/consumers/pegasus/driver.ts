@@ -1,6 +1,12 @@
 /** Apache Pegasus as a consumer: its meta servers keep the cluster's metadata in ZooKeeper. */
 import { buildStages } from "../../engine/step";
-import { findLastEdits, type ConsumerDriver, type ConsumerMove, type ConsumerState, type ConsumerHistory } from "../driver";
+import {
+  findLastEdits,
+  type ConsumerDriver,
+  type ConsumerMove,
+  type ConsumerState,
+  type ConsumerHistory,
+} from "../driver";
 import { pegasusSchema, type PegasusArgs } from "./args";
 import {
   checkPegasus,
@@ -10,11 +16,17 @@ import {
   formatCrashImpact,
   formatRecoveryImpact,
 } from "./check";
-import { findMetasUsingEnsemble, toDestinationEnsemble } from "./joined-ensemble";
-import { observeMetas, observePegasus, buildOfflineFacts, type PegasusMove, type PegasusFacts } from "./observe";
+import { findMetasUsingEnsemble, toDestinationEnsemble } from "./destination-ensemble";
+import {
+  observeMetas,
+  observePegasus,
+  buildOfflineFacts,
+  type PegasusMove,
+  type PegasusFacts,
+} from "./observe";
 import { planFence, planPreflight, planRepoint } from "./plan";
 import type { ClusterRecord } from "./record";
-import { checkNoMetaOnDestination } from "./steps/check-no-meta-there";
+import { checkNoMetaOnDestination } from "./steps/check-no-meta-on-destination";
 import { clearRoot } from "./steps/clear-root";
 import { copyAgain } from "./steps/copy-again";
 import { editConfig, listConfigFiles, trialWrite } from "./steps/edit-config";
@@ -94,19 +106,26 @@ export const pegasus = {
     // A meta that was started for a recovery writes nothing until it receives `recover`.
     if (consumer.method !== "copy") return false;
     const ensemble = { ...toDestinationEnsemble(context), consumer: consumer.name, since: past.fencedBy };
-    return (await findMetasUsingEnsemble(runtime, await observeMetas(runtime, consumer), ensemble)).length > 0;
+    return (
+      (await findMetasUsingEnsemble(runtime, await observeMetas(runtime, consumer), ensemble)).length > 0
+    );
   },
   /** Pegasus reports a recovery's losses only once. If the journal lacks that report, the recovery must be repeated. */
   mustReplan({ begunSteps, entries }) {
     const findLastEntry = (id: string) => entries.findLast((entry) => "step" in entry && entry.step === id);
-    return begunSteps.some(({ id, kind }) => kind === recoverMetadata.kind && findLastEntry(id)?.event === "intent");
+    return begunSteps.some(
+      ({ id, kind }) => kind === recoverMetadata.kind && findLastEntry(id)?.event === "intent",
+    );
   },
   // A meta server reads its file only on start, so a repair edits the files and leaves running metas alone.
   selectRepair: (stages) => buildStages("repoint", findLastEdits(stages)),
 } satisfies ConsumerDriver<PegasusArgs, PegasusFacts>;
 
 /** The record is marked `older` if its move was undone, because the restarted metas may have created tables since. */
-function findLastRecord({ name }: PegasusArgs, { findLastResult: lastDone }: ConsumerHistory): ClusterRecord | undefined {
+function findLastRecord(
+  { name }: PegasusArgs,
+  { findLastResult: lastDone }: ConsumerHistory,
+): ClusterRecord | undefined {
   const last = lastDone(getRecordStepId(name));
   return last && { ...recordCluster.parseResult(last), ...(last.stands ? {} : { older: true }) };
 }

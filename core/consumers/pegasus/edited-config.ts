@@ -9,8 +9,8 @@ import { Refusal } from "../../engine/errors";
 import { shouldSaveOriginal, readOriginal } from "../../journal/originals";
 import type { Host } from "../../host/contract";
 import { replaceHostsListServers, readSettings, writeSettings, type ZooKeeperSettings } from "./config";
-import type { DestinationEnsemble } from "./joined-ensemble";
-import { readUserConfig, classifyHostsList } from "./users-config";
+import type { DestinationEnsemble } from "./destination-ensemble";
+import { readUserConfig, classifyHostsList } from "./user-config";
 
 export interface ConfigEdit extends DestinationEnsemble {
   readonly host: Host;
@@ -25,18 +25,30 @@ export async function computeEditedConfig(edit: ConfigEdit, current: Buffer): Pr
   const userConfig = edit.restore ? await readUserConfig(edit.host, edit.migration, edit) : undefined;
   if (!userConfig) return writeSettingsOrRefuse(edit, current, { hostsList, recover });
   const userSettings = readSettings(userConfig);
-  if (recover === "true") return writeSettingsOrRefuse(edit, current, { hostsList: userSettings.hostsList, recover });
-  const onlyOursChanged = isDeepStrictEqual(writeSettingsOrRefuse(edit, userConfig, readSettings(current)), current);
+  if (recover === "true")
+    return writeSettingsOrRefuse(edit, current, { hostsList: userSettings.hostsList, recover });
+  const onlyOursChanged = isDeepStrictEqual(
+    writeSettingsOrRefuse(edit, userConfig, readSettings(current)),
+    current,
+  );
   return onlyOursChanged
     ? userConfig
-    : writeSettingsOrRefuse(edit, current, { hostsList: userSettings.hostsList, recover: userSettings.recover ?? recover });
+    : writeSettingsOrRefuse(edit, current, {
+        hostsList: userSettings.hostsList,
+        recover: userSettings.recover ?? recover,
+      });
 }
 
 /** Whether the current file must be saved as the original before it is edited. */
 export async function isOriginal(edit: ConfigEdit, current: Buffer): Promise<boolean> {
   // A rollback may be the first to edit a file, in order to enable the recovery.
   if (edit.restore) return (await readUserConfig(edit.host, edit.migration, edit))?.equals(current) === true;
-  if (!(await shouldSaveOriginal(edit, await classifyHostsList(edit.host, readSettings(current).hostsList, edit))))
+  if (
+    !(await shouldSaveOriginal(
+      edit,
+      await classifyHostsList(edit.host, readSettings(current).hostsList, edit),
+    ))
+  )
     return false;
   return !(await isHalfRestored(edit, current));
 }
@@ -49,10 +61,16 @@ async function isHalfRestored(edit: ConfigEdit, current: Buffer): Promise<boolea
   const original = await readOriginal(edit);
   if (!original) return false;
   const { hostsList } = readSettings(original);
-  return writeSettingsOrRefuse(edit, original, { hostsList, recover: readSettings(current).recover }).equals(current);
+  return writeSettingsOrRefuse(edit, original, { hostsList, recover: readSettings(current).recover }).equals(
+    current,
+  );
 }
 
-function writeSettingsOrRefuse({ host, path }: ConfigEdit, config: Buffer, settings: ZooKeeperSettings): Buffer {
+function writeSettingsOrRefuse(
+  { host, path }: ConfigEdit,
+  config: Buffer,
+  settings: ZooKeeperSettings,
+): Buffer {
   try {
     return writeSettings(config, settings);
   } catch (error) {

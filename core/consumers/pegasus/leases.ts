@@ -15,7 +15,7 @@ import { z } from "zod";
 import type { Host } from "../../host/contract";
 import { getIniValue } from "../../editors/ini/parse-ini";
 import { decodeText } from "../../editors/text";
-import { queryConfigOption } from "./ask-config";
+import { queryConfigOption } from "./query-config";
 import type { ReplicaServer } from "./read/nodes";
 
 /**
@@ -109,7 +109,9 @@ export async function observeLeases(
   return Promise.all(
     servers.map(async ({ host, port }) => {
       const values = await Promise.all(
-        KEYS.map(async (key) => [key, await queryConfigOption({ host: through, port, address: host }, key)] as const),
+        KEYS.map(
+          async (key) => [key, await queryConfigOption({ host: through, port, address: host }, key)] as const,
+        ),
       );
       const reported = new Map(values);
       const lease = parseLease((key) => reported.get(key), fallback);

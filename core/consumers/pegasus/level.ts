@@ -36,7 +36,11 @@ export async function restoreMetaLevel(
   if (!seen.done) await setMetaLevel(runtime, shell, level);
 }
 
-export async function setMetaLevel(runtime: RuntimeContext, shell: ShellLocation, level: MetaLevel): Promise<void> {
+export async function setMetaLevel(
+  runtime: RuntimeContext,
+  shell: ShellLocation,
+  level: MetaLevel,
+): Promise<void> {
   // The level may come from a forged journal, and a line break in it would inject a shell command.
   if (!META_LEVELS.includes(level)) {
     throw new MigrationError(

@@ -8,7 +8,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { MigrationError, type Problem, formatOutput } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
-import { getMigrationDirectory } from "../../journal/folder";
+import { getMigrationDirectory } from "../../journal/state-directory";
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -86,7 +86,10 @@ export async function stopService(meta: Meta): Promise<void> {
   const { host, args } = meta;
   await sendRestartSignal(meta, "cancel");
   if (args.comesBack) return launchRestartTask(meta, "stop and wait");
-  await stopServer({ host, port: args.port }, args.stop, { seconds: restart.STOP_TIMEOUT_SECONDS, detach: true });
+  await stopServer({ host, port: args.port }, args.stop, {
+    seconds: restart.STOP_TIMEOUT_SECONDS,
+    detach: true,
+  });
   await host.exec(restart.removeRestartDirectory, { directory: getRestartDirectory(meta) });
 }
 
@@ -94,7 +97,8 @@ export async function stopService(meta: Meta): Promise<void> {
 export async function startService(meta: Meta): Promise<void> {
   const output = await sendRestartSignal(meta, "go");
   if (output !== "none") throwIfFailed(meta, output);
-  else if ((await observePortFree({ host: meta.host, port: meta.args.port })).done) await launchRestartTask(meta, "start");
+  else if ((await observePortFree({ host: meta.host, port: meta.args.port })).done)
+    await launchRestartTask(meta, "start");
 }
 
 /**
@@ -140,7 +144,11 @@ async function launchRestartTask(meta: Meta, task: restart.Task): Promise<void> 
 }
 
 function sendRestartSignal(meta: MetaAtPort, word: restart.Signal): Promise<string> {
-  return meta.host.exec(restart.signalRestart, { directory: getRestartDirectory(meta), word }, RESTART_EXEC_OPTIONS);
+  return meta.host.exec(
+    restart.signalRestart,
+    { directory: getRestartDirectory(meta), word },
+    RESTART_EXEC_OPTIONS,
+  );
 }
 
 /** @param output `waits`, or the result of `scripts/restart-meta.sh` */

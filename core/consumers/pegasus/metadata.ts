@@ -11,7 +11,7 @@ import { HostUnreachable, MigrationError } from "../../engine/errors";
 import type { ZooKeeperClient } from "../../zookeeper/protocol/client";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { envsSchema, parseJson } from "./read/envs";
-import { isCanary } from "./read/judge";
+import { isCanary } from "./read/findings";
 import type { TableSettings } from "./table-settings";
 
 /**
@@ -192,7 +192,9 @@ const PLACEHOLDER = "__drop_holder__";
  * Describes the user's dropped tables, which a recovery would restore because replicas do not record that their table
  * was dropped.
  */
-export function findResurrectedTables(tables: readonly Pick<TableSettings, "id" | "name" | "isDropped">[]): string[] {
+export function findResurrectedTables(
+  tables: readonly Pick<TableSettings, "id" | "name" | "isDropped">[],
+): string[] {
   return tables.flatMap(({ id, name = "", isDropped: dropped }) =>
     dropped && !isCanary({ name }) && !name.startsWith(PLACEHOLDER)
       ? [`the dropped table ${name} (${id}), which the recovery would restore`]
@@ -212,5 +214,7 @@ const MAX_FINDINGS_SHOWN = 5;
 
 function formatFindings(what: string, found: readonly string[]): string[] {
   if (found.length === 0) return [];
-  return [`${found.length} ${what}: ${found.slice(0, MAX_FINDINGS_SHOWN).join(", ")}${found.length > MAX_FINDINGS_SHOWN ? ", …" : ""}`];
+  return [
+    `${found.length} ${what}: ${found.slice(0, MAX_FINDINGS_SHOWN).join(", ")}${found.length > MAX_FINDINGS_SHOWN ? ", …" : ""}`,
+  ];
 }

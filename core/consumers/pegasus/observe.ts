@@ -149,7 +149,9 @@ async function observeMeta(runtime: RuntimeContext, consumer: PegasusArgs, name:
       host.query(readHostNames, {}),
     ]);
     const port = config ? readMetaPort(config) : DEFAULT_META_PORT;
-    const names = [name, address, config && readExplicitHostAddress(config), ...hostNames].filter((hostName) => hostName);
+    const names = [name, address, config && readExplicitHostAddress(config), ...hostNames].filter(
+      (hostName) => hostName,
+    );
     const obstacles = [...fileProblems, ...toolProblems];
     const comesBack = await hasPendingRestart({ runtime, host, args: { port } });
     return {

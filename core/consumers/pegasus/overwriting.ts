@@ -5,9 +5,9 @@ import { movesWholeEnsemble } from "../../engine/route";
 import { nameParam } from "../../zookeeper/steps/definition/define-step";
 import type { ConsumerStepContext } from "../define-step";
 import type { PegasusArgs } from "./args";
-import { findMetasUsingEnsemble, toDestinationEnsemble } from "./joined-ensemble";
+import { findMetasUsingEnsemble, toDestinationEnsemble } from "./destination-ensemble";
 import type { PegasusMove } from "./observe";
-import type { MetaPort } from "./running";
+import type { MetaPort } from "./running-metas";
 
 /** The params of the steps that check for overwriting before a copy. */
 export const overwritingParams = z.object({

@@ -23,7 +23,7 @@ import { movesWholeEnsemble } from "../../engine/route";
 import { buildStages, type Stage, type Step } from "../../engine/step";
 import { getClusterZnodes } from "./check";
 import type { MetaFacts, PegasusMove, PegasusFacts } from "./observe";
-import { checkNoMetaOnDestinationSteps } from "./steps/check-no-meta-there";
+import { checkNoMetaOnDestinationSteps } from "./steps/check-no-meta-on-destination";
 import { clearRootStep } from "./steps/clear-root";
 import { copyAgainStep } from "./steps/copy-again";
 import { editConfigSteps, endRecoverySteps, trialWrite } from "./steps/edit-config";

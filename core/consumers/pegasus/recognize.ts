@@ -15,7 +15,10 @@ export function isMeta({ name, args }: Program): boolean {
   return name === "pegasus_server" || args.includes("-app_list");
 }
 
-export async function recognizeMetaServer(program: Program, host: Host): Promise<RecognizedConsumer | undefined> {
+export async function recognizeMetaServer(
+  program: Program,
+  host: Host,
+): Promise<RecognizedConsumer | undefined> {
   const file = program.args.find((arg) => arg.endsWith(".ini"));
   if (!isMeta(program) || file === undefined) return undefined;
   const { path, script } = await host.query(findMetaFiles, { pid: program.pid, config: file });

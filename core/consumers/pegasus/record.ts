@@ -44,7 +44,9 @@ const validatedFieldsSchema = z.object({
   apps: z.array(z.object({})),
 });
 
-export const recordSchema = z.custom<ClusterRecord>((record) => validatedFieldsSchema.safeParse(record).success);
+export const recordSchema = z.custom<ClusterRecord>(
+  (record) => validatedFieldsSchema.safeParse(record).success,
+);
 
 /**
  * Returns the record for a step that runs after the metas have stopped.

@@ -23,7 +23,8 @@ export const STOP_TIMEOUT_SECONDS = 30;
 /** Applies once to the user's start command, and once more to the wait until the meta listens. */
 export const START_TIMEOUT_SECONDS = 60;
 /** The longest that the command can run without receiving `hold`. */
-export const MAX_RUN_SECONDS = 2 * STOP_TIMEOUT_SECONDS + AUTO_RESTART_TIMEOUT_SECONDS + 2 * START_TIMEOUT_SECONDS;
+export const MAX_RUN_SECONDS =
+  2 * STOP_TIMEOUT_SECONDS + AUTO_RESTART_TIMEOUT_SECONDS + 2 * START_TIMEOUT_SECONDS;
 
 /** The name of the copy of config.ini that the command saves in its directory when it auto-restarts the meta. */
 export const AUTO_RESTART_CONFIG_FILE = "came-back-with.ini";

@@ -19,7 +19,7 @@ import { defineScript, renderCommand } from "../../host/script";
 import type { PegasusArgs } from "./args";
 import type { ShellAnswer } from "./read/answer";
 import { readShell, type Reader } from "./read/shell";
-import { selectQueryableMetas } from "./running";
+import { selectQueryableMetas } from "./running-metas";
 
 /** Where the shell is run: on a host, or on the operator's machine if `on` is absent. */
 export interface ShellLocation {

@@ -9,12 +9,12 @@
  */
 import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
-import { getMigrationDirectory, createMigrationDirectory } from "../../journal/folder";
+import { getMigrationDirectory, createMigrationDirectory } from "../../journal/state-directory";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { formatShellFailure, type ShellFailure } from "./read/answer";
 import type { App } from "./read/apps";
 import { envsSchema, buildAppEnvsQuery, parseJson, type Envs } from "./read/envs";
-import { isCanary } from "./read/judge";
+import { isCanary } from "./read/findings";
 import { queryShell, type ShellLocation } from "./shell";
 
 const savedSchema = z.object({
@@ -101,7 +101,9 @@ export async function observeSettings(
   const tablesWithEnvs = live.filter(({ envs }) => envs > 0);
   const envs: Envs[] = [];
   while (envs.length < tablesWithEnvs.length) {
-    const names = tablesWithEnvs.slice(envs.length, envs.length + MAX_TABLES_PER_QUERY).map(({ name }) => name);
+    const names = tablesWithEnvs
+      .slice(envs.length, envs.length + MAX_TABLES_PER_QUERY)
+      .map(({ name }) => name);
     const answer = await queryShell(runtime, shell, buildAppEnvsQuery(names));
     if (!answer.ok) return `get_app_envs: ${formatWithoutEnvs(answer.failure)}`;
     envs.push(...answer.value);

@@ -8,8 +8,8 @@
 import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { isHostsListOfEnsemble, type DestinationEnsemble } from "./joined-ensemble";
-import { observeLoadedConfig } from "./loaded";
+import { isHostsListOfEnsemble, type DestinationEnsemble } from "./destination-ensemble";
+import { observeLoadedConfig } from "./loaded-config";
 import { observeCluster } from "./observe";
 import type { App, TableLayout } from "./read/apps";
 import {
@@ -18,11 +18,11 @@ import {
   findMissingNodes,
   findUnhealthyTables,
   isCanary,
-} from "./read/judge";
+} from "./read/findings";
 import type { MetaLevel } from "./read/meta-level";
 import { listAliveAddresses } from "./read/nodes";
 import type { ClusterRecord } from "./record";
-import type { MetaPort } from "./running";
+import type { MetaPort } from "./running-metas";
 import type { ShellLocation } from "./shell";
 import {
   findChangedSettings,

@@ -88,7 +88,10 @@ export const userCommand = defineCommandStep({
   },
 });
 
-function listCommands({ consumer: { writers }, verify = [] }: Commands, list: CommandList): readonly UserCommand[] {
+function listCommands(
+  { consumer: { writers }, verify = [] }: Commands,
+  list: CommandList,
+): readonly UserCommand[] {
   if (list === "pause") return writers?.pause ?? [];
   return list === "resume" ? (writers?.resume ?? []).toReversed() : verify;
 }

@@ -9,7 +9,13 @@ import { isRemovedHostError, Refusal } from "../../engine/errors";
 import { editResultSchema, type EditResult } from "../../engine/file-edit";
 import type { Observation } from "../../engine/step";
 import { readInterruptedWrite, type EditedFile } from "../../journal/in-place";
-import { shouldSaveOriginal, saveOriginal, readOriginal, replaceContent, rewriteFile } from "../../journal/originals";
+import {
+  shouldSaveOriginal,
+  saveOriginal,
+  readOriginal,
+  replaceContent,
+  rewriteFile,
+} from "../../journal/originals";
 import { alwaysApply } from "../../zookeeper/steps/definition/define-step";
 import {
   diffConfigFile,
@@ -22,7 +28,7 @@ import {
   writeServerLists,
 } from "../config-files";
 import type { ConfigFile, LoadedConfigFile, HostScope, ServerLists } from "../config-files";
-import { createServerClassifier } from "../connected";
+import { createServerClassifier } from "../connections";
 import { createConsumerStepDefiner } from "../define-step";
 import { isRollback, type ConsumerArgs, type ConsumerSchema, type HostContext } from "../driver";
 import type { EnsemblePair } from "../../zookeeper/server/ensemble";
@@ -155,10 +161,16 @@ async function readChanges(
     (await loadConfigFiles(scope, files)).map(async (file) => {
       const before = requireContent(file);
       try {
-        const current = { file, stored: toEditedFile(scope, file), before, servers: readServerLists(file, before) };
+        const current = {
+          file,
+          stored: toEditedFile(scope, file),
+          before,
+          servers: readServerLists(file, before),
+        };
         return await (direction.restores ? planRestore : planEdit)(current, direction);
       } catch (error) {
-        if (error instanceof EditError) throw new Refusal([{ where: formatFileLocation(file), ...error.problem }]);
+        if (error instanceof EditError)
+          throw new Refusal([{ where: formatFileLocation(file), ...error.problem }]);
         throw error;
       }
     }),
@@ -169,8 +181,17 @@ async function planEdit(current: FileState, sides: EnsemblePair): Promise<FileCh
   const { file, stored, before, servers } = current;
   const wanted = toServerLists(file, sides.to);
   const named = [...servers.values()].flat();
-  const isOriginal = await shouldSaveOriginal(stored, (await createServerClassifier(stored.host, sides, named))(named));
-  return { ...current, wanted, after: writeServerLists(file, before, wanted), hasOriginal: false, isOriginal };
+  const isOriginal = await shouldSaveOriginal(
+    stored,
+    (await createServerClassifier(stored.host, sides, named))(named),
+  );
+  return {
+    ...current,
+    wanted,
+    after: writeServerLists(file, before, wanted),
+    hasOriginal: false,
+    isOriginal,
+  };
 }
 
 /**
@@ -181,13 +202,23 @@ async function planRestore(current: FileState, sides: EnsemblePair): Promise<Fil
   const { file, stored, before, servers } = current;
   const original = await readOriginal(stored);
   const originalServers = new Map(
-    file.settings.map((setting) => [setting, (original && tryEditing(() => file.read(original, setting))) ?? []]),
+    file.settings.map((setting) => [
+      setting,
+      (original && tryEditing(() => file.read(original, setting))) ?? [],
+    ]),
   );
-  const classifyServers = await createServerClassifier(stored.host, sides, [...originalServers.values(), ...servers.values()].flat());
+  const classifyServers = await createServerClassifier(
+    stored.host,
+    sides,
+    [...originalServers.values(), ...servers.values()].flat(),
+  );
   const wanted = new Map(
     [...servers].map(([setting, now]) => {
       const then = originalServers.get(setting) ?? [];
-      return [setting, classifyServers(then).isTo ? then : classifyServers(now).isFrom ? sides.to.addresses : now];
+      return [
+        setting,
+        classifyServers(then).isTo ? then : classifyServers(now).isFrom ? sides.to.addresses : now,
+      ];
     }),
   );
   const isUnchangedSinceEdit =

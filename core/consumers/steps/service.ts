@@ -10,12 +10,12 @@ import { CommandFailed, isRemovedHostError, MigrationError } from "../../engine/
 import type { Observation, Step } from "../../engine/step";
 import { observeToleratingErrors, waitFor } from "../../engine/wait";
 import type { Host } from "../../host/contract";
-import { observeEnsembleConnections } from "../connected";
+import { observeEnsembleConnections } from "../connections";
 import { createConsumerStepDefiner, type ConsumerStepContext } from "../define-step";
 import type { ConsumerEndpoints, ConsumerArgs, ConsumerSchema, HostContext } from "../driver";
 import { isAboutToApply, NOT_APPLIED_YET } from "../../zookeeper/steps/definition/define-step";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
-import type { ConsumerSession } from "../../zookeeper/steps/cutover/kept-sessions";
+import type { ConsumerSession } from "../../zookeeper/steps/cutover/keep-sessions";
 import { closeOldSessions, oldSessionsParam } from "./old-sessions";
 
 /** Each command runs on the service's own host. */
@@ -113,8 +113,10 @@ export function defineServiceSteps<Args extends ServiceArgs>(
 
   const stop = defineStopStep(`${prefix}.stop`, schema, {
     describe: (consumer) => ({ action: `stop (${consumer.stop})`, undo: `start (${consumer.restart})` }),
-    observeStopped: async (context) => (isAboutToApply(context) ? NOT_APPLIED_YET : observeDisconnected(context)),
-    awaitStopped: (context) => waitFor(() => observeDisconnected(context), { timeoutMs: DISCONNECT_TIMEOUT_MS }),
+    observeStopped: async (context) =>
+      isAboutToApply(context) ? NOT_APPLIED_YET : observeDisconnected(context),
+    awaitStopped: (context) =>
+      waitFor(() => observeDisconnected(context), { timeoutMs: DISCONNECT_TIMEOUT_MS }),
   });
 
   const stayedStopped = define({
@@ -148,7 +150,9 @@ export function defineServiceSteps<Args extends ServiceArgs>(
       if (isAboutToApply(context)) return NOT_APPLIED_YET;
       // Allow time to reconnect, because a program may close its first session and open another, as Kafka does to
       // create its chroot.
-      return waitFor(() => observeServiceConnections(context), { timeoutMs: context.applied ? RECONNECT_TIMEOUT_MS : 0 });
+      return waitFor(() => observeServiceConnections(context), {
+        timeoutMs: context.applied ? RECONNECT_TIMEOUT_MS : 0,
+      });
     },
     async apply(context) {
       const { host, consumer, params, to, log: say } = context;
@@ -161,11 +165,18 @@ export function defineServiceSteps<Args extends ServiceArgs>(
           log: say,
         });
       if (params.mayReload && reload !== undefined) {
-        const reloaded = await observeToleratingErrors(() => runAndAwaitReconnect(context, reload, RELOAD_TIMEOUT_MS), CommandFailed);
+        const reloaded = await observeToleratingErrors(
+          () => runAndAwaitReconnect(context, reload, RELOAD_TIMEOUT_MS),
+          CommandFailed,
+        );
         if (reloaded.done) return closeSessions(0);
         say(`after the reload: ${reloaded.found}; it is restarted`);
       }
-      const { done, found } = await runAndAwaitReconnect(context, consumer.restart, healthTimeoutSeconds * 1000);
+      const { done, found } = await runAndAwaitReconnect(
+        context,
+        consumer.restart,
+        healthTimeoutSeconds * 1000,
+      );
       await closeSessions(EXIT_TIMEOUT_MS);
       if (done) return;
       throw new MigrationError(
@@ -191,7 +202,8 @@ export function defineServiceSteps<Args extends ServiceArgs>(
     async apply(context) {
       const { consumer, params, from, to, maxWaitMs = Infinity } = context;
       const seconds = Math.min(consumer.healthTimeoutSeconds, maxWaitMs / 1000);
-      const tryOnce = () => observeToleratingErrors(() => health.observe(context, params.beforeMove ? from : to));
+      const tryOnce = () =>
+        observeToleratingErrors(() => health.observe(context, params.beforeMove ? from : to));
       const { done, found } = await waitFor(tryOnce, { timeoutMs: seconds * 1000, everyMs: 500 });
       if (done) return;
       throw new MigrationError(
@@ -209,7 +221,8 @@ export function defineServiceSteps<Args extends ServiceArgs>(
     host,
     params: {},
   });
-  const healthyStep: StepFactory = (subject, host) => healthy.step(subject, toStepOptions("healthy", subject, host));
+  const healthyStep: StepFactory = (subject, host) =>
+    healthy.step(subject, toStepOptions("healthy", subject, host));
   const restartStep = (
     subject: ConsumerEndpoints<Args>,
     host: string,
@@ -229,9 +242,13 @@ export function defineServiceSteps<Args extends ServiceArgs>(
   return {
     kinds: [stop.definition, stayedStopped, restart, healthy],
     healthyBefore: ((subject, host) =>
-      healthy.step(subject, { ...toStepOptions("healthy", subject, host), params: { beforeMove: true } })) satisfies StepFactory,
+      healthy.step(subject, {
+        ...toStepOptions("healthy", subject, host),
+        params: { beforeMove: true },
+      })) satisfies StepFactory,
     /** Checks the health of a service that keeps running through the cutover, before it is restarted. */
-    stillHealthy: ((subject, host) => healthy.step(subject, toStepOptions("still healthy", subject, host))) satisfies StepFactory,
+    stillHealthy: ((subject, host) =>
+      healthy.step(subject, toStepOptions("still healthy", subject, host))) satisfies StepFactory,
     stop: stop.plan,
     /** Detects a service that a host reboot has reconnected to `from`, if that ensemble keeps serving. */
     stayedStopped: ((subject, host) =>
@@ -243,7 +260,11 @@ export function defineServiceSteps<Args extends ServiceArgs>(
      * Restarts the groups of hosts in order, and waits for each group to become healthy.
      * @returns the steps of each stage
      */
-    rolling: (subject: ConsumerEndpoints<Args>, groups: readonly (readonly string[])[], options: RestartOptions = {}) =>
+    rolling: (
+      subject: ConsumerEndpoints<Args>,
+      groups: readonly (readonly string[])[],
+      options: RestartOptions = {},
+    ) =>
       groups.flatMap((hosts) => [
         hosts.map((host) => restartStep(subject, host, options)),
         hosts.map((host) => healthyStep(subject, host)),
@@ -265,7 +286,11 @@ async function observeDisconnected(context: Context): Promise<Observation<never>
 }
 
 /** Runs the command, and waits for a connection to `to` that was not there before. */
-async function runAndAwaitReconnect(context: Context, command: string, timeoutMs: number): Promise<Observation<never>> {
+async function runAndAwaitReconnect(
+  context: Context,
+  command: string,
+  timeoutMs: number,
+): Promise<Observation<never>> {
   const { ports: before } = await observeServiceConnections(context);
   await runServiceCommand(context.host, command);
   const observe = async () => {

@@ -45,7 +45,10 @@ export function findSpansOutsideSettings(text: string, places: readonly SettingL
   });
 }
 
-function findConnectString(text: string, { format, key }: SettingLocation): Setting & { servers: string[]; chroot: string } {
+function findConnectString(
+  text: string,
+  { format, key }: SettingLocation,
+): Setting & { servers: string[]; chroot: string } {
   const [setting, ...others] = findSetting(text, format, key);
   if (!setting)
     throw new EditError("setting-not-found", {

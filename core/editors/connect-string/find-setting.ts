@@ -4,7 +4,14 @@ import { isNode, isPair, isScalar, LineCounter, parseDocument, visit } from "yam
 import { malformedYamlError } from "../errors";
 import { readProperties } from "../properties/parse-properties";
 import { readElementText } from "../xml/character-data";
-import { findAttribute, listChildren, iterateDescendants, parseXml, type Element, type TextRange } from "../xml/tree";
+import {
+  findAttribute,
+  listChildren,
+  iterateDescendants,
+  parseXml,
+  type Element,
+  type TextRange,
+} from "../xml/tree";
 
 export const FORMATS = ["properties", "xml", "yaml", "env"] as const;
 export type Format = (typeof FORMATS)[number];
@@ -22,7 +29,12 @@ export interface Setting extends TextRange {
  * @throws EditError if the text does not parse
  */
 export function findSetting(text: string, format: Format, key: string): Setting[] {
-  return { properties: findPropertiesSetting, xml: findXmlSetting, yaml: findYamlSetting, env: findEnvSetting }[format](text, key);
+  return {
+    properties: findPropertiesSetting,
+    xml: findXmlSetting,
+    yaml: findYamlSetting,
+    env: findEnvSetting,
+  }[format](text, key);
 }
 
 function findPropertiesSetting(text: string, key: string): Setting[] {
@@ -36,7 +48,8 @@ function findPropertiesSetting(text: string, key: string): Setting[] {
 
 /** `key` is the `<name>` of a Hadoop `<property>`, an element's attribute `name`, or the end of an element's path. */
 function findXmlSetting(text: string, key: string): Setting[] {
-  const getElementPath = ({ parent, name }: Element): string => `${parent ? getElementPath(parent) : ""}/${name}`;
+  const getElementPath = ({ parent, name }: Element): string =>
+    `${parent ? getElementPath(parent) : ""}/${name}`;
   const isKey = (name: Element) => name.name === "name" && readElementText(text, name) === key;
   const isValue = (element: Element) =>
     element.name === "value" && element.parent?.name === "property"
@@ -87,7 +100,12 @@ function findEnvSetting(text: string, key: string): Setting[] {
     // In `KEY="a"$MORE` and in `KEY="a b"`, the value continues past the match.
     const isWholeValue = new RegExp(`^${quote}["']?(?:[\\s;]|$)`).test(text.slice(end, end + 3));
     return [
-      { value: isWholeValue ? value : undefined, start, end, whole: { start: index, end: end + quote.length } },
+      {
+        value: isWholeValue ? value : undefined,
+        start,
+        end,
+        whole: { start: index, end: end + quote.length },
+      },
     ];
   });
 }

@@ -22,15 +22,19 @@ export function crossCheckWithIni(before: string, after: string, changes: readon
   const newValues = flattenValues(decode(after));
   const changesByPath = new Map(changes.map((change) => [`${change.section}.${change.key}`, change]));
   // `ini` does not recognize some headers, such as `[a] ; comment`. It then adds their keys to the section before.
-  const unseen = changes.filter(({ section, key }) => !newValues.has(`${section}.${key}`)).map(({ key }) => key);
+  const unseen = changes
+    .filter(({ section, key }) => !newValues.has(`${section}.${key}`))
+    .map(({ key }) => key);
   for (const path of new Set([...oldValues.keys(), ...newValues.keys()])) {
     const change = changesByPath.get(path);
     const seen = newValues.get(path);
     if (!change) {
-      if (seen === oldValues.get(path) || unseen.some((key) => path === key || path.endsWith(`.${key}`))) continue;
+      if (seen === oldValues.get(path) || unseen.some((key) => path === key || path.endsWith(`.${key}`)))
+        continue;
       throw editNotVerifiedError("npm's ini", "a change of another key");
     }
-    const understood = oldValues.has(path) && oldValues.get(path) === getIniValue(before, change.section, change.key);
+    const understood =
+      oldValues.has(path) && oldValues.get(path) === getIniValue(before, change.section, change.key);
     if (understood && seen !== change.value && !AMBIGUOUS_CHARACTERS.test(change.value))
       throw editNotVerifiedError("npm's ini", "another value");
   }

@@ -52,9 +52,11 @@ export function parseIni(text: string): IniSection[] {
   for (const line of iterateContentLines(text)) {
     const content = text.slice(line.from, line.to);
     if (content.startsWith("[")) {
-      if (content.includes("=")) throw malformedIniError(line.number, "a line that starts with [ and holds =");
+      if (content.includes("="))
+        throw malformedIniError(line.number, "a line that starts with [ and holds =");
       const name = parseSectionName(content, line.number);
-      if (sections.has(name)) throw malformedIniError(line.number, `the section [${name}] for the second time`);
+      if (sections.has(name))
+        throw malformedIniError(line.number, `the section [${name}] for the second time`);
       current = { name, line: line.number, headerEnd: line.end, entries: [], keys: new Set() };
       sections.set(name, current);
     } else {

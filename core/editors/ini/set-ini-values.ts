@@ -10,7 +10,14 @@ import { type Edit, applyEdits } from "../edit";
 import { editNotVerifiedError, notExpressibleError, sectionNotFoundError } from "../errors";
 import { detectLineEnding } from "../text";
 import { crossCheckWithIni } from "./cross-check";
-import { type IniChange, type IniEntry, type IniSection, evaluateIniValue, parseIni, trimIniWhitespace } from "./parse-ini";
+import {
+  type IniChange,
+  type IniEntry,
+  type IniSection,
+  evaluateIniValue,
+  parseIni,
+  trimIniWhitespace,
+} from "./parse-ini";
 
 export interface IniEdits {
   readonly edits: readonly Edit[];
@@ -94,7 +101,12 @@ function escapeCommentMarkers(value: string): string {
 
 function assertExpressible({ section, key, value }: IniChange): void {
   const controlCharacter = /[\0-\x1f\x7f]/;
-  if (section !== trimIniWhitespace(section) || section === "" || controlCharacter.test(section) || /[\]=#;]/.test(section))
+  if (
+    section !== trimIniWhitespace(section) ||
+    section === "" ||
+    controlCharacter.test(section) ||
+    /[\]=#;]/.test(section)
+  )
     throw notExpressibleError("such a section name", "a name without ], =, #, ; and control characters");
   if (key !== trimIniWhitespace(key) || key === "" || controlCharacter.test(key) || /^\[|[=#;]/.test(key))
     throw notExpressibleError(`such a key in [${section}]`, "a name without =, #, ; and control characters");
@@ -109,7 +121,8 @@ function assertNoDuplicateChanges(changes: readonly IniChange[]): void {
   const seen = new Set<string>();
   for (const { section, key } of changes) {
     const name = JSON.stringify([section, key]);
-    if (seen.has(name)) throw notExpressibleError(`two values for [${section}] ${key}`, "one value for each key");
+    if (seen.has(name))
+      throw notExpressibleError(`two values for [${section}] ${key}`, "one value for each key");
     seen.add(name);
   }
 }
@@ -124,7 +137,8 @@ function verifyEditedIni(before: string, after: string, changes: readonly IniCha
   const expected = readAllValues(before);
   for (const { section, key, value } of changes)
     expected.set(section, (expected.get(section) ?? new Map<string, string>()).set(key, value));
-  if (!isDeepStrictEqual(readAllValues(after), expected)) throw editNotVerifiedError("our own reader", "something else");
+  if (!isDeepStrictEqual(readAllValues(after), expected))
+    throw editNotVerifiedError("our own reader", "something else");
   crossCheckWithIni(before, after, changes);
 }
 

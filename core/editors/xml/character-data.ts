@@ -13,7 +13,11 @@ import { type Element, type TextPiece, type TextRange, isElement } from "./tree"
 /** @throws MalformedNode when the element holds other elements or a reference that only a DTD could resolve. */
 export function readElementText(text: string, element: Element): string {
   const parts = listTextPieces(text, element);
-  if (parts.some(({ kind, start, end }) => kind === "text" && CUSTOM_ENTITY_PATTERN.test(text.slice(start, end))))
+  if (
+    parts.some(
+      ({ kind, start, end }) => kind === "text" && CUSTOM_ENTITY_PATTERN.test(text.slice(start, end)),
+    )
+  )
     throw new MalformedNode(
       getLineNumber(text, element.start),
       `an entity in <${element.name}> that is not predefined`,

@@ -24,7 +24,8 @@ export function crossCheckNodes(
     const node = wanted[index];
     return node?.host === host && node.port === port && (node.secure ?? secure) === secure;
   });
-  if (newEnsemble.nodes.length !== wanted.length || !asWanted) throw editNotVerifiedError("our own reader", "other nodes");
+  if (newEnsemble.nodes.length !== wanted.length || !asWanted)
+    throw editNotVerifiedError("our own reader", "other nodes");
 
   const location = getPathFromRoot(oldEnsemble.element);
   if (!isDeepStrictEqual(location, getPathFromRoot(newEnsemble.element)))
@@ -35,7 +36,8 @@ export function crossCheckNodes(
   if (!isDeepStrictEqual(seenBefore, seenAfter))
     throw editNotVerifiedError("xml2js", "a change outside the nodes");
   const expectedNodes = wanted.map(({ host, port }) => `${host} ${port}`).sort();
-  if (!isDeepStrictEqual([...nodes].sort(), expectedNodes)) throw editNotVerifiedError("xml2js", "other nodes");
+  if (!isDeepStrictEqual([...nodes].sort(), expectedNodes))
+    throw editNotVerifiedError("xml2js", "other nodes");
 }
 
 interface PathPart {

@@ -6,7 +6,13 @@
  * then searched for at any depth. Every child whose name starts with `node` is a node (ZooKeeperArgs: `node`, but also
  * `node1`, `node2`). By default its port is 2181 and its `secure` is false.
  */
-import { duplicateElementError, elementNotFoundError, MalformedNode, noNodesError, nodesElsewhereError } from "../errors";
+import {
+  duplicateElementError,
+  elementNotFoundError,
+  MalformedNode,
+  noNodesError,
+  nodesElsewhereError,
+} from "../errors";
 import { getLineNumber } from "../text";
 import { readElementText } from "./character-data";
 import { type Element, findAttribute, listChildren, iterateDescendants, parseXml } from "./tree";
@@ -62,7 +68,9 @@ function findElement(text: string, root: Element, path: string): Element {
     [root],
   );
   const found =
-    fromRoot.length > 0 ? fromRoot : [...iterateDescendants(root)].filter((element) => hasPathSuffix(element, names));
+    fromRoot.length > 0
+      ? fromRoot
+      : [...iterateDescendants(root)].filter((element) => hasPathSuffix(element, names));
   const [only] = found;
   if (!only) throw elementNotFoundError(path, listEnsemblePaths(root));
   if (found.length > 1)
@@ -85,7 +93,9 @@ function hasPathSuffix(element: Element, names: readonly string[]): boolean {
 /** Lists the elements that look like ensembles, as suggestions for an error message. */
 function listEnsemblePaths(root: Element): string[] {
   const found = [...iterateDescendants(root)].filter((element) =>
-    listChildren(element).some((child) => isZooKeeperNode(child) && listChildren(child).some(({ name }) => name === "host")),
+    listChildren(element).some(
+      (child) => isZooKeeperNode(child) && listChildren(child).some(({ name }) => name === "host"),
+    ),
   );
   return found.map((element) =>
     element.parent && element.parent !== root ? `${element.parent.name}/${element.name}` : element.name,
@@ -96,7 +106,8 @@ const SUBSTITUTION_ATTRIBUTES = ["incl", "from_zk", "from_env", "remove"];
 
 /** ClickHouse replaces or extends the content of an element that has `incl`, so the ancestors are checked too. */
 function refuseSubstitutedNodes(text: string, element: Element): void {
-  for (let ancestor: Element | undefined = element; ancestor; ancestor = ancestor.parent) refuseSubstitution(text, ancestor);
+  for (let ancestor: Element | undefined = element; ancestor; ancestor = ancestor.parent)
+    refuseSubstitution(text, ancestor);
   for (const child of listChildren(element)) {
     if (child.name === "include") refuseSubstitution(text, child);
     if (isZooKeeperNode(child)) for (const part of iterateDescendants(child)) refuseSubstitution(text, part);
@@ -112,7 +123,8 @@ function refuseSubstitution(text: string, element: Element): void {
 
 export function readNode(text: string, element: Element): FoundNode {
   const hostElement = findSingleChild(text, element, "host");
-  if (!hostElement) throw new MalformedNode(getLineNumber(text, element.start), `<${element.name}> without <host>`);
+  if (!hostElement)
+    throw new MalformedNode(getLineNumber(text, element.start), `<${element.name}> without <host>`);
   const host = readElementText(text, hostElement);
   if (host === "") throw new MalformedNode(getLineNumber(text, hostElement.start), "an empty <host>");
   const portElement = findSingleChild(text, element, "port");
@@ -134,7 +146,8 @@ const POCO_TRUE = /^(?:[+-]?0*[1-9][0-9]*|true|yes|on)$/i;
 
 function findSingleChild(text: string, element: Element, name: string): Element | undefined {
   const [first, second] = listChildren(element).filter((child) => child.name === name);
-  if (second) throw new MalformedNode(getLineNumber(text, second.start), `<${name}> twice in one <${element.name}>`);
+  if (second)
+    throw new MalformedNode(getLineNumber(text, second.start), `<${name}> twice in one <${element.name}>`);
   return first;
 }
 
@@ -142,6 +155,9 @@ function readPort(text: string, element: Element): number {
   const value = readElementText(text, element);
   const port = Number(value);
   if (!/^[0-9]{1,5}$/.test(value) || port < 1 || port > 65535)
-    throw new MalformedNode(getLineNumber(text, element.start), "a <port> that is not a number from 1 to 65535");
+    throw new MalformedNode(
+      getLineNumber(text, element.start),
+      "a <port> that is not a number from 1 to 65535",
+    );
   return port;
 }

@@ -27,7 +27,9 @@ export function listEnsembles(text: string): Map<string, { host: string; port: n
 export function listRoots(text: string): Map<string, string> {
   return new Map(
     [...iterateDescendants(parseXml(text))].flatMap((element) => {
-      const root = listChildren(element).some(isZooKeeperNode) && listChildren(element).find(({ name }) => name === "root");
+      const root =
+        listChildren(element).some(isZooKeeperNode) &&
+        listChildren(element).find(({ name }) => name === "root");
       return root ? [[getElementPath(element), readElementText(text, root).replace(/\/$/, "")] as const] : [];
     }),
   );

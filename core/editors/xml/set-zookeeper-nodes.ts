@@ -93,7 +93,11 @@ function renumberNode(text: string, { element }: FoundNode, serial: number): Edi
   if (digits !== undefined) {
     const nameLength = "<node".length;
     edits.push({ offset: element.start + nameLength, length: digits.length, content: String(serial) });
-    edits.push({ offset: element.contentEnd + nameLength + 1, length: digits.length, content: String(serial) });
+    edits.push({
+      offset: element.contentEnd + nameLength + 1,
+      length: digits.length,
+      content: String(serial),
+    });
   }
   return edits;
 }
@@ -102,14 +106,20 @@ const NUMBER_PATTERN = /^[0-9]{1,9}$/;
 const NUMBERED_NODE_PATTERN = /^node([0-9]{1,9})$/;
 
 function findHighestSerial(nodes: readonly FoundNode[]): number {
-  const serials = nodes.flatMap(({ index, element }) => [index, NUMBERED_NODE_PATTERN.exec(element.name)?.[1]]);
+  const serials = nodes.flatMap(({ index, element }) => [
+    index,
+    NUMBERED_NODE_PATTERN.exec(element.name)?.[1],
+  ]);
   return Math.max(
     0,
     ...serials.map((serial) => (serial !== undefined && NUMBER_PATTERN.test(serial) ? Number(serial) : 0)),
   );
 }
 
-function removeWithLeadingSpace(text: string, { start, end }: { readonly start: number; readonly end: number }): Edit {
+function removeWithLeadingSpace(
+  text: string,
+  { start, end }: { readonly start: number; readonly end: number },
+): Edit {
   const offset = findWhitespaceStart(text, start);
   return { offset, length: end - offset, content: "" };
 }
@@ -123,5 +133,8 @@ function assertValidNode({ host, port }: WantedNode): void {
       "a host name or address",
     );
   if (!Number.isInteger(port) || port < 1 || port > 65535)
-    throw notExpressibleError(`the port ${port} of ${host}`, `a number from 1 to 65535, such as ${DEFAULT_PORT}`);
+    throw notExpressibleError(
+      `the port ${port} of ${host}`,
+      `a number from 1 to 65535, such as ${DEFAULT_PORT}`,
+    );
 }

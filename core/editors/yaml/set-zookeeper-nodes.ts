@@ -22,10 +22,14 @@ interface Node {
  */
 export function setYamlNodes(text: string, element: string, wanted: readonly Node[]): Edit[] {
   if (wanted.some(({ host }) => !/^[^\s\p{C}"'\\]+$/u.test(host)))
-    throw notExpressibleError("a host with quotes, white space or control characters", "a host name or address");
+    throw notExpressibleError(
+      "a host with quotes, white space or control characters",
+      "a host name or address",
+    );
   const nodes = findYamlEnsemble(text, element);
   const last = nodes.at(-1);
-  if (wanted.length === 0 || !last) throw notExpressibleError("an empty list of nodes", "at least one server");
+  if (wanted.length === 0 || !last)
+    throw notExpressibleError("an empty list of nodes", "at least one server");
   if (wanted.length !== nodes.length && !nodes.every(({ inList }) => inList))
     throw notExpressibleError(
       `${wanted.length} servers for ${nodes.length} nodes that are not a list`,
@@ -36,7 +40,8 @@ export function setYamlNodes(text: string, element: string, wanted: readonly Nod
     return next ? rewriteNode(node, next) : [removeNode(text, nodes[index - 1], node)];
   });
   const missing = wanted.slice(nodes.length).map((next) => copyNode(text, last, next));
-  if (missing.length > 0) edits.push({ offset: findNodeEnd(text, last), length: 0, content: missing.join("") });
+  if (missing.length > 0)
+    edits.push({ offset: findNodeEnd(text, last), length: 0, content: missing.join("") });
   if (edits.length > 0) verifyEditedYaml({ before: text, after: applyEdits(text, edits) }, element, wanted);
   return edits;
 }
@@ -82,7 +87,11 @@ function findNodeEnd(text: string, { map }: FoundYamlNode): number {
   return start + text.slice(start, end).trimEnd().length;
 }
 
-function getRange({ range }: { readonly range?: readonly [number, number, number] | null }): [number, number] {
+function getRange({
+  range,
+}: {
+  readonly range?: readonly [number, number, number] | null;
+}): [number, number] {
   if (!range) throw new Error("a value that was read from no text");
   return [range[0], range[1]];
 }

@@ -11,7 +11,7 @@ import { checkServerIdentity, connect } from "node:tls";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
 import { formatEndpoint, type Endpoint } from "../contract";
 import { Deadline, formatMs } from "../deadline";
-import { dialWithDeadline } from "../dial-within";
+import { dialWithDeadline } from "../dial-with-deadline";
 
 export interface HttpOptions {
   /** @default "GET"; "POST" if there is a body */
@@ -63,11 +63,14 @@ export async function requestText(
   options: HttpOptions = {},
 ): Promise<HttpResponse<string>> {
   const deadline = new Deadline(options.timeoutMs ?? 10_000);
-  const createTimeoutError = () => createHttpError(endpoint, path, `no complete answer within ${formatMs(deadline.ms)}`);
+  const createTimeoutError = () =>
+    createHttpError(endpoint, path, `no complete answer within ${formatMs(deadline.ms)}`);
   const socket = await dialWithDeadline(endpoint, deadline, createTimeoutError);
   try {
     const { host, port, address = host.address } = endpoint;
-    const secured = options.tls ? await deadline.race(startTls(socket, endpoint, options.tls), createTimeoutError) : socket;
+    const secured = options.tls
+      ? await deadline.race(startTls(socket, endpoint, options.tls), createTimeoutError)
+      : socket;
     const exchanging = sendRequest(secured, { host: address, port, path }, options);
     return await deadline.race(exchanging, createTimeoutError);
   } catch (error) {

@@ -5,7 +5,7 @@
 import { join } from "node:path";
 import { readShellText } from "../script";
 import type { ExecContext } from "./program";
-import { Coprocess } from "./resident";
+import { Coprocess } from "./coprocess";
 
 /** Appends to one file on one host. */
 export class Appender extends Coprocess {

@@ -12,7 +12,7 @@ import { HostUnreachable } from "../../engine/errors";
 import type { Connection } from "../contract";
 import { dialSsh, type DialContext } from "./dial";
 import { SshLink } from "./link";
-import { returnToPool, takeFromPool } from "./spare";
+import { returnToPool, takeFromPool } from "./connection-pool";
 
 const UNREACHABLE_BACKOFF_MS = 30_000;
 
@@ -78,7 +78,9 @@ export class HostConnection {
     const { name } = this;
     const { host, port = 22 } = this.connection;
     const address = `${host}:${port}`;
-    const connection = unreachableAddresses.has(address) ? { ...this.connection, dialErrorLimit: 1 } : this.connection;
+    const connection = unreachableAddresses.has(address)
+      ? { ...this.connection, dialErrorLimit: 1 }
+      : this.connection;
     try {
       const dialled = await dialSsh(connection, { ...this.options, name, signal: this.closing.signal });
       this.lastFailure = undefined;

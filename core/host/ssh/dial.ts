@@ -11,7 +11,7 @@ import { HostUnreachable, Refusal } from "../../engine/errors";
 import type { Connection } from "../contract";
 import { hostKeyMismatchProblem, parseHostKey } from "./host-key";
 import { buildLoginConfig } from "./login";
-import { findAgentSocket, listAuthMethods } from "./ways-in";
+import { findAgentSocket, listAuthMethods } from "./auth-methods";
 
 export interface SshConnection {
   readonly client: Client;
@@ -71,7 +71,8 @@ async function dialOnce(connection: Connection, context: DialContext): Promise<S
 export function openTunnel(jump: Client, connection: Connection): Promise<Duplex> {
   return new Promise((resolve, reject) => {
     const seconds = connection.perDialTimeout ?? 15;
-    const rejectOnTimeout = () => reject(new ConnectFailed(`the jump host did not connect to it within ${seconds} s`));
+    const rejectOnTimeout = () =>
+      reject(new ConnectFailed(`the jump host did not connect to it within ${seconds} s`));
     const timer = setTimeout(rejectOnTimeout, seconds * 1000);
     jump.forwardOut("127.0.0.1", 0, connection.host, connection.port ?? 22, (error, channel) => {
       clearTimeout(timer);
@@ -105,12 +106,18 @@ function login(connection: Connection, context: DialContext, socket: Duplex | un
         resolve(client);
       })
       .on("error", (error: Error & { level?: string }) => {
-        if (presentedKey) fail(new Refusal([hostKeyMismatchProblem(connection, context.where, presentedKey)]));
+        if (presentedKey)
+          fail(new Refusal([hostKeyMismatchProblem(connection, context.where, presentedKey)]));
         else if (error.level === "handshake") fail(createAlgorithmError(connection, context, error));
         // ssh2 tries the next login method by itself.
         else if (error.level === "agent") agentError = error;
         else if (error.level !== "client-authentication") fail(new ConnectFailed(error.message));
-        else fail(agentError ? createAgentError(connection, context, agentError) : createLoginRefusedError(connection, context));
+        else
+          fail(
+            agentError
+              ? createAgentError(connection, context, agentError)
+              : createLoginRefusedError(connection, context),
+          );
       })
       .on("close", () => fail(new ConnectFailed("the connection was closed before the login")))
       .on("keyboard-interactive", (_name, _text, ...[, prompts, finish]) => {
@@ -149,7 +156,11 @@ function createAlgorithmError(connection: Connection, { name }: DialContext, err
   });
 }
 
-function createAgentError(connection: Connection, { name, where }: DialContext, error: Error): HostUnreachable {
+function createAgentError(
+  connection: Connection,
+  { name, where }: DialContext,
+  error: Error,
+): HostUnreachable {
   return new HostUnreachable(name, {
     code: "ssh-agent-failed",
     reason: `the SSH agent at ${findAgentSocket(connection)} failed: ${error.message}`,
@@ -157,7 +168,11 @@ function createAgentError(connection: Connection, { name, where }: DialContext, 
   });
 }
 
-function createUnreachableError(connection: Connection, { name, where }: DialContext, detail: string): HostUnreachable {
+function createUnreachableError(
+  connection: Connection,
+  { name, where }: DialContext,
+  detail: string,
+): HostUnreachable {
   return new HostUnreachable(name, {
     code: "ssh-unreachable",
     reason: `cannot connect over SSH to ${formatAddress(connection)} ${detail}`,

@@ -72,7 +72,9 @@ export function formatFingerprint(blob: Buffer): string {
  */
 export function listHostKeyAlgorithms(hostKey: string | undefined): ServerHostKeyAlgorithm[] {
   const type = hostKey === undefined ? undefined : parseHostKey(hostKey)?.type;
-  const preferred = ALGORITHMS.filter((algorithm) => algorithm === type || (type === "ssh-rsa" && algorithm.startsWith("rsa-")));
+  const preferred = ALGORITHMS.filter(
+    (algorithm) => algorithm === type || (type === "ssh-rsa" && algorithm.startsWith("rsa-")),
+  );
   return [...preferred, ...ALGORITHMS.filter((algorithm) => !preferred.includes(algorithm))];
 }
 

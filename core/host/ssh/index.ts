@@ -16,10 +16,10 @@ import { checkConnection } from "./login";
 import type { ExecContext } from "./program";
 import { readFile, readStream } from "./read";
 import { spawnHeldProcess, runProgram, runUserCommand } from "./run";
-import { SshHostLock } from "./turn";
+import { SshHostLock } from "./host-lock";
 import { writeFileAtomically } from "./write";
 import { RangeReader } from "./read-range";
-import { MAX_TIMEOUT_MS, WarmShell } from "./waiting-shell";
+import { MAX_TIMEOUT_MS, WarmShell } from "./warm-shell";
 import { quote } from "../quote";
 import { toArgv } from "../script";
 import { STDIN_SHELL_ARGV } from "../user-command";
@@ -112,9 +112,17 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     },
     readRange: async (path, range) => ranges.read(requireAbsolutePath(name, path), range),
     writeFile: async (path, content, fileOptions = {}) =>
-      writeFileAtomically(writer, [Buffer.from(content)], { ...fileOptions, path: requireAbsolutePath(name, path), stallMs }),
+      writeFileAtomically(writer, [Buffer.from(content)], {
+        ...fileOptions,
+        path: requireAbsolutePath(name, path),
+        stallMs,
+      }),
     writeStream: async (path, content, fileOptions = {}) =>
-      writeFileAtomically(writer, content, { ...fileOptions, path: requireAbsolutePath(name, path), stallMs }),
+      writeFileAtomically(writer, content, {
+        ...fileOptions,
+        path: requireAbsolutePath(name, path),
+        stallMs,
+      }),
     append: async (path, content) => {
       const appender = appenders.get(path) ?? new Appender(reader, requireAbsolutePath(name, path));
       appenders.set(path, appender);

@@ -61,7 +61,9 @@ export class SshLink {
   async start(command: string, description: string, deadline: Deadline): Promise<ProgramChannel> {
     const slot = this.acquireSlot();
     try {
-      await deadline.race(slot, () => this.createTimeoutError(`no free channel for \`${description}\``, deadline));
+      await deadline.race(slot, () =>
+        this.createTimeoutError(`no free channel for \`${description}\``, deadline),
+      );
     } catch (error) {
       void slot.then(() => this.releaseSlot());
       throw error;
@@ -79,7 +81,8 @@ export class SshLink {
           return { channel, exitCode, free };
         } catch (error) {
           this.lost.throwIfAborted();
-          if (!isSessionRefused(error) || deadline.remaining() === 0) throw this.createNotStartedError(error, description);
+          if (!isSessionRefused(error) || deadline.remaining() === 0)
+            throw this.createNotStartedError(error, description);
         }
         // We do not wait before the second attempt, because the round trip usually gives sshd enough time.
         await delay(Math.min(100, refusals * 10, deadline.remaining()));
@@ -97,7 +100,8 @@ export class SshLink {
     const opening = this.openChannel<ClientChannel>((done) =>
       client.forwardOut("127.0.0.1", 0, address, port, done),
     );
-    const createTimeoutError = () => this.createDialError("unanswered", target, `no answer within ${formatMs(deadline.ms)}`);
+    const createTimeoutError = () =>
+      this.createDialError("unanswered", target, `no answer within ${formatMs(deadline.ms)}`);
     try {
       return await deadline.race(opening, createTimeoutError);
     } catch (error) {
@@ -128,7 +132,9 @@ export class SshLink {
       }),
     );
     try {
-      const channel = await deadline.race(opening, () => this.createTimeoutError(`\`${description}\` was not started`, deadline));
+      const channel = await deadline.race(opening, () =>
+        this.createTimeoutError(`\`${description}\` was not started`, deadline),
+      );
       return { channel, exitCode: () => code };
     } catch (error) {
       opening.then(discardChannel, () => {});

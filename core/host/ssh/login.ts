@@ -9,7 +9,7 @@ import type { Problem } from "../../engine/errors";
 import type { Connection } from "../contract";
 import { resolveLocalPath } from "../local-path";
 import { checkHostKey, listHostKeyAlgorithms } from "./host-key";
-import { findAgentSocket, checkKey, readKey, listAuthMethods } from "./ways-in";
+import { findAgentSocket, checkKey, readKey, listAuthMethods } from "./auth-methods";
 
 /** All problems about a connection and its jump hosts; `where` is for example `hosts.zk1.connection`. */
 export function checkConnection(connection: Connection, where: string): Problem[] {

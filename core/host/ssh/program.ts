@@ -12,7 +12,7 @@ import { MarkedStream } from "../output";
 import type { HostConnection } from "./connection";
 import { frameCommand, type FramedCommand } from "./frame";
 import type { SshLink, ProgramChannel } from "./link";
-import { explainStartFailure, type Login } from "./never-ran";
+import { explainStartFailure, type Login } from "./start-failure";
 import { buildCommandLine } from "../quote";
 
 const FINISH_TIMEOUT_MS = 10_000;
@@ -145,7 +145,13 @@ interface RunningProgram {
   readonly description: string;
 }
 
-function waitForExit({ started, link, streams: { out, err }, login, description: said }: RunningProgram): Promise<number> {
+function waitForExit({
+  started,
+  link,
+  streams: { out, err },
+  login,
+  description: said,
+}: RunningProgram): Promise<number> {
   const { channel } = started;
   return new Promise((resolve, reject) => {
     // A server that the program started may keep the channel open. So we only wait for the program itself to end.
@@ -166,7 +172,8 @@ function waitForExit({ started, link, streams: { out, err }, login, description:
       out.finish();
       err.finish();
       if (code !== undefined && (out.begun || err.begun)) resolve(code);
-      else if (code !== undefined) reject(explainStartFailure(login, code, `${out.getNoise()}\n${err.getNoise()}`));
+      else if (code !== undefined)
+        reject(explainStartFailure(login, code, `${out.getNoise()}\n${err.getNoise()}`));
       else if (link.lost.aborted) reject(link.lost.reason);
       else
         reject(

@@ -7,7 +7,7 @@ import type { ByteRange } from "../contract";
 import { createMark } from "../output";
 import { readShellText } from "../script";
 import type { ExecContext } from "./program";
-import { Coprocess } from "./resident";
+import { Coprocess } from "./coprocess";
 
 export class RangeReader extends Coprocess {
   constructor(

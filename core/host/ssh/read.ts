@@ -22,10 +22,12 @@ const readCheckingLinksScript = defineScript<{ path: string; maxBytes: number }>
   __dirname,
   "scripts/read-checking-links.sh",
 );
-const sendFileScript = defineScript<{ path: string; offset: number; withoutPadding: boolean; lastBytes?: number }>(
-  __dirname,
-  "scripts/send-file.sh",
-);
+const sendFileScript = defineScript<{
+  path: string;
+  offset: number;
+  withoutPadding: boolean;
+  lastBytes?: number;
+}>(__dirname, "scripts/send-file.sh");
 
 /** Implements {@link Host.readFile}. */
 export async function readFile(
@@ -39,11 +41,15 @@ export async function readFile(
     ? toArgv(readCheckingLinksScript.render({ path, maxBytes: MAX_FILE_BYTES + 1 }))
     : ["head", "-c", String(MAX_FILE_BYTES + 1), "--", path];
   const argv = ["env", "LC_ALL=C", ...reader];
-  const { code, stdout, stderr, failure } = await collectOutput(host, frameCommand(argv, host.hostLock?.args), {
-    timeoutMs: stallMs,
-    accept: "any",
-    limit: MAX_FILE_BYTES + 1,
-  });
+  const { code, stdout, stderr, failure } = await collectOutput(
+    host,
+    frameCommand(argv, host.hostLock?.args),
+    {
+      timeoutMs: stallMs,
+      accept: "any",
+      limit: MAX_FILE_BYTES + 1,
+    },
+  );
   if (code === UNSAFE_LINK_EXIT_CODE) throw new Refusal([unsafeLinkProblem(host.connection.name, stderr)]);
   if (code === 1 && /: No such file or directory\s*$/.test(stderr)) return undefined;
   if (code !== 0) throw failure(code);

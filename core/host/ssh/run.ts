@@ -60,7 +60,11 @@ export async function collectOutput(
   framed: FramedCommand,
   { limit = MAX_OUTPUT_BYTES, ...options }: RunOptions & { readonly limit?: number },
 ): Promise<CollectedOutput> {
-  const { program, deadline } = await startFramedProgram(host, framed, () => new Deadline(options.timeoutMs ?? 30_000));
+  const { program, deadline } = await startFramedProgram(
+    host,
+    framed,
+    () => new Deadline(options.timeoutMs ?? 30_000),
+  );
   const chunks: Buffer[] = [];
   let size = 0;
   const overflow = new Promise<never>((_, reject) => {
@@ -113,7 +117,9 @@ export async function spawnHeldProcess(
   heartbeat.unref();
   void program.ended.catch(() => undefined).then(() => clearInterval(heartbeat));
   try {
-    const firstLine = await deadline.race(Promise.race([readFirstLine(program), earlyExit]), () => program.late(deadline));
+    const firstLine = await deadline.race(Promise.race([readFirstLine(program), earlyExit]), () =>
+      program.late(deadline),
+    );
     return { firstLine, lost: losing.signal, release };
   } catch (error) {
     program.abandon();

@@ -108,7 +108,9 @@ async function sendContent(
 
 function explainFailure(program: RemoteProgram, code: number): Error {
   const failure = program.failure(code);
-  return code === UNSAFE_LINK_EXIT_CODE ? new Refusal([unsafeLinkProblem(failure.host, program.stderr())]) : failure;
+  return code === UNSAFE_LINK_EXIT_CODE
+    ? new Refusal([unsafeLinkProblem(failure.host, program.stderr())])
+    : failure;
 }
 
 function createChecksumRefusal(where: string, { bytes, sha256 }: WrittenFile, found: string): Refusal {

@@ -12,7 +12,7 @@ import { checkFinalize } from "../plan/finalize";
 import { isStandby, type OperationRun } from "../state/history";
 import { refuseNewClients } from "../plan/rollback";
 import { refuseChangedForwarding } from "../preflight/forwarding";
-import { refuseConflictingMigration } from "../session/journals";
+import { refuseConflictingMigration } from "../session/other-migrations";
 
 /** @throws Refusal if the arguments contradict what the journals say about these hosts */
 export async function checkMigration({ runtime, args, history }: MigrationContext): Promise<void> {

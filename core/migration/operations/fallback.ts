@@ -1,11 +1,11 @@
 /** Decides whether a failed live rollback can fall back to a snapshot. */
 import { StepFailed } from "../../engine/execute";
 import { closePort } from "../../zookeeper/steps/fence/close-port";
-import { replicate } from "../../zookeeper/steps/cutover/follow-step";
-import { keepSessions } from "../../zookeeper/steps/cutover/kept-sessions";
+import { replicate } from "../../zookeeper/steps/cutover/replicate";
+import { keepSessions } from "../../zookeeper/steps/cutover/keep-sessions";
 import { restoreTimeouts } from "../../zookeeper/steps/cutover/timeout-steps";
 import { start } from "../../zookeeper/steps/service/start";
-import { isRefusal, RollbackRefused } from "./guard";
+import { isRefusal, RollbackRefused } from "./move-recovery";
 
 /**
  * Whether the rollback failed only because live replication was refused, before any client was affected. A lost host or
@@ -14,7 +14,9 @@ import { isRefusal, RollbackRefused } from "./guard";
 export function isReplicationRefusal(error: unknown): boolean {
   if (!(error instanceof RollbackRefused) || error.hadFenced) return false;
   const { cause } = error;
-  return cause instanceof StepFailed && isRefusal(cause) && REPLICATION_STEP_KINDS.includes(cause.failed.kind);
+  return (
+    cause instanceof StepFailed && isRefusal(cause) && REPLICATION_STEP_KINDS.includes(cause.failed.kind)
+  );
 }
 
 /** Includes `start`, which is refused if the server would delete container and TTL znodes while replicating. */

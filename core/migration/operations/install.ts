@@ -9,11 +9,11 @@ import { reconstructRuns } from "../../engine/journal";
 import { formatOperation } from "../../engine/operation";
 import type { PhaseSpan } from "../../engine/timeline";
 import { buildTimeline } from "../../engine/timeline";
-import { FINALIZED_MARKER_FILE } from "../../journal/folder";
+import { FINALIZED_MARKER_FILE } from "../../journal/state-directory";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { EnsembleArgs, WrittenEnsemble } from "../../zookeeper/config/args";
 import { buildInstallArguments } from "../../zookeeper/steps/definition/arguments";
-import { findLostServers } from "../../zookeeper/steps/install/gone";
+import { findLostServers } from "../../zookeeper/steps/install/lost-servers";
 import type { ObservedInstallation } from "../../zookeeper/steps/install/observe";
 import { observeServers } from "../../zookeeper/steps/install/observe";
 import { listChangedFiles, describeDrift, planEnsemble } from "../../zookeeper/steps/install/plan";
@@ -30,7 +30,7 @@ import { getEnsembleId } from "../state/args";
 import { findLostData, NO_LOST_DATA, type KnownInstallation } from "./lost-data";
 import { checkRemovedData } from "./removed-data";
 import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
-import { isStoppedByMove, isMigrationOver, listRemainingConsumers } from "../session/journals";
+import { isStoppedByMove, isMigrationOver, listRemainingConsumers } from "../session/other-migrations";
 import { findOtherOwner, formatTakenOver } from "../session/owner";
 import type { Caller } from "../session/progress";
 import { readJournal, withSession } from "../session/session";
@@ -38,7 +38,7 @@ import { withQuickDial, withRuntime } from "../session/runtime";
 import { deleteEnsembleDiscovery, saveEnsembleDiscovery } from "../session/discover";
 import { findHighestZxid } from "../../zookeeper/protocol/srvr";
 import { requireServing } from "./verification";
-import { checkSecurity } from "../../zookeeper/security/check-own";
+import { checkSecurity } from "../../zookeeper/security/check-security";
 import { collectEnsembleSecrets } from "../session/secrets";
 import { runPreviewChecks } from "../session/preview-checks";
 import type { EnsembleReview } from "../review/summary";
@@ -75,13 +75,19 @@ export async function ensureEnsemble(
  * not answer quickly are skipped, because a rollback must work without them.
  */
 export async function hasPendingEnsembleWork(args: WrittenEnsemble, caller: Caller): Promise<boolean> {
-  return withRuntime({ migration: getEnsembleId(args), hosts: [withQuickDial(args.hosts)] }, async (runtime) => {
-    const entries = await readJournal(runtime, listHostNames(args.hosts)).catch((error: unknown) => {
-      if (error instanceof MigrationError) return [];
-      throw error;
-    });
-    return isLastRunUnfinished(reconstructRuns(entries)) || findOtherOwner(entries, "ensemble", caller) !== undefined;
-  });
+  return withRuntime(
+    { migration: getEnsembleId(args), hosts: [withQuickDial(args.hosts)] },
+    async (runtime) => {
+      const entries = await readJournal(runtime, listHostNames(args.hosts)).catch((error: unknown) => {
+        if (error instanceof MigrationError) return [];
+        throw error;
+      });
+      return (
+        isLastRunUnfinished(reconstructRuns(entries)) ||
+        findOtherOwner(entries, "ensemble", caller) !== undefined
+      );
+    },
+  );
 }
 
 /** Also true after a completed removal, because Pulumi may have been killed before saving its state. */
@@ -127,7 +133,10 @@ function formatSecret(exists: boolean): string[] {
 }
 
 /** Describes how the hosts differ from the arguments. */
-export async function readEnsembleDrift(args: EnsembleArgs, known: KnownInstallation = {}): Promise<string[]> {
+export async function readEnsembleDrift(
+  args: EnsembleArgs,
+  known: KnownInstallation = {},
+): Promise<string[]> {
   return withEnsembleRuntime(args, async (runtime) => {
     const facts = await inspectHosts(runtime, args);
     const unreachable = facts.flatMap((server) =>
@@ -177,7 +186,8 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
         const ensemble = whole.only(listServerNames(whole).filter((name) => !gone.includes(name)));
         const facts = await observeEnsemble(ensemble);
         const foreign = countByClient((await observeClients(ensemble, facts)).named);
-        if (foreign.size > 0) throw new Refusal([...foreign].map(([address, n]) => ensembleHasClientsProblem(address, n)));
+        if (foreign.size > 0)
+          throw new Refusal([...foreign].map(([address, n]) => ensembleHasClientsProblem(address, n)));
         const histories = migrations.map(({ history }) => history);
         const lost = args.removeData ? await checkRemovedData(ensemble, histories) : [];
         if (lost.length > 0) throw new Refusal(lost);
@@ -256,7 +266,10 @@ async function observeInstallation(
   return { observed, problems, leftDown, lostData: lost.findings };
 }
 
-async function findReasonToStayStopped(runtime: RuntimeContext, args: EnsembleArgs): Promise<string | undefined> {
+async function findReasonToStayStopped(
+  runtime: RuntimeContext,
+  args: EnsembleArgs,
+): Promise<string | undefined> {
   const migrations = await findMigrationsOnHosts(runtime, listHostNames(args.hosts));
   const namedBy = migrations.flatMap((migration) => listRemainingConsumers(args, migration));
   if (namedBy.length > 0) return `${namedBy.join(", ")} may still use them until repointed to the source`;
@@ -279,9 +292,12 @@ async function isQuorumDisabled({ servers, quorum }: Ensemble): Promise<boolean>
   return disabledFlags.filter((disabled) => !disabled).length < quorum;
 }
 
-const ensembleHasClientsProblem = defineProblem("ensemble-has-clients", (address: string, connections: number) => ({
-  where: address,
-  found: `${formatConnections(connections)} to the ensemble`,
-  expected: "no clients, before the servers are removed",
-  fix: "Nothing was changed. Stop the client or let it use another ensemble, then run the same command again.",
-}));
+const ensembleHasClientsProblem = defineProblem(
+  "ensemble-has-clients",
+  (address: string, connections: number) => ({
+    where: address,
+    found: `${formatConnections(connections)} to the ensemble`,
+    expected: "no clients, before the servers are removed",
+    fix: "Nothing was changed. Stop the client or let it use another ensemble, then run the same command again.",
+  }),
+);

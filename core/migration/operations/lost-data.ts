@@ -7,7 +7,7 @@ import { reconstructRuns, type Run } from "../../engine/journal";
 import { listSteps } from "../../engine/step";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { awaitQuorum } from "../../zookeeper/steps/service/joined";
+import { awaitQuorum } from "../../zookeeper/steps/service/await-quorum";
 import {
   checkAheadOfLeader,
   checkEmptyMajority,
@@ -62,7 +62,8 @@ async function hasHeldData(
   const args = runtime.installed();
   const runs = await readRuns(runtime, args);
   const sinceRemoval = runs.slice(runs.findLastIndex(({ plan }) => plan.operation.kind === "remove") + 1);
-  const migrations = sinceRemoval.length > 0 ? await findMigrationsOnHosts(runtime, listHostNames(args.hosts)) : [];
+  const migrations =
+    sinceRemoval.length > 0 ? await findMigrationsOnHosts(runtime, listHostNames(args.hosts)) : [];
   if (migrations.some((migration) => hasMovedDataTo(args, migration))) return true;
   // A quorum still has the snapshots of its first start, and no client has connected since.
   const withFiles = members.filter(({ fileZxid }) => fileZxid !== undefined);
@@ -75,7 +76,8 @@ async function hasHeldData(
 function hasMovedDataTo({ hosts }: EnsembleArgs, { history }: FoundMigration): boolean {
   const move = history.active === "target" ? history.findLastMoveTo("target") : undefined;
   return (
-    move !== undefined && listSteps(move.plan).some(({ kind, host }) => kind === awaitQuorum.kind && host in hosts)
+    move !== undefined &&
+    listSteps(move.plan).some(({ kind, host }) => kind === awaitQuorum.kind && host in hosts)
   );
 }
 

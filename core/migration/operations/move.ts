@@ -34,8 +34,13 @@ import { isTargetUnused } from "../state/unused";
 import { toGoal } from "../session/goal";
 import type { MigrationArgs, RepointArgs } from "../state/args";
 import { planFinalize } from "../plan/finalize";
-import type { MoveRecoveryOptions } from "./guard";
-import { withMoveRecovery, createRollbackFailedError, createRolledBackError, undoIgnoringDestination } from "./guard";
+import type { MoveRecoveryOptions } from "./move-recovery";
+import {
+  withMoveRecovery,
+  createRollbackFailedError,
+  createRolledBackError,
+  undoIgnoringDestination,
+} from "./move-recovery";
 import { chooseMigrationRoute, observeForward, planForward } from "../plan/forward";
 import { summarizeFacts } from "../review/review";
 import { planRollback } from "../plan/rollback";
@@ -172,7 +177,9 @@ async function runAction(session: Session, args: MigrationArgs, action: Action):
     case "resume":
       // Check outside `withMoveRecovery`, which would treat the refusal as a failed step.
       await checkBeforeResume({ runtime: session.runtime, args }, action.run);
-      return withMoveRecovery(session, buildRecoveryOptions(args, action.run.plan.operation.to), () => session.resume(action.run));
+      return withMoveRecovery(session, buildRecoveryOptions(args, action.run.plan.operation.to), () =>
+        session.resume(action.run),
+      );
     case "undo":
     case "tidy":
       await undoPending(session, args, action.run);
@@ -202,7 +209,9 @@ async function runMove(session: Session, args: MigrationArgs, to: ActiveSide): P
   }
   const context = await finishLastMove(session, { runtime, args, history }, to);
   const runPlan = (planned: Plan) =>
-    withMoveRecovery(session, buildRecoveryOptions(args, to), () => session.run(attachChoices(planned, args)));
+    withMoveRecovery(session, buildRecoveryOptions(args, to), () =>
+      session.run(attachChoices(planned, args)),
+    );
   if (to === "target") {
     const planned = await planForwardMove(context);
     await saveMigrationDiscovery(runtime, args);
@@ -224,7 +233,11 @@ async function runMove(session: Session, args: MigrationArgs, to: ActiveSide): P
  * A move to that side would overwrite those writes, so the consumer's repointing, which copies them, is finished first.
  * @returns the updated context
  */
-async function finishLastMove(session: Session, context: MigrationContext, to: ActiveSide): Promise<MigrationContext> {
+async function finishLastMove(
+  session: Session,
+  context: MigrationContext,
+  to: ActiveSide,
+): Promise<MigrationContext> {
   const { args, history } = context;
   // After a whole-ensemble move, the abandoned side does not serve.
   if (movesWholeEnsemble(getRequestedRoute(args, to))) return context;

@@ -212,7 +212,11 @@ function previewUndo(read: Run, args: MigrationArgs, then: string): Preview {
  * Builds a preview without an HTML page, for a few steps that were already reviewed.
  * @param notes rows that are excluded when `up` compares its plan with the reviewed plan
  */
-function buildStepsPreview(summary: readonly Row[], steps: readonly string[], notes: readonly Row[] = []): Preview {
+function buildStepsPreview(
+  summary: readonly Row[],
+  steps: readonly string[],
+  notes: readonly Row[] = [],
+): Preview {
   return {
     plan: { ...Object.fromEntries(summary), steps },
     summary: [...summary, ...notes, ["Steps", steps.join("\n")]],
@@ -248,5 +252,9 @@ export async function readActiveSide(args: MigrationArgs): Promise<ActiveSide> {
 async function readPendingActions(runtime: RuntimeContext, args: MigrationArgs, caller: Caller) {
   const entries = await readMigrationEntries(runtime, args);
   const history = toHistory(entries, args);
-  return { history, acts: decideNextActions(history, toGoal(args)), owner: findOtherOwner(entries, "migration", caller) };
+  return {
+    history,
+    acts: decideNextActions(history, toGoal(args)),
+    owner: findOtherOwner(entries, "migration", caller),
+  };
 }

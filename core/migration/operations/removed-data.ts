@@ -2,7 +2,7 @@
 import type { Problem } from "../../engine/errors";
 import { type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
 import { readEarlierMove } from "../state/earlier-move";
-import { formatStrayWrites, findLastCopiedZxid } from "../preflight/left-behind";
+import { formatStrayWrites, findLastCopiedZxid } from "../preflight/abandoned-writes";
 import type { History } from "../state/history";
 import { readWritesSince } from "../../zookeeper/server/writes-since";
 

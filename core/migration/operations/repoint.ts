@@ -12,7 +12,12 @@ import { formatOperation } from "../../engine/operation";
 import { describeSteps } from "../../engine/plan-text";
 import { isClosingPhase, type Plan } from "../../engine/step";
 import type { PhaseSpan } from "../../engine/timeline";
-import { formatTimeline, isConsumerForwarded, buildTimeline, findWritesResumedTime } from "../../engine/timeline";
+import {
+  formatTimeline,
+  isConsumerForwarded,
+  buildTimeline,
+  findWritesResumedTime,
+} from "../../engine/timeline";
 import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { hasSameChoices } from "../plan/choices";
@@ -85,7 +90,11 @@ async function readRepointState(runtime: RuntimeContext, request: RepointRequest
   const history = await readMigrationHistory(runtime, request.migration);
   const action = decideAction(request, history);
   const isSettled = history.isSettledOn(request.to) && action.kind === "nothing";
-  return { history, act: action, drift: isSettled ? await readConsumerDrift(runtime, request, history) : NO_DRIFT };
+  return {
+    history,
+    act: action,
+    drift: isSettled ? await readConsumerDrift(runtime, request, history) : NO_DRIFT,
+  };
 }
 
 export function toRepointRequest(args: RepointArgs): RepointRequest {
@@ -117,7 +126,9 @@ export async function repointConsumer(session: Session, request: RepointRequest)
     showProgress(progress, formatTimeline(timeline));
     if (pause) {
       const { until, seconds } = pause;
-      progress.log(`${formatTimeOfDay(until)}  WRITES RESUMED: ${consumer.name}, after ${seconds.toFixed(1)} s`);
+      progress.log(
+        `${formatTimeOfDay(until)}  WRITES RESUMED: ${consumer.name}, after ${seconds.toFixed(1)} s`,
+      );
     }
     return { timeline, writePauseSeconds: pause?.seconds };
   } catch (error) {
@@ -130,7 +141,11 @@ export async function repointConsumer(session: Session, request: RepointRequest)
 }
 
 /** Repairs consumer files that were modified after the repointing, without pausing the writers. */
-async function repairDrift(session: Session, request: RepointRequest, history: History): Promise<RepointResult> {
+async function repairDrift(
+  session: Session,
+  request: RepointRequest,
+  history: History,
+): Promise<RepointResult> {
   const { runtime, progress } = session;
   const drift = await readConsumerDrift(runtime, request, history);
   const { changed, unseen } = drift;

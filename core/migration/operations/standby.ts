@@ -13,10 +13,10 @@ import type { Progress } from "../../engine/progress";
 import { showProgress } from "../../engine/progress";
 import { markPortClosed } from "../../zookeeper/server/disable";
 import type { Server } from "../../zookeeper/server/ensemble";
-import { formatProgress } from "../../zookeeper/steps/cutover/follow-step";
+import { formatProgress } from "../../zookeeper/steps/cutover/replicate";
 import { ensureClientPortClosed } from "../../zookeeper/server/port-rule";
 import type { Relay } from "../../zookeeper/relay/relay";
-import { getRunningRelay } from "../../zookeeper/steps/cutover/running";
+import { getRunningRelay } from "../../zookeeper/steps/cutover/running-relay";
 import type { MigrationArgs } from "../state/args";
 import { attachChoices } from "../plan/choices";
 import { toGoal } from "../session/goal";
@@ -24,7 +24,7 @@ import type { History } from "../state/history";
 import { readHistory } from "../state/history";
 import { chooseMoveMethod } from "../state/next";
 import { isTargetUnused } from "../state/unused";
-import { withMoveRecovery, undoIgnoringDestination } from "./guard";
+import { withMoveRecovery, undoIgnoringDestination } from "./move-recovery";
 import { buildRecoveryOptions, runIfDue } from "./move";
 import { planDeferred } from "../plan/deferred";
 import { planRollback } from "../plan/rollback";
@@ -72,7 +72,9 @@ async function prepareRollback(session: Session, args: MigrationArgs, history: H
   const operation: Move = { ...createMoveOperation("source"), standby: true };
   // Sessions need their extended timeouts for as long as the standby lasts, so only the cutover restores them.
   const stages = plan.stages.filter((stage) => !restoreTimeouts.isIn({ stages: [stage] }));
-  await withMoveRecovery(session, guarded, () => session.run(attachChoices({ ...plan, operation, stages }, args), UNTIL_FENCE));
+  await withMoveRecovery(session, guarded, () =>
+    session.run(attachChoices({ ...plan, operation, stages }, args), UNTIL_FENCE),
+  );
 }
 
 /** @throws MigrationError when another run takes over, or replication fails */
@@ -99,7 +101,11 @@ async function replicateUntilTakeover(session: Session): Promise<never> {
 }
 
 /** Restores the firewall rule and restarts the server, both of which a reboot loses. */
-async function keepReplicaRunning(server: Server, suspendsExpiry: boolean, { log: say }: Progress): Promise<void> {
+async function keepReplicaRunning(
+  server: Server,
+  suspendsExpiry: boolean,
+  { log: say }: Progress,
+): Promise<void> {
   try {
     await ensureClientPortClosed(server);
     await markPortClosed(server.endpoint);

@@ -34,7 +34,9 @@ type ServersStatus = Pick<MigrationStatus, "servers" | "forwarded" | "findings">
 /** Changes nothing, and takes no lock. */
 export function observeStatus(args: MigrationArgs): Promise<MigrationStatus> {
   return withMigrationRuntime(args, async (runtime) => {
-    const history = await (args.finalized ? readFinalizedHistory(runtime, args) : readMigrationHistory(runtime, args));
+    const history = await (args.finalized
+      ? readFinalizedHistory(runtime, args)
+      : readMigrationHistory(runtime, args));
     const context = { runtime, args, history };
     const [ofServers, ofConsumers] = await Promise.all([observeServers(context), observeConsumers(context)]);
     const findings = [...ofConsumers, ...ofServers.findings];

@@ -16,7 +16,7 @@ import {
   checkReconnected,
   checkReconnectedStep,
   describeReconnected,
-} from "../../zookeeper/steps/cutover/reconnected";
+} from "../../zookeeper/steps/cutover/check-reconnected";
 import { dataGuard, findFenceZxid } from "../../zookeeper/steps/undo/data-guard";
 import { readEarlierMove } from "../state/earlier-move";
 import { tail } from "../../zookeeper/steps/tail/tail";

@@ -20,7 +20,11 @@ const SIDES = ["source", "target"] as const;
 
 /** Adds the choices and places to the plan of a move or a repointing, for the journal. */
 export function attachChoices(plan: Plan, args: MigrationArgs): Plan {
-  return { ...plan, choices: fingerprintChoices(args, plan.operation), places: collectPlaces(args, plan.operation) };
+  return {
+    ...plan,
+    choices: fingerprintChoices(args, plan.operation),
+    places: collectPlaces(args, plan.operation),
+  };
 }
 
 export function hasSameChoices({ choices, operation }: Plan, args: MigrationArgs): boolean {
@@ -61,7 +65,9 @@ export function collectPlaces(args: MigrationArgs, operation: Operation): Record
   });
   const ofConsumer = args.consumers
     .filter(({ name }) => operation.kind === "repoint" && name === operation.consumer)
-    .flatMap((consumer) => toPrefixedEntries(`consumers.${consumer.name}`, getConsumerDeclaration(consumer).places));
+    .flatMap((consumer) =>
+      toPrefixedEntries(`consumers.${consumer.name}`, getConsumerDeclaration(consumer).places),
+    );
   return Object.fromEntries([...ofEnsembles, ...ofConsumer]);
 }
 

@@ -4,8 +4,8 @@ import { getConsumerDriver } from "../../consumers/drivers";
 import { commandSteps } from "../../consumers/steps/command";
 import type { Route } from "../../engine/route";
 import { buildStages, listSteps, type Stage, type Step } from "../../engine/step";
-import { checkFencedStep } from "../../zookeeper/steps/fence/stayed-fenced";
-import { awaitWritersDisconnectedStep } from "../../zookeeper/steps/fence/writers-gone";
+import { checkFencedStep } from "../../zookeeper/steps/fence/check-fenced";
+import { awaitWritersDisconnectedStep } from "../../zookeeper/steps/fence/await-writers-disconnected";
 import type { MigrationArgs } from "../state/args";
 import { listExcludedPaths, buildConsumerMove } from "../state/consumers";
 import type { DataMove } from "./strategy";
@@ -39,7 +39,8 @@ export function addConsumerFence(
 /** The writers pause before the driver stops anything. */
 function planConsumerFence(move: ConsumerMove): Stage[] {
   const { name, writers: { addresses = [] } = {} } = move.consumer;
-  const gone = addresses.length > 0 ? [awaitWritersDisconnectedStep({ name, writers: { addresses } }, move.from)] : [];
+  const gone =
+    addresses.length > 0 ? [awaitWritersDisconnectedStep({ name, writers: { addresses } }, move.from)] : [];
   const pauses = commandSteps(move, "pause").map((step) => [step]);
   return [...buildStages("fence", ...pauses, gone), ...getConsumerDriver(move.consumer).planFence(move)];
 }

@@ -56,7 +56,10 @@ export function listDeferred({ runtime, history }: Sources): (readonly Step[])[]
 }
 
 /** An undone move may have left a server of the active side fenced, or its clients held. */
-function listDeferredUndo(ensemble: Ensemble, { runs, active, findLastMoveTo: lastMoveTo }: History): Step[][] {
+function listDeferredUndo(
+  ensemble: Ensemble,
+  { runs, active, findLastMoveTo: lastMoveTo }: History,
+): Step[][] {
   const move = lastMoveTo(active);
   const laterRuns = runs.slice(move ? runs.indexOf(move) + 1 : 0);
   const replace = (kind: string, createStep: (name: string) => Step) => {

@@ -5,9 +5,9 @@
 import { ifReachable, type Problem } from "../../engine/errors";
 import { describeSteps } from "../../engine/plan-text";
 import { BEST_EFFORT, type Plan, type Stage } from "../../engine/step";
-import { awaitQuorumStep } from "../../zookeeper/steps/service/joined";
-import { toEnsemble } from "../../zookeeper/server/ensemble-of";
-import { formatStrayWrites, readWritesSinceAbandoned } from "../preflight/left-behind";
+import { awaitQuorumStep } from "../../zookeeper/steps/service/await-quorum";
+import { toEnsemble } from "../../zookeeper/server/build-ensemble";
+import { formatStrayWrites, readWritesSinceAbandoned } from "../preflight/abandoned-writes";
 import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
 import type { MigrationArgs } from "../state/args";
@@ -20,7 +20,9 @@ import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
 import { checkNoForwardedClients, listForwardedClients } from "../preflight/forwarding";
 
 /** Returns the summary and the steps that a preview of finalizing shows. */
-export async function reviewFinalize(context: MigrationContext): Promise<{ summary: Row[]; steps: string[] }> {
+export async function reviewFinalize(
+  context: MigrationContext,
+): Promise<{ summary: Row[]; steps: string[] }> {
   const earlier = ((await listForwardedClients(context)) ?? []).flatMap(({ address }) => address ?? []);
   const warning = `${[...new Set(earlier)].sort().join(", ")} came through the old addresses in the last week, and will be refused there`;
   return {
@@ -49,7 +51,10 @@ async function describeDeletions({ runtime, args }: MigrationContext): Promise<R
 }
 
 export async function checkFinalize(context: MigrationContext): Promise<Problem[]> {
-  return [...checkNoForwardedClients((await listForwardedClients(context)) ?? []), ...(await checkCleanUp(context))];
+  return [
+    ...checkNoForwardedClients((await listForwardedClients(context)) ?? []),
+    ...(await checkCleanUp(context)),
+  ];
 }
 
 /**
@@ -79,7 +84,8 @@ async function checkCleanUp(context: MigrationContext): Promise<Problem[]> {
 
 /** @param history absent for an offline plan */
 export function planFinalize(args: MigrationArgs, history?: History): Plan {
-  const isStopped = !getRequestedRoute(args, "target").fromKeepsServing && (!history || hasStoppedSource(history));
+  const isStopped =
+    !getRequestedRoute(args, "target").fromKeepsServing && (!history || hasStoppedSource(history));
   const target = toEnsemble("target", args.target);
   const source = toEnsemble("source", args.source);
   const first = target.servers[0];

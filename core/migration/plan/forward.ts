@@ -10,8 +10,18 @@ import { findCrossReferences } from "../preflight/cross-references";
 import { checkServiceCommands } from "../preflight/check-service";
 import { compareSettings } from "../preflight/compare-settings";
 import { observeSettings } from "../../zookeeper/observation/observe-settings";
-import { checkForeignClients, checkSecureSetting, checkWriterAddresses, classifyClients } from "../preflight/clients";
-import { checkConsumer, listConsumerEndpoints, buildConsumerMove, observeConsumers } from "../state/consumers";
+import {
+  checkForeignClients,
+  checkSecureSetting,
+  checkWriterAddresses,
+  classifyClients,
+} from "../preflight/clients";
+import {
+  checkConsumer,
+  listConsumerEndpoints,
+  buildConsumerMove,
+  observeConsumers,
+} from "../state/consumers";
 import { checkBeforeMove } from "../preflight/check-ensembles";
 import { findStoppedTarget } from "../preflight/target-data";
 import { checkCommands } from "../preflight/check-commands";
@@ -35,7 +45,10 @@ import { checkClientPorts, compareSecurity } from "../preflight/compare-security
 const RECONNECT_TIMEOUT_MS = 60_000;
 
 /** Observes the hosts before a migration. The target need not be installed yet. */
-export async function observeForward(context: MigrationContext, { isPreview = false } = {}): Promise<ForwardFacts> {
+export async function observeForward(
+  context: MigrationContext,
+  { isPreview = false } = {},
+): Promise<ForwardFacts> {
   const { runtime, args } = context;
   const fenced = findFencedConsumers(context);
   const consumers = await observeConsumersWhenHealthy(context, fenced);
@@ -81,7 +94,10 @@ export async function observeForward(context: MigrationContext, { isPreview = fa
 }
 
 /** Observes every consumer. If a move was just undone, waits for the consumers to reconnect to the restarted source. */
-async function observeConsumersWhenHealthy(context: MigrationContext, fenced: ReadonlySet<string>): Promise<ConsumerState[]> {
+async function observeConsumersWhenHealthy(
+  context: MigrationContext,
+  fenced: ReadonlySet<string>,
+): Promise<ConsumerState[]> {
   const { args, history } = context;
   const listProblems = (state: ConsumerState, healthMatters: boolean) =>
     checkConsumer(buildConsumerMove(args, state, getRequestedRoute(args, "target")), healthMatters);
@@ -133,7 +149,10 @@ export function planForward(args: MigrationArgs, facts: ForwardFacts, route: Rou
   const problems = checkForward(args, facts, route);
   if (problems.length > 0) throw new Refusal(problems);
   const sides = { route, from: source, to: target };
-  const plan = STRATEGIES[route.strategy].plan(addConsumerFence({ args, ...sides }, consumers, fenced), facts);
+  const plan = STRATEGIES[route.strategy].plan(
+    addConsumerFence({ args, ...sides }, consumers, fenced),
+    facts,
+  );
   const working = consumers.filter((state) => !fenced.has(state.consumer.name));
   return { ...plan, stages: [...planPreflightChecks(args, working, route), ...plan.stages] };
 }

@@ -20,7 +20,7 @@ import {
   formatEndingSessions,
   canKeepDeadSessions,
   formatDeadSessionsWarning,
-} from "../../zookeeper/steps/cutover/kept-sessions";
+} from "../../zookeeper/steps/cutover/keep-sessions";
 import { checkFirewalls } from "../../zookeeper/server/port-rule";
 import { isManaged, type MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
@@ -33,7 +33,7 @@ import { getConsumerDriver } from "../../consumers/drivers";
 import { hasExpiringZnodes, type TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
 import type { ConsumerState } from "../../consumers/driver";
 import { collectRebootWarnings } from "../../zookeeper/steps/forwarding/try-forwarding";
-import { checkAddressAcls } from "../../zookeeper/steps/seed/unfit";
+import { checkAddressAcls } from "../../zookeeper/steps/seed/server-limits";
 
 export const live: Strategy = {
   ...snapshot,
@@ -50,8 +50,12 @@ export const live: Strategy = {
       args.acceptForeignClients && !route.forwards ? await formatEndingSessions(facts.source) : [];
     const keepsSession = ({ consumer }: ConsumerState) =>
       route.forwards && getConsumerDriver(consumer).keepsSession?.(consumer);
-    const restarted = facts.consumers.filter((state) => !keepsSession(state)).map(({ consumer }) => consumer.name);
-    const ofConsumers = !facts.consumers.every(keepsSession) ? ["sessions and ephemerals of the consumers"] : [];
+    const restarted = facts.consumers
+      .filter((state) => !keepsSession(state))
+      .map(({ consumer }) => consumer.name);
+    const ofConsumers = !facts.consumers.every(keepsSession)
+      ? ["sessions and ephemerals of the consumers"]
+      : [];
     return {
       ...review,
       cannotMove: [...ofConsumers, ...review.cannotMove, ...ending],
@@ -89,7 +93,9 @@ function collectWarnings(
   return [
     ...(isExpiring ? [ROLLING_RESTART_WARNING] : []),
     ...(why ? [`a rollback is by snapshot, with a longer pause, and ends all sessions: ${why}`] : []),
-    ...(rollbackKeepsSessions && canKeepDeadSessions(source) ? [formatDeadSessionsWarning("a rollback")] : []),
+    ...(rollbackKeepsSessions && canKeepDeadSessions(source)
+      ? [formatDeadSessionsWarning("a rollback")]
+      : []),
   ];
 }
 

@@ -16,20 +16,20 @@
  */
 import { BEST_EFFORT, type Plan, type Stage } from "../../engine/step";
 import { cutoverStep } from "../../zookeeper/steps/cutover/cutover";
-import { replicateStep, checkReplicationStep } from "../../zookeeper/steps/cutover/follow-step";
-import { keepSessionsStep } from "../../zookeeper/steps/cutover/kept-sessions";
+import { replicateStep, checkReplicationStep } from "../../zookeeper/steps/cutover/replicate";
+import { keepSessionsStep } from "../../zookeeper/steps/cutover/keep-sessions";
 import { openPortStep, releaseClientsStep } from "../../zookeeper/steps/cutover/open-port";
-import { resetConnectionsStep } from "../../zookeeper/steps/cutover/tell-clients";
+import { resetConnectionsStep } from "../../zookeeper/steps/cutover/reset-connections";
 import { detachSessionsStep, restoreTimeoutsStep } from "../../zookeeper/steps/cutover/timeout-steps";
 import type { MoveArgs, MoveFacts } from "../../zookeeper/steps/definition/move";
 import { closePortStep, holdClientsStep } from "../../zookeeper/steps/fence/close-port";
-import { checkLeaderStep } from "../../zookeeper/steps/fence/still-leads";
+import { checkLeaderStep } from "../../zookeeper/steps/fence/check-leader";
 import { forwardStep, keepForwardingStep } from "../../zookeeper/steps/forwarding/steps";
 import { cleanStagingStep } from "../../zookeeper/steps/seed/clean-staging";
 import { startStep } from "../../zookeeper/steps/service/start";
 import { dataGuardStep } from "../../zookeeper/steps/undo/data-guard";
 import { undoGuardStep } from "../../zookeeper/steps/undo/undo-guard";
-import { computeExpectedTreeStep } from "../../zookeeper/steps/verify/expected-tree";
+import { computeExpectedTreeStep } from "../../zookeeper/steps/verify/compute-expected-tree";
 import { verifyTreeStep } from "../../zookeeper/steps/verify/verify-tree";
 import {
   buildPlan,

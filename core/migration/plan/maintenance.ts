@@ -23,7 +23,10 @@ export async function planMaintenance(context: MigrationContext): Promise<Plan |
   const { args, history } = context;
   const { active, isSettledOn, awaitsRepointing } = history;
   if (!isSettledOn(active) || args.consumers.some(({ name }) => awaitsRepointing(name))) return undefined;
-  const [forwarding, restart] = await Promise.all([planForwardingRepair(context), planExpiryRestarts(context)]);
+  const [forwarding, restart] = await Promise.all([
+    planForwardingRepair(context),
+    planExpiryRestarts(context),
+  ]);
   const stages = [
     ...buildStages("clean up", ...forwarding).map((stage) => ({ ...stage, quorum: BEST_EFFORT })),
     ...buildStages("clean up", restart),
@@ -63,7 +66,8 @@ async function planExpiryRestarts({ runtime, history }: MigrationContext): Promi
   const earlier = runs.slice(runs.indexOf(move)).findLast(({ plan }) => resumeExpiry.isIn(plan));
   const ensemble = runtime.ensemble(active);
   // An interrupted restart may have left a server stopped, and a stopped server no longer shows its flag.
-  const interrupted = earlier && !earlier.outcome ? (resumeExpiry.findParams(earlier.plan)?.servers ?? []) : [];
+  const interrupted =
+    earlier && !earlier.outcome ? (resumeExpiry.findParams(earlier.plan)?.servers ?? []) : [];
   const [reachable, suspended] = await Promise.all([
     findReachable(ensemble.only(interrupted).servers.map(({ host }) => host)),
     listServersWithExpiry(ensemble, "suspended"),

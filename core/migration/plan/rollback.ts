@@ -44,7 +44,11 @@ export async function planRollback(
   ];
   if (problems.length > 0) throw new Refusal(problems);
   const move = { args, route, from, to: rollback.source };
-  return { plan: rollback.plan(addConsumerFence(move, consumers, findFencedConsumers(context))), route, consumers };
+  return {
+    plan: rollback.plan(addConsumerFence(move, consumers, findFencedConsumers(context))),
+    route,
+    consumers,
+  };
 }
 
 /**

@@ -9,7 +9,7 @@ import { stopForwardingStep, tryForwardingStep } from "../../zookeeper/steps/for
 import { compactStep } from "../../zookeeper/steps/seed/compact";
 import { distributeStep } from "../../zookeeper/steps/seed/distribute";
 import { stageStep } from "../../zookeeper/steps/seed/stage";
-import { awaitQuorumStep } from "../../zookeeper/steps/service/joined";
+import { awaitQuorumStep } from "../../zookeeper/steps/service/await-quorum";
 import { sessionIdsOnUndoSteps, sessionIdsSteps } from "../../zookeeper/steps/service/session-ids";
 import { fenceStep, stopStep } from "../../zookeeper/steps/service/stop";
 import { tail } from "../../zookeeper/steps/tail/tail";

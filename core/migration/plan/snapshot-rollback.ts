@@ -20,7 +20,7 @@ import { tail } from "../../zookeeper/steps/tail/tail";
 import type { MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
 import { checkQuorum } from "../preflight/check-move";
-import { checkOverwrittenWrites, findLastCopiedZxid } from "../preflight/left-behind";
+import { checkOverwrittenWrites, findLastCopiedZxid } from "../preflight/abandoned-writes";
 import { checkDisconnectedClients, checkForeignClients, classifyClients } from "../preflight/clients";
 import { checkStrayServers } from "../preflight/stray-servers";
 import { applyObservedTraits, applyRecordedTraits } from "../state/sides";
@@ -28,7 +28,10 @@ import type { Ensembles } from "../preflight/facts";
 import type { DataMove, Rollback } from "./strategy";
 import { findReplicationBlocker } from "../preflight/check-live";
 
-export async function observeSnapshotRollback(context: MigrationContext, ensembles: Ensembles): Promise<Rollback> {
+export async function observeSnapshotRollback(
+  context: MigrationContext,
+  ensembles: Ensembles,
+): Promise<Rollback> {
   const { runtime, args, history } = context;
   const target = runtime.ensemble("target");
   const forward = history.findLastMoveTo("target");
@@ -91,7 +94,8 @@ export function toMoveArgs(move: DataMove): MoveArgs {
     to,
     consumerFence: [...consumerFence.check, ...consumerFence.stop],
     acceptDataLoss: args.acceptDataLoss,
-    consumerAddresses: args.acceptForeignClients || args.forwardClientPort ? (clients?.addresses ?? []) : undefined,
+    consumerAddresses:
+      args.acceptForeignClients || args.forwardClientPort ? (clients?.addresses ?? []) : undefined,
     writerAddresses: args.consumers.flatMap(({ writers }: ConsumerArgs) => writers?.addresses ?? []),
   };
 }
@@ -136,12 +140,14 @@ async function checkSourceClients(
   if (args.acceptForeignClients && args.acceptDataLoss) return [];
   if (!facts.servers.some(({ seen }) => seen?.answer.kind === "serving")) return [];
   const { foreign, unnamed } = await classifyClients(context, source.withHosts(context.runtime), facts);
-  return checkDisconnectedClients({ foreign, unnamed }, { side: "source", isRollback: true }).map((problem) => ({
-    ...problem,
-    fix:
-      "Find out whose it is, and end it for the time of the rollback. To cut it off, and to give up whatever it has " +
-      "written since the move, set both acceptForeignClients: true and acceptDataLoss: true, and run pulumi up.",
-  }));
+  return checkDisconnectedClients({ foreign, unnamed }, { side: "source", isRollback: true }).map(
+    (problem) => ({
+      ...problem,
+      fix:
+        "Find out whose it is, and end it for the time of the rollback. To cut it off, and to give up whatever it has " +
+        "written since the move, set both acceptForeignClients: true and acceptDataLoss: true, and run pulumi up.",
+    }),
+  );
 }
 
 function listReachable(facts: EnsembleFacts) {

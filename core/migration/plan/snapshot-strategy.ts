@@ -7,7 +7,7 @@ import type { Plan } from "../../engine/step";
 import { listServerNames, type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
 import { BrokenFileError } from "../../zookeeper/protocol/files/broken-file";
 import { parseFileName } from "../../zookeeper/protocol/files/file-name";
-import { describeSnapshot } from "../../zookeeper/protocol/files/refit-snapshot";
+import { describeSnapshot } from "../../zookeeper/protocol/files/rewrite-snapshot";
 import type { TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
 import { decompressSnapshot } from "../../zookeeper/protocol/files/unpack";
 import { type ObservedServer, countZnodes } from "../../zookeeper/observation/observe";
@@ -19,7 +19,11 @@ import {
   type Donor,
 } from "../../zookeeper/observation/donor";
 import { planMove } from "./whole-ensemble";
-import { checkTreeLoadable, listUnsupportedKinds, getServerLimits } from "../../zookeeper/steps/seed/unfit";
+import {
+  checkTreeLoadable,
+  listUnsupportedKinds,
+  getServerLimits,
+} from "../../zookeeper/steps/seed/server-limits";
 import type { MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
 import { formatBytes, formatCount, roundUpToBound } from "./bounds";

@@ -10,17 +10,17 @@ import { formatServers } from "../../zookeeper/server/ensemble";
 import { orderMembers, type MemberData } from "../../zookeeper/server/member-data";
 import { findPrematureVoters, JOIN_TIMEOUT_MS } from "../../zookeeper/server/start-order";
 import type { MoveArgs, MoveFacts, ReachableHosts } from "../../zookeeper/steps/definition/move";
-import { awaitNoWritesStep } from "../../zookeeper/steps/fence/no-writes";
-import { checkLeaderStep } from "../../zookeeper/steps/fence/still-leads";
+import { awaitNoWritesStep } from "../../zookeeper/steps/fence/await-no-writes";
+import { checkLeaderStep } from "../../zookeeper/steps/fence/check-leader";
 import { cleanStagingStep } from "../../zookeeper/steps/seed/clean-staging";
-import { planJoins } from "../../zookeeper/steps/service/joined";
+import { planJoins } from "../../zookeeper/steps/service/await-quorum";
 import { startStep } from "../../zookeeper/steps/service/start";
 import { fenceStep, stopStep } from "../../zookeeper/steps/service/stop";
-import { checkNoWritesSinceStep } from "../../zookeeper/steps/tail/no-writes-since";
+import { checkNoWritesSinceStep } from "../../zookeeper/steps/tail/check-no-writes-since";
 import { tailStep } from "../../zookeeper/steps/tail/tail";
 import { dataGuardStep } from "../../zookeeper/steps/undo/data-guard";
 import { undoGuardStep } from "../../zookeeper/steps/undo/undo-guard";
-import { computeExpectedTreeStep } from "../../zookeeper/steps/verify/expected-tree";
+import { computeExpectedTreeStep } from "../../zookeeper/steps/verify/compute-expected-tree";
 import { verifyTreeStep } from "../../zookeeper/steps/verify/verify-tree";
 import {
   buildPlan,

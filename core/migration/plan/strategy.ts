@@ -23,7 +23,11 @@ export interface Strategy {
    * Summarises the source's data, which is the only slow part of a preview.
    * @throws Refusal if the target could not load the data
    */
-  review(context: Pick<MigrationContext, "runtime" | "args">, facts: ForwardFacts, route: Route): Promise<DataReview>;
+  review(
+    context: Pick<MigrationContext, "runtime" | "args">,
+    facts: ForwardFacts,
+    route: Route,
+  ): Promise<DataReview>;
 }
 
 export interface DataMove extends EnsemblePair {

@@ -11,7 +11,7 @@
 import type { Move } from "../../engine/operation";
 import type { Plan, Stage, Step } from "../../engine/step";
 import { listServerNames, formatServers, type Server, type Ensemble } from "../../zookeeper/server/ensemble";
-import { awaitQuorumStep } from "../../zookeeper/steps/service/joined";
+import { awaitQuorumStep } from "../../zookeeper/steps/service/await-quorum";
 import { copyBulkStep } from "../../zookeeper/steps/tree/copy-bulk";
 import { verifyCopyStep } from "../../zookeeper/steps/tree/verify-copy";
 import { backUpDataStep } from "../../zookeeper/steps/tree/back-up-data";

@@ -14,7 +14,11 @@ import { buildConsumerMove } from "../state/consumers";
 import { tryLoginSteps } from "../../zookeeper/steps/install/try-login";
 
 /** Runs the user's commands one at a time, in the declared order. */
-function planVerifyCommands(args: MigrationArgs, consumer: ConsumerArgs, list: "preflight" | "verify"): Stage[] {
+function planVerifyCommands(
+  args: MigrationArgs,
+  consumer: ConsumerArgs,
+  list: "preflight" | "verify",
+): Stage[] {
   const steps = commandSteps({ consumer, verify: toStepArguments(args).verifyCommands(consumer.name) }, list);
   return buildStages(list === "verify" ? "repoint" : "prepare", ...steps.map((step) => [step]));
 }

@@ -7,12 +7,12 @@ import { observeServer } from "../../zookeeper/observation/client-access";
 import type { ServerStatus } from "../../zookeeper/server/ensemble";
 import { isPortClosed } from "../../zookeeper/server/port-rule";
 import { probeAllAddresses } from "../../zookeeper/server/stopped";
-import { formatStopInstructions, formatSupervisors } from "../../zookeeper/steps/fence/stayed-fenced";
+import { formatStopInstructions, formatSupervisors } from "../../zookeeper/steps/fence/check-fenced";
 import { findHighestZxid, hasLeader } from "../../zookeeper/protocol/srvr";
 import type { MigrationContext } from "../state/context";
 import { isUndoneExceptOnDestination } from "../state/history";
 import { getRequestedRoute } from "../state/route";
-import { formatStrayWrites, findLastCopiedZxid, readWritesSinceAbandoned } from "./left-behind";
+import { formatStrayWrites, findLastCopiedZxid, readWritesSinceAbandoned } from "./abandoned-writes";
 
 /** @returns the side that must not accept clients, or undefined if both may, as they do when only a subtree is moved */
 export function findAbandonedSide({ args, history }: MigrationContext): ActiveSide | undefined {
@@ -74,7 +74,8 @@ export async function checkAbandonedSide(
 /** A host that only the operator cannot reach may still serve clients, so it is probed from the other hosts. */
 async function acceptsClients({ runtime }: MigrationContext, status: ServerStatus): Promise<boolean> {
   const { endpoint } = status.server;
-  if (!status.answer) return (await probeAllAddresses(runtime, endpoint)).some(({ zxid }) => zxid !== undefined);
+  if (!status.answer)
+    return (await probeAllAddresses(runtime, endpoint)).some(({ zxid }) => zxid !== undefined);
   return hasLeader(status) && (await ifReachable(isPortClosed(endpoint))) !== true;
 }
 

@@ -2,7 +2,7 @@
  * Finds user commands that cannot run on their hosts. Most commands run while writes are paused, so they are checked
  * before anything is changed, with the login that will run them.
  */
-import { toEnsemble } from "../../zookeeper/server/ensemble-of";
+import { toEnsemble } from "../../zookeeper/server/build-ensemble";
 import { CommandFailed, MigrationError, UnknownHost, type Problem } from "../../engine/errors";
 import type { UserCommand } from "../../host/contract";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -13,7 +13,7 @@ import type { ExistingArgs } from "../../zookeeper/config/args";
 import { getConsumerDeclaration } from "../../consumers/drivers";
 import type { MigrationArgs } from "../state/args";
 import { isManaged } from "../state/args";
-import { areLiteralArgs, parseShellCommands, type CommandWords } from "./programs-in";
+import { areLiteralArgs, parseShellCommands, type CommandWords } from "./parse-shell-commands";
 
 const CHECK_TIMEOUT_SECONDS = 60;
 
@@ -104,7 +104,10 @@ function listSourceCommands(source: ExistingArgs) {
   return { start: listForEachServer("start"), stop: listForEachServer("stop") };
 }
 
-function toDeclaredCommands(place: string, commands: Readonly<Record<string, readonly UserCommand[]>>): DeclaredCommand[] {
+function toDeclaredCommands(
+  place: string,
+  commands: Readonly<Record<string, readonly UserCommand[]>>,
+): DeclaredCommand[] {
   return Object.entries(commands).flatMap(([name, list]) =>
     list.map(({ run, on }) => ({ where: `${place}.${name}`, run, on })),
   );
@@ -165,7 +168,11 @@ function listChecks(words: CommandWords): string[] {
 
 function listUnitChecks([program, ...args]: CommandWords): string[] {
   const [verb = "", ...units] = args.filter((arg) => !arg.startsWith("-"));
-  if (program !== "systemctl" || !["start", "stop", "restart", "reload"].includes(verb) || !areLiteralArgs(units))
+  if (
+    program !== "systemctl" ||
+    !["start", "stop", "restart", "reload"].includes(verb) ||
+    !areLiteralArgs(units)
+  )
     return [];
   return units.flatMap((unit) => ["unit", unit]);
 }

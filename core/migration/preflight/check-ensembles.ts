@@ -39,7 +39,10 @@ export async function checkBeforeMove(
 /**
  * A whole-ensemble rollback must work on damaged ensembles, so it is refused only if it would leave a server running.
  */
-export async function checkBeforeRollback(context: MigrationContext, ensembles: Ensembles): Promise<Problem[]> {
+export async function checkBeforeRollback(
+  context: MigrationContext,
+  ensembles: Ensembles,
+): Promise<Problem[]> {
   const sides = ["source", "target"] as const;
   return (await Promise.all(sides.map((side) => checkStoppable(context, ensembles, side)))).flat();
 }

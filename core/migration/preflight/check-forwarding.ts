@@ -25,16 +25,21 @@ export function checkConnectionLimit(clients: readonly Client[], limit: number):
 
 export function checkIpv4(clients: readonly Client[]): Problem[] {
   const others = clients.filter(({ own }) => !isIPv4(own.address)).map(formatClient);
-  return [...new Set(others)].map((client) => cannotForwardProblem(client, "a client that connects over IPv6"));
+  return [...new Set(others)].map((client) =>
+    cannotForwardProblem(client, "a client that connects over IPv6"),
+  );
 }
 
-export const cannotForwardProblem = defineProblem("forwarding-unsupported", (where: string, found: string) => ({
-  where,
-  found,
-  expected:
-    "for forwardClientPort, clients over IPv4, and old servers in their hosts' own network, apart from the new ones",
-  fix: "Change that, or repoint every client as a consumer.",
-}));
+export const cannotForwardProblem = defineProblem(
+  "forwarding-unsupported",
+  (where: string, found: string) => ({
+    where,
+    found,
+    expected:
+      "for forwardClientPort, clients over IPv4, and old servers in their hosts' own network, apart from the new ones",
+    fix: "Change that, or repoint every client as a consumer.",
+  }),
+);
 
 /** A plain or TLS port is forwarded only if both ensembles offer that kind of port to other hosts. */
 export function checkPortsForwarded(move: EnsemblePair, clients: readonly Client[]): Problem[] {

@@ -60,7 +60,9 @@ export function checkContainers(source: EnsembleFacts, clients: readonly Client[
           ? `a client in the network of the server's container: ${formatClient(direct)}`
           : "a container without the host's /run/pulumi-zookeeper",
         expected: "for strategy live, a container that can be kept closed to clients while it replicates",
-        fix: direct ? USE_SNAPSHOT_ADVICE : `${USE_SNAPSHOT_ADVICE} Or mount that directory into it, at the same path.`,
+        fix: direct
+          ? USE_SNAPSHOT_ADVICE
+          : `${USE_SNAPSHOT_ADVICE} Or mount that directory into it, at the same path.`,
       },
     ];
   });

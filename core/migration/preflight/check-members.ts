@@ -81,7 +81,10 @@ async function readViews(owner: DeclaredHost): Promise<MembershipView[]> {
   const conf = answer?.kind === "answered" ? answer.text : undefined;
   const inMemory = parseMembers(readProperties((conf?.match(/^server\.\d+=[^\\\n]*/gm) ?? []).join("\n")));
   const views = [
-    { where: `${server.name}:${getKnownValue(seen?.config)?.path}`, members: parseMembers(getConfigEntries(seen)) },
+    {
+      where: `${server.name}:${getKnownValue(seen?.config)?.path}`,
+      members: parseMembers(getConfigEntries(seen)),
+    },
     ...(inMemory.length > 0 ? [{ where: `${server.name}, in its answer to conf`, members: inMemory }] : []),
   ];
   const known = await resolveNames(
@@ -107,7 +110,10 @@ function refersToHost(member: Member, host: DeclaredHost, views: readonly Member
   // Behind NAT, a host does not know the address at which its peers reach it. Accept the line if the host serves and
   // all peers agree.
   const others = views.filter((view) => view.owner !== host).flatMap(({ members }) => members);
-  return host.seen?.answer.kind === "serving" && others.every(({ id, hosts }) => id !== myid || hasMemberAddress(hosts));
+  return (
+    host.seen?.answer.kind === "serving" &&
+    others.every(({ id, hosts }) => id !== myid || hasMemberAddress(hosts))
+  );
 }
 
 function checkUndeclared(
@@ -146,7 +152,11 @@ const undeclaredMemberProblem = defineProblem(
 );
 
 /** A voter must appear in every server's configuration. An observer only needs to appear in its own. */
-function checkUnlisted(views: readonly MembershipView[], hosts: readonly DeclaredHost[], { side }: Declaration): Problem[] {
+function checkUnlisted(
+  views: readonly MembershipView[],
+  hosts: readonly DeclaredHost[],
+  { side }: Declaration,
+): Problem[] {
   const findViewMissingHost = (host: DeclaredHost) =>
     views.find(
       (view) =>
@@ -192,7 +202,9 @@ async function checkLeader(leader: DeclaredHost, hosts: readonly DeclaredHost[])
       !peers.some((peer) => candidate.addresses.has(peer)),
   );
   if (strangers.length > unaccounted.length)
-    return toProblems(`a leader that is followed from ${strangers.join(", ")}, which is not in ${side}.hosts`);
+    return toProblems(
+      `a leader that is followed from ${strangers.join(", ")}, which is not in ${side}.hosts`,
+    );
   // `followers` also counts our relay and dead connections, so it is used only if the connections cannot be listed.
   const count = Math.max(mntr?.quorumSize ?? 0, connections.length === 0 ? (mntr?.followers ?? 0) + 1 : 0);
   return count > hosts.length

@@ -30,7 +30,10 @@ export function checkTargetVersion(
  * then fails to start. Servers before 3.4.6 have issued such ids since 2022 (ZOOKEEPER-1622), as does any server whose
  * id is 255.
  */
-export function checkSessionIds({ target }: Pick<MigrationArgs, "target">, ensemble: EnsembleFacts): Problem[] {
+export function checkSessionIds(
+  { target }: Pick<MigrationArgs, "target">,
+  ensemble: EnsembleFacts,
+): Problem[] {
   const { version } = ensemble;
   const isOld = version !== undefined && lt(version, "3.4.6");
   const is255 = ensemble.servers.some(({ seen }) => getConfigEntries(seen).has("server.255"));

@@ -8,7 +8,7 @@ import { RESERVED_ADDRESS } from "../../zookeeper/protocol/srvr";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { findContainerAddress } from "../../zookeeper/discovery/process";
 import { usesTls } from "../../zookeeper/config/client-ports";
-import { getClientPorts } from "../../zookeeper/server/ensemble-of";
+import { getClientPorts } from "../../zookeeper/server/build-ensemble";
 
 export async function checkReservedAddress(source: Ensemble, target: EnsembleArgs): Promise<Problem[]> {
   const unreached = await Promise.all(

@@ -10,7 +10,7 @@ import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
 import type { EnsembleFacts, ObservedServer } from "../../zookeeper/observation/observe";
 import { resolveProcessPath } from "../../zookeeper/discovery/running-config";
 import { buildSupervisorCommands, formatSupervisor } from "../../zookeeper/discovery/supervisor";
-import { areLiteralArgs, parseShellCommands, type CommandWords } from "./programs-in";
+import { areLiteralArgs, parseShellCommands, type CommandWords } from "./parse-shell-commands";
 import type { Supervisor, Commands } from "../../zookeeper/config/supervisor-schema";
 
 export const checkUnitsScript = defineScript<{ pid: number; args: readonly string[] }>(
@@ -51,7 +51,11 @@ async function checkServer(server: Server, seen: ObservedServer): Promise<Proble
   return (await Promise.all(results)).flat();
 }
 
-async function explainCommandMismatch({ host }: Server, seen: ObservedServer, words: CommandWords): Promise<string | undefined> {
+async function explainCommandMismatch(
+  { host }: Server,
+  seen: ObservedServer,
+  words: CommandWords,
+): Promise<string | undefined> {
   const [pid, config] = [getKnownValue(seen.process)?.pid, getKnownValue(seen.config)];
   const programIndex = words.findIndex((word) => /(^|\/)(systemctl|zkServer\.sh)$/.test(word));
   const [program = "", ...args] = words.slice(programIndex);

@@ -61,7 +61,9 @@ export async function checkNoZnodes(
         ? await ifReachable(readForeignZnodes(target.server(server.name).host, target, copies))
         : [];
       const more =
-        seen.answer.kind === "serving" && copies.length === 0 ? seen.answer.nodeCount - BUILT_IN_ZNODE_COUNT : 0;
+        seen.answer.kind === "serving" && copies.length === 0
+          ? seen.answer.nodeCount - BUILT_IN_ZNODE_COUNT
+          : 0;
       // A server that serves has counted its znodes, even if its files are damaged.
       const isKnown = paths !== undefined || seen.answer.kind === "serving";
       return isKnown ? { server, paths: paths ?? [], more } : undefined;
@@ -120,7 +122,11 @@ async function readForeignZnodes(
   let hasBase = snapshots.length === 0;
   for (const { name } of snapshots.toReversed()) {
     const bytes = await host.readStream(getDataFilePath(directories.dataDir, name));
-    const { complete } = await validateSnapshot(name, decompressSnapshot(name, bytes as AsyncIterable<Buffer>), visitor);
+    const { complete } = await validateSnapshot(
+      name,
+      decompressSnapshot(name, bytes as AsyncIterable<Buffer>),
+      visitor,
+    );
     if (!complete) continue;
     from = parseFileZxid(name);
     hasBase = true;

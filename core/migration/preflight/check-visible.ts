@@ -12,7 +12,9 @@ import { STOP_PROBE_TIMEOUT_MS } from "../../zookeeper/server/stopped";
 
 /** Hosts that cannot be reached are reported elsewhere. */
 export async function checkVisible(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
-  const reasons = await Promise.all(facts.servers.map((server) => ifReachable(explainInvisibility(ensemble, server))));
+  const reasons = await Promise.all(
+    facts.servers.map((server) => ifReachable(explainInvisibility(ensemble, server))),
+  );
   return facts.servers.flatMap(({ server }, index) => {
     const found = reasons[index];
     if (found === undefined) return [];

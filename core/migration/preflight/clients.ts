@@ -93,7 +93,9 @@ export async function classifyClients(
 async function listSourceAddresses({ ensemble }: MigrationContext["runtime"]): Promise<string[]> {
   const move = { from: ensemble("source"), to: ensemble("target") };
   return (
-    await Promise.all(move.from.servers.map((server) => listHostAddresses(server, getForwardingPartner(move, server.name))))
+    await Promise.all(
+      move.from.servers.map((server) => listHostAddresses(server, getForwardingPartner(move, server.name))),
+    )
   ).flat();
 }
 
@@ -153,7 +155,10 @@ export function checkDisconnectedClients(
  * The fence waits until no connection from the writers' addresses remains, which never happens if a running consumer
  * shares an address.
  */
-export function checkWriterAddresses({ consumers }: MigrationArgs, { ofConsumers }: ClassifiedClients): Problem[] {
+export function checkWriterAddresses(
+  { consumers }: MigrationArgs,
+  { ofConsumers }: ClassifiedClients,
+): Problem[] {
   return consumers.flatMap(({ name, writers }: ConsumerArgs) =>
     (writers?.addresses ?? [])
       .filter((address) => ofConsumers.some(({ peer }) => peer.address === address))

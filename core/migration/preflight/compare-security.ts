@@ -21,7 +21,7 @@ import {
   getPrincipal,
   collectRefusalProblems,
   isPrincipalForHost,
-} from "../../zookeeper/security/check-own";
+} from "../../zookeeper/security/check-security";
 import {
   toRunningServerConfig,
   toPlannedServerConfig,
@@ -43,11 +43,15 @@ export function compareSecurity(move: SecurityComparison): Promise<Problem[]> {
   return collectRefusalProblems(async () => {
     const running = move.facts.servers.flatMap(({ server, seen }) => {
       const [process, config] = [getKnownValue(seen?.process), getKnownValue(seen?.config)];
-      return process && config ? toRunningServerConfig(move.from.server(server.name).host, process.pid, config) : [];
+      return process && config
+        ? toRunningServerConfig(move.from.server(server.name).host, process.pid, config)
+        : [];
     });
     const [olds, news] = await Promise.all([
       Promise.all(running.map(readCredentials)),
-      Promise.all(move.to.servers.map(({ host }) => readCredentials(toPlannedServerConfig(host, move.target)))),
+      Promise.all(
+        move.to.servers.map(({ host }) => readCredentials(toPlannedServerConfig(host, move.target))),
+      ),
     ]);
     const isCompared = (setting: string) => !move.target.notInherited.includes(setting);
     const logins = isCompared(JAAS)
@@ -90,8 +94,11 @@ async function compareLogins(
   const logins = olds.flatMap((old) => old.login ?? []);
   const [first] = logins;
   if (!first || !server.settings.has(JAAS)) return [];
-  const toProblems = (found: string, expected: string) => [loginsDifferProblem(server.host.name, found, expected)];
-  if (!login) return toProblems("a JAAS file without a section for the server", "one, as the old servers have");
+  const toProblems = (found: string, expected: string) => [
+    loginsDifferProblem(server.host.name, found, expected),
+  ];
+  if (!login)
+    return toProblems("a JAAS file without a section for the server", "one, as the old servers have");
   if (isKerberos(login) !== isKerberos(first)) return toProblems(login.name, first.name);
   if (!isKerberos(login)) {
     const known = listDigestUsers(login);
@@ -119,12 +126,15 @@ function isSamePrincipal(a: LoginModule, b: LoginModule): boolean {
   return getPrincipal(a) === getPrincipal(b);
 }
 
-const loginsDifferProblem = defineProblem("logins-differ", (where: string, found: string, expected: string) => ({
-  where,
-  found,
-  expected,
-  fix: `Correct this host's JAAS file: a failed login ends a Java client for good. If it is meant, name the file in target.jvm.flags, and set target.notInherited: [${JAAS}].`,
-}));
+const loginsDifferProblem = defineProblem(
+  "logins-differ",
+  (where: string, found: string, expected: string) => ({
+    where,
+    found,
+    expected,
+    fix: `Correct this host's JAAS file: a failed login ends a Java client for good. If it is meant, name the file in target.jvm.flags, and set target.notInherited: [${JAAS}].`,
+  }),
+);
 
 const TRUST_STORE = "ssl.trustStore.location";
 
@@ -194,7 +204,10 @@ function checkOldName(old: Credentials, partner: Credentials): Problem[] {
   const lacking =
     had && gets
       ? listCertificateNames(had).filter(
-          (name) => !isLoopback(name) && !isCertificateForAddress(gets, name) && !listCertificateNames(gets).includes(name),
+          (name) =>
+            !isLoopback(name) &&
+            !isCertificateForAddress(gets, name) &&
+            !listCertificateNames(gets).includes(name),
         )
       : [];
   return [

@@ -35,9 +35,12 @@ export function compareSettings(source: EnsembleSettings, target: EnsembleArgs):
   const all = servers.flatMap((settings) =>
     [...settings].map(([key, value]) => ({ key, value, kind: classifySetting(key, value, source.version) })),
   );
-  const lacking = all.filter((setting) => setting.kind !== "own" && !isSatisfiedByTarget(setting, targetSettings));
+  const lacking = all.filter(
+    (setting) => setting.kind !== "own" && !isSatisfiedByTarget(setting, targetSettings),
+  );
   const isChosen = ({ key }: Setting) =>
-    target.notInherited.includes(key) || (targetSettings.has(key) && !isAuthProviderKey(key) && key !== "clientPort");
+    target.notInherited.includes(key) ||
+    (targetSettings.has(key) && !isAuthProviderKey(key) && key !== "clientPort");
   const isVital = (setting: Setting) =>
     (setting.kind === "access" || setting.kind === "site") && !isChosen(setting);
   const isNoticed = ({ key, kind }: Setting) =>
@@ -71,7 +74,8 @@ interface Setting {
 }
 
 function isSatisfiedByTarget({ key, value, kind }: Setting, target: Settings): boolean {
-  if (isAuthProviderKey(key)) return [...target].some(([other, name]) => isAuthProviderKey(other) && name === value);
+  if (isAuthProviderKey(key))
+    return [...target].some(([other, name]) => isAuthProviderKey(other) && name === value);
   if (key === WHITELIST_KEY) return listMissingWords(value, target).length === 0;
   // Secrets, paths and ports differ on the new hosts, so only their presence is compared.
   if (!isInherited(kind) || isPathOrPortSetting(key)) return target.has(key);
@@ -103,21 +107,24 @@ function formatAddAdvice(key: string, value = "…"): string {
   return `add to target: ${isJvmFlag(key) ? `jvm: { flags: ["${key}=${value}"] }` : `zooCfg: { ${key}: "${value}" }`}`;
 }
 
-const missingSettingProblem = defineProblem("setting-not-on-target", (where: string, { key, value, kind }: Setting) => {
-  const name = sanitizeKey(key);
-  const isClass = kind === "site" && /^(authProvider|serverCnxn)|class$/.test(key);
-  const how = isClass ? "Put its jar on the class path of each new host, and" : "To keep it,";
-  const add = /superDigest$/.test(key)
-    ? `It is a secret, so run: pulumi config set --secret --path 'target.secretSettings["${name}"]'`
-    : `${how} ${formatAddAdvice(name, isInherited(kind) ? value : undefined)}`;
-  return {
-    where,
-    found: `${isInherited(kind) ? `${name}=${value}` : name}, which the new servers would not have`,
-    expected:
-      "the same on the target: clients would lose rights, or the target would be more open than the source",
-    fix: `${add}. To go without it, set target.notInherited: [${name}].`,
-  };
-});
+const missingSettingProblem = defineProblem(
+  "setting-not-on-target",
+  (where: string, { key, value, kind }: Setting) => {
+    const name = sanitizeKey(key);
+    const isClass = kind === "site" && /^(authProvider|serverCnxn)|class$/.test(key);
+    const how = isClass ? "Put its jar on the class path of each new host, and" : "To keep it,";
+    const add = /superDigest$/.test(key)
+      ? `It is a secret, so run: pulumi config set --secret --path 'target.secretSettings["${name}"]'`
+      : `${how} ${formatAddAdvice(name, isInherited(kind) ? value : undefined)}`;
+    return {
+      where,
+      found: `${isInherited(kind) ? `${name}=${value}` : name}, which the new servers would not have`,
+      expected:
+        "the same on the target: clients would lose rights, or the target would be more open than the source",
+      fix: `${add}. To go without it, set target.notInherited: [${name}].`,
+    };
+  },
+);
 
 function sanitizeKey(key: string): string {
   return key.replace(/[^\w.-]/g, "?").slice(0, 80);

@@ -9,7 +9,7 @@ import type { Host } from "../../host/contract";
 import { checkLinks } from "../../host/safe-paths";
 import { defineScript } from "../../host/script";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
-import { containsPath } from "../../zookeeper/config/own-folders";
+import { containsPath } from "../../zookeeper/config/own-directories";
 import type { EnsembleFacts, ObservedServer } from "../../zookeeper/observation/observe";
 import { resolveProcessPath } from "../../zookeeper/discovery/running-config";
 import { getVersionDir } from "../../zookeeper/server/data/data-directory";

@@ -4,13 +4,18 @@ import { isPastPointOfNoReturn } from "../../engine/execute";
 import { getKnownValue } from "../../engine/fact";
 import type { Route } from "../../engine/route";
 import { getConfiguredSettings } from "../../zookeeper/config/config-files";
-import { cannotForwardProblem, checkConnectionLimit, checkIpv4, checkPortsForwarded } from "./check-forwarding";
+import {
+  cannotForwardProblem,
+  checkConnectionLimit,
+  checkIpv4,
+  checkPortsForwarded,
+} from "./check-forwarding";
 import {
   formatForwardedClient,
   observeForwardedClients,
   type ForwardedClient,
 } from "../../zookeeper/observation/forwarded-clients";
-import { formatEndingSessions } from "../../zookeeper/steps/cutover/kept-sessions";
+import { formatEndingSessions } from "../../zookeeper/steps/cutover/keep-sessions";
 import { listConsumerHosts, type MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
@@ -71,7 +76,11 @@ export function checkForwardingRoute({ forwardClientPort }: MigrationArgs, route
 export function refuseChangedForwarding({ forwardClientPort }: MigrationArgs, history: History): void {
   const { pendingMove, active, finalized } = history;
   const hasReachedTarget = pendingMove?.plan.operation.to === "target" && isPastPointOfNoReturn(pendingMove);
-  const route = hasReachedTarget ? pendingMove?.plan.route : active === "target" ? findMigrationRoute(history) : undefined;
+  const route = hasReachedTarget
+    ? pendingMove?.plan.route
+    : active === "target"
+      ? findMigrationRoute(history)
+      : undefined;
   if (!route || finalized || (route.forwards ?? false) === forwardClientPort) return;
   throw new Refusal([
     {
@@ -86,7 +95,9 @@ export function refuseChangedForwarding({ forwardClientPort }: MigrationArgs, hi
 
 /** Whether the old hosts should forward now. */
 export function isForwarding(history: History): boolean {
-  return history.isSettledOn("target") && !history.finalized && findMigrationRoute(history)?.forwards === true;
+  return (
+    history.isSettledOn("target") && !history.finalized && findMigrationRoute(history)?.forwards === true
+  );
 }
 
 /** Returns undefined unless the old hosts are forwarding. */

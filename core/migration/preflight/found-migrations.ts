@@ -5,7 +5,7 @@
 import { gatherOrRefuse, ifReachable } from "../../engine/errors";
 import { reconstructRuns } from "../../engine/journal";
 import { defineScript } from "../../host/script";
-import { STATE_DIRECTORY } from "../../journal/folder";
+import { STATE_DIRECTORY } from "../../journal/state-directory";
 import { parseJournals } from "../../journal/remote-journal";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { readHistory, type History } from "../state/history";

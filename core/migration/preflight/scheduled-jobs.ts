@@ -33,7 +33,9 @@ export async function warnOfScheduledJobs({ servers }: Ensemble): Promise<string
 }
 
 async function describeJobs(server: Server): Promise<string | undefined> {
-  const jobs = getKnownValue(await ifReachable(tryObserve("its scheduled jobs", findJobs(server).then(knownFact))));
+  const jobs = getKnownValue(
+    await ifReachable(tryObserve("its scheduled jobs", findJobs(server).then(knownFact))),
+  );
   if (!jobs) return "could not check whether a scheduled job touches the data directory";
   if (jobs.length === 0) return undefined;
   return `scheduled jobs touch the data directory (${jobs.join(", ")}). Suspend those that delete files until the migration is finalized`;

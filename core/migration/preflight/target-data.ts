@@ -8,11 +8,11 @@ import { ifReachable, type Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import { movesWholeEnsemble } from "../../engine/route";
 import { listSteps } from "../../engine/step";
-import { getMigrationDirectory } from "../../journal/folder";
+import { getMigrationDirectory } from "../../journal/state-directory";
 import { listServerNames } from "../../zookeeper/server/ensemble";
 import { parseFileZxid } from "../../zookeeper/protocol/files/file-name";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
-import { awaitQuorum } from "../../zookeeper/steps/service/joined";
+import { awaitQuorum } from "../../zookeeper/steps/service/await-quorum";
 import { start } from "../../zookeeper/steps/service/start";
 import { checkNoClients, checkNoZnodes, type CopiedTree } from "./check-unused";
 import { distribute } from "../../zookeeper/steps/seed/distribute";
@@ -23,10 +23,13 @@ import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
 import { classifyClients } from "./clients";
 import { findMigrationsOnHosts } from "./found-migrations";
-import { checkOverwrittenWrites } from "./left-behind";
+import { checkOverwrittenWrites } from "./abandoned-writes";
 
 /** Returns the problems that forbid replacing all the target's data. */
-export async function checkTargetReplaceable(context: MigrationContext, facts: EnsembleFacts): Promise<Problem[]> {
+export async function checkTargetReplaceable(
+  context: MigrationContext,
+  facts: EnsembleFacts,
+): Promise<Problem[]> {
   const target = context.runtime.ensemble("target");
   const [histories, { named, foreign }] = await Promise.all([
     findHistories(context),
@@ -57,7 +60,9 @@ export async function findStoppedTarget({
   // Undoing a whole-ensemble move leaves the servers stopped, with their original files.
   const lastRoute = history.runs.findLast(isMoveToTarget)?.plan.route;
   const isStopped =
-    disabled.length > 0 || args.target.startsWithData || (lastRoute !== undefined && movesWholeEnsemble(lastRoute));
+    disabled.length > 0 ||
+    args.target.startsWithData ||
+    (lastRoute !== undefined && movesWholeEnsemble(lastRoute));
   return isStopped ? { outdated: disabled } : undefined;
 }
 
@@ -65,7 +70,8 @@ export async function findStoppedTarget({
 async function findHistories({ runtime, args, history }: MigrationContext): Promise<History[]> {
   const { hosts } = args.target;
   const joinsTarget = (run: Run) =>
-    isMoveToTarget(run) && listSteps(run.plan).some(({ kind, host }) => kind === awaitQuorum.kind && host in hosts);
+    isMoveToTarget(run) &&
+    listSteps(run.plan).some(({ kind, host }) => kind === awaitQuorum.kind && host in hosts);
   const others = (await findMigrationsOnHosts(runtime, listHostNames(hosts)))
     .filter(({ folder }) => folder !== getMigrationDirectory(runtime.migration))
     .map((migration) => migration.history)

@@ -79,12 +79,15 @@ const notRootProblem = defineProblem("login-not-root", (where: string, user: str
   fix: `Set hosts.${where}.sudo: true, or connection.user: root.`,
 }));
 
-const toolFailedProblem = defineProblem("host-tools-broken", ({ host, exitCode: code, output }: CommandFailed) => {
-  const lastLine = output.trim().split("\n").at(-1);
-  return {
-    where: host,
-    found: `that its tools fail: ${lastLine || `exit code ${code}`}`,
-    expected: "GNU coreutils 8.20 or newer, diffutils, findutils, procps and util-linux",
-    fix: "Install or update them.",
-  };
-});
+const toolFailedProblem = defineProblem(
+  "host-tools-broken",
+  ({ host, exitCode: code, output }: CommandFailed) => {
+    const lastLine = output.trim().split("\n").at(-1);
+    return {
+      where: host,
+      found: `that its tools fail: ${lastLine || `exit code ${code}`}`,
+      expected: "GNU coreutils 8.20 or newer, diffutils, findutils, procps and util-linux",
+      fix: "Install or update them.",
+    };
+  },
+);

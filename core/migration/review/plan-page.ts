@@ -12,7 +12,12 @@ import { concealSecrets } from "../../report/conceal";
 import type { Diff, Row } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import { renderPlanPage } from "../../report/page/plan-page";
-import { predictStateAfterMove, describeConsumer, buildConsumerMove, listOfflineConsumers } from "../state/consumers";
+import {
+  predictStateAfterMove,
+  describeConsumer,
+  buildConsumerMove,
+  listOfflineConsumers,
+} from "../state/consumers";
 import { planRepointStages } from "../plan/consumer-stages";
 import type { MigrationArgs } from "../state/args";
 import { getMigrationId } from "../state/args";
@@ -83,7 +88,11 @@ function buildPlanReview({
     migration: getMigrationId(args),
     title: plan?.title ?? `move to the ${args.active}`,
     summary: plan ? buildSummary({ args, route, plan, review, brief, consumers, leftToUp }, chapters) : [],
-    facts: [...formatMigrationFacts(args, route), ...formatReviewDetails(review), ...moves.flatMap(formatConsumerFindings)],
+    facts: [
+      ...formatMigrationFacts(args, route),
+      ...formatReviewDetails(review),
+      ...moves.flatMap(formatConsumerFindings),
+    ],
     refused: [...(problems ?? []), ...(install?.problems ?? [])],
     accepted: listAcceptedRisks(args, route),
     chapters,

@@ -10,7 +10,7 @@ import { MigrationError } from "../../engine/errors";
 import type { Progress } from "../../engine/progress";
 import type { Run } from "../../engine/journal";
 import { concealSecrets } from "../../report/conceal";
-import { groupRunsByReport, findMoveRun } from "../../report/switchovers";
+import { groupRunsByReport, findMoveRun } from "../../report/run-groups";
 import type { Report } from "../../report/model";
 import { buildReport } from "../../report/model";
 import { renderReportPage } from "../../report/page/report-page";
@@ -69,7 +69,9 @@ async function writeReport(
     const name = `${formatTimestamp(report)}-${getOperationLabel(moveRuns[0])}`;
     const page = await writePage(args, name, { html: renderReportPage(report), data: report });
     progress.log(
-      formatFacts(failure ? [["Report", page]] : formatOutcomeRows(args, moveRuns, { report, page, destroys })),
+      formatFacts(
+        failure ? [["Report", page]] : formatOutcomeRows(args, moveRuns, { report, page, destroys }),
+      ),
     );
     return page;
   } catch (error) {

@@ -9,7 +9,7 @@ import { describeSteps } from "../../engine/plan-text";
 import type { Plan } from "../../engine/step";
 import { countByClient } from "../../zookeeper/observation/clients";
 import { countZnodes } from "../../zookeeper/observation/observe";
-import { warnOfConfigManagement } from "../preflight/managed";
+import { warnOfConfigManagement } from "../preflight/config-management";
 import { describeConsumer, buildConsumerMove } from "../state/consumers";
 import type { MigrationContext } from "../state/context";
 import { isManaged, type MigrationArgs } from "../state/args";
@@ -129,7 +129,11 @@ function formatDiscovered({ source: args }: MigrationArgs, source: Ensemble): st
 }
 
 /** Summarises the facts that a migration was planned from, for its report. */
-export function summarizeFacts(args: MigrationArgs, facts: ForwardFacts, route: Route): Record<string, string> {
+export function summarizeFacts(
+  args: MigrationArgs,
+  facts: ForwardFacts,
+  route: Route,
+): Record<string, string> {
   const { ensemble } = facts;
   const clients = formatClients(facts, args, route);
   return {

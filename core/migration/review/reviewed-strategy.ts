@@ -19,7 +19,10 @@ export async function readReviewedStrategy(args: MigrationArgs): Promise<string 
 }
 
 /** @param strategy undefined to forget the last choice */
-export async function writeReviewedStrategy(args: MigrationArgs, strategy: string | undefined): Promise<void> {
+export async function writeReviewedStrategy(
+  args: MigrationArgs,
+  strategy: string | undefined,
+): Promise<void> {
   // A failed deletion is harmless, because the next preview chooses again.
   if (strategy === undefined) return rm(getStrategyPath(args), { force: true }).catch(() => undefined);
   try {

@@ -14,7 +14,7 @@ import { listSteps } from "../../engine/step";
 import { WRITE_PAUSE_LABEL, type Row, type Report } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
-import { keepSessions, formatDeadSessionsWarning } from "../../zookeeper/steps/cutover/kept-sessions";
+import { keepSessions, formatDeadSessionsWarning } from "../../zookeeper/steps/cutover/keep-sessions";
 import { formatVulnerabilityWarning } from "../../zookeeper/config/vulnerabilities";
 import { describeConsumer, buildConsumerMove } from "../state/consumers";
 import { planRepointStages } from "../plan/consumer-stages";
@@ -66,14 +66,22 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
     ["Preparation", brief?.preparation ?? ""],
     [WRITE_PAUSE_LABEL, formatPause(chapters, brief)],
     ...consumers.flatMap((state): Row[] =>
-      describeConsumer(buildConsumerMove(args, state, route)).impact.map((line) => [state.consumer.name, line]),
+      describeConsumer(buildConsumerMove(args, state, route)).impact.map((line) => [
+        state.consumer.name,
+        line,
+      ]),
     ),
     [
       "Edits",
-      joinNonEmpty(repointings.map(({ stages }) => formatRows([{ phase: "repoint", steps: findLastEdits(stages) }]))),
+      joinNonEmpty(
+        repointings.map(({ stages }) => formatRows([{ phase: "repoint", steps: findLastEdits(stages) }])),
+      ),
     ],
     ["Restarts", joinNonEmpty(repointings.map(({ stages }) => formatRestarts(stages)))],
-    ["Checks", joinNonEmpty([...new Set(repointings.flatMap(({ state, stages }) => listChecks(args, state, stages)))])],
+    [
+      "Checks",
+      joinNonEmpty([...new Set(repointings.flatMap(({ state, stages }) => listChecks(args, state, stages)))]),
+    ],
     ...formatLeftToUp(reviewed.leftToUp),
     ...warnings.map((warning): Row => ["Warning", warning]),
     formatRollbackRow(active),

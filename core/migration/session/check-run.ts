@@ -16,7 +16,7 @@ import type { JsonObject, Step } from "../../engine/step";
 import { listSteps } from "../../engine/step";
 import type { StepDescriber, StoredStep } from "../../engine/stored-plan";
 import { replaceControlCharacters } from "../../engine/stored-plan";
-import { getMigrationDirectory } from "../../journal/folder";
+import { getMigrationDirectory } from "../../journal/state-directory";
 import type { DefinedHandler } from "../../zookeeper/steps/definition/define-step";
 import type { MigrationArgs } from "../state/args";
 import { toStepArguments, listHostMaps, getMigrationId } from "../state/args";
@@ -88,7 +88,8 @@ function requireStepsMatch(run: Run, args: MigrationArgs, steps: readonly Step[]
       .filter((done) => !isValidResult(run.plan, done))
       .map(([id, result]) => `the result ${JSON.stringify(result)} of ${JSON.stringify(id)}`),
   ];
-  const problems = mismatches.length > 0 ? [untrustedJournalProblem(run, args, mismatches)] : checkPlaces(run, args);
+  const problems =
+    mismatches.length > 0 ? [untrustedJournalProblem(run, args, mismatches)] : checkPlaces(run, args);
   if (problems.length > 0) throw new Refusal(problems);
 }
 

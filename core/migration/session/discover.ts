@@ -109,7 +109,10 @@ export function dropCachedDiscovery(migration: string): void {
  * Saves the discovered values on the hosts. Called before a migration, once the preflight checks have validated the
  * values.
  */
-export async function saveMigrationDiscovery(runtime: Connections, { source, target }: MigrationArgs): Promise<void> {
+export async function saveMigrationDiscovery(
+  runtime: Connections,
+  { source, target }: MigrationArgs,
+): Promise<void> {
   const found = foundSchema.parse({ source, target });
   await writeDiscovered(getEnsembleHosts(runtime, source, target), runtime.migration, found);
   discoveryCache.set(runtime.migration, found);
@@ -128,12 +131,19 @@ export async function deleteMigrationDiscovery(
 
 export async function discoverEnsemble(written: WrittenEnsemble): Promise<EnsembleArgs> {
   const options = { migration: getEnsembleId(written), hosts: [written.hosts] };
-  return completeEnsemble(written, await withRuntime(options, (runtime) => inspectEnsemble(runtime, written)));
+  return completeEnsemble(
+    written,
+    await withRuntime(options, (runtime) => inspectEnsemble(runtime, written)),
+  );
 }
 
 /** Saves the discovered values on the ensemble's hosts. Called before anything is installed. */
 export function saveEnsembleDiscovery(runtime: Connections, args: EnsembleArgs): Promise<void> {
-  return writeDiscovered(getEnsembleHosts(runtime, args), getEnsembleId(args), discoveredEnsembleSchema.parse(args));
+  return writeDiscovered(
+    getEnsembleHosts(runtime, args),
+    getEnsembleId(args),
+    discoveredEnsembleSchema.parse(args),
+  );
 }
 
 export function deleteEnsembleDiscovery(
@@ -171,10 +181,16 @@ function findInheritedSettings(from: { hosts: Hosts; clientPort?: number }): Pro
     const found = await discoverExisting(hosts, from);
     if (found.dataDir === undefined) return {};
     const ensemble = buildReadOnlyEnsemble(from, found).withHosts(runtime);
-    return selectInheritedSettings(await observeSettings(ensemble, await observeEnsemble(ensemble))).inherited;
+    return selectInheritedSettings(await observeSettings(ensemble, await observeEnsemble(ensemble)))
+      .inherited;
   });
 }
 
-function getEnsembleHosts(runtime: Connections, ...ensembles: readonly Pick<EitherEnsemble, "hosts">[]): Host[] {
-  return [...new Set(ensembles.flatMap(({ hosts }) => listHostNames(hosts)))].map((name) => runtime.host(name));
+function getEnsembleHosts(
+  runtime: Connections,
+  ...ensembles: readonly Pick<EitherEnsemble, "hosts">[]
+): Host[] {
+  return [...new Set(ensembles.flatMap(({ hosts }) => listHostNames(hosts)))].map((name) =>
+    runtime.host(name),
+  );
 }

@@ -5,7 +5,7 @@
 import { z } from "zod";
 import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, gatherOrRefuse, ifReachable, Refusal, type Problem } from "../../engine/errors";
-import { FINALIZED_MARKER_FILE } from "../../journal/folder";
+import { FINALIZED_MARKER_FILE } from "../../journal/state-directory";
 import type { Host } from "../../host/contract";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { MigrationArgs, WrittenMigration } from "../state/args";
@@ -38,7 +38,9 @@ export async function restoreFinalizedMarks(written: WrittenMigration, id: strin
   const restore = async (host: Host) => {
     if ((await readFinalizedMark(host)).id === undefined) await writeFinalizedMark(host, id);
   };
-  await withTargetRuntime(written, (_, hosts) => gatherOrRefuse(hosts.map((host) => ifReachable(restore(host)))));
+  await withTargetRuntime(written, (_, hosts) =>
+    gatherOrRefuse(hosts.map((host) => ifReachable(restore(host)))),
+  );
 }
 
 /** Completes the arguments of a finalized migration. Its source has no hosts, so nothing can dial them. */
@@ -53,7 +55,9 @@ export async function discoverFinalized(written: WrittenMigration): Promise<Migr
 
 /** Refuses a consumer that is added after finalizing, since repointing it would need the old ensemble. */
 export async function checkWasRepointed(written: WrittenMigration, consumer: string): Promise<Problem[]> {
-  const migrations = await withTargetRuntime(written, (runtime) => findMigrationsOnHosts(runtime, runtime.hostNames));
+  const migrations = await withTargetRuntime(written, (runtime) =>
+    findMigrationsOnHosts(runtime, runtime.hostNames),
+  );
   const wasRepointed = migrations.some(({ history }) => history.getPlacement(consumer).on === "target");
   return wasRepointed ? [] : [consumerNotRepointedProblem(consumer)];
 }

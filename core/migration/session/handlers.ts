@@ -3,10 +3,10 @@ import type { Operation } from "../../engine/operation";
 import type { DefinedHandler } from "../../zookeeper/steps/definition/define-step";
 import { indexHandlersByKind } from "../../zookeeper/steps/definition/define-step";
 import { ensembleHandlers } from "../../zookeeper/steps/install/kinds";
-import { awaitQuorum } from "../../zookeeper/steps/service/joined";
+import { awaitQuorum } from "../../zookeeper/steps/service/await-quorum";
 import { serviceHandlers } from "../../zookeeper/steps/service/kinds";
 import { snapshotHandlers } from "../../zookeeper/steps/kinds";
-import { checkFenced } from "../../zookeeper/steps/fence/stayed-fenced";
+import { checkFenced } from "../../zookeeper/steps/fence/check-fenced";
 import { treeHandlers } from "../../zookeeper/steps/tree/kinds";
 import { consumerHandlers } from "../../consumers/drivers";
 import { cleanSource } from "../../zookeeper/steps/finalize/clean-source";
@@ -14,11 +14,11 @@ import { disableSource } from "../../zookeeper/steps/finalize/disable-source";
 import { markFinalized } from "../../zookeeper/steps/finalize/mark-finalized";
 import { forwardingHandlers } from "../../zookeeper/steps/forwarding/steps";
 import { openPort } from "../../zookeeper/steps/cutover/open-port";
-import { resetConnectionsDefinition } from "../../zookeeper/steps/cutover/tell-clients";
+import { resetConnectionsDefinition } from "../../zookeeper/steps/cutover/reset-connections";
 import { start } from "../../zookeeper/steps/service/start";
 import { stop } from "../../zookeeper/steps/service/stop";
 import { cleanStaging } from "../../zookeeper/steps/seed/clean-staging";
-import { checkReconnected } from "../../zookeeper/steps/cutover/reconnected";
+import { checkReconnected } from "../../zookeeper/steps/cutover/check-reconnected";
 import { rejoin } from "../../zookeeper/steps/undo/rejoin";
 import { tryLogin } from "../../zookeeper/steps/install/try-login";
 import { resumeExpiry } from "../../zookeeper/steps/service/resume-expiry";
@@ -41,14 +41,28 @@ const HANDLERS_BY_OPERATION: Readonly<Record<Operation["kind"], Handlers>> = {
   // Includes the steps that a move may defer.
   maintenance: {
     ...forwardingHandlers,
-    ...indexHandlersByKind([resumeExpiry, start, stop, openPort, resetConnectionsDefinition, cleanStaging, checkReconnected, rejoin]),
+    ...indexHandlersByKind([
+      resumeExpiry,
+      start,
+      stop,
+      openPort,
+      resetConnectionsDefinition,
+      cleanStaging,
+      checkReconnected,
+      rejoin,
+    ]),
   },
-  finalize: { ...forwardingHandlers, ...indexHandlersByKind([awaitQuorum, disableSource, cleanSource, markFinalized]) },
+  finalize: {
+    ...forwardingHandlers,
+    ...indexHandlersByKind([awaitQuorum, disableSource, cleanSource, markFinalized]),
+  },
   install: INSTALLATION_HANDLERS,
   remove: INSTALLATION_HANDLERS,
 };
 
-export const handlers: Handlers = Object.fromEntries(Object.values(HANDLERS_BY_OPERATION).flatMap(Object.entries));
+export const handlers: Handlers = Object.fromEntries(
+  Object.values(HANDLERS_BY_OPERATION).flatMap(Object.entries),
+);
 
 export function isStepKindAllowed(operation: Operation, kind: string): boolean {
   return Object.hasOwn(HANDLERS_BY_OPERATION[operation.kind], kind);

@@ -39,7 +39,10 @@ export function listJournalHosts(args: WrittenMigration): string[] {
 }
 
 /** Reads the migration's journal without the lock. */
-export function readMigrationEntries(runtime: RuntimeContext, args: WrittenMigration): Promise<readonly Entry[]> {
+export function readMigrationEntries(
+  runtime: RuntimeContext,
+  args: WrittenMigration,
+): Promise<readonly Entry[]> {
   return readJournal(runtime, listJournalHosts(args), listHostNames(args.source.hosts).length);
 }
 
@@ -68,7 +71,10 @@ export function withMigrationSession<T>(
     checkResume: (run) => checkResume(run, args),
     checkUndo: (run) => checkUndo(run, args),
   };
-  const hosts = { journalHosts: listJournalHosts(args), sourceHosts: listHostNames(args.source.hosts).length };
+  const hosts = {
+    journalHosts: listJournalHosts(args),
+    sourceHosts: listHostNames(args.source.hosts).length,
+  };
   return withMigrationRuntime(args, (opened) =>
     withSession(
       { opened, ...hosts, caller, concealed: collectMigrationSecrets(args), trust, watch, acceptDataLoss },

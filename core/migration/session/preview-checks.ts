@@ -124,9 +124,12 @@ async function runCheck(runtime: RuntimeContext, step: Step, stage: Stage): Prom
   }
 }
 
-const checkFailedProblem = defineProblem("check-step-failed", ({ host, description }: Step, reason: string) => ({
-  where: host,
-  found: `that the step "${description}" fails: ${reason}`,
-  expected: "it to pass, because pulumi up would stop there",
-  fix: "Fix the cause, and run the preview again.",
-}));
+const checkFailedProblem = defineProblem(
+  "check-step-failed",
+  ({ host, description }: Step, reason: string) => ({
+    where: host,
+    found: `that the step "${description}" fails: ${reason}`,
+    expected: "it to pass, because pulumi up would stop there",
+    fix: "Fix the cause, and run the preview again.",
+  }),
+);

@@ -2,7 +2,7 @@
 import { hostname, userInfo } from "node:os";
 import { CommandFailed, gatherOrRefuse, Refusal, UnknownHost } from "../../engine/errors";
 import type { Progress } from "../../engine/progress";
-import { HOST_LOCK_FILE } from "../../journal/folder";
+import { HOST_LOCK_FILE } from "../../journal/state-directory";
 import { collectSecrets } from "../../report/conceal";
 import type { Host, Hosts, RunResult, UserCommand } from "../../host/contract";
 import { runLocally } from "../../host/local";
@@ -10,10 +10,10 @@ import { openHost } from "../../host/ssh";
 import type { Arguments, RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { bindArgumentsToHosts, NO_ARGUMENTS } from "../../zookeeper/steps/definition/arguments";
 import { mergeHostMaps } from "../state/args";
-import { concealError } from "./concealed";
+import { concealError } from "./conceal-secrets";
 import { hostsSchema } from "../../arguments/hosts";
 
-export { closeConnectionPool } from "../../host/ssh/spare";
+export { closeConnectionPool } from "../../host/ssh/connection-pool";
 
 export interface RuntimeOptions {
   /** The id of the migration or ensemble, which also names its directory on every host. */
@@ -65,7 +65,9 @@ export async function withRuntime<T>(
     throw error;
   } finally {
     ending.abort();
-    await Promise.allSettled([...byName.values()].map((host) => host.close({ keepInPool: keepsConnections })));
+    await Promise.allSettled(
+      [...byName.values()].map((host) => host.close({ keepInPool: keepsConnections })),
+    );
   }
 }
 

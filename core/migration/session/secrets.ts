@@ -8,7 +8,9 @@ import { listFilesForHost, type SecurityFile } from "../../zookeeper/config/secu
 import { commonSchema, formatDigestLogins, isManaged, type MigrationArgs } from "../state/args";
 
 export function collectMigrationSecrets(args: MigrationArgs): string[] {
-  const digestPasswords = (formatDigestLogins(args)?.split("\n") ?? []).map((digest) => digest.replace(/^[^:]*:/, ""));
+  const digestPasswords = (formatDigestLogins(args)?.split("\n") ?? []).map((digest) =>
+    digest.replace(/^[^:]*:/, ""),
+  );
   return [
     ...collectSecrets(commonSchema, args),
     ...digestPasswords.flatMap(listPrintedForms),
@@ -26,7 +28,9 @@ const JAAS_PASSWORD = /\b(?:password|user_[^\s=]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|
 
 /** A command on a host prints one of `files` as it is stored there, whether it was given as text, Base64 or a path. */
 function collectFileSecrets({ files, hosts }: WrittenEnsemble): string[] {
-  const texts = new Set(listHostNames(hosts).flatMap((host) => listFilesForHost(files, host).flatMap(readText)));
+  const texts = new Set(
+    listHostNames(hosts).flatMap((host) => listFilesForHost(files, host).flatMap(readText)),
+  );
   return [...texts].flatMap((text) => {
     const passwords = [...text.matchAll(JAAS_PASSWORD)].map(([, quoted, bare]) => quoted ?? bare ?? "");
     return [text, ...passwords].flatMap(listPrintedForms);

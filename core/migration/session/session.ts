@@ -10,21 +10,27 @@ import type { Execution } from "../../engine/execution";
 import type { Progress } from "../../engine/progress";
 import { execute } from "../../engine/execute";
 import { undoRun } from "../../engine/undo";
-import { createSerialQueue } from "../../engine/in-order";
+import { createSerialQueue } from "../../engine/serial-queue";
 import type { Entry, JournalStore, Run } from "../../engine/journal";
-import { Journal, createOwnershipEntry, findOwningResource, reconstructRuns, formatRun } from "../../engine/journal";
+import {
+  Journal,
+  createOwnershipEntry,
+  findOwningResource,
+  reconstructRuns,
+  formatRun,
+} from "../../engine/journal";
 import { computeFingerprint } from "../../engine/plan-text";
 import type { Plan, Step } from "../../engine/step";
 import type { StepDescriber } from "../../engine/stored-plan";
 import { toStoredPlan } from "../../engine/stored-plan";
-import type { IsTrusted } from "../../journal/copied";
-import { TRUSTS_NO_PLAN } from "../../journal/copied";
+import type { IsTrusted } from "../../journal/copy-policy";
+import { TRUSTS_NO_PLAN } from "../../journal/copy-policy";
 import type { Lock } from "../../journal/lock";
 import { lockHosts } from "../../journal/lock";
-import { cacheJournal } from "../../journal/read-once";
+import { cacheJournal } from "../../journal/journal-cache";
 import { RemoteJournal } from "../../journal/remote-journal";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { concealJournal, concealProgress } from "./concealed";
+import { concealJournal, concealProgress } from "./conceal-secrets";
 import { crashPoint } from "./crash-point";
 import { getOperationHandlers } from "./handlers";
 import { findOtherOwner } from "./owner";
@@ -85,7 +91,11 @@ export interface RunValidator {
   checkUndo(run: Run): { readonly run: Run; readonly skipped: readonly Step[] };
 }
 
-const REJECTING_VALIDATOR: RunValidator = { isTrusted: TRUSTS_NO_PLAN, checkResume: rejectUnvalidatedRun, checkUndo: rejectUnvalidatedRun };
+const REJECTING_VALIDATOR: RunValidator = {
+  isTrusted: TRUSTS_NO_PLAN,
+  checkResume: rejectUnvalidatedRun,
+  checkUndo: rejectUnvalidatedRun,
+};
 
 function rejectUnvalidatedRun({ id }: Run): never {
   throw new Error(`run ${id} is from the journal, and this session has no arguments to check it with`);
@@ -190,7 +200,14 @@ function openSession({
       const number = (await readRuns()).length;
       planned.add(computeFingerprint(toStoredPlan(plan)));
       const journal = await Journal.begin(store, { run, owner, plan, number }, getCurrentTime);
-      await execute({ plan, journal, handlers: getOperationHandlers(plan.operation), runtime, progress, ...part });
+      await execute({
+        plan,
+        journal,
+        handlers: getOperationHandlers(plan.operation),
+        runtime,
+        progress,
+        ...part,
+      });
       return reread(run);
     },
     async resume(run, part) {

@@ -91,6 +91,7 @@ export function formatWriteStatus(history: History, requested: RequestedState): 
 
 function formatPaused(why: string, to: ActiveSide, { active }: RequestedState): string {
   const other = getOppositeSide(to);
-  const formatCommand = (side: ActiveSide) => (side === active ? "run the same command again." : formatActivateCommand(side));
+  const formatCommand = (side: ActiveSide) =>
+    side === active ? "run the same command again." : formatActivateCommand(side);
   return `WRITES ARE PAUSED: ${why}.\n  Continue to ${to}: ${formatCommand(to)}\n  Or return to ${other}: ${formatCommand(other)}`;
 }

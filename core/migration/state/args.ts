@@ -4,7 +4,7 @@ import { z } from "zod";
 import { formatAlternatives } from "../../arguments/describe";
 import { secretText } from "../../arguments/fields";
 import { listHostNames, userCommandSchema } from "../../arguments/hosts";
-import { isMap } from "../../arguments/place";
+import { isMap } from "../../arguments/schema-lookup";
 import type { Problem } from "../../engine/errors";
 import { MigrationError } from "../../engine/errors";
 import type { Hosts } from "../../host/contract";
@@ -14,9 +14,13 @@ import type {
   WrittenEnsemble,
   WrittenExisting,
 } from "../../zookeeper/config/args";
-import { formatEnsembleConnectString, ensembleSchema, existingEnsembleSchema } from "../../zookeeper/config/args";
+import {
+  formatEnsembleConnectString,
+  ensembleSchema,
+  existingEnsembleSchema,
+} from "../../zookeeper/config/args";
 import type { Arguments } from "../../zookeeper/steps/definition/runtime";
-import { toEnsemble } from "../../zookeeper/server/ensemble-of";
+import { toEnsemble } from "../../zookeeper/server/build-ensemble";
 import type { Consumer } from "../../consumers/drivers";
 import { consumerSchema, getConsumerDeclaration, getConsumerDriver } from "../../consumers/drivers";
 import type { DiscoveredEnsemble, DiscoveredExisting } from "../../zookeeper/discovery/complete";
@@ -163,7 +167,10 @@ export interface MigrationArgs extends WrittenMigration {
 /** @throws Refusal for each argument that was neither set nor discovered */
 export function completeMigration(
   written: WrittenMigration,
-  found: { readonly source?: DiscoveredExisting & DiscoveredEnsemble; readonly target?: DiscoveredEnsemble } = {},
+  found: {
+    readonly source?: DiscoveredExisting & DiscoveredEnsemble;
+    readonly target?: DiscoveredEnsemble;
+  } = {},
 ): MigrationArgs {
   const { source, target } = written;
   return {

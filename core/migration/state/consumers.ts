@@ -83,9 +83,15 @@ export function listExcludedPaths(state: ConsumerState): readonly string[] {
 }
 
 /** See `ConsumerDriver.mayHaveWritten`. */
-export async function mayHaveWritten(context: MigrationContext, consumer: Consumer, to: ActiveSide): Promise<boolean> {
+export async function mayHaveWritten(
+  context: MigrationContext,
+  consumer: Consumer,
+  to: ActiveSide,
+): Promise<boolean> {
   return (
-    (await getConsumerDriver(consumer).hasPossibleWrites?.(buildConsumerContext(context, consumer, { kind: "move", to }))) ?? false
+    (await getConsumerDriver(consumer).hasPossibleWrites?.(
+      buildConsumerContext(context, consumer, { kind: "move", to }),
+    )) ?? false
   );
 }
 
@@ -123,7 +129,10 @@ export function getAllConsumerHosts({ runtime, args }: Pick<MigrationContext, "r
 }
 
 /** Pairs each consumer host with the target port that the consumer will connect to. */
-export function listConsumerEndpoints({ runtime, args }: Pick<MigrationContext, "runtime" | "args">): Endpoint<Host>[] {
+export function listConsumerEndpoints({
+  runtime,
+  args,
+}: Pick<MigrationContext, "runtime" | "args">): Endpoint<Host>[] {
   const all = args.consumers.flatMap((consumer) => {
     const port = selectDialledEnsembles(consumer, getMoveEnsembles(args, "target")).to.clientPort;
     return listClientHosts(consumer).map(

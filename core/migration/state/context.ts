@@ -10,6 +10,9 @@ export interface MigrationContext {
 }
 
 /** Returns the names of the consumers that have not been repointed since the last move, in either direction. */
-export function findFencedConsumers({ args, history }: Pick<MigrationContext, "args" | "history">): ReadonlySet<string> {
+export function findFencedConsumers({
+  args,
+  history,
+}: Pick<MigrationContext, "args" | "history">): ReadonlySet<string> {
   return new Set(args.consumers.map(({ name }) => name).filter(history.awaitsRepointing));
 }

@@ -131,7 +131,11 @@ function checkFinalized(history: History, { active, finalized, consumers }: Goal
   };
 }
 
-function findFinalizeBlocker(history: History, active: ActiveSide, consumers: readonly string[]): string | undefined {
+function findFinalizeBlocker(
+  history: History,
+  active: ActiveSide,
+  consumers: readonly string[],
+): string | undefined {
   if (active === "source") return "active: source is asked for";
   if (history.pendingMove && !history.isSettledOn("target")) {
     return `a ${formatOperation(history.pendingMove.plan.operation)} is half done`;

@@ -120,7 +120,8 @@ export function checkRollbackRoute(route: Route, forward: Route | undefined): Pr
  *   otherwise Pulumi would reject them during the pause for differing from the saved plan.
  */
 export function chooseRepointRoute(args: RouteArgs, moves: MoveHistory, to: ActiveSide): Route {
-  const requested = to === "target" ? getRequestedRoute(args, to) : chooseRollbackRoute(args, findMigrationRoute(moves));
+  const requested =
+    to === "target" ? getRequestedRoute(args, to) : chooseRollbackRoute(args, findMigrationRoute(moves));
   const taken = findRecordedRoute(moves, to);
   if (!taken) return requested;
   const { forwards: _, ...rest } = requested;
@@ -155,7 +156,9 @@ function checkCopied(route: Route, taken: Route | undefined): Problem[] {
 }
 
 /** The route of the last finished move to the target. */
-export function findMigrationRoute({ findLastMoveTo: lastMoveTo }: Pick<MoveHistory, "findLastMoveTo">): Route | undefined {
+export function findMigrationRoute({
+  findLastMoveTo: lastMoveTo,
+}: Pick<MoveHistory, "findLastMoveTo">): Route | undefined {
   return lastMoveTo("target")?.plan.route;
 }
 

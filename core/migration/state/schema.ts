@@ -4,7 +4,7 @@ import { createCustomIssue } from "../../arguments/problems";
 import { formatAlternatives } from "../../arguments/describe";
 import { userCommandSchema } from "../../arguments/hosts";
 import { consumerSchema } from "../../consumers/drivers";
-import { isMap } from "../../arguments/place";
+import { isMap } from "../../arguments/schema-lookup";
 import { commonSchema, hasSource } from "./args";
 import { movesWholeEnsemble } from "../../engine/route";
 import { getRequestedRoute } from "./route";

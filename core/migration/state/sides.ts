@@ -30,7 +30,9 @@ export function applyObservedTraits(ensemble: Ensemble, facts: EnsembleFacts): E
   return ensemble.with({
     observers: listObserverNames({ servers: facts.servers.map(({ server }) => server) }),
     version: facts.version,
-    juteMaxBuffer: Math.min(...configs.map((config) => readInteger(mergeSettings(config), "-Djute.maxbuffer"))),
+    juteMaxBuffer: Math.min(
+      ...configs.map((config) => readInteger(mergeSettings(config), "-Djute.maxbuffer")),
+    ),
     extendedTypes: configs.every(({ entries }) => isEnabled(entries, "extendedTypesEnabled")),
   });
 }
@@ -38,7 +40,11 @@ export function applyObservedTraits(ensemble: Ensemble, facts: EnsembleFacts): E
 /**
  * A stopped server reports no version, flags or voting role, so this fills them in from the migration's recorded plan.
  */
-export function applyRecordedTraits(source: Ensemble, facts: EnsembleFacts, forward: Run | undefined): Ensemble {
+export function applyRecordedTraits(
+  source: Ensemble,
+  facts: EnsembleFacts,
+  forward: Run | undefined,
+): Ensemble {
   const isRunning = facts.servers.some(({ seen }) => seen?.config.state === "known");
   const { traits, observers } = readEarlierMove(forward) ?? {};
   // A server without a quorum does not report its version.

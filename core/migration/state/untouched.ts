@@ -8,7 +8,7 @@ import type { Run } from "../../engine/journal";
 import { findHighestZxid } from "../../zookeeper/protocol/srvr";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { cutover } from "../../zookeeper/steps/cutover/cutover";
-import { keepSessions } from "../../zookeeper/steps/cutover/kept-sessions";
+import { keepSessions } from "../../zookeeper/steps/cutover/keep-sessions";
 import { verifyTree } from "../../zookeeper/steps/verify/verify-tree";
 
 /** @param move the move that copied the data to this ensemble */

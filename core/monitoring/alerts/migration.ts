@@ -39,7 +39,10 @@ export function buildMigrationAlerts(monitoring: Monitoring): Alert[] {
     {
       name: "ZooKeeperStoppedServerRuns",
       severity: "warning",
-      expr: joinExpressions('up{job="zookeeper",role="stopped"} == 1', 'zookeeper_srvr_up{role="stopped"} == 1'),
+      expr: joinExpressions(
+        'up{job="zookeeper",role="stopped"} == 1',
+        'zookeeper_srvr_up{role="stopped"} == 1',
+      ),
       for: "2m",
       summary:
         "{{ $labels.host }}: a server of {{ $labels.ensemble }} is running, although it was stopped for the cutover",

@@ -66,7 +66,9 @@ export function renderDashboardJson(): string {
 export function buildDashboardProvider(directory: string): unknown {
   return {
     apiVersion: 1,
-    providers: [{ name: "pulumi-zookeeper", type: "file", allowUiUpdates: false, options: { path: directory } }],
+    providers: [
+      { name: "pulumi-zookeeper", type: "file", allowUiUpdates: false, options: { path: directory } },
+    ],
   };
 }
 

@@ -31,7 +31,9 @@ export function renderReportPage(report: Report): string {
         </div>
       )}
       <Section title="What was moved">
-        <Facts facts={[...report.facts, ["by", formatOperators(report)], ["ended", formatTime(report.whole.to)]]} />
+        <Facts
+          facts={[...report.facts, ["by", formatOperators(report)], ["ended", formatTime(report.whole.to)]]}
+        />
       </Section>
       <Section title="Timeline">
         <Timeline report={report} />

@@ -44,7 +44,14 @@ function Bar({ row, scale, top }: { row: NamedInterval; scale: Scale; top: numbe
   return (
     <>
       <Label at={left} y={top + 12} text={`${row.name}  ${formatDuration(row.seconds)}`} />
-      <rect class="bar" x={formatPercent(left)} y={top + 17} width={formatPercent(width)} height={14} rx={3} />
+      <rect
+        class="bar"
+        x={formatPercent(left)}
+        y={top + 17}
+        width={formatPercent(width)}
+        height={14}
+        rx={3}
+      />
     </>
   );
 }
@@ -85,7 +92,13 @@ function Tick({ seconds, whole, height }: { seconds: number; whole: number; heig
   const at = (seconds / Math.max(whole, 0.001)) * 100;
   return (
     <>
-      <line class="tick" x1={formatPercent(at)} x2={formatPercent(at)} y1={TOP_MARGIN_PX - 4} y2={height - AXIS_HEIGHT_PX + 4} />
+      <line
+        class="tick"
+        x1={formatPercent(at)}
+        x2={formatPercent(at)}
+        y1={TOP_MARGIN_PX - 4}
+        y2={height - AXIS_HEIGHT_PX + 4}
+      />
       <text
         class="soft"
         x={formatPercent(at)}

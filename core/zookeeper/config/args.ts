@@ -12,8 +12,8 @@ import { absolutePath, command, port, secretText, shortName } from "../../argume
 import { formatAlternatives } from "../../arguments/describe";
 import { hostsSchema, listHostNames } from "../../arguments/hosts";
 import type { Hosts } from "../../host/contract";
-import type { DirectoryArgument } from "./own-folders";
-import { DIRECTORY_ARGUMENTS, containsPath, isSystemDirectory } from "./own-folders";
+import type { DirectoryArgument } from "./own-directories";
+import { DIRECTORY_ARGUMENTS, containsPath, isSystemDirectory } from "./own-directories";
 import { findArgumentForKey } from "./zoo-cfg-keys";
 import { NO_PORT, type ClientPorts } from "./client-ports";
 import { fileSchema, listFilesForHost } from "./security-files";
@@ -291,7 +291,10 @@ export function getHostAddress(hosts: Hosts, name: string): string {
 type WrittenPorts = Pick<WrittenExisting, "hosts" | "clientPort">;
 
 /** Formats the ensemble's addresses, such as `192.0.2.21:2181,192.0.2.22:2181,192.0.2.23:2181`. */
-export function formatEnsembleConnectString({ hosts, clientPort = DEFAULT_CLIENT_PORT }: WrittenPorts): string {
+export function formatEnsembleConnectString({
+  hosts,
+  clientPort = DEFAULT_CLIENT_PORT,
+}: WrittenPorts): string {
   return listHostNames(hosts)
     .map((name) => `${getHostAddress(hosts, name)}:${clientPort}`)
     .join(",");
@@ -374,7 +377,9 @@ function findInconsistencies(args: ComparedArgs): ArgumentProblem[] {
       });
     }
     const address = getHostAddress(args.hosts, name);
-    const sameAddressHost = names.find((other) => other !== name && getHostAddress(args.hosts, other) === address);
+    const sameAddressHost = names.find(
+      (other) => other !== name && getHostAddress(args.hosts, other) === address,
+    );
     if (sameAddressHost !== undefined && sameAddressHost > name) {
       problems.push({
         code: "address-used-twice",

@@ -27,8 +27,13 @@ export interface ClientPorts {
  * line: `server.1=a:1:2;2181`.
  * @returns undefined if no client port is configured
  */
-export function parseClientPorts(entries: ReadonlyMap<string, string>, myid?: string): ClientPorts | undefined {
-  const ownMember = parseMembers(entries).find(({ id }) => myid !== undefined && id === normalizeServerId(myid));
+export function parseClientPorts(
+  entries: ReadonlyMap<string, string>,
+  myid?: string,
+): ClientPorts | undefined {
+  const ownMember = parseMembers(entries).find(
+    ({ id }) => myid !== undefined && id === normalizeServerId(myid),
+  );
   const [, ownAddress, ownPort] = /;\s*(?:\[?(.*?)\]?:)?(\d+)\s*$/.exec(ownMember?.line ?? "") ?? [];
   const plainPort = Number(entries.get("clientPort") ?? ownPort) || undefined;
   const securePort = Number(entries.get("secureClientPort"));
@@ -50,7 +55,10 @@ export function listClientPorts({ clientPort, tls }: ClientPorts): number[] {
 }
 
 /** Returns the client ports that other hosts can reach. */
-export function getExternalClientPorts({ clientPort, tls }: ClientPorts): Partial<Record<"plain" | "secure", number>> {
+export function getExternalClientPorts({
+  clientPort,
+  tls,
+}: ClientPorts): Partial<Record<"plain" | "secure", number>> {
   return tls
     ? { plain: tls.isPlainLocal ? undefined : tls.plainPort, secure: tls.securePort }
     : { plain: clientPort };

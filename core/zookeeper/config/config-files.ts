@@ -84,7 +84,10 @@ const HARDENING: Readonly<Record<string, string>> = {
  * Returns the settings that every server will run with. zoo.cfg entries become JVM properties and override JVM flags.
  */
 export function getConfiguredSettings(args: EnsembleArgs): Settings {
-  return new Map([...mergeSettings(parseJvmProperties(args.jvm.flags)), ...Object.entries(buildZooCfgEntries(args))]);
+  return new Map([
+    ...mergeSettings(parseJvmProperties(args.jvm.flags)),
+    ...Object.entries(buildZooCfgEntries(args)),
+  ]);
 }
 
 /**
@@ -187,7 +190,11 @@ function buildGcLogFlags(path: string, javaMajor: number): string[] {
 }
 
 /** Servers from 3.8 on use logback and do not read log4j's file. */
-function renderLoggingConfig(args: EnsembleArgs, conf: string, readable: Pick<ConfigFile, "mode" | "owner">): ConfigFile {
+function renderLoggingConfig(
+  args: EnsembleArgs,
+  conf: string,
+  readable: Pick<ConfigFile, "mode" | "owner">,
+): ConfigFile {
   return gte(args.version, "3.8.0")
     ? { path: `${conf}/logback.xml`, content: renderLogbackXml(args), ...readable }
     : { path: `${conf}/log4j.properties`, content: renderLog4jProperties(args), ...readable };

@@ -16,7 +16,9 @@ export function parseMembers(config: ReadonlyMap<string, string>): Member[] {
     const id = /^server\.(\d+)$/.exec(key)?.[1];
     if (id === undefined) return [];
     const [peer = ""] = value.split(";");
-    const addresses = peer.split("|").map((address) => /^(?:\[(.*)\]|([^:]*)):?(\d*)/.exec(address.trim()) ?? []);
+    const addresses = peer
+      .split("|")
+      .map((address) => /^(?:\[(.*)\]|([^:]*)):?(\d*)/.exec(address.trim()) ?? []);
     return {
       id: normalizeServerId(id),
       line: `${key}=${value}`,

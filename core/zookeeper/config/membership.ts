@@ -21,6 +21,8 @@ export function buildServerEntries(args: Members): Record<string, string> {
 
 /** Formats the content of /zookeeper/config as a server with these members writes it (`QuorumMaj.toString`). */
 export function formatMembership(args: Members): string {
-  const servers = Object.entries(buildServerEntries(args)).map(([key, value]) => `${key}=${value}:participant\n`);
+  const servers = Object.entries(buildServerEntries(args)).map(
+    ([key, value]) => `${key}=${value}:participant\n`,
+  );
   return `${servers.join("")}version=0`;
 }

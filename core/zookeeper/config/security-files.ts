@@ -64,7 +64,8 @@ export function listFilesForHost(files: Files, host: string): SecurityFile[] {
       name: `files.${key}`,
       path,
       read() {
-        if (local !== undefined) return readLocalFile(`files.${key}.localPath`, local.replaceAll("{host}", host));
+        if (local !== undefined)
+          return readLocalFile(`files.${key}.localPath`, local.replaceAll("{host}", host));
         return text === undefined ? Buffer.from(base64, "base64") : Buffer.from(text);
       },
     }));

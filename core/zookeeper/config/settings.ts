@@ -84,8 +84,12 @@ export function classifySetting(key: string, value: string, version?: string): S
   if (isPathOrPortSetting(key) && !/^(\/|\d+$)/.test(value)) return "site";
   const isForeignClass =
     (isAuthProviderKey(key) || key === "serverCnxnFactory") && !value.startsWith("org.apache.zookeeper.");
-  const isPlain = /^[\w.-]+$/.test(key) && (isJvmFlag(key) ? SAFE_VALUE_PATTERNS.flag : SAFE_VALUE_PATTERNS.entry).test(value);
-  return isPlain && !isForeignClass && (!TICK_SETTINGS.includes(key) || /^[1-9]\d{0,8}$/.test(value)) ? kind : "site";
+  const isPlain =
+    /^[\w.-]+$/.test(key) &&
+    (isJvmFlag(key) ? SAFE_VALUE_PATTERNS.flag : SAFE_VALUE_PATTERNS.entry).test(value);
+  return isPlain && !isForeignClass && (!TICK_SETTINGS.includes(key) || /^[1-9]\d{0,8}$/.test(value))
+    ? kind
+    : "site";
 }
 
 /** Boolean settings that are off by default. */

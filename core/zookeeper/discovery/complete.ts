@@ -51,7 +51,9 @@ export function completeExisting(written: WrittenExisting, found: DiscoveredExis
   const isLocal = tls?.isPlainLocal && written.clientPort === tls.plainPort;
   const dataDir = written.dataDir ?? found.dataDir;
   const unsupervisedHosts = listHostNames(written.hosts).filter((name) => !Object.hasOwn(supervisors, name));
-  const commands = (["start", "stop"] as const).filter((verb) => unsupervisedHosts.length > 0 && !written[verb]);
+  const commands = (["start", "stop"] as const).filter(
+    (verb) => unsupervisedHosts.length > 0 && !written[verb],
+  );
   if (dataDir === undefined) throw new Refusal([dataDirUnknownProblem(listHostNames(written.hosts))]);
   if (commands.length > 0) throw new Refusal([commandsUnknownProblem(commands, unsupervisedHosts)]);
   return {

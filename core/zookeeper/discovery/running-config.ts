@@ -91,7 +91,9 @@ async function readConfig(host: Host, server: Listener): Promise<Fact<RunningCon
   const logsOnHost = hiddenDirectories.includes("dataLogDir") ? dataLogDir : view.dataLogDir;
   if (onHost === undefined || logsOnHost === undefined) {
     const directory = onHost === undefined ? dataDir : dataLogDir;
-    return unknownFact(`a server (pid ${server.pid}) whose ${directory} is no folder of the host, nor a volume`);
+    return unknownFact(
+      `a server (pid ${server.pid}) whose ${directory} is no folder of the host, nor a volume`,
+    );
   }
   if (strayLog && !hiddenDirectories.includes("dataLogDir"))
     return unknownFact(`a server that writes ${strayLog}, while ${path} has its logs in ${dataLogDir}`);
@@ -119,7 +121,8 @@ async function readFiles(
   }
   const entries = await readEntries(host, server, path);
   if (!entries) return unknownFact(`a configuration file that cannot be read, ${path}`);
-  if (!entries.has("dataDir")) return unknownFact(`no dataDir in ${path}, although no server starts without one`);
+  if (!entries.has("dataDir"))
+    return unknownFact(`no dataDir in ${path}, although no server starts without one`);
   const dynamicPath = entries.get("dynamicConfigFile");
   const dynamic = dynamicPath ? await readEntries(host, server, dynamicPath) : new Map<string, string>();
   if (!dynamic || (dynamicPath && dynamic.size === 0))

@@ -64,7 +64,9 @@ export function findSupervisor(host: Host, pid: number): Promise<Fact<Supervisor
       restarts,
       ...(user !== "root" && { user }),
     });
-    return data ? knownFact(data) : unknownFact(`that ${kind} runs pid ${pid} under a name that we cannot use`);
+    return data
+      ? knownFact(data)
+      : unknownFact(`that ${kind} runs pid ${pid} under a name that we cannot use`);
   };
   return tryObserve(`the supervisor of pid ${pid}`, observe());
 }

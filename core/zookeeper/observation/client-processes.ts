@@ -49,7 +49,11 @@ export function scanHosts(hosts: readonly Host[], ports: readonly number[]): Pro
         ifReachable(tryObserve("its processes", findConnectedPrograms(host, ports).then(knownFact))),
         ifReachable(tryObserve("its addresses", readOwnAddresses(host).then(knownFact))),
       ]);
-      return { host: host.name, addresses: new Set([host.address, ...(getKnownValue(addresses) ?? [])]), programs };
+      return {
+        host: host.name,
+        addresses: new Set([host.address, ...(getKnownValue(addresses) ?? [])]),
+        programs,
+      };
     }),
   );
 }

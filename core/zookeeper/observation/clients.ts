@@ -54,7 +54,9 @@ export async function observeClients(
   const scanned = connected.length > 0 ? [...running.map(({ server }) => server.host), ...hosts] : [];
   const scans = await scanHosts(scanned, [...new Set(connected.map(({ own }) => own.port))]);
   const identified = identifyConnections(connected, scans);
-  const closed = await Promise.all(running.map(({ server, seen }) => findClosedConnections(server, seen, identified)));
+  const closed = await Promise.all(
+    running.map(({ server, seen }) => findClosedConnections(server, seen, identified)),
+  );
   const isClosed = new Set(closed.flat());
   const named = identified.filter((client) => !isClosed.has(client));
   const unnamed = countsByServer.map(({ name, counted }): [string, Fact<number>] => [
@@ -72,7 +74,11 @@ export async function observeClients(
  * Finds the connections that closed before their client's host was scanned, by listing the server's sockets again.
  * These connections have no process, but must not be reported as unidentified clients.
  */
-async function findClosedConnections(server: Server, seen: ObservedServer, clients: readonly Client[]): Promise<Client[]> {
+async function findClosedConnections(
+  server: Server,
+  seen: ObservedServer,
+  clients: readonly Client[],
+): Promise<Client[]> {
   const unidentified = clients.filter(
     (client) => client.server === server.name && client.origin !== undefined && !client.program,
   );
@@ -86,7 +92,9 @@ function describeFailedScan(
 ): [string, Fact<never>][] {
   if (programs) return programs.state === "unknown" ? [[host, programs]] : [];
   const isConnected = clients.some(({ origin, program }) => origin === host && !program);
-  return isConnected ? [[host, unknownFact("connections from this host, which does not answer over SSH")]] : [];
+  return isConnected
+    ? [[host, unknownFact("connections from this host, which does not answer over SSH")]]
+    : [];
 }
 
 function listConfiguredPorts({ endpoint }: Server, { config, myid }: ObservedServer): number[] {
@@ -121,7 +129,8 @@ async function countClients(
     }
     // The server's count includes the connection of our own `srvr`.
     const surplus = answer.connections - 1 - new Set([...before.keys(), ...after.keys()]).size;
-    if (surplus <= 0 || tries === MAX_COUNT_ATTEMPTS) return knownFact({ named, unnamed: surplus <= 0 ? ABSENT : knownFact(surplus) });
+    if (surplus <= 0 || tries === MAX_COUNT_ATTEMPTS)
+      return knownFact({ named, unnamed: surplus <= 0 ? ABSENT : knownFact(surplus) });
     before = after;
   }
 }

@@ -13,7 +13,7 @@ import { findAllServerProcesses, canBeZooKeeper } from "../discovery/process";
 import { readRunningConfig, trimSlash, type RunningConfig } from "../discovery/running-config";
 import { findSupervisor } from "../discovery/supervisor";
 import type { Ensemble } from "../server/ensemble";
-import { toEnsemble } from "../server/ensemble-of";
+import { toEnsemble } from "../server/build-ensemble";
 import { listClientPorts, parseClientPorts, type ClientPorts } from "../config/client-ports";
 import type { Supervisor } from "../config/supervisor-schema";
 
@@ -49,24 +49,32 @@ async function listRunningServers(host: Host, port: number | undefined): Promise
     findListeners({ host, port: port ?? DEFAULT_CLIENT_PORT }),
   ]);
   const all = [...byClass, ...byPort.filter(canBeZooKeeper)];
-  const inspections = [...new Map(all.map((listener) => [listener.pid, listener])).values()].map(async (process) => {
-    const config = getKnownValue(await readRunningConfig(host, process));
-    const myid = config && (await readMyid(host, config.directories.dataDir));
-    const ports = config && parseClientPorts(config.entries, myid);
-    return config && ports ? [{ name: host.name, process, config, ...ports, myid }] : [];
-  });
+  const inspections = [...new Map(all.map((listener) => [listener.pid, listener])).values()].map(
+    async (process) => {
+      const config = getKnownValue(await readRunningConfig(host, process));
+      const myid = config && (await readMyid(host, config.directories.dataDir));
+      const ports = config && parseClientPorts(config.entries, myid);
+      return config && ports ? [{ name: host.name, process, config, ...ports, myid }] : [];
+    },
+  );
   return (await Promise.all(inspections)).flat();
 }
 
-function chooseServer(all: readonly RunningServer[], { clientPort, dataDir }: DiscoveryHints): RunningServer | undefined {
+function chooseServer(
+  all: readonly RunningServer[],
+  { clientPort, dataDir }: DiscoveryHints,
+): RunningServer | undefined {
   const pickIfUnique = (candidates: readonly RunningServer[]) =>
-    new Set(candidates.map(({ config }) => config.directories.dataDir)).size === 1 ? candidates[0] : undefined;
+    new Set(candidates.map(({ config }) => config.directories.dataDir)).size === 1
+      ? candidates[0]
+      : undefined;
   const filterByPort = (port: number) => all.filter((server) => listClientPorts(server).includes(port));
   if (dataDir === undefined) return pickIfUnique(clientPort === undefined ? all : filterByPort(clientPort));
   const hasDataDir = (server: RunningServer) => server.config.directories.dataDir === trimSlash(dataDir);
   const listening = filterByPort(clientPort ?? DEFAULT_CLIENT_PORT);
   // A server with a different `dataDir` is accepted too, so that the preflight checks can name the wrong argument.
-  if (listening.length > 0 || clientPort !== undefined) return listening.find(hasDataDir) ?? pickIfUnique(listening);
+  if (listening.length > 0 || clientPort !== undefined)
+    return listening.find(hasDataDir) ?? pickIfUnique(listening);
   return all.find(hasDataDir);
 }
 
@@ -88,7 +96,8 @@ export async function discoverExisting(
   // `check-commands.ts` verifies the assumption.
   const isShared = new Set(running.map(({ supervisor }) => JSON.stringify(supervisor))).size === 1;
   const supervisors = hosts.flatMap(({ name }, index) => {
-    const { supervisor } = serverByHost[index] ?? (isShared ? first : { supervisor: earlier.supervisors?.[name] });
+    const { supervisor } =
+      serverByHost[index] ?? (isShared ? first : { supervisor: earlier.supervisors?.[name] });
     return supervisor ? [[name, supervisor] as const] : [];
   });
   return {

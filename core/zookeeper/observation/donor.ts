@@ -8,14 +8,14 @@
 import { defineProblem, type Problem } from "../../engine/errors";
 import { getKnownValue } from "../../engine/fact";
 import { type Ensemble, type Member, getQuorumSize } from "../server/ensemble";
-import { isStartOfHistory } from "../protocol/files/choose-set";
+import { isStartOfHistory } from "../protocol/files/choose-file-set";
 import { parseFileName, formatZxid } from "../protocol/files/file-name";
 import { getConfigEntries, type EnsembleFacts, type ServerFacts } from "./observe";
 import { trimSlash } from "../discovery/running-config";
 import { type DataDirectories } from "../server/data/data-directory";
-import { checkFilesUsable } from "../server/data/judge-files";
+import { checkFilesUsable } from "../server/data/inspect-files";
 import { isEnabled } from "../config/setting-values";
-import { isEmptyTree } from "../server/unwritten";
+import { isEmptyTree } from "../server/empty-tree";
 
 export interface DonorChoice {
   readonly chosen?: Donor;

@@ -34,7 +34,11 @@ const RECENT_REQUEST_SECONDS = 60;
 /** Lists every open forwarded connection, and every other client address that was seen in the last week. */
 export async function observeForwardedClients(move: EnsemblePair): Promise<ForwardedClient[]> {
   return (
-    await Promise.all(move.from.servers.map((server) => observeClientsOfHost(server, getForwardingPartner(move, server.name))))
+    await Promise.all(
+      move.from.servers.map((server) =>
+        observeClientsOfHost(server, getForwardingPartner(move, server.name)),
+      ),
+    )
   ).flat();
 }
 

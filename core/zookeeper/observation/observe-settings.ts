@@ -3,10 +3,22 @@ import { lt } from "semver";
 import { getKnownValue } from "../../engine/fact";
 import type { Ensemble, Server } from "../server/ensemble";
 import type { EnsembleFacts, ObservedServer } from "./observe";
-import { JAAS, CLIENT_LIMITS, WHITELIST_KEY, type EnsembleSettings, type Settings, mergeSettings } from "../config/settings";
+import {
+  JAAS,
+  CLIENT_LIMITS,
+  WHITELIST_KEY,
+  type EnsembleSettings,
+  type Settings,
+  mergeSettings,
+} from "../config/settings";
 import { Refusal } from "../../engine/errors";
 import { parseClientPorts, NO_PORT } from "../config/client-ports";
-import { toRunningServerConfig, readJaas, getJaasSectionName, withTlsProtocol } from "../security/credentials";
+import {
+  toRunningServerConfig,
+  readJaas,
+  getJaasSectionName,
+  withTlsProtocol,
+} from "../security/credentials";
 
 /** Omits servers whose configuration is unknown. `check-visible.ts` refuses such a server if it is running. */
 export async function observeSettings(ensemble: Ensemble, facts: EnsembleFacts): Promise<EnsembleSettings> {
@@ -34,7 +46,10 @@ async function readSettings(server: Server, seen: ObservedServer): Promise<Setti
     readJaas(toRunningServerConfig(server.host, seen.process.value.pid, config)).catch(ignoreRefusal),
   ]);
   // The JAAS setting is dropped only if the file has no server section. A missing file may have had one.
-  if (jaas && !(["server", "quorumServer"] as const).some((use) => jaas.has(getJaasSectionName(settings, use))))
+  if (
+    jaas &&
+    !(["server", "quorumServer"] as const).some((use) => jaas.has(getJaasSectionName(settings, use)))
+  )
     settings.delete(JAAS);
   const { tls } = parseClientPorts(config.entries, seen.myid) ?? {};
   settings.delete("clientPortAddress");

@@ -65,7 +65,9 @@ export async function observeEnsemble(ensemble: Ensemble): Promise<EnsembleFacts
   const servers = found.map((facts) =>
     isObserver(facts, found) ? { ...facts, server: { ...facts.server, observer: true as const } } : facts,
   );
-  const leaders = servers.filter(({ seen }) => seen?.answer.kind === "serving" && isLeaderMode(seen.answer.mode));
+  const leaders = servers.filter(
+    ({ seen }) => seen?.answer.kind === "serving" && isLeaderMode(seen.answer.mode),
+  );
   const leader = leaders.length === 1 ? leaders[0] : undefined;
   const answer = leader?.seen?.answer;
   return {

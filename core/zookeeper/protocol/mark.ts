@@ -19,7 +19,9 @@ const EPOCH_MASK = 0x7fn;
  * leader's own transactions have cxid 0.
  */
 export function encodeMark(zxid: bigint): number {
-  return Number(((getEpoch(zxid) & EPOCH_MASK) << COUNTER_BITS) | (getZxidCounter(zxid) & COUNTER_MASK)) - 2 ** 31;
+  return (
+    Number(((getEpoch(zxid) & EPOCH_MASK) << COUNTER_BITS) | (getZxidCounter(zxid) & COUNTER_MASK)) - 2 ** 31
+  );
 }
 
 /** Returns the first zxid at or after `after` that has this mark. */

@@ -38,6 +38,8 @@ export function extendTimeout(storedMs: number, extensionMs: Extension): number 
 /** @returns the client's own timeout in milliseconds, or undefined if `storedMs` is not an extended timeout */
 export function decodeOwnTimeout(storedMs: number): number | undefined {
   if (storedMs % ROUNDING_MS !== MARKER_MS) return undefined;
-  const extensionMs = [RELAYED_SESSION_EXTENSION_MS, SEEDED_SESSION_EXTENSION_MS].find((ms) => storedMs > ms && storedMs < 2 * ms);
+  const extensionMs = [RELAYED_SESSION_EXTENSION_MS, SEEDED_SESSION_EXTENSION_MS].find(
+    (ms) => storedMs > ms && storedMs < 2 * ms,
+  );
   return extensionMs && storedMs - extensionMs - MARKER_MS;
 }

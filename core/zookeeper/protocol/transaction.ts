@@ -5,7 +5,7 @@
  * parent's count of children, from which sequence numbers are made. Their zxids and times differ. So does the digest
  * that 3.6 and later append.
  */
-import { downgradeTxn } from "./files/older-txn";
+import { downgradeTxn } from "./files/downgrade-txn";
 import { decodeTxn, parseTxn, type Txn, type TxnPart } from "./files/txn";
 import { collectTypes, OpCode, UNKNOWN_TO_34 } from "./files/txn-types";
 import { TXN_HEADER_BYTES } from "./files/log-end";
@@ -23,7 +23,9 @@ const NEVER_RELAYED: ReadonlySet<number> = new Set([OpCode.create2, OpCode.delet
 
 /** @param supportsContainers whether the destination runs 3.5 or later */
 export function normalizeTxn(supportsContainers: boolean, payload: Buffer): Txn {
-  const txn = parseTxn(downgradeTxn(RELAYED_TXN_LOCATION, payload, supportsContainers ? NEVER_RELAYED : UNKNOWN_TO_34));
+  const txn = parseTxn(
+    downgradeTxn(RELAYED_TXN_LOCATION, payload, supportsContainers ? NEVER_RELAYED : UNKNOWN_TO_34),
+  );
   const body = txn.body.subarray(0, decodeTxn(RELAYED_TXN_LOCATION, txn).byteLength);
   return {
     ...txn,
@@ -42,7 +44,10 @@ export function createsExpiringZnode(payload: Buffer): boolean {
 /** Whether the transaction records a failed request, or a multi with a failed part, and therefore changes nothing. */
 export function isFailedTxn(txn: TxnPart): boolean {
   if (txn.type === OpCode.error) return true;
-  return txn.type === OpCode.multi && decodeTxn(RELAYED_TXN_LOCATION, txn).parts.some(({ type }) => type === OpCode.error);
+  return (
+    txn.type === OpCode.multi &&
+    decodeTxn(RELAYED_TXN_LOCATION, txn).parts.some(({ type }) => type === OpCode.error)
+  );
 }
 
 function extendCreateSessionTimeout(createSession: Buffer): Buffer {

@@ -24,7 +24,10 @@ export function mismatchError(txn: Txn, replayed: Txn): Refusal {
 }
 
 export function foreignWriteError(txn: Txn): Refusal {
-  return divergedError(`${describeTxn(txn)}, by session ${formatZxid(txn.clientId)}`, "no writer except the relay");
+  return divergedError(
+    `${describeTxn(txn)}, by session ${formatZxid(txn.clientId)}`,
+    "no writer except the relay",
+  );
 }
 
 export function expiredSessionError(session: bigint): Refusal {

@@ -20,7 +20,13 @@ import { createEmptyVerdict, walkLog } from "../protocol/files/log";
 import { FRAME_BYTES, type LogEnd } from "../protocol/files/log-end";
 import { readTxnZxid } from "../protocol/files/txn";
 import { getZxidCounter, findGap, classifyZxidOrder } from "../protocol/files/zxid-order";
-import { getDataFilePath, listServerFiles, selectLogsToReplay, getVersionDir, type DataFiles } from "../server/data/data-directory";
+import {
+  getDataFilePath,
+  listServerFiles,
+  selectLogsToReplay,
+  getVersionDir,
+  type DataFiles,
+} from "../server/data/data-directory";
 import type { LogPosition } from "../server/data/walk-logs";
 import { MAX_FIELD_BYTES } from "../protocol/files/jute-stream";
 
@@ -120,7 +126,10 @@ export class LogReader {
   }
 
   /** Reads the next records of one log file. @returns undefined if the file does not exist */
-  private async readNextRecords(from: LogPosition, upTo: bigint | undefined): Promise<ReadResult | undefined> {
+  private async readNextRecords(
+    from: LogPosition,
+    upTo: bigint | undefined,
+  ): Promise<ReadResult | undefined> {
     const found = await this.readRecords(from, this.estimateWindowBytes(upTo));
     if (!found?.records.length) return found && { transactions: [], end: found.end };
     const transactions: Buffer[] = [];
@@ -148,10 +157,16 @@ export class LogReader {
   private estimateWindowBytes(upTo: bigint | undefined): number {
     if (!this.hasLast) return READ_WINDOW_BYTES.most;
     const records = upTo === undefined ? EXPECTED_REMAINING_RECORDS : Number(upTo - this.last);
-    return Math.min(READ_WINDOW_BYTES.most, READ_WINDOW_BYTES.least + Math.ceil(1.5 * records * this.recordBytes));
+    return Math.min(
+      READ_WINDOW_BYTES.most,
+      READ_WINDOW_BYTES.least + Math.ceil(1.5 * records * this.recordBytes),
+    );
   }
 
-  private async readRecords({ log, bytes: start }: LogPosition, length: number): Promise<Records | undefined> {
+  private async readRecords(
+    { log, bytes: start }: LogPosition,
+    length: number,
+  ): Promise<Records | undefined> {
     const window = await this.server.host.readRange(getDataFilePath(this.server.directories.log, log), {
       start,
       length,

@@ -11,7 +11,7 @@ import { parseFileZxid } from "../protocol/files/file-name";
 import { validateLog } from "../protocol/files/log";
 import { getEpoch } from "../protocol/files/zxid-order";
 import type { ObservedServer } from "../observation/observe";
-import { MAX_PENDING_REQUESTS } from "./submission";
+import { MAX_PENDING_REQUESTS } from "./txn-applier";
 import { Readable } from "node:stream";
 
 /** Transactions and bytes per second. */
@@ -31,7 +31,10 @@ const BUSY_TXNS_PER_SECOND = 200;
 const SAMPLE_BYTES = 256 * 1024;
 
 /** @returns undefined if the source is idle */
-export async function measureWrites(leader: Server, { logs }: ObservedServer): Promise<WriteRate | undefined> {
+export async function measureWrites(
+  leader: Server,
+  { logs }: ObservedServer,
+): Promise<WriteRate | undefined> {
   if ((await measureTxnRate(leader, 200)) < BUSY_TXNS_PER_SECOND) return undefined;
   const transactions = await measureTxnRate(leader, 1_000);
   const [newest] = [...logs].sort((a, b) => (parseFileZxid(a.name) > parseFileZxid(b.name) ? -1 : 1));
@@ -63,7 +66,9 @@ export async function measureLink(from: Server, to: Host): Promise<LinkSpeed> {
   const down = await measureSeconds(() =>
     from.host.run(["head", "-c", String(PROBE_BYTES), "/dev/zero"], PROBE_OPTIONS),
   );
-  const up = await measureSeconds(() => to.run(["wc", "-c"], { ...PROBE_OPTIONS, stdin: Buffer.alloc(PROBE_BYTES) }));
+  const up = await measureSeconds(() =>
+    to.run(["wc", "-c"], { ...PROBE_OPTIONS, stdin: Buffer.alloc(PROBE_BYTES) }),
+  );
   const slower = Math.max(down, up);
   return {
     bytesPerSecond: PROBE_BYTES / Math.max(slower - empty, slower / 2),
@@ -80,7 +85,10 @@ async function measureSeconds(action: () => Promise<unknown>): Promise<number> {
 
 /** The problem contains no measured figures, because a reviewed plan must have the same text when it is run. */
 export function checkRelayCanCatchUp(where: string, writes: WriteRate, link: LinkSpeed): Problem[] {
-  if (writes.bytes < link.bytesPerSecond && writes.transactions < MAX_PENDING_REQUESTS / link.roundTripSeconds)
+  if (
+    writes.bytes < link.bytesPerSecond &&
+    writes.transactions < MAX_PENDING_REQUESTS / link.roundTripSeconds
+  )
     return [];
   return [
     {

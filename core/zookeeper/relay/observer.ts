@@ -16,7 +16,13 @@ import { formatZxid } from "../protocol/files/file-name";
 import { JuteStream } from "../protocol/files/jute-stream";
 import { getZxidCounter, classifyZxidOrder } from "../protocol/files/zxid-order";
 import type { Peer } from "./peers";
-import { encodePacket, PacketType, readPacket, toUnframedBytes, type QuorumPacket } from "../protocol/quorum-packet";
+import {
+  encodePacket,
+  PacketType,
+  readPacket,
+  toUnframedBytes,
+  type QuorumPacket,
+} from "../protocol/quorum-packet";
 
 export interface ObserverOptions {
   /** The last zxid that the observer already has. */
@@ -100,7 +106,8 @@ export class Observer {
     try {
       if (how.type === PacketType.snap) throw new TransactionGapError(name, after, how.zxid);
       // 3.4 also answers `trunc` if `after` is the start of an epoch, which is not a transaction.
-      if (how.type === PacketType.trunc && getZxidCounter(after) !== 0n) throw new LeaderBehindError(name, after, how.zxid);
+      if (how.type === PacketType.trunc && getZxidCounter(after) !== 0n)
+        throw new LeaderBehindError(name, after, how.zxid);
       return new Observer(entered, options);
     } catch (error) {
       socket.destroy();
@@ -126,7 +133,7 @@ export class Observer {
   /**
    * Every committed transaction after `options.after`, once and in order, in the format of the log. Yields as many at a
    * time as have arrived. Consume them promptly, because unread transactions accumulate in the leader's memory.
-   * @throws BrokenFile `truncated` when the connection ends
+   * @throws BrokenFileError `truncated` when the connection ends
    */
   async *streamTransactions(): AsyncGenerator<Buffer[], never, void> {
     let batch: Buffer[] = [];
@@ -184,7 +191,8 @@ export class Observer {
     }
     if (zxid <= this.last) return undefined;
     const step = classifyZxidOrder(this.last, zxid);
-    if (transaction === undefined || step === "gap") throw new TransactionGapError(this.entered.reader.file, this.last, zxid);
+    if (transaction === undefined || step === "gap")
+      throw new TransactionGapError(this.entered.reader.file, this.last, zxid);
     this.last = zxid;
     return transaction;
   }

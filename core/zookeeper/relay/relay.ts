@@ -9,10 +9,10 @@ import { setTimeout as pause } from "node:timers/promises";
 import type { Server } from "../server/ensemble";
 import { getZxidCounter, getEpoch } from "../protocol/files/zxid-order";
 import type { LogPosition } from "../server/data/walk-logs";
-import { LogTailer, type Bookmark } from "./committed";
+import { LogTailer, type Bookmark } from "./log-tailer";
 import type { Peer } from "./peers";
 import { readReplicationStatus } from "./status";
-import { TxnApplier, type EndedSessions } from "./submission";
+import { TxnApplier, type EndedSessions } from "./txn-applier";
 import { createsExpiringZnode } from "../protocol/transaction";
 
 export interface RelayOptions {
@@ -103,7 +103,8 @@ export class Relay {
     this.applier.enableStallTimeout();
     this.sourceEnd.abort();
     await this.tailing;
-    for await (const transactions of this.tailer.readRemaining(leader)) await this.applier.submit(transactions);
+    for await (const transactions of this.tailer.readRemaining(leader))
+      await this.applier.submit(transactions);
     await this.applier.waitUntilCommitted();
     this.applier.shortenKeepAlive();
     return { lastZxid: this.applier.position, end: this.tailer.position };

@@ -26,7 +26,10 @@ export function encodeRequestBody(txn: TxnPart): Buffer {
 }
 
 function writeRequest(request: JuteWriter, txn: TxnPart): void {
-  const { path, data, acl, ephemeral, ttlMs, version, timeoutMs, parts } = decodeTxn(RELAYED_TXN_LOCATION, txn);
+  const { path, data, acl, ephemeral, ttlMs, version, timeoutMs, parts } = decodeTxn(
+    RELAYED_TXN_LOCATION,
+    txn,
+  );
   switch (txn.type) {
     case OpCode.create:
       request.buffer(path).buffer(data).encoded(acl);

@@ -64,7 +64,9 @@ export function findQuorumAddress(
 ): QuorumAddress | undefined {
   const isStandalone = seen?.answer.kind === "serving" && seen.answer.mode === "standalone";
   if (isStandalone) return undefined;
-  const ownMember = parseMembers(getConfigEntries(seen)).find((member) => id !== undefined && member.id === normalizeServerId(id));
+  const ownMember = parseMembers(getConfigEntries(seen)).find(
+    (member) => id !== undefined && member.id === normalizeServerId(id),
+  );
   if (!ownMember?.hosts[0] || !ownMember.quorumPort) {
     const found = getUnknownReason(seen?.config) ?? ownMember?.line ?? `no line server.${id}`;
     throw new MigrationError(
@@ -73,7 +75,8 @@ export function findQuorumAddress(
     );
   }
   const isSecured =
-    isEnabled(getConfigEntries(seen), "quorum.auth.serverRequireSasl") || isEnabled(getConfigEntries(seen), "sslQuorum");
+    isEnabled(getConfigEntries(seen), "quorum.auth.serverRequireSasl") ||
+    isEnabled(getConfigEntries(seen), "sslQuorum");
   return { address: ownMember.hosts[0], port: ownMember.quorumPort, ...(isSecured && { isSecured }) };
 }
 

@@ -37,7 +37,8 @@ export class SessionTable {
   /** Updates the table with a transaction that the destination has committed. */
   update({ type, clientId, body }: Txn): void {
     if (type === OpCode.createSession) this.add(clientId, body.readInt32BE());
-    if (type === OpCode.closeSession) for (const ids of [this.open, this.endingAtCutover]) ids.delete(clientId);
+    if (type === OpCode.closeSession)
+      for (const ids of [this.open, this.endingAtCutover]) ids.delete(clientId);
   }
 }
 

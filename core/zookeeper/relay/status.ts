@@ -13,20 +13,23 @@ import { walkTree } from "../protocol/files/snapshot";
 import { parseTxn } from "../protocol/files/txn";
 import { listServerFiles } from "../server/data/data-directory";
 import { foreignWriteError } from "./diverged";
-import { observeCommits } from "./follow";
+import { observeCommits } from "./observe-commits";
 import { LogReader } from "./log-reader";
 import { SessionTable } from "./sessions";
 import { createBarrier, parseTxnHeader, isResultOfRequest, CheckpointReader } from "../protocol/mark";
 import { connectAsObserver } from "./observer";
 import { LEADER_SILENCE_TIMEOUT_MS, findLeaderPeer, leaderSilentProblem, type Peer } from "./peers";
 import { PacketType } from "../protocol/quorum-packet";
-import { encodeFailingPacket, type ReplicationStatus } from "./submission";
+import { encodeFailingPacket, type ReplicationStatus } from "./txn-applier";
 
 /**
  * @param seed the zxid of the old ensemble's last transaction in the seed snapshot
  * @throws Refusal if a writer other than the relay has changed the destination
  */
-export async function readReplicationStatus(peers: readonly Peer[], seed: bigint): Promise<ReplicationStatus> {
+export async function readReplicationStatus(
+  peers: readonly Peer[],
+  seed: bigint,
+): Promise<ReplicationStatus> {
   const leader = await findLeaderPeer(peers);
   if (!leader) throw noLeaderError(peers);
   const { zxid: since, sessions } = await readLeaderSessions(leader.peer);
@@ -48,7 +51,11 @@ async function readLeaderSessions(leader: Peer): Promise<{ zxid: bigint; session
 }
 
 /** Sends a barrier, and keeps `sessions` up to date until the barrier is committed. @returns the barrier's zxid */
-async function waitForBarrier(peers: readonly Peer[], after: bigint, sessions: SessionTable): Promise<bigint> {
+async function waitForBarrier(
+  peers: readonly Peer[],
+  after: bigint,
+  sessions: SessionTable,
+): Promise<bigint> {
   const end = createBarrier();
   const controller = new AbortController();
   const joined = observeCommits(peers, {

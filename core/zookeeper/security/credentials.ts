@@ -78,7 +78,10 @@ export function listTlsPrefixes(settings: Settings): TlsPrefix[] {
  */
 export function withTlsProtocol(settings: Settings, version: string | undefined): Settings {
   const isDefault = !settings.has("ssl.protocol") && !settings.has("ssl.enabledProtocols");
-  return isDefault && listTlsPrefixes(settings).includes("ssl") && version !== undefined && lt(version, "3.9.2-0")
+  return isDefault &&
+    listTlsPrefixes(settings).includes("ssl") &&
+    version !== undefined &&
+    lt(version, "3.9.2-0")
     ? new Map([...settings, ["ssl.enabledProtocols", "TLSv1.2"]])
     : settings;
 }
@@ -125,12 +128,15 @@ const fileGoneProblem = defineProblem(
   }),
 );
 
-const fileMissingProblem = defineProblem("security-file-missing", (where: string, path: string, setting: string) => ({
-  where,
-  found: path === "" ? `no ${setting}` : `no file ${path} (${setting})`,
-  expected: "a file of the new host's own, which only your site can make",
-  fix:
-    path === ""
-      ? "Set it in zooCfg, and give the file in files."
-      : `Add to the ensemble: files: { NAME: { path: ${path}, localPath: "secrets/{host}.NAME" } }. docs/secured.md also says how to go without it.`,
-}));
+const fileMissingProblem = defineProblem(
+  "security-file-missing",
+  (where: string, path: string, setting: string) => ({
+    where,
+    found: path === "" ? `no ${setting}` : `no file ${path} (${setting})`,
+    expected: "a file of the new host's own, which only your site can make",
+    fix:
+      path === ""
+        ? "Set it in zooCfg, and give the file in files."
+        : `Add to the ensemble: files: { NAME: { path: ${path}, localPath: "secrets/{host}.NAME" } }. docs/secured.md also says how to go without it.`,
+  }),
+);

@@ -11,7 +11,8 @@ const TOKEN = /\/\/.*|\/\*[^]*?\*\/|"((?:[^"\\\n]|\\.)*)"|[{};=]|[^\s{};="]+/g;
 /** @returns the first module of each section, keyed by section name. Text that cannot be parsed is skipped. */
 export function parseJaas(text: string): Map<string, LoginModule> {
   const tokens = [...text.matchAll(TOKEN)].filter(([whole]) => !/^\/[/*]/.test(whole));
-  const getTokenValue = (index: number) => tokens[index]?.[1]?.replace(/\\(.)/g, "$1") ?? tokens[index]?.[0] ?? "";
+  const getTokenValue = (index: number) =>
+    tokens[index]?.[1]?.replace(/\\(.)/g, "$1") ?? tokens[index]?.[0] ?? "";
   const sections = new Map<string, LoginModule>();
   for (const [index, [token]] of tokens.entries()) {
     if (token !== "{" || tokens[index + 1]?.[0] === "}") continue;

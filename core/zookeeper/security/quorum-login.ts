@@ -48,8 +48,18 @@ async function logIn(
   open: () => Promise<Duplex>,
 ): Promise<Duplex> {
   const principal = settings.get("quorum.auth.kerberos.servicePrincipal") ?? "zkquorum/localhost";
-  const java = [...buildLoginFlags(settings), "QuorumLogin", principal, getJaasSectionName(settings, "learner"), name];
-  const helperProcess = await host.spawn(runQuorumLoginScript, { pid, class: QUORUM_LOGIN.base64, args: java });
+  const java = [
+    ...buildLoginFlags(settings),
+    "QuorumLogin",
+    principal,
+    getJaasSectionName(settings, "learner"),
+    name,
+  ];
+  const helperProcess = await host.spawn(runQuorumLoginScript, {
+    pid,
+    class: QUORUM_LOGIN.base64,
+    args: java,
+  });
   let leader: Duplex | undefined;
   try {
     const [, port, token = ""] = /^login=(\d+) (\S+)$/.exec(helperProcess.firstLine) ?? [];
@@ -64,7 +74,9 @@ async function logIn(
     await proxyLoginExchange(leader, await dialHelper());
     const outcome = await text(await dialHelper());
     if (outcome !== "done")
-      throw outcome.includes("SaslException") ? loginRefusedError(host.name, outcome) : serverEndedError(host.name);
+      throw outcome.includes("SaslException")
+        ? loginRefusedError(host.name, outcome)
+        : serverEndedError(host.name);
     return leader;
   } catch (error) {
     leader?.destroy();

@@ -38,8 +38,16 @@ async function readStore(server: ServerConfig, setting: string): Promise<Store> 
   const [path = "", passwordPath] = [getSetting("location"), getSetting("passwordPath")];
   const content = await server.readFile(path, `${setting}.location`);
   const inFile = passwordPath && String(await server.readFile(passwordPath, `${setting}.passwordPath`));
-  const type = (getSetting("type") || (path.split(".").at(-1) ?? "")).toUpperCase().replace(/^P12$/, "PKCS12");
-  return { setting, path, type, content, password: inFile?.replace(/\r?\n$/, "") ?? getSetting("password") ?? "" };
+  const type = (getSetting("type") || (path.split(".").at(-1) ?? ""))
+    .toUpperCase()
+    .replace(/^P12$/, "PKCS12");
+  return {
+    setting,
+    path,
+    type,
+    content,
+    password: inFile?.replace(/\r?\n$/, "") ?? getSetting("password") ?? "",
+  };
 }
 
 /** Reads the server's certificate, followed by its issuers. @throws Refusal if the key store cannot be opened */
@@ -47,7 +55,11 @@ export async function readChain(server: ServerConfig, prefix: TlsPrefix): Promis
   const store = await readStore(server, `${prefix}.keyStore`);
   if (store.type !== "PEM") {
     const entries = (await runKeytool(server, store)).split("Entry type: ");
-    return parseCertificates(server, store, entries.find((entry) => entry.startsWith("PrivateKeyEntry")) ?? "");
+    return parseCertificates(
+      server,
+      store,
+      entries.find((entry) => entry.startsWith("PrivateKeyEntry")) ?? "",
+    );
   }
   const chain = parseCertificates(server, store, String(store.content));
   const key = withStoreErrors(server, store, () =>
@@ -76,7 +88,10 @@ export async function readTrusted(
 export async function readIdentity(server: ServerConfig, prefix: TlsPrefix): Promise<SecureContextOptions> {
   const store = await readStore(server, `${prefix}.keyStore`);
   if (store.type === "PEM") return { key: store.content, cert: store.content, passphrase: store.password };
-  return { pfx: Buffer.from(await runKeytool(server, store, EXPORT_PASSWORD), "base64"), passphrase: EXPORT_PASSWORD };
+  return {
+    pfx: Buffer.from(await runKeytool(server, store, EXPORT_PASSWORD), "base64"),
+    passphrase: EXPORT_PASSWORD,
+  };
 }
 
 function parseCertificates(server: ServerConfig, store: Store, text: string): X509Certificate[] {
@@ -93,7 +108,11 @@ function withStoreErrors<Opened>(server: ServerConfig, store: Store, open: () =>
   }
 }
 
-function unreadableStoreError({ host, pid }: ServerConfig, { setting, path, type }: Store, reason: string): Refusal {
+function unreadableStoreError(
+  { host, pid }: ServerConfig,
+  { setting, path, type }: Store,
+  reason: string,
+): Refusal {
   return new Refusal([
     {
       code: "tls-store-unreadable",

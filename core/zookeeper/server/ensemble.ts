@@ -1,7 +1,7 @@
 /**
  * The model of an ensemble and its servers, whether this package installed them or their owners run them with their own
  * commands. All communication with ZooKeeper goes through these types. An ensemble is built from the current arguments
- * (`ensemble-of.ts`) and is never stored.
+ * (`build-ensemble.ts`) and is never stored.
  */
 import type { Duplex } from "node:stream";
 import { gte } from "semver";
@@ -280,7 +280,11 @@ const NO_HOSTS: HostsByName = {
   },
 };
 
-export function listServerNames({ servers }: { readonly servers: readonly Pick<Server, "name">[] }): string[] {
+export function listServerNames({
+  servers,
+}: {
+  readonly servers: readonly Pick<Server, "name">[];
+}): string[] {
   return servers.map(({ name }) => name);
 }
 

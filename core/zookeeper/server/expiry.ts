@@ -62,7 +62,11 @@ export async function restartWithExpiry(
   log: (line: string) => void,
 ): Promise<void> {
   const isReplicating = wanted === "suspended";
-  const pending = new Set(listServerNames({ servers: await listServersWithExpiry(ensemble, isReplicating ? "normal" : "suspended") }));
+  const pending = new Set(
+    listServerNames({
+      servers: await listServersWithExpiry(ensemble, isReplicating ? "normal" : "suspended"),
+    }),
+  );
   const running = ensemble.only(listServerNames({ servers: (await ensemble.status()).filter(isProcessUp) }));
   while (pending.size > 0) {
     await awaitJoined(running, JOIN_TIMEOUT_MS);
@@ -85,7 +89,9 @@ export async function restartWithExpiry(
 export async function canSpareServer(ensemble: Ensemble): Promise<boolean> {
   const statuses = await ensemble.status();
   const observers = statuses.filter(({ answer }) => answer?.kind === "serving" && answer.mode === "observer");
-  const { servers: voters, quorum } = ensemble.with({ observers: listServerNames({ servers: observers }) }).voters;
+  const { servers: voters, quorum } = ensemble.with({
+    observers: listServerNames({ servers: observers }),
+  }).voters;
   const serving = statuses.filter(
     (status) => hasLeader(status) && voters.some(({ name }) => name === status.name),
   );

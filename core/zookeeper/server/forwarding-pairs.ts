@@ -13,7 +13,12 @@ export function getForwardingPartner({ from, to }: EnsemblePair, name: string): 
 
 export function buildForwarding(move: EnsemblePair, name: string): Forwarding {
   const { host, endpoint } = move.from.server(name);
-  return { host, port: endpoint.port, toAddress: getForwardingPartner(move, name).address, pairs: listPortPairs(move) };
+  return {
+    host,
+    port: endpoint.port,
+    toAddress: getForwardingPartner(move, name).address,
+    pairs: listPortPairs(move),
+  };
 }
 
 /** Pairs the client ports of the two ensembles: plaintext with plaintext, and TLS with TLS. */

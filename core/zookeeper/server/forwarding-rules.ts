@@ -4,7 +4,7 @@
  *
  * This tool reaches the host's own server at {@link RESERVED_ADDRESS}, which is not forwarded.
  */
-import { STATE_DIRECTORY } from "../../journal/folder";
+import { STATE_DIRECTORY } from "../../journal/state-directory";
 import type { Endpoint, HeldProcess, Host } from "../../host/contract";
 import {
   beginForwardingScript,

@@ -37,7 +37,10 @@ async function readLogEnd({ host, directories: folders }: Server, name: string) 
   const window = await buffer(await host.readStream(path, { withoutPadding: true, lastBytes: WINDOW_BYTES }));
   const offset = findRecord(window);
   if (offset >= 0) {
-    const found = await scanRecords(createEmptyVerdict(name, LOG_HEADER_BYTES), Readable.from([window.subarray(offset)]));
+    const found = await scanRecords(
+      createEmptyVerdict(name, LOG_HEADER_BYTES),
+      Readable.from([window.subarray(offset)]),
+    );
     // Data inside a znode can look like a record, but only real records lead to a clean end.
     if (found.end === "clean") return found;
   }

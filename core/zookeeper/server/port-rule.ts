@@ -72,7 +72,9 @@ export function toPortObservation(isClosed: boolean, wanted: boolean): Observati
 export async function checkFirewalls(servers: readonly Server[]): Promise<Problem[]> {
   const problems = await Promise.all(
     servers.map(async (server) => {
-      const failure = await ifReachable(probeRules(server.host, toVariants({ ...buildPortRule(server), port: 0 })));
+      const failure = await ifReachable(
+        probeRules(server.host, toVariants({ ...buildPortRule(server), port: 0 })),
+      );
       return failure === undefined ? [] : [noFirewallProblem(server.name, failure.replaceAll("\n", " "))];
     }),
   );
@@ -95,7 +97,10 @@ export async function openClientPort(host: Host, rule: PortRule): Promise<void> 
  * does not support this, they notice at the next TCP retransmission.
  * @param state the TCP state of the connections to reset, as `ss` names it
  */
-export async function resetClientConnections(server: Server, state: "fin-wait-1" | "connected"): Promise<void> {
+export async function resetClientConnections(
+  server: Server,
+  state: "fin-wait-1" | "connected",
+): Promise<void> {
   await resetConnections(server.host, listPorts(buildPortRule(server)), state);
 }
 

@@ -79,7 +79,12 @@ async function sendTestWrite(server: Server): Promise<bigint> {
  * The errors that the test write may fail with. A server that requires a login rejects the request outright, and the
  * creation of the probe's session then serves as the write.
  */
-const EXPECTED_ERROR_CODES: readonly number[] = [Code.noNode, Code.badVersion, Code.noAuth, Code.loginRequired];
+const EXPECTED_ERROR_CODES: readonly number[] = [
+  Code.noNode,
+  Code.badVersion,
+  Code.noAuth,
+  Code.loginRequired,
+];
 
 /** Waits until a server has applied `zxid`. Opening a session first shows that the server also accepts clients. */
 async function awaitApplied(server: Server, zxid: bigint): Promise<void> {

@@ -84,7 +84,8 @@ export async function observeJoined({ servers }: Ensemble): Promise<Observation<
   const lead = servers.length === 1 && modes[0] !== "leader" ? "standalone" : "leader";
   const leader = servers[modes.indexOf(lead)];
   const countMode = (mode: Mode) => modes.filter((reported) => reported === mode).length;
-  const complete = countMode(lead) === 1 && countMode("follower") + countMode("observer") === servers.length - 1;
+  const complete =
+    countMode(lead) === 1 && countMode("follower") + countMode("observer") === servers.length - 1;
   if (!complete || !leader) return { done: false, found };
   if (servers.length === 1) return { done: true, found };
   const mntr = await leader.ask("mntr");

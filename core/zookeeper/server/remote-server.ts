@@ -3,7 +3,7 @@ import type { Duplex } from "node:stream";
 import type { Observation } from "../../engine/step";
 import type { Endpoint, Host, HostsByName } from "../../host/contract";
 import { RESERVED_ADDRESS, type LateAnswer, type SrvrAnswer } from "../protocol/srvr";
-import { querySrvr, querySrvrQuickly, queryFourLetterWord } from "./ask-server";
+import { querySrvr, querySrvrQuickly, queryFourLetterWord } from "./query-server";
 import type { Answer, FourLetterWord } from "../protocol/four-letter-words";
 import type { ConnectOptions, ZooKeeperClient } from "../protocol/client";
 import { connectZooKeeper } from "../protocol/client/connect";
@@ -99,7 +99,9 @@ class RemoteServer implements Server {
     // `cons` lists only the connections of the port on which it is asked (`ConsCommand`).
     const ports = word === "cons" ? listClientPorts(this.ensemble) : [this.ensemble.clientPort];
     const answers = await Promise.all(
-      ports.map((port) => this.#queryPastFirewall(this.#buildEndpoint(port), (endpoint) => queryFourLetterWord(endpoint, word))),
+      ports.map((port) =>
+        this.#queryPastFirewall(this.#buildEndpoint(port), (endpoint) => queryFourLetterWord(endpoint, word)),
+      ),
     );
     const texts = answers.flatMap((answer) => (answer.kind === "answered" ? answer.text : []));
     return answers.find(({ kind }) => kind !== "answered") ?? { kind: "answered", text: texts.join("") };

@@ -3,7 +3,7 @@
  * from an undo.
  */
 import { gatherOrRefuse, ifReachable, Refusal } from "../../engine/errors";
-import { createSerialQueue } from "../../engine/in-order";
+import { createSerialQueue } from "../../engine/serial-queue";
 import type { Host } from "../../host/contract";
 import type { Ensemble, Server } from "./ensemble";
 import {

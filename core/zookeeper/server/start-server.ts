@@ -83,7 +83,10 @@ async function estimateLoadTimeMs({ host, ensemble }: Server): Promise<number> {
 }
 
 /** Ignores a failed start command if the server is running anyway, because a supervisor started it first. */
-async function rethrowUnlessStarted({ name, host, endpoint, ensemble }: Server, failure: Error): Promise<void> {
+async function rethrowUnlessStarted(
+  { name, host, endpoint, ensemble }: Server,
+  failure: Error,
+): Promise<void> {
   const { dataDir } = ensemble;
   const { start } = ensemble.getCommands(name);
   if (!(failure instanceof CommandFailed)) throw failure;

@@ -9,7 +9,7 @@ import { ifReachable } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { Endpoint, Host, HostsByName } from "../../host/contract";
-import { probeEndpoint, type ProbeReply } from "./ask-server";
+import { probeEndpoint, type ProbeReply } from "./query-server";
 import { isLoopback } from "../../host/addresses";
 import { findServerProcesses, type ServerPort } from "../discovery/process";
 import { readForwardingState, isForwardingActive } from "./forwarding-rules";
@@ -42,7 +42,11 @@ export async function observeStopped(
 ): Promise<Observation<never>> {
   const observe = async () => {
     const listeners = findServerProcesses(server);
-    const pendingReplies = probeAllAddresses(runtime, server, Promise.allSettled([listeners, sleepUnreferenced(timeoutMs)]));
+    const pendingReplies = probeAllAddresses(
+      runtime,
+      server,
+      Promise.allSettled([listeners, sleepUnreferenced(timeoutMs)]),
+    );
     pendingReplies.catch(() => undefined);
     const pids = (await listeners).map(({ pid }) => pid).join(", ");
     if (pids !== "") return { done: true, stopped: false, found: `pid ${pids} listens on ${server.port}` };
@@ -106,5 +110,7 @@ function listNeighbourHosts(runtime: HostsByName, name: string): Host[] {
   const names = runtime.hostNames;
   const index = names.indexOf(name);
   const neighbours = new Set([names.at(index - 1), names[(index + 1) % names.length]]);
-  return [...neighbours].flatMap((neighbour) => (neighbour === undefined || neighbour === name ? [] : [runtime.host(neighbour)]));
+  return [...neighbours].flatMap((neighbour) =>
+    neighbour === undefined || neighbour === name ? [] : [runtime.host(neighbour)],
+  );
 }

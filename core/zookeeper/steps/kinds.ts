@@ -1,25 +1,25 @@
 /** The handlers of the steps of snapshot and live moves. The plans in `migration/plan/` define their order. */
 import { indexHandlersByKind } from "./definition/define-step";
 import { closePort } from "./fence/close-port";
-import { replicate } from "./cutover/follow-step";
-import { keepSessions } from "./cutover/kept-sessions";
+import { replicate } from "./cutover/replicate";
+import { keepSessions } from "./cutover/keep-sessions";
 import { openPort } from "./cutover/open-port";
 import { cutover } from "./cutover/cutover";
-import { resetConnectionsDefinition } from "./cutover/tell-clients";
+import { resetConnectionsDefinition } from "./cutover/reset-connections";
 import { detachSessions, restoreTimeouts } from "./cutover/timeout-steps";
 import { cleanStaging } from "./seed/clean-staging";
 import { dataGuard } from "./undo/data-guard";
-import { awaitWritersDisconnected } from "./fence/writers-gone";
-import { computeExpectedTreeDefinition } from "./verify/expected-tree";
+import { awaitWritersDisconnected } from "./fence/await-writers-disconnected";
+import { computeExpectedTreeDefinition } from "./verify/compute-expected-tree";
 import { compact } from "./seed/compact";
 import { distribute } from "./seed/distribute";
-import { awaitNoWrites } from "./fence/no-writes";
-import { checkNoWritesSince } from "./tail/no-writes-since";
+import { awaitNoWrites } from "./fence/await-no-writes";
+import { checkNoWritesSince } from "./tail/check-no-writes-since";
 import { verifyTree } from "./verify/verify-tree";
 import { backUpData } from "./undo/back-up-data";
 import { stage } from "./seed/stage";
-import { checkFenced } from "./fence/stayed-fenced";
-import { checkLeader } from "./fence/still-leads";
+import { checkFenced } from "./fence/check-fenced";
+import { checkLeader } from "./fence/check-leader";
 import { tail } from "./tail/tail";
 import { undoGuard } from "./undo/undo-guard";
 

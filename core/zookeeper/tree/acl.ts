@@ -47,7 +47,9 @@ export function isSameAcl(left: readonly Acl[], right: readonly Acl[]): boolean 
 
 /** Formats an ACL for a message. Digest hashes are omitted, because a password can be brute-forced from its hash. */
 export function formatAcl(acl: readonly Acl[]): string {
-  return acl.map(({ perms, scheme, id }) => `${scheme}:${redactId(scheme, id)}:${formatPermissions(perms)}`).join(", ");
+  return acl
+    .map(({ perms, scheme, id }) => `${scheme}:${redactId(scheme, id)}:${formatPermissions(perms)}`)
+    .join(", ");
 }
 
 function redactId(scheme: string, id: string): string {

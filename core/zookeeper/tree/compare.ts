@@ -8,10 +8,17 @@
 import { isMasked, isSameAcl, formatAcl } from "./acl";
 import { joinChildPath, type Namespace } from "./namespace";
 import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "./frontier";
-import { addRoots, checkRoots, READER_SESSIONS, filterVisitedChildren, WALK_OPTIONS, type TreeOptions } from "./options";
+import {
+  addRoots,
+  checkRoots,
+  READER_SESSIONS,
+  filterVisitedChildren,
+  WALK_OPTIONS,
+  type TreeOptions,
+} from "./options";
 import { ProgressMeter } from "./progress";
 import { countChildrenEverCreated, TreeReader, type ZnodeMetadata } from "./read";
-import { maskedAclError } from "./refuse";
+import { maskedAclError } from "./znode-errors";
 import { BATCH_LIMITS, splitIntoBatches } from "./write";
 
 /** `sequence`: the target would give out numbers that the source has already given out. */
@@ -165,7 +172,12 @@ class Comparison implements TreeVisitor<Directory> {
     if (isMasked(here.acl)) throw maskedAclError(this.from.namespace, path);
     if (isMasked(there.acl)) throw maskedAclError(this.to.namespace, path);
     if (!isSameAcl(here.acl, there.acl))
-      this.recordDifference({ kind: "acl", path, expected: formatAcl(here.acl), found: formatAcl(there.acl) });
+      this.recordDifference({
+        kind: "acl",
+        path,
+        expected: formatAcl(here.acl),
+        found: formatAcl(there.acl),
+      });
   }
 
   private recordDifference(difference: TreeDifference): void {

@@ -6,10 +6,10 @@
  */
 import type { Acl, MultiOp } from "../protocol/client";
 import { isMasked, canManageChildren, buildTemporaryAcl, isSameAcl } from "./acl";
-import { CounterAdvancer, checkTemporaryNameIsFree } from "./carry";
+import { CounterAdvancer, checkTemporaryNameIsFree } from "./sequence-counters";
 import { NO_COUNTS, type CopyCounts } from "./copy-counts";
 import { joinChildPath, isReservedPath, type Identity } from "./namespace";
-import { ephemeralConflictError, maskedAclError, reservedPathError } from "./refuse";
+import { ephemeralConflictError, maskedAclError, reservedPathError } from "./znode-errors";
 import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "./frontier";
 import { filterVisitedChildren, WALK_OPTIONS, type CopyOptions } from "./options";
 import { ProgressMeter } from "./progress";
@@ -91,7 +91,8 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
       if (!job) this.markChildDone(directory);
       return job ?? [];
     });
-    for (const batch of splitIntoBatches(jobs, this.writer.limits, estimateJobBytes)) await this.copyBatch(batch);
+    for (const batch of splitIntoBatches(jobs, this.writer.limits, estimateJobBytes))
+      await this.copyBatch(batch);
   }
 
   async list(directories: readonly CopyDirectory[]): Promise<void> {
@@ -188,7 +189,14 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
       if (directory.counter) directory.counter.there++;
     }
     if (here.stat.numChildren === 0 && !there?.stat.numChildren) {
-      this.queueCounterAdjustment(path, { wanted: countChildrenEverCreated(here.stat), there: there ? countChildrenEverCreated(there.stat) : 0 }, acl);
+      this.queueCounterAdjustment(
+        path,
+        {
+          wanted: countChildrenEverCreated(here.stat),
+          there: there ? countChildrenEverCreated(there.stat) : 0,
+        },
+        acl,
+      );
       this.markChildDone(directory);
       return;
     }

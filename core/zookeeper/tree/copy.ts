@@ -35,7 +35,7 @@ export interface TreeCopyResult extends Readonly<CopyCounts> {
 
 /**
  * @throws Refusal before anything is written: a root does not exist
- * @throws TreeStopped part way: masked digests, missing rights, or a concurrent writer
+ * @throws TreeStoppedError part way: masked digests, missing rights, or a concurrent writer
  * @throws ConnectionLost, RequestTimedOut, RequestTooLarge (a znode above the target's `jute.maxbuffer`)
  */
 export async function copyTree({

@@ -9,10 +9,17 @@ import { isMasked } from "./acl";
 import { DUMP_FORMAT, DUMP_VERSION, formatDumpLine } from "./dump-format";
 import { joinChildPath, type Namespace } from "./namespace";
 import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "./frontier";
-import { addRoots, checkRoots, READER_SESSIONS, filterVisitedChildren, WALK_OPTIONS, type TreeOptions } from "./options";
+import {
+  addRoots,
+  checkRoots,
+  READER_SESSIONS,
+  filterVisitedChildren,
+  WALK_OPTIONS,
+  type TreeOptions,
+} from "./options";
 import { ProgressMeter } from "./progress";
 import { countChildrenEverCreated, TreeReader, type ZnodeMetadata } from "./read";
-import { maskedAclError } from "./refuse";
+import { maskedAclError } from "./znode-errors";
 import { BATCH_LIMITS, splitIntoBatches } from "./write";
 
 /**
@@ -63,7 +70,9 @@ class DumpWriter implements TreeVisitor<DumpDirectory> {
 
   async write(roots: readonly string[]): Promise<void> {
     const from = this.reader.namespace.name;
-    await this.writeText(formatDumpLine({ format: DUMP_FORMAT, version: DUMP_VERSION, from, roots: [...roots] }));
+    await this.writeText(
+      formatDumpLine({ format: DUMP_FORMAT, version: DUMP_VERSION, from, roots: [...roots] }),
+    );
     addRoots(this.frontier, roots, (path) => ({ path, size: 1, pending: 1 }));
     await this.frontier.walk(this);
     const { znodes, bytes } = this.meter;

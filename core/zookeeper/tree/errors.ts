@@ -27,7 +27,9 @@ export function explainKeeperError(namespace: Namespace, error: unknown): unknow
   if (!advice || error instanceof RequestTooLarge) return error;
   const where = `${namespace.name}, ${error.host}: ${error.path || "/"}`;
   const ErrorClass =
-    error.keeperCode === Code.noAuth || error.keeperCode === Code.invalidAcl ? TreeAclError : TreeStoppedError;
+    error.keeperCode === Code.noAuth || error.keeperCode === Code.invalidAcl
+      ? TreeAclError
+      : TreeStoppedError;
   return new ErrorClass({ where, found: `${error.codeName} to ${error.operation}`, ...advice }, error);
 }
 

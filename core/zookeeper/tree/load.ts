@@ -11,7 +11,7 @@ import { createGunzip } from "node:zlib";
 import { Refusal, type Problem } from "../../engine/errors";
 import type { Acl, MultiOp } from "../protocol/client";
 import { canManageChildren, buildTemporaryAcl } from "./acl";
-import { CounterAdvancer } from "./carry";
+import { CounterAdvancer } from "./sequence-counters";
 import { parseDumpLine, type DumpEnd, type DumpHeader, type DumpLine, type DumpZnode } from "./dump-format";
 import { toServerPath, type Namespace, type Identity } from "./namespace";
 import { createEmptyParents } from "./parents";
@@ -65,7 +65,7 @@ async function checkDump(name: string, open: OpenDump): Promise<DumpContents> {
 /**
  * @param name the dump's name in error messages, such as its path
  * @throws Refusal if the dump is damaged, or a root already exists. Nothing was written then
- * @throws TreeStopped, and errors of the wire client, part way. Clear the roots with `removeTree`, then load again
+ * @throws TreeStoppedError, and errors of the wire client, part way. Clear the roots with `removeTree`, then load again
  */
 export async function loadTree(name: string, open: OpenDump, target: Namespace): Promise<DumpContents> {
   const contents = await checkDump(name, open);
@@ -123,7 +123,8 @@ class DumpLoader {
   async finish(): Promise<void> {
     await this.flush();
     await Promise.all(this.sent.splice(0));
-    for (let batch = this.carrier.runNextBatch(false); batch; batch = this.carrier.runNextBatch(false)) await batch;
+    for (let batch = this.carrier.runNextBatch(false); batch; batch = this.carrier.runNextBatch(false))
+      await batch;
   }
 
   private queueCreate({ path, data, acl: entries, children }: DumpZnode): void {
@@ -150,7 +151,10 @@ class DumpLoader {
 }
 
 /** @throws Refusal if a root already exists */
-async function checkRootsAreEmpty(writer: TreeWriter, roots: readonly string[]): Promise<Map<string, number>> {
+async function checkRootsAreEmpty(
+  writer: TreeWriter,
+  roots: readonly string[],
+): Promise<Map<string, number>> {
   const stats = await Promise.all(roots.map((root) => writer.stat(root)));
   const present = new Map<string, number>();
   const problems = roots.flatMap((root, index): Problem | [] => {

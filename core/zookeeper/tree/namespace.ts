@@ -77,7 +77,8 @@ export function createNamespace(options: NamespaceOptions): Namespace {
         throw error;
       }
     },
-    identities: async () => (await digest()).map((credential) => ({ scheme: "digest", id: computeDigestId(credential) })),
+    identities: async () =>
+      (await digest()).map((credential) => ({ scheme: "digest", id: computeDigestId(credential) })),
   };
 }
 

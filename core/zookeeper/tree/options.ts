@@ -30,9 +30,11 @@ export function checkRoots(namespace: Namespace, roots: readonly string[]): void
       "tree-root-invalid",
       `${namespace.name}: root ${root}: found ${found}; expected ${expected}.`,
     );
-  if (roots.length === 0) throw invalidRootError("(none)", "no root", "at least one, such as /pegasus/onebox");
+  if (roots.length === 0)
+    throw invalidRootError("(none)", "no root", "at least one, such as /pegasus/onebox");
   for (const root of roots) {
-    if (!isValidZnodePath(root)) throw invalidRootError(root, "no path", "one such as /pegasus/onebox, without a slash at its end");
+    if (!isValidZnodePath(root))
+      throw invalidRootError(root, "no path", "one such as /pegasus/onebox, without a slash at its end");
     if (isReservedPath(namespace, root))
       throw invalidRootError(root, "the server's own part of the tree", "one of the users'");
     const outer = roots.find((other) => other !== root && root.startsWith(other === "/" ? "/" : `${other}/`));

@@ -15,7 +15,7 @@ import {
 } from "../protocol/client";
 import { toServerPath, type Namespace } from "./namespace";
 import { explainKeeperError } from "./errors";
-import { SessionPool } from "./sessions";
+import { SessionPool } from "./session-pool";
 
 export interface ZnodeMetadata {
   readonly acl: readonly Acl[];
@@ -56,7 +56,8 @@ export class TreeReader {
 
   /** Data of each path, all in memory at once. Undefined if there is no znode. */
   readData(paths: readonly string[]): Promise<(Buffer | null | undefined)[]> {
-    if (this.inBulk) return this.withExplainedErrors(this.sessions.use((client) => this.readDataInBulk(client, paths)));
+    if (this.inBulk)
+      return this.withExplainedErrors(this.sessions.use((client) => this.readDataInBulk(client, paths)));
     return this.readInSlices(paths, (client, slice) =>
       client.getDatas(slice.map((path) => toServerPath(this.namespace, path))),
     );

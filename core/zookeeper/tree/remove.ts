@@ -7,7 +7,7 @@ import { Refusal } from "../../engine/errors";
 import { joinChildPath, type Namespace } from "./namespace";
 import { checkRoots, READER_SESSIONS } from "./options";
 import { TreeReader } from "./read";
-import { ephemeralConflictError } from "./refuse";
+import { ephemeralConflictError } from "./znode-errors";
 import { surveyTree } from "./survey";
 import { BATCH_LIMITS, splitIntoBatches, TreeWriter } from "./write";
 

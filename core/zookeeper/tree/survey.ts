@@ -5,7 +5,14 @@
 import { isMasked } from "./acl";
 import { joinChildPath, type Namespace } from "./namespace";
 import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "./frontier";
-import { addRoots, checkRoots, READER_SESSIONS, filterVisitedChildren, WALK_OPTIONS, type TreeOptions } from "./options";
+import {
+  addRoots,
+  checkRoots,
+  READER_SESSIONS,
+  filterVisitedChildren,
+  WALK_OPTIONS,
+  type TreeOptions,
+} from "./options";
 import { ProgressMeter } from "./progress";
 import { TreeReader, type ZnodeMetadata } from "./read";
 

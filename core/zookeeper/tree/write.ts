@@ -7,7 +7,7 @@
 import type { Acl, MultiOp, Stat, ZooKeeperClient } from "../protocol/client";
 import { toServerPath, type Namespace } from "./namespace";
 import { explainKeeperError } from "./errors";
-import { SessionPool } from "./sessions";
+import { SessionPool } from "./session-pool";
 
 export interface BatchLimits {
   /** The maximum size of a multi. A larger operation is sent in a multi of its own. @default 524288 */
@@ -88,7 +88,11 @@ export class TreeWriter {
 }
 
 /** Splits a list into batches within the limits, preserving its order. */
-export function splitIntoBatches<T>(all: readonly T[], limits: BatchLimits, measureBytes: (item: T) => number): T[][] {
+export function splitIntoBatches<T>(
+  all: readonly T[],
+  limits: BatchLimits,
+  measureBytes: (item: T) => number,
+): T[][] {
   const batches: T[][] = [];
   let bytes = Infinity;
   let batch: T[] = [];

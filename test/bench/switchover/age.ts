@@ -34,7 +34,9 @@ export async function ageEnsemble(lab: Lab): Promise<void> {
 }
 
 async function hasSnapshotOnAllServers(lab: Lab): Promise<boolean> {
-  const results = await Promise.all(lab.oldEnsemble.map(({ name }) => hasSnapshotMatchingLog(lab.host(name))));
+  const results = await Promise.all(
+    lab.oldEnsemble.map(({ name }) => hasSnapshotMatchingLog(lab.host(name))),
+  );
   return results.every(Boolean);
 }
 

@@ -23,7 +23,11 @@ export function pausesWriters({ clickhouseVersion, fence }: Choices): boolean {
 }
 
 /** The lab's stack configuration as checked arguments. It names the load as the writers if they must be paused. */
-export function buildSwitchoverArgs(inventory: Inventory, active: "target" | "source", choices: Choices): MigrationArgs {
+export function buildSwitchoverArgs(
+  inventory: Inventory,
+  active: "target" | "source",
+  choices: Choices,
+): MigrationArgs {
   const { fence, strategy } = choices;
   const config = buildStackConfig(inventory, { withLoad: pausesWriters(choices) }) as Record<string, Plain>;
   const { ssh = {}, source = {}, target = {}, consumers = {} } = config;

@@ -20,14 +20,21 @@ export function formatPhasesTable(title: string, { phases }: SwitchoverMeasureme
   return table.toString();
 }
 
-export function formatInsertsTable(runs: readonly (SwitchoverMeasurement & { readonly title: string })[]): string {
+export function formatInsertsTable(
+  runs: readonly (SwitchoverMeasurement & { readonly title: string })[],
+): string {
   const table = new Table({
     head: ["", "failed inserts", "slowest insert", "no insert for"],
     style: PLAIN,
     colAligns: ["left", "right", "right", "right"],
   });
   for (const { title, inserts, slowestInsert, pause } of runs)
-    table.push([title, `${inserts.failed} of ${inserts.sent}`, formatSeconds(slowestInsert), formatSeconds(pause)]);
+    table.push([
+      title,
+      `${inserts.failed} of ${inserts.sent}`,
+      formatSeconds(slowestInsert),
+      formatSeconds(pause),
+    ]);
   return table.toString();
 }
 

@@ -49,7 +49,10 @@ export async function runRoundTrip(testCase: VersionCase): Promise<RoundTripResu
       doing = what;
       pauses.push(...measurePause(await act()));
       doing = `${what}, comparing`;
-      const wrong = [...diffTrees(before, await readTree(getFirstServer(to))), ...(await findStaleConfigs(from, to))];
+      const wrong = [
+        ...diffTrees(before, await readTree(getFirstServer(to))),
+        ...(await findStaleConfigs(from, to)),
+      ];
       if (wrong.length > 0) throw new Error(`${wrong.length} differences: ${wrong.slice(0, 3).join("; ")}`);
     };
     const forward = async () => [...(await moveData(args, "target", progress)).timeline];
@@ -116,7 +119,9 @@ async function writeSampleZnodes(server: string, round: string, newKinds: boolea
 async function findStaleConfigs(left: readonly HostSpec[], joined: readonly HostSpec[]): Promise<string[]> {
   const named = await Promise.all(
     joined.map(async (host) => {
-      const data = await withClient(getFirstServer([host]), (client) => client.getData("/zookeeper/config")).then(
+      const data = await withClient(getFirstServer([host]), (client) =>
+        client.getData("/zookeeper/config"),
+      ).then(
         ({ data }) => data?.toString() ?? "",
         () => "",
       );

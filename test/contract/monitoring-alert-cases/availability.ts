@@ -57,7 +57,10 @@ export const AVAILABILITY_CASES = [
       labels: { ...getEnsembleLabels(), announced: "true" },
       summary: "zk-new: 0 servers serve, which is no majority; nothing can be written",
     },
-    { description: "two of three serve", input: { ...allUp, ...buildServerSeries("quorum_size", [zk1, zk2], "3x40") } },
+    {
+      description: "two of three serve",
+      input: { ...allUp, ...buildServerSeries("quorum_size", [zk1, zk2], "3x40") },
+    },
   ),
   ...createCasePair(
     "ZooKeeperNoLeader",
@@ -68,7 +71,10 @@ export const AVAILABILITY_CASES = [
       labels: { ...getEnsembleLabels(), announced: "true" },
       summary: "zk-new: no server leads",
     },
-    { description: "zk1 leads", input: { ...allUp, ...buildServerSeries("leader_uptime", [zk1], "0+15000x40") } },
+    {
+      description: "zk1 leads",
+      input: { ...allUp, ...buildServerSeries("leader_uptime", [zk1], "0+15000x40") },
+    },
   ),
   ...createCasePair(
     "ZooKeeperTwoLeaders",
@@ -81,7 +87,10 @@ export const AVAILABILITY_CASES = [
     },
     {
       description: "two ensembles with a leader each",
-      input: { ...allUp, ...buildServerSeries("leader_uptime", [zk1, getServerLabels("zk9", "idle", "old")], "0+15000x40") },
+      input: {
+        ...allUp,
+        ...buildServerSeries("leader_uptime", [zk1, getServerLabels("zk9", "idle", "old")], "0+15000x40"),
+      },
     },
   ),
   ...createCasePair(
@@ -89,13 +98,19 @@ export const AVAILABILITY_CASES = [
     "5m",
     {
       description: "one follower of two",
-      input: { ...buildServerSeries("synced_followers", [zk1], "1x40"), ...buildServerSeries("quorum_size", all, "3x40") },
+      input: {
+        ...buildServerSeries("synced_followers", [zk1], "1x40"),
+        ...buildServerSeries("quorum_size", all, "3x40"),
+      },
       labels: { ...zk1, announced: "true" },
       summary: "zk-new: only 1 followers keep up with the leader zk1",
     },
     {
       description: "both followers",
-      input: { ...buildServerSeries("synced_followers", [zk1], "2x40"), ...buildServerSeries("quorum_size", all, "3x40") },
+      input: {
+        ...buildServerSeries("synced_followers", [zk1], "2x40"),
+        ...buildServerSeries("quorum_size", all, "3x40"),
+      },
     },
   ),
   ...createCasePair(

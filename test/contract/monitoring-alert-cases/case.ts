@@ -18,12 +18,20 @@ export interface AlertCase {
 }
 
 /** Labels of a server's metrics as set by the scrape targets. */
-export function getServerLabels(host: string, role = "serving", side: "old" | "new" = "new"): Record<string, string> {
+export function getServerLabels(
+  host: string,
+  role = "serving",
+  side: "old" | "new" = "new",
+): Record<string, string> {
   return { ensemble: `zk-${side}`, host, side, role, job: "zookeeper", instance: `${host}:7000` };
 }
 
 /** Labels of a host's metrics. */
-export function getNodeLabels(host: string, role = "serving", side: "old" | "new" = "new"): Record<string, string> {
+export function getNodeLabels(
+  host: string,
+  role = "serving",
+  side: "old" | "new" = "new",
+): Record<string, string> {
   return { ensemble: `zk-${side}`, host, side, role, job: "zookeeper-hosts", instance: `${host}:9100` };
 }
 

@@ -7,7 +7,8 @@ const disk = { ...zk1, device: "/dev/vda", fstype: "ext4", mountpoint: "/opt" };
 const avail = formatSeries("node_filesystem_avail_bytes", disk);
 const size = formatSeries("node_filesystem_size_bytes", disk);
 const tmpfs = { ...disk, fstype: "tmpfs", mountpoint: "/run" };
-const formatIdleSeries = (cpu: string) => formatSeries("node_cpu_seconds_total", { ...zk1, cpu, mode: "idle" });
+const formatIdleSeries = (cpu: string) =>
+  formatSeries("node_cpu_seconds_total", { ...zk1, cpu, mode: "idle" });
 const free = formatSeries("node_memory_MemAvailable_bytes", zk1);
 const total = formatSeries("node_memory_MemTotal_bytes", zk1);
 
@@ -32,7 +33,10 @@ export const HOST_CASES = [
       labels: { ensemble, host, side, role } as Record<string, string>,
       summary: "zk1: CPU 95% busy",
     },
-    { description: "one CPU of two is busy", input: { [formatIdleSeries("0")]: "0+0.75x100", [formatIdleSeries("1")]: "0+15x100" } },
+    {
+      description: "one CPU of two is busy",
+      input: { [formatIdleSeries("0")]: "0+0.75x100", [formatIdleSeries("1")]: "0+15x100" },
+    },
   ),
   ...createCasePair(
     "HostMemoryLow",

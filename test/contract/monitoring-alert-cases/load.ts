@@ -2,7 +2,8 @@
 import { getEnsembleLabels, createCasePair, formatSeries, getServerLabels, createSlowCasePair } from "./case";
 
 const zk1 = getServerLabels("zk1");
-const formatZk1Series = (name: string, extraLabels: Record<string, string> = {}) => formatSeries(name, { ...zk1, ...extraLabels });
+const formatZk1Series = (name: string, extraLabels: Record<string, string> = {}) =>
+  formatSeries(name, { ...zk1, ...extraLabels });
 const { job: _job, instance: _instance, ...perHost } = zk1;
 const p99 = { quantile: "0.99" };
 const heap = { area: "heap" };
@@ -18,14 +19,20 @@ export const LOAD_CASES = [
       labels: zk1,
       summary: "zk1: 150 requests wait",
     },
-    { description: "150 wait for one scrape", input: { [formatZk1Series("outstanding_requests")]: "0x10 150 0x40" } },
+    {
+      description: "150 wait for one scrape",
+      input: { [formatZk1Series("outstanding_requests")]: "0x10 150 0x40" },
+    },
   ),
   ...createCasePair(
     "ZooKeeperSlowRequests",
     "10m",
     {
       description: "writes take 800 ms",
-      input: { [formatZk1Series("updatelatency", p99)]: "800x60", [formatZk1Series("readlatency", p99)]: "2x60" },
+      input: {
+        [formatZk1Series("updatelatency", p99)]: "800x60",
+        [formatZk1Series("readlatency", p99)]: "2x60",
+      },
       labels: { ...zk1, ...p99 },
       summary: "zk1: 1 % of the requests take longer than 800 ms",
     },
@@ -39,7 +46,10 @@ export const LOAD_CASES = [
     "15m",
     {
       description: "150 ms each",
-      input: { [formatZk1Series("fsynctime_sum")]: "0+1500x80", [formatZk1Series("fsynctime_count")]: "0+10x80" },
+      input: {
+        [formatZk1Series("fsynctime_sum")]: "0+1500x80",
+        [formatZk1Series("fsynctime_count")]: "0+10x80",
+      },
       labels: zk1,
       summary: "zk1: the log's fsync takes 150 ms on average",
     },
@@ -70,7 +80,9 @@ export const LOAD_CASES = [
     },
     {
       description: "a side that the switchover fills",
-      input: { [formatSeries("approximate_data_size", getServerLabels("zk1", "idle"))]: "1000x13 250000000x10" },
+      input: {
+        [formatSeries("approximate_data_size", getServerLabels("zk1", "idle"))]: "1000x13 250000000x10",
+      },
     },
   ),
   ...createCasePair(
@@ -128,13 +140,19 @@ export const LOAD_CASES = [
     "10m",
     {
       description: "900 of 1000",
-      input: { [formatZk1Series("open_file_descriptor_count")]: "900x60", [formatZk1Series("max_file_descriptor_count")]: "1000x60" },
+      input: {
+        [formatZk1Series("open_file_descriptor_count")]: "900x60",
+        [formatZk1Series("max_file_descriptor_count")]: "1000x60",
+      },
       labels: zk1,
       summary: "zk1: 90% of the allowed files are open",
     },
     {
       description: "700 of 1000",
-      input: { [formatZk1Series("open_file_descriptor_count")]: "700x60", [formatZk1Series("max_file_descriptor_count")]: "1000x60" },
+      input: {
+        [formatZk1Series("open_file_descriptor_count")]: "700x60",
+        [formatZk1Series("max_file_descriptor_count")]: "1000x60",
+      },
     },
   ),
   ...createCasePair(
@@ -181,7 +199,10 @@ export const LOAD_CASES = [
     "20m",
     {
       description: "never below 90 of 100",
-      input: { [formatZk1Series("jvm_memory_bytes_used", heap)]: "90x100", [formatZk1Series("jvm_memory_bytes_max", heap)]: "100x100" },
+      input: {
+        [formatZk1Series("jvm_memory_bytes_used", heap)]: "90x100",
+        [formatZk1Series("jvm_memory_bytes_max", heap)]: "100x100",
+      },
       labels: { ...zk1, ...heap },
       summary: "zk1: 90% of the heap in use after collections",
     },

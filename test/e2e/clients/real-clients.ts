@@ -67,11 +67,16 @@ function waitForKafkaLogLine(scene: Scene, name: string, text: string, from = 0)
 export async function restartBroker(scene: Scene, name: string): Promise<void> {
   const from = readKafkaLog(scene, name).length;
   await scene.runOnHost(name, "systemctl restart kafka");
-  expect(readKafkaLog(scene, name).slice(from)).toContain("Controlled shutdown request returned successfully");
+  expect(readKafkaLog(scene, name).slice(from)).toContain(
+    "Controlled shutdown request returned successfully",
+  );
   await waitForKafkaLogLine(scene, name, STARTED, from);
 }
 
-export async function buildLoginCommand({ inventory: { security } }: Lab, servers: string): Promise<string[]> {
+export async function buildLoginCommand(
+  { inventory: { security } }: Lab,
+  servers: string,
+): Promise<string[]> {
   const program = [
     "-cp",
     `${await fetchClientLibraries()}/lib/*`,
@@ -106,7 +111,9 @@ export class Witness {
 
   /** Starts `Login.java` on app1 of a secured lab. */
   static async startLogin(lab: Lab, servers: string): Promise<Witness> {
-    return new Witness(lab.host("app1").buildNsenterCommand(await buildLoginCommand(lab, servers))).waitUntilReady();
+    return new Witness(
+      lab.host("app1").buildNsenterCommand(await buildLoginCommand(lab, servers)),
+    ).waitUntilReady();
   }
 
   /**
@@ -122,7 +129,9 @@ export class Witness {
       `${__dirname}/witness.py`,
       servers,
     ];
-    return new Witness(on === undefined ? argv : scene.lab.host(on).buildNsenterCommand(argv)).waitUntilReady();
+    return new Witness(
+      on === undefined ? argv : scene.lab.host(on).buildNsenterCommand(argv),
+    ).waitUntilReady();
   }
 
   sendCommand<Answer = WitnessReport>(line: string): Promise<Answer> {

@@ -47,7 +47,11 @@ function claimWithWrongHosts(alias: RegExp, { swapped = true, missing = true } =
         ...host,
         address: other.connection["host"],
       });
-      return { ...(correct as Hosts), [a]: withSwappedAddress(first, second), [b]: withSwappedAddress(second, first) };
+      return {
+        ...(correct as Hosts),
+        [a]: withSwappedAddress(first, second),
+        [b]: withSwappedAddress(second, first),
+      };
     };
   return { mistakes, alias };
 }
@@ -56,7 +60,9 @@ const NO_PROGRAM = { "a program that is not there": "/usr/local/bin/nothing" };
 
 function claimWithWrongCommands(otherVerb: string, more: Readonly<Record<string, string>> = {}): Claim {
   const { mistakes } = claimWithWrongValues({ ...NO_PROGRAM, ...more });
-  return { mistakes: { ...mistakes, "another verb": (correct) => String(correct).replace(/\w+$/, otherVerb) } };
+  return {
+    mistakes: { ...mistakes, "another verb": (correct) => String(correct).replace(/\w+$/, otherVerb) },
+  };
 }
 
 const WRITER_COMMANDS_CLAIM = claimWithWrongValues(
@@ -95,9 +101,16 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
     "its parent": "/opt/zookeeper",
     "none that exists": "/nowhere",
   }),
-  "source.dataLogDir": claimWithWrongValues({ "that of the snapshots": ZK_DATA_DIR, "none that exists": "/nowhere" }),
-  "source.start": claimWithWrongCommands("stop", { "that of another server": OTHER_CONFIG.replace("VERB", "start") }),
-  "source.stop": claimWithWrongCommands("status", { "that of another server": OTHER_CONFIG.replace("VERB", "stop") }),
+  "source.dataLogDir": claimWithWrongValues({
+    "that of the snapshots": ZK_DATA_DIR,
+    "none that exists": "/nowhere",
+  }),
+  "source.start": claimWithWrongCommands("stop", {
+    "that of another server": OTHER_CONFIG.replace("VERB", "start"),
+  }),
+  "source.stop": claimWithWrongCommands("status", {
+    "that of another server": OTHER_CONFIG.replace("VERB", "stop"),
+  }),
 
   "target.hosts": claimWithWrongHosts(/zk-old3|zk-new[12]/, { missing: false }),
   "target.version": claimWithWrongValues({ "not that of the file": "3.8.4" }, /3\.8\.4/),
@@ -107,7 +120,10 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
   }),
   "target.distribution.sha512": claimWithWrongValues({ "another one": "ab".repeat(64) }, /SHA-512/),
   "target.distribution.url": {
-    ...claimWithWrongValues({ "one at which nothing answers": "http://127.0.0.1:1/zookeeper.tar.gz" }, /127\.0\.0\.1:1\//),
+    ...claimWithWrongValues(
+      { "one at which nothing answers": "http://127.0.0.1:1/zookeeper.tar.gz" },
+      /127\.0\.0\.1:1\//,
+    ),
     given: (all) => delete (all.target["distribution"] as { path?: string }).path,
   },
   "target.clientPort": PORT_IN_USE_CLAIM,
@@ -117,7 +133,10 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
   "target.dataDir": claimWithWrongValues({ "a folder of somebody else": "/home/sre" }),
   "target.dataLogDir": claimWithWrongValues({ "a folder of somebody else": "/home/sre" }),
   "target.logDir": claimWithWrongValues({ "a folder of the system": "/var/log" }),
-  "target.jvm.maxHeap": claimWithWrongValues({ "more than the host has": "9999g", "less than the tree": "1k" }),
+  "target.jvm.maxHeap": claimWithWrongValues({
+    "more than the host has": "9999g",
+    "less than the tree": "1k",
+  }),
   "target.jvm.flags": claimWithWrongValues({ "one that Java does not know": ["-XX:+Nonsense"] }),
   "target.files": claimWithWrongValues({
     "a local file that does not exist": { one: { path: "/etc/zookeeper/one", localPath: "/nowhere" } },
@@ -135,7 +154,10 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
   },
 
   "strategy.tree.roots": {
-    ...claimWithWrongValues({ "another znode": ["/clickhouse"], "none that exists": ["/nowhere"] }, /roots|\/nowhere/),
+    ...claimWithWrongValues(
+      { "another znode": ["/clickhouse"], "none that exists": ["/nowhere"] },
+      /roots|\/nowhere/,
+    ),
     given: keepOnlyPegasus,
   },
 
@@ -187,7 +209,10 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
     ...claimWithWrongValues({ "a host without it": "ck1", "a host that is not there": "ck9" }, /shell|ck9/),
     given: setShellHost,
   },
-  "consumers.pegasus.clusterRoot": claimWithWrongValues({ "its parent": "/pegasus", "another znode": "/clickhouse" }),
+  "consumers.pegasus.clusterRoot": claimWithWrongValues({
+    "its parent": "/pegasus",
+    "another znode": "/clickhouse",
+  }),
   "consumers.pegasus.writers.pause": WRITER_COMMANDS_CLAIM,
   "consumers.pegasus.writers.resume": WRITER_COMMANDS_CLAIM,
 
@@ -206,7 +231,10 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
   "consumers.generic.reload": claimWithWrongValues({ ...NO_PROGRAM, "another verb": "member stop" }),
   "consumers.generic.stop": claimWithWrongCommands("restart"),
   "consumers.generic.health": claimWithWrongValues(NO_PROGRAM),
-  "consumers.generic.runAs": claimWithWrongValues({ "another user": "nobody", "none that exists": "nothing" }),
+  "consumers.generic.runAs": claimWithWrongValues({
+    "another user": "nobody",
+    "none that exists": "nothing",
+  }),
   "consumers.generic.writers.pause": WRITER_COMMANDS_CLAIM,
   "consumers.generic.writers.resume": WRITER_COMMANDS_CLAIM,
   "consumers.generic.writers.addresses": {
@@ -263,7 +291,10 @@ export const CHOICES: readonly string[] = [
   ...["acceptDataLoss", "acceptForeignClients", "onFailure", "onCall.name", "onCall.contact", "reports"],
   // A wrong digest has the same effect as a missing digest; see `unit/migration/tree-acls.test.ts`.
   "strategy.tree.digests",
-  ...prefixPaths("target", "myIds installDir runAs inheritFrom notInherited tickTime initLimit syncLimit zooCfg"),
+  ...prefixPaths(
+    "target",
+    "myIds installDir runAs inheritFrom notInherited tickTime initLimit syncLimit zooCfg",
+  ),
   // A password that does not open its key store is refused; see `secured-edge-cases.long.test.ts`.
   "target.secretSettings",
   ...prefixPaths("target", "metrics metrics.exportJvmInfo jvm.initialHeap startsWithData removeData"),

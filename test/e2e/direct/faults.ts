@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { handlers } from "../../../core/migration/session/handlers";
 import type { LabHost } from "../../lab/host";
 import { BRIDGE_ADDRESS } from "../../lab/layout";
-import type { RunPoint } from "./places";
+import type { RunPoint } from "./run-points";
 import type { StepListener, Scene, CapturedRun } from "./scene";
 
 /** The time limit for a command, whatever the fault. On an idle machine a command needs a tenth of this. */
@@ -16,7 +16,11 @@ type Fault = () => Promise<unknown>;
  * Runs a command, starts `injectFault` when the command reaches `point`, and waits for both. The command keeps running
  * meanwhile, so the fault may hit any later step. Use {@link runWithFaultBetweenSteps} to hit an exact point.
  */
-export async function runWithConcurrentFault(command: Command, point: RunPoint, injectFault: Fault): Promise<CapturedRun> {
+export async function runWithConcurrentFault(
+  command: Command,
+  point: RunPoint,
+  injectFault: Fault,
+): Promise<CapturedRun> {
   let injection: Promise<unknown> | undefined;
   const result = await withCommandTimeout(
     command((event) => {
@@ -35,7 +39,11 @@ export async function runWithConcurrentFault(command: Command, point: RunPoint, 
  * Runs a command, and calls `injectFault` after the stage that contains `point`. The next stage waits for
  * `injectFault`, so the fault hits the same point on a machine of any speed.
  */
-export async function runWithFaultBetweenSteps(command: Command, point: RunPoint, injectFault: Fault): Promise<CapturedRun> {
+export async function runWithFaultBetweenSteps(
+  command: Command,
+  point: RunPoint,
+  injectFault: Fault,
+): Promise<CapturedRun> {
   let isDue = false;
   let injection: Promise<unknown> | undefined;
   const replaced = Object.entries(handlers).map(([kind, handler]) =>
@@ -68,9 +76,11 @@ export function crashAt(point: RunPoint): StepListener {
 
 export async function withCommandTimeout<T>(act: Promise<T>): Promise<T> {
   const cancelTimeout = new AbortController();
-  const timeout = sleep(COMMAND_TIMEOUT_SECONDS * 1000, undefined, { signal: cancelTimeout.signal }).then(() => {
-    throw new Error(`not ended within ${COMMAND_TIMEOUT_SECONDS} s`);
-  });
+  const timeout = sleep(COMMAND_TIMEOUT_SECONDS * 1000, undefined, { signal: cancelTimeout.signal }).then(
+    () => {
+      throw new Error(`not ended within ${COMMAND_TIMEOUT_SECONDS} s`);
+    },
+  );
   timeout.catch(() => undefined);
   return Promise.race([act, timeout]).finally(() => cancelTimeout.abort());
 }

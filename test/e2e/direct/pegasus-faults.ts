@@ -44,6 +44,10 @@ export function createPegasusFaults(getScene: () => PegasusScene) {
 }
 
 /** Builds arguments with a short health timeout, because waiting for a dead host to become healthy tests nothing. */
-export function buildShortTimeoutArgs(pegasus: PegasusScene, method: PegasusMethod, active: ActiveSide): MigrationArgs {
+export function buildShortTimeoutArgs(
+  pegasus: PegasusScene,
+  method: PegasusMethod,
+  active: ActiveSide,
+): MigrationArgs {
   return { ...pegasus.buildArgs(method, (consumer) => (consumer["healthTimeoutSeconds"] = 30)), active };
 }

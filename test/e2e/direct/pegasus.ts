@@ -7,7 +7,13 @@
 import { get } from "node:http";
 import { text } from "node:stream/consumers";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { formatLabConnectString, PEGASUS_META_PORT, filterByRole, type HostSpec, type Scenario } from "../../lab/layout";
+import {
+  formatLabConnectString,
+  PEGASUS_META_PORT,
+  filterByRole,
+  type HostSpec,
+  type Scenario,
+} from "../../lab/layout";
 import {
   formatMetaList,
   PEGASUS_CONFIG,
@@ -61,7 +67,9 @@ export class PegasusCluster {
       nodes: seen.nodes.map((node) => `${node.name} ${node.alive ? "ALIVE" : "UNALIVE"}`),
       level: seen.level,
       root: seen.zookeeperRoot,
-      replicaServers: await Promise.all(this.replicaServers.map(({ name }) => this.readProcessIdentity(name))),
+      replicaServers: await Promise.all(
+        this.replicaServers.map(({ name }) => this.readProcessIdentity(name)),
+      ),
     };
   }
 
@@ -79,7 +87,9 @@ export class PegasusCluster {
   }
 
   getConnectString(side: "old" | "new"): string {
-    return formatLabConnectString(side === "old" ? this.lab.oldEnsemble : filterByRole(this.lab.specs, "new-zookeeper"));
+    return formatLabConnectString(
+      side === "old" ? this.lab.oldEnsemble : filterByRole(this.lab.specs, "new-zookeeper"),
+    );
   }
 
   /** SHA-256 of each meta's config.ini. */
@@ -192,7 +202,9 @@ export class PegasusScene extends PegasusCluster {
 
 /** Parses from a run's output how long the recovery stopped reads and writes. Undefined if the output does not say. */
 export function parseOutageMs(output: string): number | undefined {
-  const seconds = /reads and writes were stopped for (\S+) s at most.* then for (\S+) s/.exec(output)?.slice(1);
+  const seconds = /reads and writes were stopped for (\S+) s at most.* then for (\S+) s/
+    .exec(output)
+    ?.slice(1);
   return seconds && seconds.reduce((sum, duration) => sum + Number(duration) * 1000, 0);
 }
 

@@ -39,7 +39,8 @@ export class Prometheus {
     const copyProgram = (program: string, host: string) =>
       copyFileSync(join(cached, program), lab.host(host).toMachinePath(join(BIN, program)));
     for (const program of ["prometheus", "promtool"]) copyProgram(program, PROMETHEUS_HOST);
-    for (const { name } of [...lab.oldEnsemble, ...newEnsemble]) copyProgram("prometheus-node-exporter", name);
+    for (const { name } of [...lab.oldEnsemble, ...newEnsemble])
+      copyProgram("prometheus-node-exporter", name);
   }
 
   /**

@@ -5,7 +5,7 @@
 import type { EnsembleArgs } from "../../../core/zookeeper/config/args";
 import { ensembleSchema } from "../../../core/zookeeper/config/args";
 import { formatEnableCommand } from "../../../core/zookeeper/server/disable";
-import { formatServiceCommand } from "../../../core/zookeeper/server/ensemble-of";
+import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";
 import { formatProblem } from "../../../core/engine/errors";
 import { completeMigration, type MigrationArgs } from "../../../core/migration/state/args";
 import { readArguments } from "../../../core/arguments/read";
@@ -63,7 +63,11 @@ export class Scene {
   }
 
   /** Boots a lab without installing anything on the target hosts. */
-  static async openWithoutTarget({ metrics = true, strategy, ...options }: SceneOptions = {}): Promise<Scene> {
+  static async openWithoutTarget({
+    metrics = true,
+    strategy,
+    ...options
+  }: SceneOptions = {}): Promise<Scene> {
     return new Scene(await bootLab({ znodes: 300, replace: true, ...options }), metrics, strategy);
   }
 
@@ -202,7 +206,9 @@ export class Scene {
 }
 
 /** Runs `act`, and returns its log output and error message instead of throwing. */
-export async function captureRun(act: (log: (line: string) => void) => Promise<unknown>): Promise<CapturedRun> {
+export async function captureRun(
+  act: (log: (line: string) => void) => Promise<unknown>,
+): Promise<CapturedRun> {
   const lines: string[] = [];
   const log = (line: string) => void lines.push(line);
   try {

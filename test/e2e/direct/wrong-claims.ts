@@ -32,5 +32,8 @@ type PlainObject = Record<string, unknown>;
 function locateArgument(args: Arguments, path: string): [PlainObject, string] {
   const keys = path.replace("strategy.tree", "strategy").split(".");
   const last = keys.pop() ?? "";
-  return [keys.reduce<PlainObject>((parent, key) => [(parent[key] ??= {})].flat()[0] as PlainObject, args), last];
+  return [
+    keys.reduce<PlainObject>((parent, key) => [(parent[key] ??= {})].flat()[0] as PlainObject, args),
+    last,
+  ];
 }

@@ -1,8 +1,14 @@
 /** Faults in which a ClickHouse host loses power or becomes unreachable for the operator, in each phase of a move. */
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { cutOffFromOperator, expectSuccessOrAdvice, runWithConcurrentFault, reconnectToOperator, withCommandTimeout } from "../direct/faults";
-import { afterStep, LEADER_STOPPED, type RunPoint } from "../direct/places";
+import {
+  cutOffFromOperator,
+  expectSuccessOrAdvice,
+  runWithConcurrentFault,
+  reconnectToOperator,
+  withCommandTimeout,
+} from "../direct/faults";
+import { afterStep, LEADER_STOPPED, type RunPoint } from "../direct/run-points";
 import { expectReplication } from "../direct/rows";
 import type { Scene } from "../direct/scene";
 

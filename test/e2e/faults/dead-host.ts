@@ -4,7 +4,13 @@
 import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
 import { pollUntil } from "../../lab/wait";
 import { crashAt, withCommandTimeout } from "../direct/faults";
-import { afterStep, FOLLOWER_STOPPED, LAST_WRITES, LEADER_STOPPED, type RunPoint } from "../direct/places";
+import {
+  afterStep,
+  FOLLOWER_STOPPED,
+  LAST_WRITES,
+  LEADER_STOPPED,
+  type RunPoint,
+} from "../direct/run-points";
 import { SOURCE_SERVER_SCRIPT } from "../direct/scene";
 import { type FaultScene, type FaultScenarios } from "./scene";
 
@@ -16,7 +22,11 @@ export const DEAD_HOST_MIGRATION_FAULTS: FaultScenarios = {
     const follower = leader === "zk-old1" ? "zk-old2" : "zk-old1";
     // Kills a host that the move cannot do without: a move by snapshot needs every target server to start, and a live
     // move needs the source leader's log.
-    const { name, needed, place: point } = scene.strategy
+    const {
+      name,
+      needed,
+      place: point,
+    } = scene.strategy
       ? { name: follower, needed: "zk-new3", place: LAST_WRITES }
       : { name: leader, needed: leader, place: LEADER_STOPPED };
     const result = await scene.moveWithFaultBetweenSteps("target", point, () =>
@@ -42,7 +52,9 @@ export const DEAD_HOST_MIGRATION_FAULTS: FaultScenarios = {
 export const DEAD_HOST_ROLLBACK_FAULTS: FaultScenarios = {
   async "if the leader dies before the fence, the rollback is planned again without it"(scene) {
     const name = await scene.findTargetLeader();
-    const result = await scene.moveWithFaultBetweenSteps("source", afterStep("zk.stage"), () => scene.lab.host(name).kill());
+    const result = await scene.moveWithFaultBetweenSteps("source", afterStep("zk.stage"), () =>
+      scene.lab.host(name).kill(),
+    );
     expect(result.failed).toContain(name);
     expect(result.failed).toContain("the target still serves");
     await scene.expectMoveSucceeds("source");
@@ -65,7 +77,9 @@ export const DEAD_HOST_ROLLBACK_FAULTS: FaultScenarios = {
     scene,
   ) {
     const dead = await scene.findTargetFollowers();
-    const result = await scene.moveWithFaultBetweenSteps("source", scene.points.beforeFence, () => scene.cutPower(dead));
+    const result = await scene.moveWithFaultBetweenSteps("source", scene.points.beforeFence, () =>
+      scene.cutPower(dead),
+    );
     expect(result.failed).toContain("nothing is lost");
     expect((await withCommandTimeout(scene.migrate())).failed).toContain(
       "Bring the host back and run the same command again",

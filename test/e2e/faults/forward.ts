@@ -10,7 +10,7 @@ import { runAndCapture, runOrThrow } from "../../lab/shell";
 import { pollUntil } from "../../lab/wait";
 import { setOperatorClock } from "../../operator-clock";
 import { expectSuccessOrAdvice, runWithConcurrentFault, withCommandTimeout } from "../direct/faults";
-import { afterStep, LAST_WRITES, LEADER_STOPPED } from "../direct/places";
+import { afterStep, LAST_WRITES, LEADER_STOPPED } from "../direct/run-points";
 import { SOURCE_SERVER_SCRIPT } from "../direct/scene";
 import { installFakeClocks, setHostClock } from "./host-clock";
 import { type FaultScenarios } from "./scene";
@@ -25,7 +25,9 @@ const formatLocalDate = (date: Date) => date.toLocaleDateString("sv");
 export const MIGRATION_FAULTS: FaultScenarios = {
   async "a target server is cut off from all other hosts"(scene) {
     const host = scene.lab.host("zk-new3");
-    const result = await scene.moveWithConcurrentFault("target", afterStep("zk.backUpData"), () => host.partition());
+    const result = await scene.moveWithConcurrentFault("target", afterStep("zk.backUpData"), () =>
+      host.partition(),
+    );
     expectSuccessOrAdvice(result, "zk-new3");
     await host.heal();
     await scene.expectMoveSucceeds("target");
@@ -42,7 +44,9 @@ export const MIGRATION_FAULTS: FaultScenarios = {
       // The servers are queried from their own hosts, because a live move keeps their client port closed until the
       // cutover.
       await pollUntil("two of the new servers lead and follow", async () => {
-        const answers = await Promise.all(peers.map(({ name }) => scene.runOnHost(name, 'bash -c "$1"', SRVR_COMMAND)));
+        const answers = await Promise.all(
+          peers.map(({ name }) => scene.runOnHost(name, 'bash -c "$1"', SRVR_COMMAND)),
+        );
         return answers.some((answer) => answer.includes("Mode: leader")) ? undefined : answers.join("\n");
       });
       await changeBlackholeRoutes("del");
@@ -54,9 +58,13 @@ export const MIGRATION_FAULTS: FaultScenarios = {
   async "the operator loses its network"(scene) {
     const changeBlackholeRoutes = (verb: string) =>
       Promise.all(
-        scene.lab.specs.map(({ address }) => runAndCapture(["ip", "route", verb, "blackhole", `${address}/32`])),
+        scene.lab.specs.map(({ address }) =>
+          runAndCapture(["ip", "route", verb, "blackhole", `${address}/32`]),
+        ),
       );
-    const result = await scene.moveWithConcurrentFault("target", LEADER_STOPPED, () => changeBlackholeRoutes("add"));
+    const result = await scene.moveWithConcurrentFault("target", LEADER_STOPPED, () =>
+      changeBlackholeRoutes("add"),
+    );
     await changeBlackholeRoutes("del");
     expect(result.failed).toMatch(/zk-(old|new)\d/);
     expect(result.failed).toMatch(/same command|pulumi up/);
@@ -153,10 +161,16 @@ export const MIGRATION_FAULTS: FaultScenarios = {
     await scene.expectMoveSucceeds("target");
     // Confirms that the clocks jumped: the servers' logs must contain the shifted dates, in local time.
     for (const [name, days] of Object.entries(jumps)) {
-      const shiftedDates = [begun, new Date()].map((time) => formatLocalDate(new Date(time.getTime() + days * 24 * HOUR_MS)));
+      const shiftedDates = [begun, new Date()].map((time) =>
+        formatLocalDate(new Date(time.getTime() + days * 24 * HOUR_MS)),
+      );
       const logs = "/alidata1/log /var/log/zookeeper";
       expect(
-        await scene.runOnHost(name, `grep -rl -e "^$1" -e "^$2" ${logs} 2>/dev/null || true`, ...shiftedDates),
+        await scene.runOnHost(
+          name,
+          `grep -rl -e "^$1" -e "^$2" ${logs} 2>/dev/null || true`,
+          ...shiftedDates,
+        ),
       ).not.toBe("");
     }
   },

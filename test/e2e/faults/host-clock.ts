@@ -53,7 +53,11 @@ export async function withCoarseClocks<T>(scene: Scene, act: () => Promise<T>): 
   const advanceClocks = async () => setAllClocks(await scene.runOnHost(names[0]!, "date '+%F %T'"));
   await advanceClocks();
   for (const name of names) {
-    await addToJavaEnv(scene, name, `if [ "$1" = start ] && rm ${NEXT_START_ONLY_FILE} 2>/dev/null; then ${EXPORTS}; fi`);
+    await addToJavaEnv(
+      scene,
+      name,
+      `if [ "$1" = start ] && rm ${NEXT_START_ONLY_FILE} 2>/dev/null; then ${EXPORTS}; fi`,
+    );
     await scene.runOnHost(name, `touch ${NEXT_START_ONLY_FILE}`);
   }
   const acting = act();

@@ -7,7 +7,13 @@ import type { ActiveSide } from "../../../core/engine/operation";
 import { sendLabFourLetterWord, waitForLabQuorum } from "../../lab/old-zookeeper";
 import { pollUntil } from "../../lab/wait";
 import { cutOffFromOperator, expectSuccessOrAdvice, reconnectToOperator } from "../direct/faults";
-import { afterStep, FOLLOWER_STOPPED, LAST_WRITES, LEADER_STOPPED, type RunPoint } from "../direct/places";
+import {
+  afterStep,
+  FOLLOWER_STOPPED,
+  LAST_WRITES,
+  LEADER_STOPPED,
+  type RunPoint,
+} from "../direct/run-points";
 import type { SceneStrategy } from "../direct/scene";
 import { useFaultScene } from "./scene";
 

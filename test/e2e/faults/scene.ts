@@ -6,7 +6,7 @@ import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import type { Lab } from "../../lab/lab";
 import { runWithFaultBetweenSteps, runWithConcurrentFault, withCommandTimeout } from "../direct/faults";
-import { afterStep, LAST_WRITES, type RunPoint } from "../direct/places";
+import { afterStep, LAST_WRITES, type RunPoint } from "../direct/run-points";
 import { Scene, type StepListener, type SceneStrategy, type CapturedRun } from "../direct/scene";
 import { readTree, createZnodes, type Tree } from "../direct/tree";
 
@@ -79,12 +79,20 @@ export class FaultScene extends Scene {
   }
 
   /** Runs a move, and starts `injectFault` at `point` while the move continues. */
-  moveWithConcurrentFault(to: ActiveSide, point: RunPoint, injectFault: () => Promise<unknown>): Promise<CapturedRun> {
+  moveWithConcurrentFault(
+    to: ActiveSide,
+    point: RunPoint,
+    injectFault: () => Promise<unknown>,
+  ): Promise<CapturedRun> {
     return runWithConcurrentFault((onStep) => this.move(this.buildArgs(), to, onStep), point, injectFault);
   }
 
   /** Like {@link moveWithConcurrentFault}, but the next step waits until `injectFault` has finished. */
-  moveWithFaultBetweenSteps(to: ActiveSide, point: RunPoint, injectFault: () => Promise<unknown>): Promise<CapturedRun> {
+  moveWithFaultBetweenSteps(
+    to: ActiveSide,
+    point: RunPoint,
+    injectFault: () => Promise<unknown>,
+  ): Promise<CapturedRun> {
     return runWithFaultBetweenSteps((onStep) => this.move(this.buildArgs(), to, onStep), point, injectFault);
   }
 
@@ -132,7 +140,11 @@ export class FaultScene extends Scene {
     await Promise.all(this.lab.specs.map(({ name }) => this.runOnHost(name, wait)));
   }
 
-  protected override async move(args: MigrationArgs, to: ActiveSide, onStep?: StepListener): Promise<CapturedRun> {
+  protected override async move(
+    args: MigrationArgs,
+    to: ActiveSide,
+    onStep?: StepListener,
+  ): Promise<CapturedRun> {
     const result = await super.move(args, to, onStep);
     // Detects a silent fallback to a snapshot in a live migration. Only a rollback from a broken target may fall back.
     if (!this.strategy && to === "target") expect(result.output).not.toContain("copy the rest of");

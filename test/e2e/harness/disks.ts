@@ -15,7 +15,10 @@ import { parseFileName } from "../../../core/zookeeper/protocol/files/file-name"
 const LOG_DIRECTORIES = ["/var/log", "/alidata1/log"];
 
 /** Maps `HOST:PATH` to the type, mode, owner and SHA-256 of every file on the hosts' disks, except logs. */
-export function fingerprintDisks(hosts: readonly HostSpec[], excluded: readonly string[] = []): Map<string, string> {
+export function fingerprintDisks(
+  hosts: readonly HostSpec[],
+  excluded: readonly string[] = [],
+): Map<string, string> {
   const found = new Map<string, string>();
   const skipped = [...LOG_DIRECTORIES, ...excluded];
   const walk = (host: string, path: string) => {
@@ -93,13 +96,18 @@ export async function readLoggedTransactions(host: string): Promise<Omit<Txn, "b
   const found: Omit<Txn, "body">[] = [];
   for (const log of logs.sort((a, b) => parseFirstZxid(a) - parseFirstZxid(b))) {
     const file = join(directory, log);
-    await drain(walkLog(createEmptyVerdict(file), createReadStream(file), (payload) => found.push(parseTxn(payload))));
+    await drain(
+      walkLog(createEmptyVerdict(file), createReadStream(file), (payload) => found.push(parseTxn(payload))),
+    );
   }
   return found;
 }
 
 /** Returns one line for each path that was added, removed or changed. */
-export function diffFingerprints(before: ReadonlyMap<string, string>, after: ReadonlyMap<string, string>): string[] {
+export function diffFingerprints(
+  before: ReadonlyMap<string, string>,
+  after: ReadonlyMap<string, string>,
+): string[] {
   const paths = [...new Set([...before.keys(), ...after.keys()])].sort();
   return paths
     .filter((path) => before.get(path) !== after.get(path))

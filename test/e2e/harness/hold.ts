@@ -18,7 +18,9 @@ export async function createHold(lab: Lab, hosts: readonly { readonly name: stri
   const runOnHosts = (script: string) =>
     Promise.all(hosts.map(({ name }) => lab.host(name).exec(["sh", "-c", script])));
   const checkReached = async () =>
-    (await runOnHosts(`find ${REACHED_FILE} || true`)).some(({ stdout }) => stdout !== "") ? undefined : "none does";
+    (await runOnHosts(`find ${REACHED_FILE} || true`)).some(({ stdout }) => stdout !== "")
+      ? undefined
+      : "none does";
   await runOnHosts(`rm -f ${REACHED_FILE}; touch ${HOLD_FILE}`);
   return {
     waitUntilReached: () => pollUntil("a run waits in the held command", checkReached, 300_000),

@@ -4,7 +4,7 @@ import { listSteps } from "../../../core/engine/step";
 import { parseJournals } from "../../../core/journal/remote-journal";
 import type { Lab } from "../../lab/lab";
 import { pollUntil } from "../../lab/wait";
-import type { RunPoint } from "../direct/places";
+import type { RunPoint } from "../direct/run-points";
 
 const READ_JOURNAL_COMMAND = "cat /var/lib/pulumi-zookeeper/migration-*/journal.jsonl";
 

@@ -13,7 +13,9 @@ export async function initProgramStack(
   ...path: string[]
 ): Promise<(...args: string[]) => Promise<Output>> {
   for (const pulumiDirectory of Object.values(getPulumiDirectories(directory))) mkdirSync(pulumiDirectory);
-  const env = Object.entries(buildPulumiEnvironment(directory, path)).map(([name, value]) => `${name}=${value}`);
+  const env = Object.entries(buildPulumiEnvironment(directory, path)).map(
+    ([name, value]) => `${name}=${value}`,
+  );
   const buildPulumiCommand = (args: readonly string[]) => [
     "env",
     ...env,

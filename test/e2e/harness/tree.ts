@@ -121,7 +121,9 @@ function walkTree<T>(
       );
     };
     while (waiting.length > 0) {
-      await Promise.all(waiting.splice(0, MAX_CONCURRENT_READS).map((path) => visitZnode(path).catch(ignoreNoNodeError)));
+      await Promise.all(
+        waiting.splice(0, MAX_CONCURRENT_READS).map((path) => visitZnode(path).catch(ignoreNoNodeError)),
+      );
     }
     return tree;
   });

@@ -40,7 +40,9 @@ async function main(options: Options): Promise<void> {
       ? clients.map((client) => new InsertWriter(client, run, Number(options.inserts)))
       : [];
   const readers =
-    Number(options.selects) > 0 ? clients.map((client) => createSelectLoop(client, Number(options.selects))) : [];
+    Number(options.selects) > 0
+      ? clients.map((client) => createSelectLoop(client, Number(options.selects)))
+      : [];
   const znodes =
     Number(options.znodes) > 0 ? [new ZnodeWriter(inventory.old, run, ledger, Number(options.znodes))] : [];
   const loops = [...[...inserts, ...znodes].map((writer) => writer.loop), ...readers];

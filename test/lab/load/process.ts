@@ -8,7 +8,13 @@ import { getCheckoutDir, getInventoryFile } from "../layout";
 import { killProcessSession } from "../processes";
 import { pollUntil } from "../wait";
 import { sendLoadCommand } from "./control";
-import { countStatements, LedgerReader, getWriterName, type LedgerEntry, type StatementStats } from "./ledger";
+import {
+  countStatements,
+  LedgerReader,
+  getWriterName,
+  type LedgerEntry,
+  type StatementStats,
+} from "./ledger";
 import { verifyLedger, type LedgerVerification } from "./verify";
 
 export interface LoadOptions {

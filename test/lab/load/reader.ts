@@ -7,7 +7,10 @@ export function createSelectLoop(client: Client, perSecond: number): WriterLoop 
   const { replica, ledger } = client;
   let sent = 0;
   return new WriterLoop(async () => {
-    const reason = await sendStatement(client, `SELECT count(), max(id) FROM lab.${TABLES[sent++ % TABLES.length]}`);
+    const reason = await sendStatement(
+      client,
+      `SELECT count(), max(id) FROM lab.${TABLES[sent++ % TABLES.length]}`,
+    );
     const at = Date.now();
     ledger.add(
       reason === undefined

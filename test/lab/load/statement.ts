@@ -12,7 +12,10 @@ export interface Client {
 }
 
 /** @returns why the server did not acknowledge, or undefined if it did */
-export async function sendStatement({ address, timeoutMs }: Client, sql: string): Promise<string | undefined> {
+export async function sendStatement(
+  { address, timeoutMs }: Client,
+  sql: string,
+): Promise<string | undefined> {
   try {
     // Without `wait_end_of_query`, an error may follow the status 200.
     const response = await fetch(`http://${address}:${CLICKHOUSE_HTTP_PORT}/?wait_end_of_query=1`, {

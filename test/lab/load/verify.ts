@@ -63,7 +63,10 @@ async function findMissingRows(replica: HostSpec, inserts: readonly InsertEntry[
   const missing: string[] = [];
   for (const table of new Set(inserts.map((entry) => entry.table))) {
     const found = new Map<string, string>();
-    const rows = await queryClickHouse(replica, `SELECT writer, id, payload FROM lab.${table} FORMAT TabSeparated`);
+    const rows = await queryClickHouse(
+      replica,
+      `SELECT writer, id, payload FROM lab.${table} FORMAT TabSeparated`,
+    );
     for (const row of rows.split("\n")) {
       const [writer = "", id = "", payload = ""] = row.split("\t");
       if (found.has(`${writer} ${id}`))
@@ -103,7 +106,10 @@ async function findMissingZnodes(connectString: string, znodes: readonly ZnodeEn
   }
 }
 
-async function describeZnodeMismatch(session: ZooKeeperSession, entry: ZnodeEntry): Promise<string | undefined> {
+async function describeZnodeMismatch(
+  session: ZooKeeperSession,
+  entry: ZnodeEntry,
+): Promise<string | undefined> {
   try {
     const { data } = await session.get(entry.path);
     const sum = createHash("sha256").update(data).digest("hex");

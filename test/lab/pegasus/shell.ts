@@ -4,7 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { Config, readRelease } from "./server/config";
-import { MetaPicker } from "./shell/picks";
+import { MetaPicker } from "./shell/meta-picker";
 import { runShell } from "./shell/shell";
 
 const words = process.argv.slice(2);

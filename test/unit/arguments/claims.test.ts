@@ -18,14 +18,19 @@ function listArgumentPaths(node: Node, path: readonly string[]): string[] {
   const { anyOf, oneOf = anyOf, properties, items, mark } = node;
   if (mark === "hosts" || mark === "command") return [path.join(".")];
   if (oneOf)
-    return oneOf.flatMap((child) => listArgumentPaths(child, [...path, ...[child.properties?.["kind"]?.const ?? []].flat()]));
-  if (properties) return Object.entries(properties).flatMap(([key, child]) => listArgumentPaths(child, [...path, key]));
+    return oneOf.flatMap((child) =>
+      listArgumentPaths(child, [...path, ...[child.properties?.["kind"]?.const ?? []].flat()]),
+    );
+  if (properties)
+    return Object.entries(properties).flatMap(([key, child]) => listArgumentPaths(child, [...path, key]));
   return items ? listArgumentPaths(items, path) : [path.join(".")];
 }
 
 test("every argument is listed either as a claim about the hosts, with its mistakes, or as a free choice", () => {
   // A source that we have installed has the arguments of a target.
   const schema = z.object({ ...migrationSchema.shape, source: existingEnsembleSchema });
-  const paths = new Set(listArgumentPaths(z.toJSONSchema(schema, { io: "input", unrepresentable: "any" }) as Node, []));
+  const paths = new Set(
+    listArgumentPaths(z.toJSONSchema(schema, { io: "input", unrepresentable: "any" }) as Node, []),
+  );
   expect([...Object.keys(CLAIMS), ...CHOICES].sort()).toEqual([...paths].sort());
 });

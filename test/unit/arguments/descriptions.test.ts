@@ -1,6 +1,6 @@
 /** Every argument has one plain phrase that says what it is. Messages contain this phrase. */
 import { z } from "zod";
-import { getFieldMetadata, resolveSchema } from "../../../core/arguments/place";
+import { getFieldMetadata, resolveSchema } from "../../../core/arguments/schema-lookup";
 import { repointSchema } from "../../../core/migration/state/schema";
 import { monitoringSchema } from "../../../core/resources/monitoring-args";
 

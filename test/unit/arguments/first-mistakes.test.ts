@@ -87,7 +87,9 @@ const MISTAKES: readonly [string, unknown, string][] = [
   ],
   [
     "the address with a typing mistake of the published procedure",
-    withTarget({ hosts: { ...migration.target.hosts, "zk-new3": { connection: { host: "127.26.64.168" } } } }),
+    withTarget({
+      hosts: { ...migration.target.hosts, "zk-new3": { connection: { host: "127.26.64.168" } } },
+    }),
     "target.hosts.zk-new3: found the address 127.26.64.168, which always means the machine itself; expected an address that the other servers can dial. Look for a typo, for example 127 in place of 172. [address-is-loopback]",
   ],
   [

@@ -24,7 +24,9 @@ async function resolveWithMaskedSecrets(value: unknown): Promise<unknown> {
     return resolveWithMaskedSecrets(await (value as unknown as { promise(): Promise<unknown> }).promise());
   }
   if (typeof value !== "object" || value === null) return value;
-  const entries = Object.entries(value).map(async ([key, inner]) => [key, await resolveWithMaskedSecrets(inner)] as const);
+  const entries = Object.entries(value).map(
+    async ([key, inner]) => [key, await resolveWithMaskedSecrets(inner)] as const,
+  );
   return Object.fromEntries(await Promise.all(entries));
 }
 

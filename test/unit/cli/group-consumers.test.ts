@@ -1,7 +1,7 @@
 /** `init` writes one consumer for each cluster. The ClickHouse servers and the hosts are fakes. */
 import { groupConsumers } from "../../../cli/init/group-consumers";
 import { recognizeConsumer } from "../../../core/consumers/drivers";
-import { buildEnsembleXml, fakeClickHouse } from "../clickhouse/scene";
+import { buildEnsembleXml, fakeClickHouse } from "../clickhouse/fake-server";
 import { findStatusFile } from "../../../core/consumers/clickhouse/identify-cluster";
 import { FakeHost } from "../runtime";
 
@@ -20,7 +20,10 @@ async function recognizeServer(
   const host = new FakeHost(name);
   const members = cluster.map((member) => `main\t${member}\t192.0.2.1\t${Number(member === name)}\n`);
   fakeClickHouse(host, {
-    loaded: buildEnsembleXml("zookeeper", "10.0.0.11").replace("</zookeeper>", `<root>${root}</root></zookeeper>`),
+    loaded: buildEnsembleXml("zookeeper", "10.0.0.11").replace(
+      "</zookeeper>",
+      `<root>${root}</root></zookeeper>`,
+    ),
     answer(sql) {
       if (needsPassword) return new Error("Code: 516. Authentication failed");
       if (sql.includes("system.replicas")) return tables.map((path) => `${path}\n`).join("");

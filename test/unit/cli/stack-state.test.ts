@@ -8,7 +8,10 @@ function buildStackExport(...names: string[]): string {
     "4dabf18193072939515e22adb298388d": "1b47061264138c4ac30d75fd1eb44270",
     plaintext: JSON.stringify(value),
   });
-  const inputs = { active: "target", consumers: toExportedSecret([{ password: toExportedSecret("hunter2") }]) };
+  const inputs = {
+    active: "target",
+    consumers: toExportedSecret([{ password: toExportedSecret("hunter2") }]),
+  };
   const migrations = names.map((name) => ({
     type: "pulumi-nodejs:dynamic/zkDataMigration:ZkDataMigration",
     urn: `${URN}::${name}`,
@@ -26,7 +29,9 @@ test("returns the inputs of the migration with their secrets revealed", () => {
 });
 
 test("a stack without a migration, or with two, is refused", () => {
-  expect(() => findMigrationInputs(buildStackExport())).toThrow(/found 0 migrations \(none\).*pulumi up first/);
+  expect(() => findMigrationInputs(buildStackExport())).toThrow(
+    /found 0 migrations \(none\).*pulumi up first/,
+  );
   expect(() => findMigrationInputs(buildStackExport("a", "b"))).toThrow(/found 2 migrations .*::a, .*::b/);
   expect(() => findMigrationInputs('{"version":3,"deployment":{}}')).toThrow(/found 0 migrations/);
 });

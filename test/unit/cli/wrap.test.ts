@@ -2,7 +2,9 @@ import { wrapLines } from "../../../providers/wrap";
 
 test("lines break between words, and stay in their column", () => {
   expect(
-    wrapLines("WRITES PAUSE  about 4 s, whatever the data\nnothing was changed by this preview", 32).split("\n"),
+    wrapLines("WRITES PAUSE  about 4 s, whatever the data\nnothing was changed by this preview", 32).split(
+      "\n",
+    ),
   ).toEqual([
     "WRITES PAUSE  about 4 s,",
     "              whatever the data",

@@ -6,10 +6,10 @@ import { editConfigStep } from "../../../core/consumers/clickhouse/steps/edit-co
 import { consumerHandlers } from "../../../core/consumers/drivers";
 import { tryEditStep } from "../../../core/consumers/clickhouse/steps/try-edit";
 import type { Step } from "../../../core/engine/step";
-import { getMigrationDirectory } from "../../../core/journal/folder";
-import { fakeConsumerRuntime } from "../consumer-scene";
+import { getMigrationDirectory } from "../../../core/journal/state-directory";
+import { fakeConsumerRuntime } from "../consumers/fake-move";
 import { createTestContext } from "../runtime";
-import { ROLLBACK, buildEnsembleXml, FORWARD, fakeClickHouse, buildConfigXml } from "./scene";
+import { ROLLBACK, buildEnsembleXml, FORWARD, fakeClickHouse, buildConfigXml } from "./fake-server";
 
 const PATH = "/etc/clickhouse-server/metrika.xml";
 const EDIT = editConfigStep(FORWARD, { name: "ck1" });
@@ -64,7 +64,9 @@ test("a node that was changed after the move is corrected, and the original is k
 });
 
 test("a file that has always named other servers is never edited", async () => {
-  await expect(runEditStep("apply", buildConfig("10.9.9.9"))).rejects.toThrow("expected every replica to work with");
+  await expect(runEditStep("apply", buildConfig("10.9.9.9"))).rejects.toThrow(
+    "expected every replica to work with",
+  );
 });
 
 test("undo restores a saved original, whether or not the edit was written", async () => {

@@ -12,7 +12,9 @@ function buildImpact(retries: number, more: Partial<Impact> = {}): Impact {
 }
 
 const formatImpacts = (...impacts: Impact[]) =>
-  formatImpact(new Map(impacts.map((serverImpact, index) => [`ck${index + 1}`, serverImpact])), false).join("\n");
+  formatImpact(new Map(impacts.map((serverImpact, index) => [`ck${index + 1}`, serverImpact])), false).join(
+    "\n",
+  );
 
 test.each([
   [20, "inserts wait and do not fail, for up to 143 s (async inserts: 120 s)"],
@@ -27,7 +29,9 @@ test("a profile with fewer retries is named", () => {
     { name: "etl", retries: 6 },
     { name: "patient", retries: 50 },
   ];
-  expect(formatImpacts(buildImpact(20, { profiles }))).toContain("inserts with the settings of etl wait for up to 7 s");
+  expect(formatImpacts(buildImpact(20, { profiles }))).toContain(
+    "inserts with the settings of etl wait for up to 7 s",
+  );
   expect(formatImpacts(buildImpact(20, { profiles }))).not.toContain("patient");
 });
 

@@ -2,9 +2,15 @@
 import { checkClickHouse } from "../../../core/consumers/clickhouse/check";
 import { observeClickHouse } from "../../../core/consumers/clickhouse/observe";
 import { formatProblem } from "../../../core/engine/errors";
-import { fakeConsumerMove, NEVER_MOVED } from "../consumer-scene";
+import { fakeConsumerMove, NEVER_MOVED } from "../consumers/fake-move";
 import { FakeRuntime, type FakeHost } from "../runtime";
-import { buildClickHouseArgs as clickhouseArgs, buildEnsembleXml, fakeClickHouse, buildConfigXml, type FakeServer } from "./scene";
+import {
+  buildClickHouseArgs as clickhouseArgs,
+  buildEnsembleXml,
+  fakeClickHouse,
+  buildConfigXml,
+  type FakeServer,
+} from "./fake-server";
 
 const FILE = "/etc/clickhouse-server/config.d/zookeeper.xml";
 const OTHER = "/etc/clickhouse-server/config.d/other.xml";
@@ -23,7 +29,11 @@ interface Case extends Partial<FakeServer> {
 
 async function runPreview({ files = { [FILE]: buildConfigXml(MAIN_XML) }, args, prepare, ...server }: Case) {
   const runtime = new FakeRuntime(["ck1", "zk-old1"]);
-  fakeClickHouse(runtime.host("ck1"), { loaded: MAIN_XML, sessions: { default: "10.0.0.11" }, ...server }, files);
+  fakeClickHouse(
+    runtime.host("ck1"),
+    { loaded: MAIN_XML, sessions: { default: "10.0.0.11" }, ...server },
+    files,
+  );
   prepare?.(runtime);
   const consumer = clickhouseArgs({ hosts: { ck1: { connection: { host: "10.0.0.31" } } }, ...args });
   const facts = await observeClickHouse({
@@ -64,7 +74,9 @@ test.each<[string, Case, string[]]>([
     {
       loaded: buildEnsembleXml("zookeeper", "10.9.9.9") + buildAuxiliaryXml("10.0.0.11"),
       sessions: { default: "10.9.9.9" },
-      files: { [FILE]: buildConfigXml(buildEnsembleXml("zookeeper", "10.9.9.9"), buildAuxiliaryXml("10.0.0.11")) },
+      files: {
+        [FILE]: buildConfigXml(buildEnsembleXml("zookeeper", "10.9.9.9"), buildAuxiliaryXml("10.0.0.11")),
+      },
     },
     [`${FILE} auxiliary_zookeepers/second`],
   ],
@@ -177,7 +189,9 @@ test.each<[string, Case, string]>([
 });
 
 test("300 read-only tables are reported as one problem, with a fix", async () => {
-  const rows = Array.from({ length: 300 }, (_, index) => `db\tt${index}\t1\t0\t0\t0\t/t${index}\tck1\n`).join("");
+  const rows = Array.from({ length: 300 }, (_, index) => `db\tt${index}\t1\t0\t0\t0\t/t${index}\tck1\n`).join(
+    "",
+  );
   const { refused } = await runPreview({
     answer: (sql) => (sql.startsWith("SELECT database, table") ? rows : undefined),
   });
@@ -204,7 +218,11 @@ test.each([
   const runtime = new FakeRuntime(["ck1", "ck2", "zk-old1"]);
   for (const [name, root] of Object.entries({ ck1: firstRoot, ck2: secondRoot })) {
     const loaded = MAIN_XML.replace("</zookeeper>", `${root}</zookeeper>`);
-    fakeClickHouse(runtime.host(name), { loaded, sessions: { default: "10.0.0.11" } }, { [FILE]: buildConfigXml(loaded) });
+    fakeClickHouse(
+      runtime.host(name),
+      { loaded, sessions: { default: "10.0.0.11" } },
+      { [FILE]: buildConfigXml(loaded) },
+    );
   }
   const move = fakeConsumerMove(clickhouseArgs());
   const facts = await observeClickHouse({ ...move, runtime, past: NEVER_MOVED, operation: "move" });
@@ -215,7 +233,11 @@ test.each(["18.16.1", "25.8.2.1"])(
   "planning a repointing does not read the tables of %s",
   async (version) => {
     const runtime = new FakeRuntime(["ck1", "zk-old1"]);
-    const server = fakeClickHouse(runtime.host("ck1"), { loaded: MAIN_XML, version }, { [FILE]: buildConfigXml(MAIN_XML) });
+    const server = fakeClickHouse(
+      runtime.host("ck1"),
+      { loaded: MAIN_XML, version },
+      { [FILE]: buildConfigXml(MAIN_XML) },
+    );
     const move = fakeConsumerMove(clickhouseArgs({ hosts: { ck1: { connection: { host: "10.0.0.31" } } } }));
     const facts = await observeClickHouse({ ...move, runtime, past: NEVER_MOVED, operation: "repoint" });
     expect(checkClickHouse({ ...move, facts }, false)).toEqual([]);

@@ -3,9 +3,21 @@ import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/obse
 import { planFence, type Move } from "../../../core/consumers/clickhouse/plan";
 import { reconnect, reconnectStep } from "../../../core/consumers/clickhouse/steps/reconnect";
 import { listSteps } from "../../../core/engine/step";
-import { fakeSingleServerEnsemble, fakeConsumerMove, NEVER_MOVED, fakeConsumerRuntime } from "../consumer-scene";
+import {
+  fakeSingleServerEnsemble,
+  fakeConsumerMove,
+  NEVER_MOVED,
+  fakeConsumerRuntime,
+} from "../consumers/fake-move";
 import { createTestContext } from "../runtime";
-import { buildClickHouseArgs, buildEnsembleXml, FORWARD, fakeClickHouse, RESTART, type FakeServer } from "./scene";
+import {
+  buildClickHouseArgs,
+  buildEnsembleXml,
+  FORWARD,
+  fakeClickHouse,
+  RESTART,
+  type FakeServer,
+} from "./fake-server";
 
 const ON_TARGET = { loaded: buildEnsembleXml("zookeeper", "10.0.0.21"), sessions: { default: "10.0.0.21" } };
 const ON_SOURCE = { loaded: buildEnsembleXml("zookeeper", "10.0.0.11"), sessions: { default: "10.0.0.11" } };
@@ -67,7 +79,10 @@ test("18.16 is verified by its host's sockets, with names resolved on that host"
     found: "connected to new.example:2181",
   });
   expect(await observeWithPeers(["[fe80::21]:2181", "10.0.0.11:2181"])).toMatchObject({ done: false });
-  expect(await observeWithPeers(["10.0.0.21:2182"])).toEqual({ done: false, found: "connected to no ZooKeeper server" });
+  expect(await observeWithPeers(["10.0.0.21:2182"])).toEqual({
+    done: false,
+    found: "connected to no ZooKeeper server",
+  });
 });
 
 test.each([
@@ -95,7 +110,9 @@ test("a reload that fails is repeated, since the server would stay with the old 
 
 test("a reload that never works is reported with the server's reason", async () => {
   const answer = (sql: string) => (sql.includes("RELOAD") ? new Error("Code: 347. drop.xml") : undefined);
-  await expect(withFastClock(createScene({ ...ON_SOURCE, answer }).apply)).rejects.toThrow("Code: 347. drop.xml");
+  await expect(withFastClock(createScene({ ...ON_SOURCE, answer }).apply)).rejects.toThrow(
+    "Code: 347. drop.xml",
+  );
 });
 
 test("a server that does not come up after its restart is reported as not answering", async () => {
@@ -126,6 +143,10 @@ test.each<[string, string, Partial<Move>, string[]]>([
     { name: "ck1", blockable: { uid: 101 } },
     { name: "ck2", blockable: { whyNot: "no firewall" } },
   ];
-  const stages = planFence({ ...fakeConsumerMove(buildClickHouseArgs({ fence })), facts: { servers }, ...how });
+  const stages = planFence({
+    ...fakeConsumerMove(buildClickHouseArgs({ fence })),
+    facts: { servers },
+    ...how,
+  });
   expect(listSteps({ stages }).map(({ id }) => id)).toEqual(expected);
 });

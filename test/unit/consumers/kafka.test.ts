@@ -3,7 +3,7 @@ import { readBroker, explainUnhealthy } from "../../../core/consumers/kafka/clus
 import { recognizeConsumer } from "../../../core/consumers/drivers";
 import { FakeHost, FakeRuntime } from "../runtime";
 import { kafka } from "../../../core/consumers/kafka/driver";
-import { fakeConsumerMove, NEVER_MOVED } from "../consumer-scene";
+import { fakeConsumerMove, NEVER_MOVED } from "./fake-move";
 import { buildHostArgs } from "../zookeeper/samples";
 import { findSupervisorScript } from "../../../core/zookeeper/discovery/supervisor";
 

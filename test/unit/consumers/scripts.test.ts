@@ -13,7 +13,7 @@ import {
 import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { findStatusFile } from "../../../core/consumers/clickhouse/identify-cluster";
-import { findMergedConfig } from "../../../core/consumers/clickhouse/loaded";
+import { findMergedConfig } from "../../../core/consumers/clickhouse/loaded-config";
 import { findSameFiles, listFiles } from "../../../core/consumers/clickhouse/observe";
 import { findService } from "../../../core/consumers/clickhouse/recognize";
 import { readInstalledVersion } from "../../../core/consumers/clickhouse/version";

@@ -14,10 +14,12 @@ test("every test that docs/advice.md names exists", () => {
   expect(links.filter(([, words, path]) => !hasTest(words, path)).map(([link]) => link)).toEqual([]);
 });
 
-test.each(["core/migration/operations/guard.ts", "core/migration/operations/repoint.ts"])(
+test.each(["core/migration/operations/move-recovery.ts", "core/migration/operations/repoint.ts"])(
   "every error of %s has a row in docs/advice.md",
   (path) => {
-    const errors = [...readRepoFile(path).matchAll(/(?:super|new \w+)\(\s*"([a-z-]+)"/g)].map(([, name]) => name);
+    const errors = [...readRepoFile(path).matchAll(/(?:super|new \w+)\(\s*"([a-z-]+)"/g)].map(
+      ([, name]) => name,
+    );
     expect(errors).not.toEqual([]);
     expect(errors.filter((name) => !page.includes(`| \`${name}\``))).toEqual([]);
   },

@@ -3,9 +3,11 @@ import { extractCodes, readExplainedCodes, findCodes } from "../../../scripts/re
 const defined = findCodes();
 
 test("every code is written in one place only", () => {
-  expect(defined.filter((definition) => defined.some((other) => other !== definition && other.code === definition.code))).toEqual(
-    [],
-  );
+  expect(
+    defined.filter((definition) =>
+      defined.some((other) => other !== definition && other.code === definition.code),
+    ),
+  ).toEqual([]);
 });
 
 test("every code that heads an entry of docs/troubleshooting.md exists", () => {

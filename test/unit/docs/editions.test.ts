@@ -13,7 +13,9 @@ const editions = [
 
 describe.each(editions)("%s and %s", (english, chinese) => {
   test("have the same sections", () => {
-    expect(parseSections(chinese).map(toHeadingOutline)).toEqual(parseSections(english).map(toHeadingOutline));
+    expect(parseSections(chinese).map(toHeadingOutline)).toEqual(
+      parseSections(english).map(toHeadingOutline),
+    );
   });
 
   test("name the same commands, keys and links", () => {
@@ -51,11 +53,14 @@ function toHeadingOutline({ heading }: Section): string {
   return (heading.match(/^#+|\b[A-Z][a-z]+[A-Z]\w*/g) ?? []).join(" ");
 }
 
-const MARKDOWN_PARTS_PATTERN = /^```.*\n(?<block>[^]*?)^```|^(?<heading>#+ .+)|`(?<code>[^`]+)`|\]\((?<link>[^)]+)\)/gm;
+const MARKDOWN_PARTS_PATTERN =
+  /^```.*\n(?<block>[^]*?)^```|^(?<heading>#+ .+)|`(?<code>[^`]+)`|\]\((?<link>[^)]+)\)/gm;
 
 function parseSections(page: string): Section[] {
   const sections: Section[] = [];
-  for (const { groups = {} } of readFileSync(join(__dirname, "../../..", page), "utf8").matchAll(MARKDOWN_PARTS_PATTERN)) {
+  for (const { groups = {} } of readFileSync(join(__dirname, "../../..", page), "utf8").matchAll(
+    MARKDOWN_PARTS_PATTERN,
+  )) {
     const { block, heading, code, link } = groups;
     if (heading) sections.push({ heading, named: new Set() });
     const named = sections.at(-1)?.named;

@@ -5,9 +5,12 @@ import type { ConsumerRepoint, Ensemble, Migration, ZooKeeperMonitoring } from "
 import { generateReferenceFiles } from "../../../scripts/reference/generate";
 import type { EnsembleInput, MigrationInput, MonitoringInput, RepointInput } from "../inputs";
 
-test.each(Object.entries(generateReferenceFiles()))("%s is as `npm run reference` writes it", (file, text) => {
-  expect(readFileSync(join(__dirname, "../../..", file), "utf8")).toBe(text);
-});
+test.each(Object.entries(generateReferenceFiles()))(
+  "%s is as `npm run reference` writes it",
+  (file, text) => {
+    expect(readFileSync(join(__dirname, "../../..", file), "utf8")).toBe(text);
+  },
+);
 
 test("the generated TypeScript types are assignable to the schemas' input types", () => {
   // The compiler checks this: `npm run types`.

@@ -1,4 +1,8 @@
-import { findSpansOutsideSettings, readServers, setServers } from "../../../core/editors/connect-string/connect-string";
+import {
+  findSpansOutsideSettings,
+  readServers,
+  setServers,
+} from "../../../core/editors/connect-string/connect-string";
 import type { Format } from "../../../core/editors/connect-string/find-setting";
 import { applyEdits, maskSecrets } from "../../../core/editors/edit";
 

@@ -30,7 +30,11 @@ test.each<[string, string, string]>([
   ],
   ["from_zk", `<a><zookeeper from_zk="/x"/></a>`, "nodes-elsewhere"],
   ["from_env host", wrapInEnsemble(`<node><host from_env="ZK"/></node>`), "nodes-elsewhere"],
-  ["include element", wrapInEnsemble(`<include from_zk="/x"/><node><host>a</host></node>`), "nodes-elsewhere"],
+  [
+    "include element",
+    wrapInEnsemble(`<include from_zk="/x"/><node><host>a</host></node>`),
+    "nodes-elsewhere",
+  ],
   ["no host", wrapInEnsemble("<node><port>1</port></node>"), "node-malformed"],
   ["two hosts", wrapInEnsemble("<node><host>a</host><host>b</host></node>"), "node-malformed"],
   ["empty host", wrapInEnsemble("<node><host> </host></node>"), "node-malformed"],
@@ -94,7 +98,9 @@ test.each<[string, string]>([
 
 test("the cross-check detects an edit in the wrong place", () => {
   const edited = applyEdits(metrika, setZooKeeperNodes(metrika, "zookeeper-servers", newNodes));
-  expect(() => crossCheckNodes({ before: metrika, after: edited }, "zookeeper-servers", newNodes)).not.toThrow();
+  expect(() =>
+    crossCheckNodes({ before: metrika, after: edited }, "zookeeper-servers", newNodes),
+  ).not.toThrow();
   const wrong = [
     edited.replace("<root>/ck<", "<root>/other<"),
     edited.replace('index="2"', 'index="9"'),

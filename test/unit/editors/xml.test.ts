@@ -116,7 +116,9 @@ test("an added node gets the next index, whatever other attributes hold", () => 
   const renderNode = (index: number, host: string) =>
     `<node note=' index="7">' myindex="1" index = '${index}'><host>${host}</host></node>`;
   const wanted = ["a", "b"].map((host) => ({ host, port: 2181 }));
-  expect(setNodes(wrapInEnsemble(renderNode(9, "a")), "zookeeper", wanted)).toBe(wrapInEnsemble(renderNode(9, "a") + renderNode(10, "b")));
+  expect(setNodes(wrapInEnsemble(renderNode(9, "a")), "zookeeper", wanted)).toBe(
+    wrapInEnsemble(renderNode(9, "a") + renderNode(10, "b")),
+  );
 });
 
 test("secure is added on request, and removing it restores the bytes", () => {

@@ -39,7 +39,10 @@ test.each([
   ["a file without a last line feed", "zookeeper:\n  node:\n    - host: a\n      port: 2181"],
   ["line feeds of Windows", "zookeeper:\r\n  node:\r\n    - host: a\r\n      port: 2181\r\nnext: 1\r\n"],
 ])("nodes can be added to and removed from %s", (_, text) => {
-  for (const wanted of [[buildNode("n1"), buildNode("n2", 2182), buildNode("n3"), buildNode("n4")], [buildNode("n1")]])
+  for (const wanted of [
+    [buildNode("n1"), buildNode("n2", 2182), buildNode("n3"), buildNode("n4")],
+    [buildNode("n1")],
+  ])
     expect(findYamlEnsemble(setNodes(text, wanted), "zookeeper")).toMatchObject(wanted);
 });
 

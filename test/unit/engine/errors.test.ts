@@ -10,7 +10,10 @@ const javaMissingProblem = defineProblem("java-missing", (where: string) => ({
 }));
 
 test("each problem of a refusal ends with its code, once", () => {
-  const refusal = new Refusal([javaMissingProblem("zk1"), { ...javaMissingProblem("zk2"), code: "java-too-old" }]);
+  const refusal = new Refusal([
+    javaMissingProblem("zk1"),
+    { ...javaMissingProblem("zk2"), code: "java-too-old" },
+  ]);
   expect(refusal).toMatchObject({
     code: "java-too-old",
     message:
@@ -38,5 +41,8 @@ test.each([
 });
 
 test("a long list is truncated", () => {
-  expect([2, 3].map((limit) => formatTruncatedList(["a", "b", "c"], limit))).toEqual(["a, b and 1 more", "a, b, c"]);
+  expect([2, 3].map((limit) => formatTruncatedList(["a", "b", "c"], limit))).toEqual([
+    "a, b and 1 more",
+    "a, b, c",
+  ]);
 });

@@ -1,7 +1,15 @@
 /** Tests plan execution: the order of actions, what a resumed run trusts, and that a kill at any moment is harmless. */
 import { MigrationError } from "../../../core/engine/errors";
 import { execute, StepFailed } from "../../../core/engine/execute";
-import { resumeExecution, beginExecution, fakeHandlers, MemoryStore, buildTestPlan, FakeRuntime, fakeStep } from "./scene";
+import {
+  resumeExecution,
+  beginExecution,
+  fakeHandlers,
+  MemoryStore,
+  buildTestPlan,
+  FakeRuntime,
+  fakeStep,
+} from "./fake-execution";
 
 const THREE_STAGE_PLAN = buildTestPlan([fakeStep("a")], [fakeStep("b1"), fakeStep("b2")], [fakeStep("c")]);
 
@@ -42,7 +50,9 @@ test("a step that is already done is not applied, and takes its result from the 
 test("a failure waits for the other steps of its stage, stops later stages, and is journaled", async () => {
   const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
   runtime.failing.add("apply b1");
-  await expect(execute(await beginExecution(THREE_STAGE_PLAN, runtime, store))).rejects.toThrow("apply b1 failed");
+  await expect(execute(await beginExecution(THREE_STAGE_PLAN, runtime, store))).rejects.toThrow(
+    "apply b1 failed",
+  );
   expect(runtime.values.get("b2")).toBe("set");
   expect(runtime.values.has("c")).toBe(false);
   expect(store.entries).toContainEqual(
@@ -54,7 +64,11 @@ test("a failure waits for the other steps of its stage, stops later stages, and 
 
 test("a step without effect fails with its observation, and a step's error keeps its host and cause", async () => {
   const idle = { ...fakeHandlers, set: { ...fakeHandlers["set"]!, apply: async () => undefined } };
-  const execution = await beginExecution(buildTestPlan([fakeStep("a")]), new FakeRuntime(), new MemoryStore());
+  const execution = await beginExecution(
+    buildTestPlan([fakeStep("a")]),
+    new FakeRuntime(),
+    new MemoryStore(),
+  );
   const error = await execute({ ...execution, handlers: idle }).catch((reason: unknown) => reason);
   expect(error).toBeInstanceOf(StepFailed);
   expect((error as StepFailed).message).toBe(
@@ -83,9 +97,17 @@ test("a step can read an earlier step's result, and a missing result or handler 
   runtime.values.set("b", "other");
   const execution = await beginExecution(plan, runtime, new MemoryStore());
   await expect(execute({ ...execution, handlers: reading })).rejects.toThrow("other [step-without-effect]");
-  const lonely = await beginExecution(buildTestPlan([fakeStep("b", { kind: "read" })]), new FakeRuntime(), new MemoryStore());
+  const lonely = await beginExecution(
+    buildTestPlan([fakeStep("b", { kind: "read" })]),
+    new FakeRuntime(),
+    new MemoryStore(),
+  );
   await expect(execute({ ...lonely, handlers: reading })).rejects.toThrow('step "b" needs the result of "a"');
-  const unknown = await beginExecution(buildTestPlan([fakeStep("x", { kind: "nobody's" })]), new FakeRuntime(), new MemoryStore());
+  const unknown = await beginExecution(
+    buildTestPlan([fakeStep("x", { kind: "nobody's" })]),
+    new FakeRuntime(),
+    new MemoryStore(),
+  );
   await expect(execute(unknown)).rejects.toThrow('no handler for steps of kind "nobody\'s"');
 });
 
@@ -115,12 +137,18 @@ describe("resuming after a kill", () => {
     },
   );
 
-  const LASTING_PLAN = buildTestPlan([fakeStep("stop", { lasting: true })], [fakeStep("copy")], [fakeStep("start")]);
+  const LASTING_PLAN = buildTestPlan(
+    [fakeStep("stop", { lasting: true })],
+    [fakeStep("copy")],
+    [fakeStep("start")],
+  );
 
   async function interruptAfterCopy() {
     const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
     runtime.failing.add("apply start");
-    await expect(execute(await beginExecution(LASTING_PLAN, runtime, store))).rejects.toThrow("apply start failed");
+    await expect(execute(await beginExecution(LASTING_PLAN, runtime, store))).rejects.toThrow(
+      "apply start failed",
+    );
     runtime.failing.clear();
     runtime.calls.length = 0;
     return { runtime, store };
@@ -173,7 +201,11 @@ describe("resuming after a kill", () => {
   ])(
     "a step that holds until a later step is rechecked only until that step begins (resumed %s it began)",
     async (_, failing, applied) => {
-      const plan = buildTestPlan([fakeStep("stop", { holdsUntil: "start" })], [fakeStep("copy")], [fakeStep("start")]);
+      const plan = buildTestPlan(
+        [fakeStep("stop", { holdsUntil: "start" })],
+        [fakeStep("copy")],
+        [fakeStep("start")],
+      );
       const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
       runtime.failing.add(failing);
       await expect(execute(await beginExecution(plan, runtime, store))).rejects.toThrow(`${failing} failed`);

@@ -2,24 +2,40 @@
 import type { Entry, JournalEvent } from "../../../core/engine/journal";
 import { JOURNAL_FORMAT } from "../../../core/engine/stored-plan";
 import { reconstructRuns } from "../../../core/engine/journal";
-import { buildTestPlan, fakeStep } from "./scene";
+import { buildTestPlan, fakeStep } from "./fake-execution";
 
 const PLAN = buildTestPlan([fakeStep("a")], [fakeStep("b")]);
 
-function toEntries(run: string, events: readonly JournalEvent[], begun = "2026-01-02T03:04:05.000Z"): Entry[] {
+function toEntries(
+  run: string,
+  events: readonly JournalEvent[],
+  begun = "2026-01-02T03:04:05.000Z",
+): Entry[] {
   return events.map((event, seq) => ({ ...event, run, seq, at: begun }));
 }
 
 const begin: JournalEvent = { event: "begin", format: JOURNAL_FORMAT, owner: "ana", plan: PLAN };
 const intentEvent = (step: string): JournalEvent => ({ event: "intent", step });
-const doneEvent = (step: string): JournalEvent => ({ event: "done", step, found: "so", result: { made: step } });
+const doneEvent = (step: string): JournalEvent => ({
+  event: "done",
+  step,
+  found: "so",
+  result: { made: step },
+});
 const undoingEvent = (step: string): JournalEvent => ({ event: "undoing", step });
 const undoneEvent = (step: string): JournalEvent => ({ event: "undone", step });
 const finished: JournalEvent = { event: "end", outcome: "done" };
 
 test("runs are returned oldest first, whatever the order of the entries", () => {
   const late = toEntries("late", [begin, intentEvent("a")], "2026-01-02T04:00:00.000Z");
-  const early = toEntries("early", [begin, intentEvent("a"), doneEvent("a"), intentEvent("b"), doneEvent("b"), finished]);
+  const early = toEntries("early", [
+    begin,
+    intentEvent("a"),
+    doneEvent("a"),
+    intentEvent("b"),
+    doneEvent("b"),
+    finished,
+  ]);
   const runs = reconstructRuns([...late, ...early].reverse());
   expect(runs.map(({ id, outcome }) => [id, outcome])).toEqual([
     ["early", "done"],
@@ -63,7 +79,9 @@ test("a run without an end is unfinished", () => {
 
 test("a partly undone run is unfinished and has no results", () => {
   const forward = [begin, intentEvent("a"), doneEvent("a"), intentEvent("b"), doneEvent("b"), finished];
-  const [run] = reconstructRuns(toEntries("x", [...forward, undoingEvent("b"), undoneEvent("b"), undoingEvent("a")]));
+  const [run] = reconstructRuns(
+    toEntries("x", [...forward, undoingEvent("b"), undoneEvent("b"), undoingEvent("a")]),
+  );
   expect(run).toMatchObject({ outcome: undefined, restarted: true });
   expect(run?.begunSteps.map(({ id }) => id)).toEqual(["a"]);
   expect(run?.results.size).toBe(0);
@@ -78,7 +96,16 @@ test("a fully undone run has no begun steps", () => {
 test("a step begun again counts from its latest beginning, without its old result", () => {
   const restarted: JournalEvent = { event: "restarted", because: "a server was started" };
   const [run] = reconstructRuns(
-    toEntries("x", [begin, intentEvent("a"), doneEvent("a"), intentEvent("b"), doneEvent("b"), restarted, intentEvent("a"), doneEvent("a")]),
+    toEntries("x", [
+      begin,
+      intentEvent("a"),
+      doneEvent("a"),
+      intentEvent("b"),
+      doneEvent("b"),
+      restarted,
+      intentEvent("a"),
+      doneEvent("a"),
+    ]),
   );
   expect(run?.begunSteps.map(({ id }) => id)).toEqual(["b", "a"]);
   expect([...run!.results.keys()]).toEqual(["a"]);

@@ -6,7 +6,7 @@ import { reconstructRuns } from "../../../core/engine/journal";
 import { describeSteps, computeFingerprint } from "../../../core/engine/plan-text";
 import type { Plan } from "../../../core/engine/step";
 import { formatTimeline, buildTimeline } from "../../../core/engine/timeline";
-import { buildTestPlan, fakeStep } from "./scene";
+import { buildTestPlan, fakeStep } from "./fake-execution";
 
 test("steps are numbered, hosts form one column, and the same step on several hosts is one line", () => {
   const stop = { description: "stop (follower)", undo: "start" };
@@ -68,7 +68,8 @@ test("phases span from their first entry to their last, in the order in which th
       { phase: "fence", steps: [fakeStep("c")] },
     ],
   };
-  const toTimestamp = (seconds: number) => new Date(Date.UTC(2026, 0, 2, 3, 4, 0) + seconds * 1000).toISOString();
+  const toTimestamp = (seconds: number) =>
+    new Date(Date.UTC(2026, 0, 2, 3, 4, 0) + seconds * 1000).toISOString();
   const events = [
     { event: "begin", format: JOURNAL_FORMAT, owner: "ana", plan },
     { event: "intent", step: "a" },
@@ -79,7 +80,9 @@ test("phases span from their first entry to their last, in the order in which th
     { event: "done", step: "c", found: "" },
     { event: "intent", step: "not in the plan" },
   ] as const;
-  const run = reconstructRuns(events.map((event, seq) => ({ ...event, run: "x", seq, at: toTimestamp(seq) })))[0] as Run;
+  const run = reconstructRuns(
+    events.map((event, seq) => ({ ...event, run: "x", seq, at: toTimestamp(seq) })),
+  )[0] as Run;
   const spans = buildTimeline(run);
   expect(spans.map(({ phase, seconds }) => [phase, seconds])).toEqual([
     ["fence", 5],

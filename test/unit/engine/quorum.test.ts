@@ -1,7 +1,14 @@
 /** Stages with a quorum: which failures are deferred, and what the journal says afterwards. */
 import { execute } from "../../../core/engine/execute";
 import { BEST_EFFORT, type Plan, type StageQuorum } from "../../../core/engine/step";
-import { resumeExecution, beginExecution, MemoryStore, buildTestPlan, FakeRuntime, fakeStep } from "./scene";
+import {
+  resumeExecution,
+  beginExecution,
+  MemoryStore,
+  buildTestPlan,
+  FakeRuntime,
+  fakeStep,
+} from "./fake-execution";
 
 const HOSTS = ["zk1", "zk2", "zk3"];
 const MAJORITY: StageQuorum = { hosts: HOSTS, needs: 2 };

@@ -4,7 +4,15 @@ import { execute, isPastPointOfNoReturn } from "../../../core/engine/execute";
 import { CannotUndo, undoRun } from "../../../core/engine/undo";
 import { describeUndo } from "../../../core/engine/plan-text";
 import type { Handlers } from "../../../core/engine/step";
-import { resumeExecution, beginExecution, fakeHandlers, MemoryStore, buildTestPlan, FakeRuntime, fakeStep } from "./scene";
+import {
+  resumeExecution,
+  beginExecution,
+  fakeHandlers,
+  MemoryStore,
+  buildTestPlan,
+  FakeRuntime,
+  fakeStep,
+} from "./fake-execution";
 
 const plan = buildTestPlan(
   [fakeStep("a", { lasting: true })],
@@ -25,7 +33,11 @@ const guardedHandlers: Handlers<FakeRuntime> = {
     },
   },
 };
-const resumeWithGuard = (overrides = {}) => ({ ...resumeExecution(runtime, store), handlers: guardedHandlers, ...overrides });
+const resumeWithGuard = (overrides = {}) => ({
+  ...resumeExecution(runtime, store),
+  handlers: guardedHandlers,
+  ...overrides,
+});
 const undoGuardedRun = (overrides = {}) => undoRun(store.runs[0]!, resumeWithGuard(overrides));
 
 async function executeGuardedPlan(): Promise<void> {

@@ -1,11 +1,28 @@
 /** Tests undoing a run from its journal: in reverse order, continuing past failures, and repeatable until complete. */
 import fc from "fast-check";
-import { HostUnreachable, isRemovedHostError, UnknownHost, MigrationError } from "../../../core/engine/errors";
+import {
+  HostUnreachable,
+  isRemovedHostError,
+  UnknownHost,
+  MigrationError,
+} from "../../../core/engine/errors";
 import { execute, isPastPointOfNoReturn } from "../../../core/engine/execute";
 import { undoRun, UndoFailed } from "../../../core/engine/undo";
-import { resumeExecution, beginExecution, MemoryStore, buildTestPlan, FakeRuntime, fakeStep } from "./scene";
+import {
+  resumeExecution,
+  beginExecution,
+  MemoryStore,
+  buildTestPlan,
+  FakeRuntime,
+  fakeStep,
+} from "./fake-execution";
 
-const PLAN = buildTestPlan([fakeStep("a")], [fakeStep("b1"), fakeStep("b2")], [fakeStep("kept", { undo: undefined })], [fakeStep("c")]);
+const PLAN = buildTestPlan(
+  [fakeStep("a")],
+  [fakeStep("b1"), fakeStep("b2")],
+  [fakeStep("kept", { undo: undefined })],
+  [fakeStep("c")],
+);
 
 async function executeToCompletion() {
   const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
@@ -85,10 +102,12 @@ describe("an undo that fails because its host is permanently gone", () => {
   };
 
   test("is skipped if the handler allows it, after all other steps are undone, and the run ends", async () => {
-    const { runtime, store, undoWith, output: said } = await prepareFailingUndo(
-      "b2",
-      new MigrationError("fake-failure", "zk1: no route"),
-    );
+    const {
+      runtime,
+      store,
+      undoWith,
+      output: said,
+    } = await prepareFailingUndo("b2", new MigrationError("fake-failure", "zk1: no route"));
     const left: string[][] = [];
     await undoWith(async ({ step: { id } }, failure) => {
       left.push([id, failure.message, ...runtime.values.keys()]);
@@ -112,7 +131,10 @@ describe("an undo that fails because its host is permanently gone", () => {
   });
 
   test("fails with the original reason if the check for skipping fails too", async () => {
-    const { store, undoWith } = await prepareFailingUndo("b2", new MigrationError("fake-failure", "zk1: no route"));
+    const { store, undoWith } = await prepareFailingUndo(
+      "b2",
+      new MigrationError("fake-failure", "zk1: no route"),
+    );
     const asked = undoWith(async () => {
       throw new MigrationError("fake-failure", "zk9: no way to ask");
     });
@@ -132,7 +154,9 @@ describe("an undo that fails because its host is permanently gone", () => {
     await taken.undoWith(async ({ step: { host } }, failure) => isRemovedHostError(failure, host));
     expect(taken.store.runs[0]).toMatchObject({ outcome: "undone" });
     const other = await prepareFailingUndo("b2", new UnknownHost("zk7", ["zk1"]));
-    const ofAnother = other.undoWith(async ({ step: { host } }, failure) => isRemovedHostError(failure, host));
+    const ofAnother = other.undoWith(async ({ step: { host } }, failure) =>
+      isRemovedHostError(failure, host),
+    );
     await expect(ofAnother).rejects.toThrow("zk7: found no host of that name");
   });
 });
@@ -197,7 +221,8 @@ test("any plan killed at any point can be resumed to completion or undone comple
       store.appendsLeft = first;
       await execute(execution).catch(() => undefined);
       store.appendsLeft = second;
-      if (store.runs[0]?.outcome === undefined) await execute(resumeExecution(runtime, store)).catch(() => undefined);
+      if (store.runs[0]?.outcome === undefined)
+        await execute(resumeExecution(runtime, store)).catch(() => undefined);
       store.appendsLeft = Infinity;
       const last = resumeExecution(runtime, store);
       await (back ? undoRun(last.earlier, last) : execute(last));

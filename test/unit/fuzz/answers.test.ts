@@ -9,7 +9,12 @@ import { readGetMetaLevel, readSetMetaLevel } from "../../../core/consumers/pega
 import { readNodes } from "../../../core/consumers/pegasus/read/nodes";
 import { readRecover } from "../../../core/consumers/pegasus/read/recover";
 import { readShell } from "../../../core/consumers/pegasus/read/shell";
-import { readRecordedCluster, listRecordings, readRecordedReply, readRecordedText } from "../pegasus/recorded";
+import {
+  readRecordedCluster,
+  listRecordings,
+  readRecordedReply,
+  readRecordedText,
+} from "../pegasus/recorded";
 import * as fourlw from "../host/fourlw-recorded";
 import { mangleText, expectNoCrash } from "./fuzz";
 

@@ -1,6 +1,6 @@
 /** Fuzzes the readers of ZooKeeper's data files, which must report the damage or throw a user-facing error. */
 import { validateLog } from "../../../core/zookeeper/protocol/files/log";
-import { describeSnapshot, rewriteSnapshot } from "../../../core/zookeeper/protocol/files/refit-snapshot";
+import { describeSnapshot, rewriteSnapshot } from "../../../core/zookeeper/protocol/files/rewrite-snapshot";
 import { validateSnapshot } from "../../../core/zookeeper/protocol/files/snapshot";
 import { streamInChunks, readRecordedFile } from "../zookeeper/protocol/recorded";
 import { mangleBytes, expectNoCrash } from "./fuzz";
@@ -10,15 +10,21 @@ const SNAPSHOTS = [
   readRecordedFile("3.7.1", "snapshot.39"),
   readRecordedFile("3.7.1", "snapshot.0"),
 ];
-const LOGS = [readRecordedFile("3.4.14", "log.1"), readRecordedFile("3.4.14", "log.41"), readRecordedFile("3.7.1", "log.1")].map(
-  trimLogPadding,
-);
+const LOGS = [
+  readRecordedFile("3.4.14", "log.1"),
+  readRecordedFile("3.4.14", "log.41"),
+  readRecordedFile("3.7.1", "log.1"),
+].map(trimLogPadding);
 
 test("a damaged snapshot is checked without crashing", () =>
-  expectNoCrash(mangleBytes(SNAPSHOTS), (bytes) => validateSnapshot("snapshot.39", streamInChunks(bytes, 1000))));
+  expectNoCrash(mangleBytes(SNAPSHOTS), (bytes) =>
+    validateSnapshot("snapshot.39", streamInChunks(bytes, 1000)),
+  ));
 
 test("a damaged snapshot is described or refused", () =>
-  expectNoCrash(mangleBytes(SNAPSHOTS), (bytes) => describeSnapshot("snapshot.39", streamInChunks(bytes, 1000))));
+  expectNoCrash(mangleBytes(SNAPSHOTS), (bytes) =>
+    describeSnapshot("snapshot.39", streamInChunks(bytes, 1000)),
+  ));
 
 test("a damaged snapshot is rewritten or refused", () =>
   expectNoCrash(mangleBytes(SNAPSHOTS), async (bytes) => {

@@ -21,7 +21,12 @@ const known: FieldNames<Omit<Connection, "insecureIgnoreHostKey" | "privateKeyFi
   proxy: true,
 } satisfies FieldNames<CommandConnection>;
 
-const commandConnection: CommandConnection = { host: "10.0.0.1", port: 22, user: "root", proxy: { host: "jump" } };
+const commandConnection: CommandConnection = {
+  host: "10.0.0.1",
+  port: 22,
+  user: "root",
+  proxy: { host: "jump" },
+};
 
 test("a connection of @pulumi/command is a valid Connection", () => {
   const ours: Connection = commandConnection;

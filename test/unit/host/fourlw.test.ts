@@ -147,7 +147,9 @@ describe("a connection that ends before there was an answer", () => {
   };
 
   test("a server that is shutting down is reported as silent", async () => {
-    await expect(queryFailingSocket(new Error("closed by the other side"))).resolves.toEqual({ kind: "silent" });
+    await expect(queryFailingSocket(new Error("closed by the other side"))).resolves.toEqual({
+      kind: "silent",
+    });
   });
 
   test("a lost SSH connection is reported as such", async () => {

@@ -49,7 +49,11 @@ test.each(["127.0.0.1", "::"])("finds the process that listens on %s", async (ad
 });
 
 test("finds the listeners of several ports", async () => {
-  const [first, unusedPort, second] = [await listen("127.0.0.1"), await listen("127.0.0.1"), await listen("::")];
+  const [first, unusedPort, second] = [
+    await listen("127.0.0.1"),
+    await listen("127.0.0.1"),
+    await listen("::"),
+  ];
   const unused = open[1] as Server;
   unused.close();
   await once(unused, "close");
@@ -75,7 +79,9 @@ test("reports an IPv4 client of an IPv6 listener by its IPv4 address", async () 
   // Other programs on this machine may connect from a port with the server's number.
   const isOurs = ({ own, peer }: TcpConnection) => [own.port, peer.port].includes(localPort ?? 0);
   expect((await listTcpConnections(host, { own: port })).filter(isOurs)).toEqual([{ own, peer, uid }]);
-  expect((await listTcpConnections(host, { peer: port })).filter(isOurs)).toEqual([{ own: peer, peer: own, uid }]);
+  expect((await listTcpConnections(host, { peer: port })).filter(isOurs)).toEqual([
+    { own: peer, peer: own, uid },
+  ]);
   expect(await listTcpConnections(host)).toContainEqual({ own, peer, uid });
 });
 

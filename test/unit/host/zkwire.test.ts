@@ -80,7 +80,10 @@ describe("jute", () => {
   test("a brief stat agrees with the full stat", () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 68, maxLength: 68 }), (bytes) => {
-        const [firstReader, secondReader] = [new JuteReader(Buffer.from(bytes)), new JuteReader(Buffer.from(bytes))];
+        const [firstReader, secondReader] = [
+          new JuteReader(Buffer.from(bytes)),
+          new JuteReader(Buffer.from(bytes)),
+        ];
         expect(readStat(firstReader)).toMatchObject(readBriefStat(secondReader));
         expect([firstReader.atEnd, secondReader.atEnd]).toEqual([true, true]);
       }),
@@ -147,7 +150,10 @@ describe("framer", () => {
 });
 
 describe("session", () => {
-  async function openSession(options: { requestTimeoutMs?: number; maxInFlight?: number } = {}, timeout?: number) {
+  async function openSession(
+    options: { requestTimeoutMs?: number; maxInFlight?: number } = {},
+    timeout?: number,
+  ) {
     const server = new FakeServer(timeout);
     const client = new ZooKeeperClient(await ZooKeeperSession.open(server, "zk1", options));
     return { server, client };

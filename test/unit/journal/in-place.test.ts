@@ -1,5 +1,5 @@
 /** A file that is a mount point is written in place; an interrupted write loses nothing. */
-import { getMigrationDirectory } from "../../../core/journal/folder";
+import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { checkMountPointScript, copyInPlaceScript } from "../../../core/journal/in-place";
 import { readEditedFile, replaceContent } from "../../../core/journal/originals";
 import { FakeRuntime } from "../runtime";

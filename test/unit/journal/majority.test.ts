@@ -4,7 +4,7 @@ import { JOURNAL_FORMAT } from "../../../core/engine/stored-plan";
 import { lockHosts } from "../../../core/journal/lock";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
 import { withSession } from "../../../core/migration/session/session";
-import { buildTestPlan } from "../engine/scene";
+import { buildTestPlan } from "../engine/fake-execution";
 import { FakeHost, FakeRuntime } from "../runtime";
 
 const PATH = "/var/lib/pulumi-zookeeper/migration-1/journal.jsonl";
@@ -26,7 +26,9 @@ test("reads both a killed writer's entry and its successor's entry with the same
   const hosts = createHosts(3);
   const journal = new RemoteJournal("migration-1", hosts);
   await journal.append([createEntry(0)]);
-  await new RemoteJournal("migration-1", [hosts[2]!]).append([{ ...createEntry(1), at: "2026-01-02T03:04:06Z" }]);
+  await new RemoteJournal("migration-1", [hosts[2]!]).append([
+    { ...createEntry(1), at: "2026-01-02T03:04:06Z" },
+  ]);
   hosts[2]!.down = "no route";
   await journal.append([createEntry(1)]);
   hosts[2]!.down = undefined;

@@ -10,9 +10,9 @@ test.each([1, 2, 3, 4, 5, 6, 7, 8])("of %i hosts, any two quorums have one in co
   for (let source = 1; source <= hosts; source++) {
     const quorums = listSubsets(hosts).filter((present) => isQuorum(present, source));
     expect(quorums.length).toBeGreaterThan(0);
-    expect(quorums.filter((a) => quorums.some((b) => !a.some((present, index) => present && b[index])))).toEqual(
-      [],
-    );
+    expect(
+      quorums.filter((a) => quorums.some((b) => !a.some((present, index) => present && b[index]))),
+    ).toEqual([]);
   }
 });
 

@@ -11,8 +11,8 @@ import {
   recordUnexpectedStart,
   settleUnexpectedStarts,
 } from "../../../core/journal/unexpected-starts";
-import { buildClickHouseArgs } from "../clickhouse/scene";
-import { fakeConsumerMove, fakeConsumerRuntime } from "../consumer-scene";
+import { buildClickHouseArgs } from "../clickhouse/fake-server";
+import { fakeConsumerMove, fakeConsumerRuntime } from "../consumers/fake-move";
 import { fakeSockets } from "../sockets";
 import { createTestContext, FakeRuntime } from "../runtime";
 

@@ -13,7 +13,7 @@ import { repointLifecycle } from "../../../core/resources/repoint";
 import { handlers } from "../../../core/migration/session/handlers";
 import { setProgressSink } from "../../../core/migration/session/progress";
 import { FakeHost } from "../runtime";
-import { createFakeServerSocket } from "../zookeeper/answering";
+import { createFakeServerSocket } from "../zookeeper/fake-client-port";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { play, buildToyStage, toy } from "./toy-consumer";
 import { fakeIdleHost } from "../sockets";
@@ -41,7 +41,9 @@ beforeEach(() => {
   jest
     .spyOn(toy, "hasPossibleWrites")
     .mockImplementation(async ({ to, past }) => to.side === "target" && past.worked.on === "source");
-  jest.spyOn(toy, "planFence").mockImplementation((move) => [buildToyStage(move, "fence", ["pause", "resume"])]);
+  jest
+    .spyOn(toy, "planFence")
+    .mockImplementation((move) => [buildToyStage(move, "fence", ["pause", "resume"])]);
   jest
     .spyOn(toy, "planRepoint")
     .mockImplementation((move) => [
@@ -106,7 +108,9 @@ const SIDES = ["source", "target"] as const;
 const ROLL_BACK = { onFailure: "rollBack" };
 
 test("a consumer is repointed before its data is there: up moves first", async () => {
-  expect(await applyResources([repointLifecycle, { consumer, migration: buildArguments("target") }])).toContain("Run pulumi up");
+  expect(
+    await applyResources([repointLifecycle, { consumer, migration: buildArguments("target") }]),
+  ).toContain("Run pulumi up");
   await fixAndExpectSuccess("target");
 });
 

@@ -5,12 +5,21 @@ import { readArguments } from "../../../core/arguments/read";
 import { mergeHostMaps, getMigrationId } from "../../../core/migration/state/args";
 import { migrationSchema } from "../../../core/migration/state/schema";
 import { ensembleSchema, assignServerIds } from "../../../core/zookeeper/config/args";
-import { buildEnsembleArgs, buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs, NEW_HOSTS } from "../zookeeper/samples";
+import {
+  buildEnsembleArgs,
+  buildEnsembleInput,
+  EXISTING_ENSEMBLE,
+  buildHostArgs,
+  NEW_HOSTS,
+} from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 
 const migration = { source: EXISTING_ENSEMBLE, target: buildEnsembleInput() };
 
-function listProblems(value: unknown, schema: Parameters<typeof readArguments>[0] = ensembleSchema): string[] {
+function listProblems(
+  value: unknown,
+  schema: Parameters<typeof readArguments>[0] = ensembleSchema,
+): string[] {
   const read = readArguments(schema, value);
   return "problems" in read ? read.problems.map(formatProblem) : [];
 }
@@ -71,7 +80,9 @@ test("a server at a loopback address, as in the published procedure's typo, is r
   expect(listProblems(buildEnsembleInput({ hosts: typo }))).toEqual([
     expect.stringMatching(/^hosts\.zk-new3: found the address 127\.26\.64\.168, .*typo/),
   ]);
-  expect(listProblems(buildEnsembleInput({ hosts: { zk1: { connection: { host: "127.0.0.1" } } } }))).toEqual([]);
+  expect(listProblems(buildEnsembleInput({ hosts: { zk1: { connection: { host: "127.0.0.1" } } } }))).toEqual(
+    [],
+  );
 });
 
 test("two servers with the same address are reported once", () => {
@@ -93,7 +104,10 @@ test("all mistakes are reported together, including those nested in a migration"
 test("a source is validated as managed if it has a distribution, and as existing otherwise", () => {
   const { start: _start, ...without } = EXISTING_ENSEMBLE;
   expect(() => parseMigration({ ...migration, source: without })).toThrow(/^source\.start: /);
-  const managed = { ...migration, source: buildEnsembleInput({ hosts: buildHostArgs(["a"], "10.0.0.1"), clientPort: 0 }) };
+  const managed = {
+    ...migration,
+    source: buildEnsembleInput({ hosts: buildHostArgs(["a"], "10.0.0.1"), clientPort: 0 }),
+  };
   expect(listProblems(managed, migrationSchema)).toEqual([expect.stringMatching(/^source\.clientPort: /)]);
 });
 

@@ -95,7 +95,9 @@ test("every kind of consumer is among the cases", () => {
 
 test("handlers.ts allows every step for the operation that plans it", () => {
   const refused = PLANS.flatMap(({ operation, ...plan }) =>
-    listSteps(plan).flatMap(({ kind }) => (isStepKindAllowed(operation, kind) ? [] : `${kind} in ${operation.kind}`)),
+    listSteps(plan).flatMap(({ kind }) =>
+      isStepKindAllowed(operation, kind) ? [] : `${kind} in ${operation.kind}`,
+    ),
   );
   expect(refused).toEqual([]);
 });

@@ -12,10 +12,16 @@ const buildClickHouse = (host: string, name?: string): ConsumerInput => ({
 });
 
 const parseRepointArgs = (consumer: ConsumerInput, consumers: readonly ConsumerInput[]) =>
-  repointSchema.parse({ consumer, migration: { source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), consumers } });
+  repointSchema.parse({
+    consumer,
+    migration: { source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), consumers },
+  });
 
 test("two unnamed consumers are refused, because both would be called `clickhouse`", () => {
-  const { migration } = parseRepointArgs(buildClickHouse("ck1"), [buildClickHouse("ck1"), buildClickHouse("ck2")]);
+  const { migration } = parseRepointArgs(buildClickHouse("ck1"), [
+    buildClickHouse("ck1"),
+    buildClickHouse("ck2"),
+  ]);
   expect(checkConsumerNames(migration).map(formatProblem)).toEqual([
     "consumers: found 2 consumers with the name clickhouse; expected a different name for each consumer. " +
       "Set name in each of them, or write consumers as a map by name. [consumer-name-used-twice]",
@@ -24,7 +30,8 @@ test("two unnamed consumers are refused, because both would be called `clickhous
 
 test("repointing is refused for a consumer that the migration does not declare, or declares differently", () => {
   const known = [buildClickHouse("ck1", "events"), buildClickHouse("ck2", "billing")];
-  const listProblems = (consumer: ConsumerInput) => checkConsumerDeclared(parseRepointArgs(consumer, known)).map(formatProblem);
+  const listProblems = (consumer: ConsumerInput) =>
+    checkConsumerDeclared(parseRepointArgs(consumer, known)).map(formatProblem);
   expect(listProblems(buildClickHouse("ck2", "billing"))).toEqual([]);
   expect(listProblems(buildClickHouse("ck3"))).toEqual([
     expect.stringContaining(

@@ -1,6 +1,14 @@
 /** What the arguments claim about both ensembles is compared with what the servers show. The hosts are fakes. */
 import { findUnsafeLinksScript } from "../../../core/host/safe-paths";
-import { fake, buildMigrationArgs, buildHistoryAfterMove, NEW, OLD, runPreview, setServerState } from "./fake-migration";
+import {
+  fake,
+  buildMigrationArgs,
+  buildHistoryAfterMove,
+  NEW,
+  OLD,
+  runPreview,
+  setServerState,
+} from "./fake-migration";
 import { Readable } from "node:stream";
 import { planRollback } from "../../../core/migration/plan/rollback";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
@@ -9,7 +17,7 @@ import { inspectProcessScript, type ProcessView } from "../../../core/zookeeper/
 import { findSupervisorScript } from "../../../core/zookeeper/discovery/supervisor";
 import { listStoredFilesScript } from "../../../core/zookeeper/observation/observe";
 import { createServerSockets, fakeServerProcess, fakeSockets, type Sockets } from "../sockets";
-import { createFakeServerSocket, type FakeServerState } from "../zookeeper/answering";
+import { createFakeServerSocket, type FakeServerState } from "../zookeeper/fake-client-port";
 import { readRecordedFile } from "../zookeeper/protocol/recorded";
 import { EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
 import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
@@ -36,12 +44,17 @@ describe("members", () => {
   });
 
   test("each undeclared member is reported once", async () => {
-    expect((await runPreview(buildMigrationFrom(["zk-old1"]))).match(/server\.\d/g)).toEqual(["server.2", "server.3"]);
+    expect((await runPreview(buildMigrationFrom(["zk-old1"]))).match(/server\.\d/g)).toEqual([
+      "server.2",
+      "server.3",
+    ]);
   });
 
   test("an observer that only one configuration file lists is refused", async () => {
     editConfig(["zk-old3"], (text) => `${text}\nserver.9=10.0.0.19:2888:3888:observer`);
-    expect(await runPreview(buildMigrationArgs())).toContain("server.9=10.0.0.19:2888:3888:observer, a member that");
+    expect(await runPreview(buildMigrationArgs())).toContain(
+      "server.9=10.0.0.19:2888:3888:observer, a member that",
+    );
   });
 
   test("a stopped host with the id of a member at another address is refused", async () => {
@@ -102,9 +115,9 @@ describe("members", () => {
     setServerState(OLD, "stopped");
     setServerState(NEW, "serving", { cfg: "server.4=10.0.0.24:2888:3888" });
     const args = buildMigrationArgs();
-    await expect(planRollback({ runtime: fake.runtime, args, history: buildHistoryAfterMove(args) })).rejects.toThrow(
-      "server.4=10.0.0.24:2888:3888, a member that is not in target.hosts",
-    );
+    await expect(
+      planRollback({ runtime: fake.runtime, args, history: buildHistoryAfterMove(args) }),
+    ).rejects.toThrow("server.4=10.0.0.24:2888:3888, a member that is not in target.hosts");
   });
 });
 

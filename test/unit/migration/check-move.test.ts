@@ -2,8 +2,13 @@
 import { checkHeap, checkTargetVersion, checkSessionIds } from "../../../core/migration/preflight/check-move";
 import { formatProblem } from "../../../core/engine/errors";
 import type { Client } from "../../../core/zookeeper/observation/clients";
-import { toEnsemble } from "../../../core/zookeeper/server/ensemble-of";
-import { buildRunningConfig, buildEnsembleArgs, EXISTING_ENSEMBLE, buildServingFacts } from "../zookeeper/samples";
+import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
+import {
+  buildRunningConfig,
+  buildEnsembleArgs,
+  EXISTING_ENSEMBLE,
+  buildServingFacts,
+} from "../zookeeper/samples";
 import { parseExisting } from "../inputs";
 import { checkForeignClients, checkSecureSetting } from "../../../core/migration/preflight/clients";
 
@@ -36,7 +41,9 @@ test.each([
   ["3.9.0-beta", "3.9.0", false],
   ["3.10.0", "3.9.4", true],
 ])("a source of %s and a target of %s: too new is %s", (source, version, tooNew) => {
-  expect(checkTargetVersion({ target: buildEnsembleArgs({ version }) }, { version: source })).toHaveLength(tooNew ? 1 : 0);
+  expect(checkTargetVersion({ target: buildEnsembleArgs({ version }) }, { version: source })).toHaveLength(
+    tooNew ? 1 : 0,
+  );
 });
 
 test.each([
@@ -53,7 +60,9 @@ test.each([
     foreign: [{ server: "zk-old1", own: toSocketEnd("10.0.0.11"), peer: toSocketEnd("10.0.0.60") }],
     unnamed: new Map(),
   };
-  const problems = checkForeignClients({ acceptForeignClients: false, fence }, foreign, left).map(formatProblem);
+  const problems = checkForeignClients({ acceptForeignClients: false, fence }, foreign, left).map(
+    formatProblem,
+  );
   expect(problems).toEqual(expected ? [expect.stringMatching(expected)] : []);
   expect(checkForeignClients({ acceptForeignClients: true, fence }, foreign, left)).toEqual([]);
 });

@@ -9,13 +9,18 @@ import { createMoveOperation } from "../../../core/engine/operation";
 import { listSteps, type JsonObject, type Step } from "../../../core/engine/step";
 import { JOURNAL_FORMAT, toStoredPlan } from "../../../core/engine/stored-plan";
 import { attachChoices } from "../../../core/migration/plan/choices";
-import { checkResume, checkUndo, createStepDescriber, isTrustedEntry } from "../../../core/migration/session/check-run";
+import {
+  checkResume,
+  checkUndo,
+  createStepDescriber,
+  isTrustedEntry,
+} from "../../../core/migration/session/check-run";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { addConsumerFence } from "../../../core/migration/plan/consumer-stages";
 import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { getMoveEnsembles } from "../../../core/migration/state/sides";
 import { STRATEGIES } from "../../../core/migration/plan/strategies";
-import { rereadFromJournal, buildFakeRun } from "../engine/scene";
+import { rereadFromJournal, buildFakeRun } from "../engine/fake-execution";
 import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
 import { getRequestedRoute } from "../../../core/migration/state/route";
 import { parseMigration } from "../inputs";
@@ -29,7 +34,12 @@ const ck = {
   writers,
 };
 const pg = {
-  ...{ kind: "pegasus", name: "pg", metas: buildHostArgs(["meta1"], "10.0.0.41"), configPath: "/pegasus/config.ini" },
+  ...{
+    kind: "pegasus",
+    name: "pg",
+    metas: buildHostArgs(["meta1"], "10.0.0.41"),
+    configPath: "/pegasus/config.ini",
+  },
   ...{ method: "recover", start: "start-meta", stop: "stop-meta", shell: "run.sh shell" },
 };
 const buildArgs = (change: object = {}): MigrationArgs =>
@@ -131,7 +141,9 @@ test.each<[kind: string, params: JsonObject, operation?: Operation]>([
   ["pg.recover", { flags: "\ndrop orders" }, { ...REPOINT_CK, consumer: "pg" }],
 ])("%s with %j is refused", (...[kind, params, operation]) => {
   const run = changeStepParams(buildBegunRun(buildArgs(), operation), kind, params, { undo: "nothing" });
-  expect(listRefusals(run, buildArgs())).toEqual(Array(2).fill(expect.stringContaining("None of it was run")));
+  expect(listRefusals(run, buildArgs())).toEqual(
+    Array(2).fill(expect.stringContaining("None of it was run")),
+  );
 });
 
 test.each<[kind: string, params: JsonObject, host: string]>([
@@ -151,7 +163,15 @@ test.each<[kind: string, params: JsonObject, host: string]>([
   expect(listRefusals(buildFakeRun({ plan, begunSteps: steps }), buildArgs())).not.toContain("");
   expect(
     isTrustedEntry(
-      { event: "begin", format: JOURNAL_FORMAT, run: "r", seq: 0, at: "", owner: "", plan: toStoredPlan(plan) },
+      {
+        event: "begin",
+        format: JOURNAL_FORMAT,
+        run: "r",
+        seq: 0,
+        at: "",
+        owner: "",
+        plan: toStoredPlan(plan),
+      },
       [],
       buildArgs(),
     ),
@@ -161,7 +181,10 @@ test.each<[kind: string, params: JsonObject, host: string]>([
 test("a repointing cannot have a step that stops a server of an ensemble", () => {
   const stop = buildBegunRun(buildArgs()).begunSteps.filter(({ kind, undo }) => kind === "zk.stop" && undo);
   const buildRun = (operation: Operation) =>
-    buildFakeRun({ plan: { title: "", operation, stages: [{ phase: "fence", steps: stop }] }, begunSteps: stop });
+    buildFakeRun({
+      plan: { title: "", operation, stages: [{ phase: "fence", steps: stop }] },
+      begunSteps: stop,
+    });
   expect(listRefusals(buildRun(FORWARD), buildArgs())).toEqual(["", ""]);
   expect(listRefusals(buildRun(REPOINT_CK), buildArgs())).toEqual(
     Array(2).fill(expect.stringContaining("[journal-not-trusted]")),
@@ -202,7 +225,11 @@ test("no journal has a command, and no step's params have a path or a port", () 
     const args = buildArgs({
       ...choice,
       source: { ...EXISTING_ENSEMBLE, ...commands, dataDir: "/OWN-PATH/old", clientPort: 32181 },
-      target: buildEnsembleInput({ installDir: "/OWN-PATH/new", dataDir: "/OWN-PATH/data", clientPort: 32181 }),
+      target: buildEnsembleInput({
+        installDir: "/OWN-PATH/new",
+        dataDir: "/OWN-PATH/data",
+        clientPort: 32181,
+      }),
       verify: { pg: ["OWN-COMMAND"] },
     });
     for (const operation of [...OPERATIONS, { ...REPOINT_CK, consumer: "kafka" }]) {
@@ -230,7 +257,9 @@ describe("after the user has changed", () => {
   test("a directory, the refusal names the value to restore", () => {
     const now = buildArgs({ source: { ...EXISTING_ENSEMBLE, dataDir: "/elsewhere" } });
     for (const refusal of listRefusals(run, now)) {
-      expect(refusal).toContain(`source.dataDir: found "/elsewhere"; expected "${EXISTING_ENSEMBLE.dataDir}"`);
+      expect(refusal).toContain(
+        `source.dataDir: found "/elsewhere"; expected "${EXISTING_ENSEMBLE.dataDir}"`,
+      );
       expect(refusal).toContain("[run-place-changed]");
     }
   });
@@ -252,7 +281,10 @@ describe("after the user has changed", () => {
     const without = buildArgs({ consumers: [pg] });
     expect(listRefusals(run, without)[1]).toContain('{"consumer":"ck","list":"pause"');
     const resumed = { ...run, begunSteps: run.begunSteps.filter(({ kind }) => kind !== "user.command") };
-    const { run: left, skipped } = checkUndo(rereadFromJournal(resumed, createStepDescriber(without)), without);
+    const { run: left, skipped } = checkUndo(
+      rereadFromJournal(resumed, createStepDescriber(without)),
+      without,
+    );
     expect(skipped.map(({ id }) => id)).toEqual(["stop ck ck1", "stop ck ck2"]);
     expect(left.begunSteps.filter(({ kind, undo }) => kind === "ck.stop" && undo !== undefined)).toEqual([]);
   });

@@ -15,7 +15,10 @@ afterEach(() => rmSync(folder, { recursive: true }));
 async function checkStartCommand(start: string): Promise<string[]> {
   writeFileSync(join(folder, "zoo.cfg"), "dataDir=/data\n");
   const host = createShellHost("zk1");
-  const ensemble = fakeEnsemble("source", ["zk1"], { start }).withHosts({ host: () => host, hostNames: ["zk1"] });
+  const ensemble = fakeEnsemble("source", ["zk1"], { start }).withHosts({
+    host: () => host,
+    hostNames: ["zk1"],
+  });
   const server = buildServingFacts(ensemble, "zk1", "leader", {
     process: knownFact({ pid: process.pid, args: ["java"] }),
     config: buildRunningConfig({}, join(folder, "zoo.cfg")),

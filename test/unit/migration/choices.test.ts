@@ -7,7 +7,7 @@ import { createStepDescriber } from "../../../core/migration/session/check-run";
 import { attachChoices } from "../../../core/migration/plan/choices";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { buildTestPlan, rereadFromJournal, buildFakeRun } from "../engine/scene";
+import { buildTestPlan, rereadFromJournal, buildFakeRun } from "../engine/fake-execution";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 
@@ -101,14 +101,21 @@ const pegasus = {
 
 test("changing Pegasus's shell command needs no new plan, and no step stores the command", () => {
   const buildArgsWithShell = (shell: string) => args({ migration: { consumers: [{ ...pegasus, shell }] } });
-  expect(getFingerprint(buildArgsWithShell("fixed.sh shell"), BACK)).toBe(getFingerprint(buildArgsWithShell("run.sh shell"), BACK));
+  expect(getFingerprint(buildArgsWithShell("fixed.sh shell"), BACK)).toBe(
+    getFingerprint(buildArgsWithShell("run.sh shell"), BACK),
+  );
   expect(JSON.stringify(buildBegunRun(buildArgsWithShell("run.sh shell")).plan)).not.toContain("run.sh");
 });
 
 test("the fingerprint covers a Pegasus cluster without reading its files", () => {
-  const buildArgsWithMethod = (method: string) => args({ migration: { consumers: [{ ...pegasus, method }] } });
-  expect(getFingerprint(buildArgsWithMethod("copy"), BACK)).toBe(getFingerprint(buildArgsWithMethod("copy"), BACK));
-  expect(getFingerprint(buildArgsWithMethod("copy"), BACK)).not.toBe(getFingerprint(buildArgsWithMethod("recover"), BACK));
+  const buildArgsWithMethod = (method: string) =>
+    args({ migration: { consumers: [{ ...pegasus, method }] } });
+  expect(getFingerprint(buildArgsWithMethod("copy"), BACK)).toBe(
+    getFingerprint(buildArgsWithMethod("copy"), BACK),
+  );
+  expect(getFingerprint(buildArgsWithMethod("copy"), BACK)).not.toBe(
+    getFingerprint(buildArgsWithMethod("recover"), BACK),
+  );
 });
 
 function buildBegunRun(asked: MigrationArgs): Run {

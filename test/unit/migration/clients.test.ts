@@ -88,7 +88,11 @@ test.each([
     setServerState(NEW, "serving");
     fake.runtime.hosts.set("ck1", Object.assign(new FakeHost("ck1", "10.0.0.31"), { down: "no route" }));
     setConnections(server, own, () => ["10.0.0.31:40001"]);
-    expect(await classify({ consumers: [CLICKHOUSE] }, side)).toEqual({ ofConsumers: [], foreign: [], refusals });
+    expect(await classify({ consumers: [CLICKHOUSE] }, side)).toEqual({
+      ofConsumers: [],
+      foreign: [],
+      refusals,
+    });
   },
 );
 

@@ -6,7 +6,7 @@ import { inspect } from "node:util";
 import { commandSteps } from "../../../core/consumers/steps/command";
 import { createMoveOperation } from "../../../core/engine/operation";
 import { listSteps, type Plan, type Step } from "../../../core/engine/step";
-import { getMigrationDirectory } from "../../../core/journal/folder";
+import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { getMigrationId, type MigrationArgs } from "../../../core/migration/state/args";
 import { moveData } from "../../../core/migration/operations/move";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
@@ -70,7 +70,9 @@ test("a secret appears in no matched text, quoted output, progress line or error
 
 test("a run is undone from its journal, though its commands and paths have the password in them", async () => {
   const proof = join(fake.folder, "zookeeper");
-  const args = buildArgsWithPassword("zookeeper", { writers: { pause: ["false"], resume: [`touch ${proof}`] } });
+  const args = buildArgsWithPassword("zookeeper", {
+    writers: { pause: ["false"], resume: [`touch ${proof}`] },
+  });
   const move = planMoveOffline(args, "target");
   const pause = listSteps(move).filter(({ kind }) => kind === "user.command");
   const plan = { ...move, stages: [...buildPlan(pause).stages, ...move.stages.slice(0, 3)] };

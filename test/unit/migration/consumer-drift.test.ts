@@ -1,10 +1,10 @@
 /** Tests drift detection for a repointed consumer's file that is modified, unchanged or unreachable. */
 import { toStepArguments } from "../../../core/migration/state/args";
 import type { Operation } from "../../../core/engine/operation";
-import { getMigrationDirectory } from "../../../core/journal/folder";
+import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { readConsumerDrift } from "../../../core/migration/operations/consumer-drift";
 import { readHistory } from "../../../core/migration/state/history";
-import { buildTestPlan, buildFakeRun } from "../engine/scene";
+import { buildTestPlan, buildFakeRun } from "../engine/fake-execution";
 import { FakeRuntime } from "../runtime";
 import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
@@ -13,7 +13,9 @@ const PATH = "/etc/clickhouse-server/metrika.xml";
 const migration = parseMigration({
   source: EXISTING_ENSEMBLE,
   target: buildEnsembleInput(),
-  consumers: { ck: { kind: "clickhouse", hosts: buildHostArgs(["ck1", "ck2"], "10.0.0.31"), configPath: PATH } },
+  consumers: {
+    ck: { kind: "clickhouse", hosts: buildHostArgs(["ck1", "ck2"], "10.0.0.31"), configPath: PATH },
+  },
 });
 
 function readDriftAfterRuns(runtime: FakeRuntime, ...runs: Operation[]) {
@@ -22,7 +24,11 @@ function readDriftAfterRuns(runtime: FakeRuntime, ...runs: Operation[]) {
   const history = readHistory(
     runs.map((operation) => buildFakeRun({ plan: { ...buildTestPlan(), operation }, outcome: "done" })),
   );
-  return readConsumerDrift(runtime.withArguments(toStepArguments(migration)), { consumer, migration, to: "target" }, history);
+  return readConsumerDrift(
+    runtime.withArguments(toStepArguments(migration)),
+    { consumer, migration, to: "target" },
+    history,
+  );
 }
 
 const REPOINTED: Operation = { kind: "repoint", consumer: "ck", to: "target" };
@@ -32,7 +38,10 @@ test("an unreachable host is reported, and not treated as unchanged", async () =
   runtime.host("ck1").files.set(PATH, Buffer.from(buildConfigXml("10.9.9.9")));
   runtime
     .host("ck1")
-    .files.set(`${getMigrationDirectory(runtime.migration)}/originals${PATH}`, Buffer.from(buildConfigXml("10.0.0.11")));
+    .files.set(
+      `${getMigrationDirectory(runtime.migration)}/originals${PATH}`,
+      Buffer.from(buildConfigXml("10.0.0.11")),
+    );
   runtime.host("ck2").down = "no route to it";
   expect(await readDriftAfterRuns(runtime, REPOINTED)).toEqual({
     changed: [

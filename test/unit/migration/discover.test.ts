@@ -20,7 +20,10 @@ beforeEach(async () => {
   setServerState(OLD, "serving", { cfg: "clientPort=2181" });
   const hosts = OLD.map((name) => fake.runtime.host(name));
   for (const host of hosts) host.run = async () => ({ code: 0, stdout: "", stderr: "" });
-  await writeDiscovered(hosts, getMigrationId(written), { source: { dataDir: EARLIER_DATA_DIR }, target: {} });
+  await writeDiscovered(hosts, getMigrationId(written), {
+    source: { dataDir: EARLIER_DATA_DIR },
+    target: {},
+  });
 });
 
 test("while the source is active, its servers are discovered as they run now", async () => {

@@ -13,19 +13,24 @@ import { previewMigration } from "../../../core/migration/operations/preview";
 import { checkUnitsScript, compareConfigScript } from "../../../core/migration/preflight/check-service";
 import { readUnitScript } from "../../../core/migration/preflight/data-directories";
 import { readJournalsScript } from "../../../core/migration/preflight/found-migrations";
-import { findManagementSignsScript } from "../../../core/migration/preflight/managed";
+import { findManagementSignsScript } from "../../../core/migration/preflight/config-management";
 import { listScheduledJobsScript } from "../../../core/migration/preflight/scheduled-jobs";
 import { inspectInstallationScript } from "../../../core/migration/session/discover";
 import { handlers } from "../../../core/migration/session/handlers";
 import { toStepArguments } from "../../../core/migration/state/args";
 import { inspectJavaScript } from "../../../core/zookeeper/steps/install/java";
 import { inspectHostScript } from "../../../core/zookeeper/steps/install/preflight";
-import { buildFakeRun } from "../engine/scene";
+import { buildFakeRun } from "../engine/fake-execution";
 import { fakeEmptyFirewall } from "../firewall";
 import { createShellHost } from "../shell";
 import { createTestContext, FakeRuntime, type FakeHost } from "../runtime";
-import { createFakeServerSocket, type FakeServerState } from "../zookeeper/answering";
-import { buildEnsembleArgs, buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
+import { createFakeServerSocket, type FakeServerState } from "../zookeeper/fake-client-port";
+import {
+  buildEnsembleArgs,
+  buildEnsembleInput,
+  EXISTING_ENSEMBLE,
+  buildHostArgs,
+} from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 import { createServerSockets, fakeServerProcess, fakeSockets, formatOwnAddress } from "../sockets";
 import { fakeDataDirectory } from "../data-files";
@@ -51,8 +56,8 @@ jest.mock("../../../core/migration/preflight/try-hosts", () => ({ tryHosts: asyn
 jest.mock("../../../core/migration/preflight/check-commands", () => ({
   checkCommands: async () => [],
 }));
-jest.mock("../../../core/zookeeper/server/data/judge-files", () => ({
-  ...jest.requireActual<object>("../../../core/zookeeper/server/data/judge-files"),
+jest.mock("../../../core/zookeeper/server/data/inspect-files", () => ({
+  ...jest.requireActual<object>("../../../core/zookeeper/server/data/inspect-files"),
   checkFilesUsable: async () => ({ kind: "usable", lastZxid: 9n }),
 }));
 jest.mock("../../../core/zookeeper/server/data/changes-after", () => ({
@@ -61,7 +66,9 @@ jest.mock("../../../core/zookeeper/server/data/changes-after", () => ({
 
 beforeEach(() => {
   fake.folder = mkdtempSync(join(tmpdir(), "fake-migration-"));
-  fake.runtime = new FakeRuntime([...OLD, ...NEW, "ck1"]).withArguments(toStepArguments(buildMigrationArgs()));
+  fake.runtime = new FakeRuntime([...OLD, ...NEW, "ck1"]).withArguments(
+    toStepArguments(buildMigrationArgs()),
+  );
   fake.writtenSince = [];
   for (const host of fake.runtime.hosts.values()) fakePreflight(fakeDataDirectory(fakeEmptyFirewall(host)));
   setServerState(OLD, "serving");

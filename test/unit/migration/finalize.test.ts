@@ -1,5 +1,12 @@
 /** Tests what finalizing does to the old servers, with fake hosts and real directories. */
-import { createDataDirectory, fake, buildMigrationArgs, buildHistoryAfterMove, OLD, runStepInShell } from "./fake-migration";
+import {
+  createDataDirectory,
+  fake,
+  buildMigrationArgs,
+  buildHistoryAfterMove,
+  OLD,
+  runStepInShell,
+} from "./fake-migration";
 import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createMoveOperation } from "../../../core/engine/operation";
@@ -14,8 +21,8 @@ import { checkFinalize, planFinalize, reviewFinalize } from "../../../core/migra
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
 import { isDisabled, disableServer } from "../../../core/zookeeper/server/disable";
-import { toEnsemble } from "../../../core/zookeeper/server/ensemble-of";
-import { buildFakeRun } from "../engine/scene";
+import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
+import { buildFakeRun } from "../engine/fake-execution";
 import { EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
 const CLEANING = { finalized: true, cleanUpSource: true };
@@ -35,7 +42,9 @@ test("finalizing undoes a standby, and disables the old servers unless the move 
   expect(decideNextActions(history, toGoal(args)).map(({ kind }) => kind)).toEqual(["undo", "finalize"]);
   const listStepKinds = (after = history) => listSteps(planFinalize(args, after)).map(({ kind }) => kind);
   expect(listStepKinds()).toContain("zk.disableSource");
-  expect(listStepKinds(buildHistoryAfterMove(buildMigrationArgs({ fence: "consumersOnly" })))).not.toContain("zk.disableSource");
+  expect(listStepKinds(buildHistoryAfterMove(buildMigrationArgs({ fence: "consumersOnly" })))).not.toContain(
+    "zk.disableSource",
+  );
   const onSource = planFinalize(args).stages.filter(({ steps }) =>
     steps.some(({ host }) => OLD.includes(host)),
   );
@@ -45,7 +54,11 @@ test("finalizing undoes a standby, and disables the old servers unless the move 
 test("cleanUpSource is refused where the source serves others, also if the arguments no longer say so", async () => {
   expect(() => buildMigrationArgs({ ...CLEANING, fence: "consumersOnly" })).toThrow("would be deleted");
   const history = buildHistoryAfterMove(buildMigrationArgs({ fence: "consumersOnly" }));
-  const [problem] = await checkFinalize({ runtime: fake.runtime, args: buildMigrationArgs(CLEANING), history });
+  const [problem] = await checkFinalize({
+    runtime: fake.runtime,
+    args: buildMigrationArgs(CLEANING),
+    history,
+  });
   expect(problem?.found).toContain("left running for other clients");
   expect(problem?.fix).toContain("Keep the old data");
 });
@@ -106,7 +119,11 @@ test("cleanUpSource deletes what the preview lists, and leaves the operator's ow
   fake.runtime.host("zk-old3").down = "retired";
 
   const args = buildMigrationArgs(CLEANING);
-  const { summary } = await reviewFinalize({ runtime: fake.runtime, args, history: buildHistoryAfterMove(args) });
+  const { summary } = await reviewFinalize({
+    runtime: fake.runtime,
+    args,
+    history: buildHistoryAfterMove(args),
+  });
   expect(summary.filter(([label]) => label === "Deletes").map(([, text]) => text)).toEqual([
     `zk-old1: ${ours.map((name) => join(dataDir, name)).join(", ")}`,
     "zk-old2: nothing",

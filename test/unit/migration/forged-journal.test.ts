@@ -7,21 +7,25 @@ import { join } from "node:path";
 import { createMoveOperation } from "../../../core/engine/operation";
 import { listSteps } from "../../../core/engine/step";
 import { JOURNAL_FORMAT, toStoredPlan, type StoredPlan } from "../../../core/engine/stored-plan";
-import { getMigrationDirectory } from "../../../core/journal/folder";
+import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { attachChoices } from "../../../core/migration/plan/choices";
 import { getMigrationId, type MigrationArgs } from "../../../core/migration/state/args";
 import { moveData } from "../../../core/migration/operations/move";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/migration/operations/preview";
 import { getMoveEnsembles, applyRecordedTraits } from "../../../core/migration/state/sides";
-import { findMigrationsOnHosts, readJournalsScript } from "../../../core/migration/preflight/found-migrations";
+import {
+  findMigrationsOnHosts,
+  readJournalsScript,
+} from "../../../core/migration/preflight/found-migrations";
 import { withMigrationSession } from "../../../core/migration/session/open";
 import { stage } from "../../../core/zookeeper/steps/seed/stage";
-import { buildFakeRun } from "../engine/scene";
+import { buildFakeRun } from "../engine/fake-execution";
 import { FakeHost } from "../runtime";
 import { buildEnsembleInput } from "../zookeeper/samples";
 
-const getJournalPath = (args: MigrationArgs) => `${getMigrationDirectory(getMigrationId(args))}/journal.jsonl`;
+const getJournalPath = (args: MigrationArgs) =>
+  `${getMigrationDirectory(getMigrationId(args))}/journal.jsonl`;
 const findHostsWithText = (args: MigrationArgs, text: string) =>
   [...OLD, ...NEW].filter((name) => fake.runtime.host(name).files.get(getJournalPath(args))?.includes(text));
 const readLocked = (args: MigrationArgs) => withMigrationSession(args, caller, (session) => session.runs());
@@ -32,9 +36,17 @@ function writeJournal(args: MigrationArgs, lines: readonly unknown[], hosts = ["
 }
 
 /** Builds the journal entries of a move that was interrupted during the given step. */
-function buildInterruptedMove(step: object, { run = "r", ...more }: Partial<StoredPlan> & { run?: string } = {}) {
+function buildInterruptedMove(
+  step: object,
+  { run = "r", ...more }: Partial<StoredPlan> & { run?: string } = {},
+) {
   const steps = [{ id: "x", description: "x", undo: "clean up", hasUndo: true, ...step }];
-  const plan = { title: "move", operation: createMoveOperation("target"), stages: [{ phase: "prepare", steps }], ...more };
+  const plan = {
+    title: "move",
+    operation: createMoveOperation("target"),
+    stages: [{ phase: "prepare", steps }],
+    ...more,
+  };
   return [
     {
       run,

@@ -4,13 +4,18 @@ import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { createMoveOperation } from "../../../core/engine/operation";
 import type { JsonObject, Step } from "../../../core/engine/step";
 import { readHistory } from "../../../core/migration/state/history";
-import { buildTestPlan, buildFakeRun, fakeStep } from "../engine/scene";
+import { buildTestPlan, buildFakeRun, fakeStep } from "../engine/fake-execution";
 
 let count = 0;
 
 /** A run of an operation; `begun` are the steps that it began. */
 function buildRun(operation: Operation, outcome?: Outcome, begun: readonly Step[] = []): Run {
-  return buildFakeRun({ id: `run-${count++}`, plan: { ...buildTestPlan(), operation }, outcome, begunSteps: begun });
+  return buildFakeRun({
+    id: `run-${count++}`,
+    plan: { ...buildTestPlan(), operation },
+    outcome,
+    begunSteps: begun,
+  });
 }
 
 const buildMigrationRun = (outcome?: Outcome) => buildRun(createMoveOperation("target"), outcome);
@@ -31,7 +36,11 @@ test("an interrupted move is pending, and leaves the source active", () => {
 
 test("a move that is done can be undone as long as no consumer worked with the target", () => {
   const moved = buildMigrationRun("done");
-  expect(readHistory([moved])).toMatchObject({ active: "target", undoableMove: moved, pendingMove: undefined });
+  expect(readHistory([moved])).toMatchObject({
+    active: "target",
+    undoableMove: moved,
+    pendingMove: undefined,
+  });
   expect(readHistory([moved, buildRepointRun("target")]).undoableMove).toBe(moved);
   expect(readHistory([moved, buildRepointRun("target", "undone")]).undoableMove).toBe(moved);
   expect(readHistory([moved, buildRepointRun("target", undefined, restarted)]).undoableMove).toBeUndefined();
@@ -40,17 +49,30 @@ test("a move that is done can be undone as long as no consumer worked with the t
 
 test("an undone move leaves no trace, and another move may follow", () => {
   const second = buildMigrationRun("done");
-  expect(readHistory([buildMigrationRun("undone")])).toMatchObject({ active: "source", undoableMove: undefined });
-  expect(readHistory([buildMigrationRun("undone"), second])).toMatchObject({ active: "target", undoableMove: second });
+  expect(readHistory([buildMigrationRun("undone")])).toMatchObject({
+    active: "source",
+    undoableMove: undefined,
+  });
+  expect(readHistory([buildMigrationRun("undone"), second])).toMatchObject({
+    active: "target",
+    undoableMove: second,
+  });
 });
 
 test("a partly undone move is pending again", () => {
   const half = buildMigrationRun();
-  expect(readHistory([buildMigrationRun("undone"), half])).toMatchObject({ active: "source", pendingMove: half });
+  expect(readHistory([buildMigrationRun("undone"), half])).toMatchObject({
+    active: "source",
+    pendingMove: half,
+  });
 });
 
 test("after a rollback, the source is active, nothing can be undone, and consumers await their release", () => {
-  const history = readHistory([buildMigrationRun("done"), buildRepointRun("target", "done"), buildRollbackRun("done")]);
+  const history = readHistory([
+    buildMigrationRun("done"),
+    buildRepointRun("target", "done"),
+    buildRollbackRun("done"),
+  ]);
   expect(history).toMatchObject({ active: "source", undoableMove: undefined, pendingMove: undefined });
   expect(history.getPlacement("ck").on).toBe("target");
   expect(history.awaitsRelease("ck")).toBe(true);
@@ -82,20 +104,34 @@ test("after a migration, a rollback and another migration, only the last move co
 
 test("a migration is finalized only once the finalize run has finished", () => {
   expect(readHistory([buildMigrationRun("done"), buildRun({ kind: "finalize" })]).finalized).toBe(false);
-  expect(readHistory([buildMigrationRun("done"), buildRun({ kind: "finalize" }, "done")]).finalized).toBe(true);
+  expect(readHistory([buildMigrationRun("done"), buildRun({ kind: "finalize" }, "done")]).finalized).toBe(
+    true,
+  );
 });
 
 test("a consumer is placed where it was last released, and possibly where an interrupted repointing sent it", () => {
   const migrated = [buildMigrationRun("done"), buildRepointRun("target", "done")];
   expect(readHistory([]).getPlacement("ck")).toEqual({ on: "source" });
-  expect(readHistory([buildMigrationRun("done"), buildRepointRun("target")]).getPlacement("ck")).toEqual({ on: "source" });
-  expect(readHistory([buildMigrationRun("done"), buildRepointRun("target", undefined, restarted)]).getPlacement("ck")).toEqual({
+  expect(readHistory([buildMigrationRun("done"), buildRepointRun("target")]).getPlacement("ck")).toEqual({
+    on: "source",
+  });
+  expect(
+    readHistory([buildMigrationRun("done"), buildRepointRun("target", undefined, restarted)]).getPlacement(
+      "ck",
+    ),
+  ).toEqual({
     on: "source",
     perhapsOn: "target",
   });
   expect(readHistory(migrated).getPlacement("ck")).toEqual({ on: "target" });
-  expect(readHistory([...migrated, buildRollbackRun("done"), buildRepointRun("source")]).getPlacement("ck")).toEqual({ on: "target" });
-  expect(readHistory([...migrated, buildRollbackRun("done"), buildRepointRun("source", "done")]).getPlacement("ck")).toEqual({
+  expect(
+    readHistory([...migrated, buildRollbackRun("done"), buildRepointRun("source")]).getPlacement("ck"),
+  ).toEqual({ on: "target" });
+  expect(
+    readHistory([...migrated, buildRollbackRun("done"), buildRepointRun("source", "done")]).getPlacement(
+      "ck",
+    ),
+  ).toEqual({
     on: "source",
   });
 });
@@ -103,9 +139,16 @@ test("a consumer is placed where it was last released, and possibly where an int
 test("a repointing that stopped before a start is to be undone with its move", () => {
   const stopped = buildRepointRun("target");
   const again = buildRepointRun("target");
-  expect(readHistory([buildMigrationRun("done"), stopped, again]).partialRepointings).toEqual([again, stopped]);
-  expect(readHistory([buildMigrationRun("done"), buildRepointRun("target", "undone")]).partialRepointings).toEqual([]);
-  expect(readHistory([buildMigrationRun("done"), stopped, buildMigrationRun("done")]).partialRepointings).toEqual([]);
+  expect(readHistory([buildMigrationRun("done"), stopped, again]).partialRepointings).toEqual([
+    again,
+    stopped,
+  ]);
+  expect(
+    readHistory([buildMigrationRun("done"), buildRepointRun("target", "undone")]).partialRepointings,
+  ).toEqual([]);
+  expect(
+    readHistory([buildMigrationRun("done"), stopped, buildMigrationRun("done")]).partialRepointings,
+  ).toEqual([]);
 });
 
 test("after a second migration, a consumer awaits repointing even though it was last repointed to the target", () => {
@@ -126,11 +169,18 @@ test("after a second migration, a consumer awaits repointing even though it was 
 
 test("an undone repointing does not count as the last repointing", () => {
   const released = buildRepointRun("source", "done");
-  const before = [buildMigrationRun("done"), buildRepointRun("target", "done"), buildRollbackRun("done"), released];
+  const before = [
+    buildMigrationRun("done"),
+    buildRepointRun("target", "done"),
+    buildRollbackRun("done"),
+    released,
+  ];
   const taken = readHistory([...before, buildMigrationRun("undone"), buildRepointRun("target", "undone")]);
   expect(taken.findLastRepointing("ck")).toBe(released);
   expect(taken.awaitsRepointing("ck")).toBe(false);
-  expect(readHistory([buildMigrationRun("undone"), buildRepointRun("target", "undone")]).findLastRepointing("ck")).toBeUndefined();
+  expect(
+    readHistory([buildMigrationRun("undone"), buildRepointRun("target", "undone")]).findLastRepointing("ck"),
+  ).toBeUndefined();
   const half = buildRepointRun("target");
   expect(readHistory([...before, buildMigrationRun("done"), half]).findLastRepointing("ck")).toBe(half);
   expect(readHistory(before).findLastRepointing("another")).toBeUndefined();
@@ -141,7 +191,10 @@ test("a step's last result is kept after an undo, and marked as no longer valid"
   const taken = { ...buildRunWithResult("undone", { tables: 4 }), results: new Map() };
   expect(readHistory([]).findLastResult("record ck")).toBeUndefined();
   expect(readHistory([first]).findLastResult("record ck")).toEqual({ result: { tables: 3 }, stands: true });
-  expect(readHistory([first, taken]).findLastResult("record ck")).toEqual({ result: { tables: 4 }, stands: false });
+  expect(readHistory([first, taken]).findLastResult("record ck")).toEqual({
+    result: { tables: 4 },
+    stands: false,
+  });
   expect(readHistory([first, buildMigrationRun()]).findLastResult("record ck")).toEqual({
     result: { tables: 3 },
     stands: true,
@@ -163,13 +216,22 @@ test("an undone move is settled only if its remaining steps are all on the desti
   expect(buildPartlyUndoneHistory(backUpData, start, proof).isSettledOn("source")).toBe(true);
   const buildPortRuleStep = (args: JsonObject) => fakeStep("close", { kind: "zk.closePort", params: args });
   expect(buildPartlyUndoneHistory(buildPortRuleStep({ port: 2181 })).isSettledOn("source")).toBe(true);
-  expect(buildPartlyUndoneHistory(buildPortRuleStep({ port: 2181, silent: true })).isSettledOn("source")).toBe(false);
-  expect(buildPartlyUndoneHistory(backUpData, fakeStep("stop", { kind: "zk.stop" })).isSettledOn("source")).toBe(false);
-  expect(readHistory([buildRun(createMoveOperation("target"), undefined, [backUpData])]).isSettledOn("source")).toBe(false);
+  expect(
+    buildPartlyUndoneHistory(buildPortRuleStep({ port: 2181, silent: true })).isSettledOn("source"),
+  ).toBe(false);
+  expect(
+    buildPartlyUndoneHistory(backUpData, fakeStep("stop", { kind: "zk.stop" })).isSettledOn("source"),
+  ).toBe(false);
+  expect(
+    readHistory([buildRun(createMoveOperation("target"), undefined, [backUpData])]).isSettledOn("source"),
+  ).toBe(false);
 });
 
 test("once a copying rollback has begun, the migration can no longer be undone", () => {
   const moved = buildMigrationRun("done");
   expect(readHistory([moved, buildRollbackRun()]).undoableMove).toBeUndefined();
-  expect(readHistory([moved, buildRollbackRun("undone")])).toMatchObject({ active: "target", undoableMove: undefined });
+  expect(readHistory([moved, buildRollbackRun("undone")])).toMatchObject({
+    active: "target",
+    undoableMove: undefined,
+  });
 });

@@ -94,7 +94,10 @@ test.each<[string, Parameters<typeof inspectMembers>]>([
 });
 
 test("one member without data is named, and needs no consent", async () => {
-  expect(await inspectMembers(["full", "none", "full"])).toEqual({ findings: ["zk-new2: has no data"], codes: [] });
+  expect(await inspectMembers(["full", "none", "full"])).toEqual({
+    findings: ["zk-new2: has no data"],
+    codes: [],
+  });
 });
 
 test.each<[string, Parameters<typeof inspectMembers>]>([

@@ -8,8 +8,13 @@ import { createMoveOperation } from "../../../core/engine/operation";
 import type { Step } from "../../../core/engine/step";
 import { readHistory } from "../../../core/migration/state/history";
 import type { Action, Goal } from "../../../core/migration/state/next";
-import { chooseMoveMethod, isSettled, decideNextActions, decideRepointAction } from "../../../core/migration/state/next";
-import { buildTestPlan, buildFakeRun, fakeStep } from "../engine/scene";
+import {
+  chooseMoveMethod,
+  isSettled,
+  decideNextActions,
+  decideRepointAction,
+} from "../../../core/migration/state/next";
+import { buildTestPlan, buildFakeRun, fakeStep } from "../engine/fake-execution";
 
 interface RunSpec {
   readonly operation: Operation;
@@ -26,7 +31,10 @@ const migrated: RunSpec = { operation: createMoveOperation("target"), outcome: "
 const back: RunSpec = { operation: createMoveOperation("source"), outcome: "done" };
 const halfMigrated: RunSpec = { operation: createMoveOperation("target"), begun: [STOPPED] };
 const halfBack: RunSpec = { operation: createMoveOperation("source"), begun: [STOPPED] };
-const prepared: RunSpec = { operation: { ...createMoveOperation("source"), standby: true }, begun: [FOLDERS] };
+const prepared: RunSpec = {
+  operation: { ...createMoveOperation("source"), standby: true },
+  begun: [FOLDERS],
+};
 const buildRepointSpec = (to: ActiveSide): RunSpec => ({
   operation: { kind: "repoint", consumer: "ck", to },
   outcome: "done",
@@ -210,7 +218,11 @@ test("a consumer is repointed after the move, and its repointing is resumed unle
 test("a migration is settled even if clean-up on unreachable hosts remains", () => {
   const rest = readHistory(buildRuns(STATES["undone but for folders out of reach"] ?? []));
   const listActions = (active: ActiveSide) => decideNextActions(rest, buildGoal({ active }));
-  expect([isSettled(listActions("source")), isSettled(listActions("target")), isSettled([])]).toEqual([true, false, true]);
+  expect([isSettled(listActions("source")), isSettled(listActions("target")), isSettled([])]).toEqual([
+    true,
+    false,
+    true,
+  ]);
 });
 
 function describeDecision(specs: readonly RunSpec[], goal: Partial<Goal>): string {
@@ -242,6 +254,12 @@ function buildGoal(goal: Partial<Goal>): Goal {
 
 function buildRuns(specs: readonly RunSpec[]): Run[] {
   return specs.map(({ operation, outcome, isUndoing = false, begun = [] }, index) =>
-    buildFakeRun({ id: `run-${index}`, plan: { ...buildTestPlan(), operation }, outcome, isUndoing, begunSteps: begun }),
+    buildFakeRun({
+      id: `run-${index}`,
+      plan: { ...buildTestPlan(), operation },
+      outcome,
+      isUndoing,
+      begunSteps: begun,
+    }),
   );
 }

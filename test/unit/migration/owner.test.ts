@@ -26,7 +26,9 @@ test("the resource that was created last is the owner, regardless of the order o
 
 test("there is no other owner if the caller has an alias, no owner was recorded, or the caller has no URN", () => {
   const entries = buildOwnerEntries("urn:zookeeper");
-  expect(findOtherOwner(entries, "migration", { log, urns: ["urn:renamed", "urn:zookeeper"] })).toBeUndefined();
+  expect(
+    findOtherOwner(entries, "migration", { log, urns: ["urn:renamed", "urn:zookeeper"] }),
+  ).toBeUndefined();
   expect(findOtherOwner([], "migration", renamed)).toBeUndefined();
   expect(findOtherOwner(entries, "migration", { log })).toBeUndefined();
 });

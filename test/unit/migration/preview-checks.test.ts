@@ -1,5 +1,14 @@
 /** The preview runs the checks that `up` runs before the pause, or lists them. The hosts are fakes. */
-import { caller, fake, buildMigrationArgs, buildHistoryAfterMove, NEW, OLD, runPreview, setServerState } from "./fake-migration";
+import {
+  caller,
+  fake,
+  buildMigrationArgs,
+  buildHistoryAfterMove,
+  NEW,
+  OLD,
+  runPreview,
+  setServerState,
+} from "./fake-migration";
 import { readFileSync } from "node:fs";
 import { CommandFailed } from "../../../core/engine/errors";
 import { listSteps, type Plan } from "../../../core/engine/step";
@@ -9,7 +18,7 @@ import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/migration/operations/preview";
 import { runPreviewChecks } from "../../../core/migration/session/preview-checks";
 import { fakeSockets } from "../sockets";
-import { createFakeServerSocket } from "../zookeeper/answering";
+import { createFakeServerSocket } from "../zookeeper/fake-client-port";
 import { buildHostArgs } from "../zookeeper/samples";
 
 const APP = {
@@ -35,7 +44,10 @@ function declareApp({ isHealthy }: { isHealthy: boolean }) {
     return "";
   };
   const verify = { app: [{ run: "place an order", on: "ck1" }] };
-  return { args: buildMigrationArgs({ consumers: [APP], verify, strategy: "snapshot" }), commands: host.userCommands };
+  return {
+    args: buildMigrationArgs({ consumers: [APP], verify, strategy: "snapshot" }),
+    commands: host.userCommands,
+  };
 }
 
 /** Lets every wait time out after a few polls. */
@@ -102,7 +114,10 @@ describe("an unfinished run whose leader has changed", () => {
 
   test("is not checked once writes are paused", async () => {
     const isStop = ({ kind }: { kind: string }) => kind === "zk.stop";
-    expect(await runChecksAfterStages(({ steps }) => steps.some(isStop))).toEqual({ problems: [], leftToUp: [] });
+    expect(await runChecksAfterStages(({ steps }) => steps.some(isStop))).toEqual({
+      problems: [],
+      leftToUp: [],
+    });
   });
 });
 

@@ -3,7 +3,7 @@ import { fake, buildMigrationArgs, buildHistoryAfterMove } from "./fake-migratio
 import { readHistory } from "../../../core/migration/state/history";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { checkRemovedData } from "../../../core/migration/operations/removed-data";
-import { buildFakeRun } from "../engine/scene";
+import { buildFakeRun } from "../engine/fake-execution";
 
 test("writes on a target since its rollback are not deleted", async () => {
   const args = buildMigrationArgs();

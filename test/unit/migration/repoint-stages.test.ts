@@ -16,7 +16,8 @@ function findFenceCheck(to: ActiveSide, options: object = {}) {
     consumers: [CLICKHOUSE],
     ...options,
   });
-  const first = planRepointStages(args, listOfflineConsumers(args)[0]!, getRequestedRoute(args, to))[0]?.steps[0];
+  const first = planRepointStages(args, listOfflineConsumers(args)[0]!, getRequestedRoute(args, to))[0]
+    ?.steps[0];
   return first?.kind === "zk.checkFenced" ? first : undefined;
 }
 

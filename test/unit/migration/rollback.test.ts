@@ -1,5 +1,15 @@
 /** What a rollback or an undo refuses, and what it leaves behind, on fake hosts. */
-import { CLICKHOUSE, createDataDirectory, fake, buildMigrationArgs, buildHistoryAfterMove, NEW, OLD, runStepInShell, setServerState } from "./fake-migration";
+import {
+  CLICKHOUSE,
+  createDataDirectory,
+  fake,
+  buildMigrationArgs,
+  buildHistoryAfterMove,
+  NEW,
+  OLD,
+  runStepInShell,
+  setServerState,
+} from "./fake-migration";
 import { describeUndo } from "../../../core/engine/plan-text";
 import { listSteps, type Plan } from "../../../core/engine/step";
 import { isTargetUnused } from "../../../core/migration/state/unused";
@@ -17,11 +27,16 @@ const SHARED = { strategy: "snapshot", fence: "consumersOnly" };
 async function planRollbackWithArgs(now: object, then = now): Promise<Plan> {
   setServerState(NEW, "serving");
   return (
-    await planRollback({ runtime: fake.runtime, args: buildMigrationArgs(now), history: buildHistoryAfterMove(buildMigrationArgs(then)) })
+    await planRollback({
+      runtime: fake.runtime,
+      args: buildMigrationArgs(now),
+      history: buildHistoryAfterMove(buildMigrationArgs(then)),
+    })
   ).plan;
 }
 
-const formatUndo = (of: Plan, begunSteps = listSteps(of)) => describeUndo({ plan: of, begunSteps }).join("\n");
+const formatUndo = (of: Plan, begunSteps = listSteps(of)) =>
+  describeUndo({ plan: of, begunSteps }).join("\n");
 
 test.each(["serving", "stopped"] as const)(
   "a %s source that has taken writes is not replaced",
@@ -29,7 +44,9 @@ test.each(["serving", "stopped"] as const)(
     setServerState(OLD, how);
     await planRollbackWithArgs(SHARED);
     fake.writtenSince = ["create /others"];
-    await expect(planRollbackWithArgs(SHARED)).rejects.toThrow("create /others in the source's logs since the fence");
+    await expect(planRollbackWithArgs(SHARED)).rejects.toThrow(
+      "create /others in the source's logs since the fence",
+    );
     await planRollbackWithArgs({ ...SHARED, acceptDataLoss: true });
   },
 );
@@ -44,8 +61,12 @@ test("accepting other clients of the target does not stop a source that others s
 test("a rollback that fails early restarts the source only if the journal shows it as shared", async () => {
   const formatEarlyUndo = (of: Plan) => formatUndo(of, listSteps({ stages: of.stages.slice(0, 3) }));
   expect(formatEarlyUndo(planMoveOffline(buildMigrationArgs(SHARED), "source"))).toMatch(/zk-old1.* start/);
-  expect(formatEarlyUndo(await planRollbackWithArgs({ strategy: "snapshot" }, SHARED))).toMatch(/zk-old1.* start/);
-  expect(formatEarlyUndo(await planRollbackWithArgs(SHARED, { strategy: "snapshot" }))).not.toMatch(/zk-old1.* start/);
+  expect(formatEarlyUndo(await planRollbackWithArgs({ strategy: "snapshot" }, SHARED))).toMatch(
+    /zk-old1.* start/,
+  );
+  expect(formatEarlyUndo(await planRollbackWithArgs(SHARED, { strategy: "snapshot" }))).not.toMatch(
+    /zk-old1.* start/,
+  );
 });
 
 test("after a rollback or standby is undone, the old servers still cannot start", async () => {
@@ -62,7 +83,8 @@ test("after a rollback or standby is undone, the old servers still cannot start"
   await start.handler.apply(start.context);
   expect(await isDisabled(start.host, server)).toBe(false);
   const toUndo = steps.filter(({ undo, kind }) => undo && kind !== "zk.closePort");
-  for (const step of toUndo.reverse()) await handlers[step.kind]!.undo?.(createTestContext(step, fake.runtime));
+  for (const step of toUndo.reverse())
+    await handlers[step.kind]!.undo?.(createTestContext(step, fake.runtime));
   expect(await isDisabled(start.host, server)).toBe(true);
 });
 
@@ -76,14 +98,22 @@ test.each(["live", "snapshot"])(
 );
 
 test("a target that does not answer does not count as unused", async () => {
-  const args = buildMigrationArgs({ strategy: "snapshot", consumers: [CLICKHOUSE], acceptForeignClients: true });
+  const args = buildMigrationArgs({
+    strategy: "snapshot",
+    consumers: [CLICKHOUSE],
+    acceptForeignClients: true,
+  });
   const verified = { znodes: 4, digest: "1", aclDigest: "1", zxid: "4", servers: NEW, trees: NEW, probe: "" };
-  const history = buildHistoryAfterMove(args, new Map([["verify tree", { ...verified, zxidAfterProof: "0x5" }]]));
+  const history = buildHistoryAfterMove(
+    args,
+    new Map([["verify tree", { ...verified, zxidAfterProof: "0x5" }]]),
+  );
   expect(await isTargetUnused({ runtime: fake.runtime, args, history })).toBe(false);
 });
 
 test.each(["zk-old2", "zk-new2"])("a rollback is planned by snapshot while %s is down", async (name) => {
-  const isPlannedLive = async () => listSteps(await planRollbackWithArgs({})).some(({ kind }) => kind === "zk.replicate");
+  const isPlannedLive = async () =>
+    listSteps(await planRollbackWithArgs({})).some(({ kind }) => kind === "zk.replicate");
   setServerState(OLD, "stopped");
   expect(await isPlannedLive()).toBe(true);
   fake.runtime.host(name).down = "no route";
@@ -94,13 +124,19 @@ test("a rollback from a target without a leader is planned by snapshot", async (
   setServerState(OLD, "stopped");
   setServerState(NEW, "stopped");
   const args = buildMigrationArgs({ acceptDataLoss: true });
-  const { plan: planned } = await planRollback({ runtime: fake.runtime, args, history: buildHistoryAfterMove(args) });
+  const { plan: planned } = await planRollback({
+    runtime: fake.runtime,
+    args,
+    history: buildHistoryAfterMove(args),
+  });
   expect(planned.route).toMatchObject({ to: "source", strategy: "snapshot" });
 });
 
 test("after a tree move, a whole-ensemble rollback is refused regardless of the accept flags", async () => {
   const accepted = { acceptDataLoss: true, acceptForeignClients: true };
-  await expect(planRollbackWithArgs(accepted, { strategy: { kind: "tree", roots: ["/p"] } })).rejects.toMatchObject({
+  await expect(
+    planRollbackWithArgs(accepted, { strategy: { kind: "tree", roots: ["/p"] } }),
+  ).rejects.toMatchObject({
     code: "strategy-contradicts-move",
   });
 });

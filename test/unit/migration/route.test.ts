@@ -1,10 +1,10 @@
 /** Which route each operation takes, and what `auto` chooses. */
 import { HostUnreachable, Refusal } from "../../../core/engine/errors";
 import { StepFailed } from "../../../core/engine/execute";
-import { createMoveUndoneError, RollbackRefused } from "../../../core/migration/operations/guard";
+import { createMoveUndoneError, RollbackRefused } from "../../../core/migration/operations/move-recovery";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { replicate } from "../../../core/zookeeper/steps/cutover/follow-step";
-import { buildFakeRun, fakeStep } from "../engine/scene";
+import { replicate } from "../../../core/zookeeper/steps/cutover/replicate";
+import { buildFakeRun, fakeStep } from "../engine/fake-execution";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { mustTargetStartWithData } from "../../../core/migration/state/args";
 import { readHistory } from "../../../core/migration/state/history";
@@ -22,9 +22,12 @@ import { parseMigration } from "../inputs";
 
 const buildArgs = (strategy: unknown, more = {}) =>
   parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), strategy, ...more });
-const getMigrationRoute = (strategy: unknown, more = {}) => getRequestedRoute(buildArgs(strategy, more), "target");
+const getMigrationRoute = (strategy: unknown, more = {}) =>
+  getRequestedRoute(buildArgs(strategy, more), "target");
 const buildHistory = (strategy: unknown, more = {}) =>
-  readHistory([buildFakeRun({ plan: planMoveOffline(buildArgs(strategy, more), "target"), outcome: "done" })]);
+  readHistory([
+    buildFakeRun({ plan: planMoveOffline(buildArgs(strategy, more), "target"), outcome: "done" }),
+  ]);
 const buildTreeStrategy = (...roots: string[]) => ({ kind: "tree", roots });
 const NONE = { kind: "none" };
 const SHARED = { fence: "consumersOnly" };
@@ -75,13 +78,17 @@ test.each([
   [NONE, {}],
 ])("the plan keeps the route of %j %j", (strategy, more) => {
   for (const to of ["target", "source"] as const) {
-    expect(planMoveOffline(buildArgs(strategy, more), to).route).toEqual(getRequestedRoute(buildArgs(strategy, more), to));
+    expect(planMoveOffline(buildArgs(strategy, more), to).route).toEqual(
+      getRequestedRoute(buildArgs(strategy, more), to),
+    );
   }
 });
 
 test("a repointing respects the recorded move, even if the arguments have changed", () => {
   expect(chooseRepointRoute(buildArgs("snapshot"), buildHistory("live"), "target").strategy).toBe("live");
-  expect(chooseRepointRoute(buildArgs("auto"), buildHistory("auto", SHARED), "target").fromKeepsServing).toBe(true);
+  expect(chooseRepointRoute(buildArgs("auto"), buildHistory("auto", SHARED), "target").fromKeepsServing).toBe(
+    true,
+  );
 });
 
 test("a repointing with auto stays as it was reviewed, although the move went by snapshot", () => {
@@ -101,7 +108,8 @@ test.each([
   const history = buildHistory(then);
   expect([
     checkRouteAfterMove(chooseRepointRoute(buildArgs(now), history, "target"), history).length,
-    checkRollbackRoute(chooseRollbackRoute(buildArgs(now), getMigrationRoute(then)), getMigrationRoute(then)).length,
+    checkRollbackRoute(chooseRollbackRoute(buildArgs(now), getMigrationRoute(then)), getMigrationRoute(then))
+      .length,
   ]).toEqual(refused);
 });
 

@@ -5,9 +5,14 @@ import type { Run } from "../../../core/engine/journal";
 import { applyObservedTraits, applyRecordedTraits } from "../../../core/migration/state/sides";
 import type { ServerFacts } from "../../../core/zookeeper/observation/observe";
 import { planMove } from "../../../core/migration/plan/whole-ensemble";
-import { buildRunningConfig, buildEnsembleArgs, EXISTING_ENSEMBLE, buildServingFacts } from "../zookeeper/samples";
+import {
+  buildRunningConfig,
+  buildEnsembleArgs,
+  EXISTING_ENSEMBLE,
+  buildServingFacts,
+} from "../zookeeper/samples";
 import { getRequestedRoute } from "../../../core/migration/state/route";
-import { toEnsemble } from "../../../core/zookeeper/server/ensemble-of";
+import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import { listServerNames, listObserverNames } from "../../../core/zookeeper/server/ensemble";
 import { parseExisting } from "../inputs";
 import { ABSENT } from "../../../core/engine/fact";
@@ -15,7 +20,9 @@ import { ABSENT } from "../../../core/engine/fact";
 const args = parseExisting(EXISTING_ENSEMBLE);
 const plain = toEnsemble("source", args);
 const running = plain.servers.map(({ name }) =>
-  buildServingFacts(plain, name, "follower", { config: buildRunningConfig({ extendedTypesEnabled: "true" }) }),
+  buildServingFacts(plain, name, "follower", {
+    config: buildRunningConfig({ extendedTypesEnabled: "true" }),
+  }),
 );
 const stopped: ServerFacts[] = running.map(({ server, seen }) => ({
   server,
@@ -61,13 +68,17 @@ test("a stopped source has the version and flags that the journal recorded", () 
 
 test("servers without a quorum report their flags but not their version", () => {
   const facts = {
-    servers: running.map((member) => ({ ...member, seen: { ...member.seen!, config: buildRunningConfig({}) } })),
+    servers: running.map((member) => ({
+      ...member,
+      seen: { ...member.seen!, config: buildRunningConfig({}) },
+    })),
   };
   const now = applyRecordedTraits(applyObservedTraits(plain, facts), facts, buildMigrationRun(source));
   expect(now).toMatchObject({ version: "3.5.9", extendedTypes: false });
 });
 
 test("observers are known from the move", () => {
-  const listObservers = (run: Run) => listObserverNames(applyRecordedTraits(plain, { servers: stopped }, run));
+  const listObservers = (run: Run) =>
+    listObserverNames(applyRecordedTraits(plain, { servers: stopped }, run));
   expect(listObservers(buildMigrationRun(source.with({ observers: ["zk-old3"] })))).toEqual(["zk-old3"]);
 });

@@ -5,8 +5,13 @@ import type { Operation } from "../../../core/engine/operation";
 import { createMoveOperation } from "../../../core/engine/operation";
 import type { Plan, Step } from "../../../core/engine/step";
 import { readHistory } from "../../../core/migration/state/history";
-import { trackJournal, formatStatus, formatWriteStatus, WRITES_NOT_PAUSED } from "../../../core/migration/session/status";
-import { MemoryStore, buildTestPlan, buildFakeRun, fakeStep } from "../engine/scene";
+import {
+  trackJournal,
+  formatStatus,
+  formatWriteStatus,
+  WRITES_NOT_PAUSED,
+} from "../../../core/migration/session/status";
+import { MemoryStore, buildTestPlan, buildFakeRun, fakeStep } from "../engine/fake-execution";
 
 const stopping = fakeStep("stop zk-old1");
 
@@ -24,7 +29,10 @@ test.each<[string, readonly Run[]]>([
   ["a move was undone", [buildRun(createMoveOperation("target"), "undone")]],
   [
     "all is done",
-    [buildRun(createMoveOperation("target"), "done"), buildRun({ kind: "repoint", consumer: "ck", to: "target" }, "done")],
+    [
+      buildRun(createMoveOperation("target"), "done"),
+      buildRun({ kind: "repoint", consumer: "ck", to: "target" }, "done"),
+    ],
   ],
 ])("writes are not paused if %s", (_, runs) => {
   expect(formatLastLine(...runs)).toBe(WRITES_NOT_PAUSED);
@@ -36,12 +44,19 @@ test("past the fence of an unfinished move, both options are shown, with finishi
       "  Continue to target: run the same command again.\n" +
       "  Or return to source: pulumi config set active source && pulumi up",
   );
-  const back = readHistory([buildRun(createMoveOperation("target"), "done"), buildRun(createMoveOperation("source"))]);
-  expect(formatWriteStatus(back, { ...ASKED, active: "source" })).toContain("Continue to source: run the same");
+  const back = readHistory([
+    buildRun(createMoveOperation("target"), "done"),
+    buildRun(createMoveOperation("source")),
+  ]);
+  expect(formatWriteStatus(back, { ...ASKED, active: "source" })).toContain(
+    "Continue to source: run the same",
+  );
 });
 
 test("repeating the command is advised only for the side that the command requests", () => {
-  expect(formatLastLine(buildRun(createMoveOperation("target"), "done"), buildRun(createMoveOperation("source")))).toContain(
+  expect(
+    formatLastLine(buildRun(createMoveOperation("target"), "done"), buildRun(createMoveOperation("source"))),
+  ).toContain(
     "  Continue to source: pulumi config set active source && pulumi up\n" +
       "  Or return to target: run the same command again.",
   );
@@ -50,7 +65,8 @@ test("repeating the command is advised only for the side that the command reques
 test("writes are not paused if a move was undone except on an unused host", () => {
   const check = fakeStep("still leads", { undo: undefined });
   const plan: Plan = { ...buildTestPlan(), stages: [{ phase: "fence", steps: [check, stopping] }] };
-  const formatAfterPartialUndo = (...begunSteps: readonly Step[]) => formatLastLine(buildFakeRun({ plan, begunSteps, isUndoing: true }));
+  const formatAfterPartialUndo = (...begunSteps: readonly Step[]) =>
+    formatLastLine(buildFakeRun({ plan, begunSteps, isUndoing: true }));
   expect(formatAfterPartialUndo(check)).toBe(WRITES_NOT_PAUSED);
   expect(formatAfterPartialUndo(check, stopping)).toContain("WRITES ARE PAUSED");
 });

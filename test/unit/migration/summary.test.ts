@@ -4,15 +4,29 @@ import { formatFacts } from "../../../core/report/plan-text";
 import { listOfflineConsumers } from "../../../core/migration/state/consumers";
 import { planRepointStages, addConsumerFence } from "../../../core/migration/plan/consumer-stages";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { formatInstallRows, formatPreviewRows, buildSummary, collectEnsembleWarnings } from "../../../core/migration/review/summary";
-import { buildEnsembleArgs, buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
+import {
+  formatInstallRows,
+  formatPreviewRows,
+  buildSummary,
+  collectEnsembleWarnings,
+} from "../../../core/migration/review/summary";
+import {
+  buildEnsembleArgs,
+  buildEnsembleInput,
+  EXISTING_ENSEMBLE,
+  buildHostArgs,
+} from "../zookeeper/samples";
 import { getRequestedRoute } from "../../../core/migration/state/route";
 import { getMoveEnsembles } from "../../../core/migration/state/sides";
 import { STRATEGIES } from "../../../core/migration/plan/strategies";
 import { parseMigration } from "../inputs";
 
 const consumers = {
-  clickhouse: { kind: "clickhouse", hosts: buildHostArgs(["ck1", "ck2"], "10.0.0.31"), restart: "ck restart" },
+  clickhouse: {
+    kind: "clickhouse",
+    hosts: buildHostArgs(["ck1", "ck2"], "10.0.0.31"),
+    restart: "ck restart",
+  },
   stats: { kind: "clickhouse", hosts: buildHostArgs(["ck3"], "10.0.0.33"), restart: "ck restart" },
 };
 
@@ -27,7 +41,9 @@ test("a preview of two consumers fits on a screen, and shows the steps of the wr
   const unobserved = listOfflineConsumers(args);
   const chapters = [
     plan,
-    ...unobserved.map((state) => ({ stages: planRepointStages(args, state, getRequestedRoute(args, "target")) })),
+    ...unobserved.map((state) => ({
+      stages: planRepointStages(args, state, getRequestedRoute(args, "target")),
+    })),
   ].map(({ stages }) => ({ title: "", rows: toPlanRows({ stages }) }));
   const text = formatFacts(
     formatPreviewRows(
@@ -73,7 +89,11 @@ test("a change that is identical on several hosts is shown once", () => {
 });
 
 function summarizeWithConsumer(consumer: object) {
-  const args = parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), consumers: [consumer] });
+  const args = parseMigration({
+    source: EXISTING_ENSEMBLE,
+    target: buildEnsembleInput(),
+    consumers: [consumer],
+  });
   return new Map(
     buildSummary(
       {
@@ -127,7 +147,9 @@ test.each([
 });
 
 test("the preview warns if nothing restarts the servers after a reboot", () => {
-  expect(collectEnsembleWarnings(buildEnsembleArgs({ version: "3.8.6" }))).toEqual([expect.stringContaining("after a reboot")]);
+  expect(collectEnsembleWarnings(buildEnsembleArgs({ version: "3.8.6" }))).toEqual([
+    expect.stringContaining("after a reboot"),
+  ]);
 });
 
 test.each([
@@ -138,7 +160,12 @@ test.each([
 ])(
   "a live rollback to %s with %j has %i warning that dead clients keep their locks",
   (version, options, count) => {
-    const args = parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), active: "source", ...options });
+    const args = parseMigration({
+      source: EXISTING_ENSEMBLE,
+      target: buildEnsembleInput(),
+      active: "source",
+      ...options,
+    });
     const route = getRequestedRoute(args, "source");
     const { from, to } = getMoveEnsembles(args, "source");
     const move = addConsumerFence({ args, route, from, to: to.with({ version }) }, []);

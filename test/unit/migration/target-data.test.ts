@@ -4,7 +4,7 @@ import { Readable } from "node:stream";
 import type { Entry, JournalEvent } from "../../../core/engine/journal";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { JOURNAL_FORMAT, toStoredPlan } from "../../../core/engine/stored-plan";
-import { getMigrationDirectory } from "../../../core/journal/folder";
+import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/migration/operations/preview";
@@ -77,7 +77,9 @@ function leaveOnTarget(
 ): void {
   for (const name of NEW) {
     const host = fake.runtime.host(name);
-    host.on(readJournalsScript, () => [{ folder: getMigrationDirectory("migration-rehearsal"), text: `\n${journal}` }]);
+    host.on(readJournalsScript, () => [
+      { folder: getMigrationDirectory("migration-rehearsal"), text: `\n${journal}` },
+    ]);
     host.on(isDisabledScript, () => disabled.includes(name));
     host.on(listFilesScript, () => toDataFiles({ "snapshot.1": 100, "log.2": 100 }));
     host.on(listStoredFilesScript, () => ({

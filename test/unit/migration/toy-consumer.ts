@@ -36,6 +36,9 @@ export const toy = {
   selectOwn: (programs) => programs,
   planPreflight: (move) => [buildToyStage(move, "prepare", ["try toy"])],
   planFence: (move) => [buildToyStage(move, "fence", ["stop toy"])],
-  planRepoint: (move) => [buildToyStage(move, "repoint", ["edit toy"]), buildToyStage(move, "release", ["resume toy"])],
+  planRepoint: (move) => [
+    buildToyStage(move, "repoint", ["edit toy"]),
+    buildToyStage(move, "release", ["resume toy"]),
+  ],
   hasPossibleWrites: async (_context): Promise<boolean> => false,
 } satisfies ConsumerDriver<ToyArgs, object>;

@@ -9,7 +9,7 @@ import { handlers } from "../../../core/migration/session/handlers";
 import { withMigrationRuntime } from "../../../core/migration/session/open";
 import { copyTree } from "../../../core/zookeeper/tree/copy";
 import type { Namespace } from "../../../core/zookeeper/tree/namespace";
-import { ephemeralConflictError, maskedAclError } from "../../../core/zookeeper/tree/refuse";
+import { ephemeralConflictError, maskedAclError } from "../../../core/zookeeper/tree/znode-errors";
 import { createTestContext } from "../runtime";
 
 jest.mock("../../../core/zookeeper/tree/copy", () => ({ copyTree: jest.fn() }));
@@ -20,7 +20,8 @@ jest.mock("../../../core/zookeeper/tree/survey", () => ({
   },
 }));
 
-const buildTreeArgs = (digests?: string[]) => buildMigrationArgs({ strategy: { kind: "tree", roots: ["/app"], digests } });
+const buildTreeArgs = (digests?: string[]) =>
+  buildMigrationArgs({ strategy: { kind: "tree", roots: ["/app"], digests } });
 const OWNER = ["other:first", "app:hunter2"];
 
 test("tree refuses a znode whose ACL it cannot read", async () => {
@@ -37,11 +38,18 @@ test("the owner's digest is accepted, and appears in no plan or problem", async 
 
 test.each([
   ["an ACL", maskedAclError, OWNER, "/app/a: found an ACL"],
-  ["a client, before it has come to a hidden ACL", ephemeralConflictError, undefined, "/app/locked: found an ACL"],
+  [
+    "a client, before it has come to a hidden ACL",
+    ephemeralConflictError,
+    undefined,
+    "/app/locked: found an ACL",
+  ],
   ["a client", ephemeralConflictError, OWNER, "goes on"],
 ])("the first copy is stopped by %s", async (_what, refuse, digests, outcome) => {
   jest.mocked(copyTree).mockImplementation(({ source }) => Promise.reject(refuse(source, "/app/a")));
-  const step = listSteps(planMoveOffline(buildTreeArgs(digests), "source")).find(({ kind }) => kind === "tree.copy")!;
+  const step = listSteps(planMoveOffline(buildTreeArgs(digests), "source")).find(
+    ({ kind }) => kind === "tree.copy",
+  )!;
   const copied = withMigrationRuntime(buildTreeArgs(digests), (runtime) =>
     handlers[step.kind]!.apply({ ...createTestContext(step, fake.runtime), runtime }),
   );

@@ -7,9 +7,9 @@ import { verifyMigration } from "../../../core/migration/operations/verification
 import { DialFailed } from "../../../core/host/contract";
 import { parseSrvr } from "../../../core/zookeeper/protocol/four-letter-words";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
-import { buildFakeRun } from "../engine/scene";
+import { buildFakeRun } from "../engine/fake-execution";
 import { SRVR_3_4_14 } from "../host/fourlw-recorded";
-import { createFakeServerSocket, type FakeServerState } from "../zookeeper/answering";
+import { createFakeServerSocket, type FakeServerState } from "../zookeeper/fake-client-port";
 
 const SERVED_ZXID = parseSrvr(SRVR_3_4_14).zxid!;
 const ADDRESSES = new Map(
@@ -23,8 +23,15 @@ beforeEach(() => {
   setServerState(NEW, "serving");
 });
 
-async function listFindings(history: History = buildHistoryAfterMove(buildMigrationArgs()), change: object = {}) {
-  const { findings } = await verifyMigration({ runtime: fake.runtime, args: buildMigrationArgs(change), history });
+async function listFindings(
+  history: History = buildHistoryAfterMove(buildMigrationArgs()),
+  change: object = {},
+) {
+  const { findings } = await verifyMigration({
+    runtime: fake.runtime,
+    args: buildMigrationArgs(change),
+    history,
+  });
   return findings.map(({ level, text }) => `${level}: ${text}`);
 }
 
@@ -43,7 +50,8 @@ function cutOff(name: string, state: FakeServerState): void {
   const host = fake.runtime.host(name);
   host.down = "no route";
   host.network = undefined;
-  host.dial = async (_port, address) => createFakeServerSocket(ADDRESSES.get(address ?? "") === name ? state : "late");
+  host.dial = async (_port, address) =>
+    createFakeServerSocket(ADDRESSES.get(address ?? "") === name ? state : "late");
 }
 
 test("finds nothing when only the target serves", async () => {
@@ -106,10 +114,14 @@ test("a source that serves again is critical, until the migration is finalized",
 
 test("a target that serves again after a rollback is critical", async () => {
   setServerState(OLD, "serving");
-  const rollback = buildFakeRun({ id: "run-2", plan: planMoveOffline(buildMigrationArgs(), "source"), outcome: "done" });
-  expect((await listFindings(readHistory([...buildHistoryAfterMove(buildMigrationArgs()).runs, rollback])))[0]).toMatch(
-    /^critical: .*target-serves-again/,
-  );
+  const rollback = buildFakeRun({
+    id: "run-2",
+    plan: planMoveOffline(buildMigrationArgs(), "source"),
+    outcome: "done",
+  });
+  expect(
+    (await listFindings(readHistory([...buildHistoryAfterMove(buildMigrationArgs()).runs, rollback])))[0],
+  ).toMatch(/^critical: .*target-serves-again/);
 });
 
 test("a target below the zxid of the cutover has lost acknowledged writes", async () => {
@@ -145,7 +157,10 @@ test("after an undo, the source must have reached the zxid of the fence, unless 
 });
 
 test("deferred steps are reported until a later run has completed them", async () => {
-  const move = { ...buildHistoryAfterMove(buildMigrationArgs()).runs[0]!, deferred: new Set(["open zk-new3"]) };
+  const move = {
+    ...buildHistoryAfterMove(buildMigrationArgs()).runs[0]!,
+    deferred: new Set(["open zk-new3"]),
+  };
   expect(await listFindings(readHistory([move]))).toEqual([
     "warning: zk-new3: deferred while it was unreachable: open client port 2181. Once the host is back, run: pulumi up",
   ]);

@@ -15,7 +15,12 @@ export const QUORUM_PORT = 2888;
 const { dataDir, dataLogDir, clientPort, logDir } = buildEnsembleArgs();
 
 export const LAYOUTS = {
-  source: { version: "3.4.14", clientPort: 2181, dataDir: EXISTING_ENSEMBLE.dataDir, dataLogDir: EXISTING_ENSEMBLE.dataDir },
+  source: {
+    version: "3.4.14",
+    clientPort: 2181,
+    dataDir: EXISTING_ENSEMBLE.dataDir,
+    dataLogDir: EXISTING_ENSEMBLE.dataDir,
+  },
   target: { version: "3.7.1", clientPort, dataDir, dataLogDir },
 } as const;
 

@@ -154,7 +154,9 @@ function encodeZnodes({ counter }: Tree): Buffer[] {
 function encodeZnode(path: string, { version, mzxid } = { version: 0, mzxid: 0n }): Buffer {
   const openAcl = -1n;
   const writer = new JuteWriter().string(path).string("").long(openAcl);
-  return toUnframedBytes(writer.long(0n).long(mzxid).long(0n).long(0n).int(version).int(0).int(0).long(0n).long(0n));
+  return toUnframedBytes(
+    writer.long(0n).long(mzxid).long(0n).long(0n).int(version).int(0).int(0).long(0n).long(0n),
+  );
 }
 
 function encodeFileHeader(magic: string): Buffer {

@@ -90,7 +90,8 @@ async function tryCase(before: Cluster, scenario: Scenario, { point, fault, reco
     let failure = await runUpWithClients(cluster, scenario, { active, atCrashPoint });
     // A resumed plan names a leader that may have changed since. The refusal undoes the run and advises repeating the
     // command.
-    if (failure?.includes("[leader-changed]")) failure = await runUpWithClients(cluster, scenario, { active });
+    if (failure?.includes("[leader-changed]"))
+      failure = await runUpWithClients(cluster, scenario, { active });
     const expected = { ...scenario, active };
     if (failure) return [...cluster.violations, ...(isHealed ? [failure] : [])];
     return isHealed ? checkFinished(cluster, expected, before) : checkSuccess(cluster, expected);

@@ -3,7 +3,7 @@
  * import this file before anything of core.
  */
 import { MigrationError } from "../../../core/engine/errors";
-import type * as InOrder from "../../../core/engine/in-order";
+import type * as InOrder from "../../../core/engine/serial-queue";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { moveData, repointOrRollBack } from "../../../core/migration/operations/move";
@@ -50,8 +50,10 @@ jest.mock("../../../core/migration/session/crash-point", () => ({
   },
 }));
 // Each command represents a separate process, so a command that never ends must not block the next command's queue.
-jest.mock("../../../core/engine/in-order", () => {
-  const { createSerialQueue: inOrder } = jest.requireActual<typeof InOrder>("../../../core/engine/in-order");
+jest.mock("../../../core/engine/serial-queue", () => {
+  const { createSerialQueue: inOrder } = jest.requireActual<typeof InOrder>(
+    "../../../core/engine/serial-queue",
+  );
   return {
     createSerialQueue() {
       const queues = new WeakMap<object, ReturnType<typeof inOrder>>();
@@ -107,7 +109,9 @@ export function runStatus(cluster: Cluster, command: Command): Promise<Migration
 /** Whether Pulumi's diff finds anything to do. If not, a real `pulumi up` does not call the resource at all. */
 export async function hasChanges(cluster: Cluster, command: Command): Promise<boolean> {
   const migration = { ...getArguments(command), active: command.active };
-  return !(await runProcess(cluster, undefined, () => isMigrationUpToDate(migration, { log: () => undefined })));
+  return !(await runProcess(cluster, undefined, () =>
+    isMigrationUpToDate(migration, { log: () => undefined }),
+  ));
 }
 
 async function runProcess<Result>(

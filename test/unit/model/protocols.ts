@@ -56,7 +56,9 @@ export function acceptLearner(cluster: Cluster, leader: ServerMachine): Duplex {
     const lastZxid = getReportedZxid(process);
     if (learnerZxid === 0n || learnerZxid < process.historyBase) {
       send(PacketType.snap, lastZxid);
-      socket.push(Buffer.concat([encodeTree(process.tree), toUnframedBytes(new JuteWriter().string("BenWasHere"))]));
+      socket.push(
+        Buffer.concat([encodeTree(process.tree), toUnframedBytes(new JuteWriter().string("BenWasHere"))]),
+      );
       return;
     }
     send(learnerZxid > lastZxid ? PacketType.trunc : PacketType.diff, lastZxid);

@@ -72,7 +72,9 @@ describe("an undo", () => {
 
   test("starts an empty majority only with consent, and then with the data of the last member", async () => {
     const cluster = wipeAllBut(1);
-    expect(await runPulumiUp(cluster, undo)).toMatch(/set source.acceptEmptyMajority: true.*\[empty-majority\]/);
+    expect(await runPulumiUp(cluster, undo)).toMatch(
+      /set source.acceptEmptyMajority: true.*\[empty-majority\]/,
+    );
     expect(listWrites(cluster)).toEqual(Array(3).fill("not serving"));
     expect(await runPulumiUp(cluster, { ...undo, configure: acceptEmptyMajority })).toBeUndefined();
     expect(listWrites(cluster)).toEqual(Array(3).fill(cluster.acknowledged));
@@ -88,7 +90,9 @@ describe("an undo", () => {
     const cluster = wipeAllBut(2);
     const lost = getMembers(cluster, "source").find(({ name }) => name !== leader)!;
     lost.outage = "powered off";
-    expect(await runPulumiUp(cluster, undo)).toContain(`${leader} has no data, ${lost.name} could not be checked`);
+    expect(await runPulumiUp(cluster, undo)).toContain(
+      `${leader} has no data, ${lost.name} could not be checked`,
+    );
     expect(listWrites(cluster)).toEqual(Array(3).fill("not serving"));
   });
 });

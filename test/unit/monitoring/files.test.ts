@@ -71,7 +71,9 @@ test("JVM rules need JVM metrics, and textfile rules need a textfile side", () =
     old: undefined,
     new: { ...BOTH_SIDES.new, metrics: { kind: "prometheus", exportJvmInfo: false } },
   };
-  expect(listAlertNames(BOTH_SIDES)).toEqual(expect.arrayContaining(["ZooKeeperGcPauses", "ZooKeeperTextfileStale"]));
+  expect(listAlertNames(BOTH_SIDES)).toEqual(
+    expect.arrayContaining(["ZooKeeperGcPauses", "ZooKeeperTextfileStale"]),
+  );
   expect(listAlertNames(without)).not.toContain("ZooKeeperGcPauses");
   expect(listAlertNames(without)).not.toContain("ZooKeeperTextfileStale");
   expect(listAlertNames({ ...without, maxClientCnxns: 0 })).not.toContain("ZooKeeperConnectionsNearLimit");

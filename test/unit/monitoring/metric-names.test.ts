@@ -2,7 +2,7 @@
 import { RECORDING_RULES } from "../../../core/monitoring/recording";
 import { renderTextfileScript } from "../../../core/monitoring/textfile";
 import { BOTH_SIDES } from "./args";
-import { listAllQueries, findQueryMetricNames, readRecordedMetricNames } from "./names";
+import { listAllQueries, findQueryMetricNames, readRecordedMetricNames } from "./metric-names";
 
 const HOSTS = "node-exporter-1.5.0.prom";
 /** Written by Prometheus itself for every target. */
@@ -12,7 +12,11 @@ const QUERIES = listAllQueries(BOTH_SIDES);
 
 describe.each(["3.7.1", "3.6.3"])("ZooKeeper %s", (version) => {
   const known = new Set([
-    ...readRecordedMetricNames(`zookeeper-${version}-leader.prom`, `zookeeper-${version}-follower.prom`, HOSTS),
+    ...readRecordedMetricNames(
+      `zookeeper-${version}-leader.prom`,
+      `zookeeper-${version}-follower.prom`,
+      HOSTS,
+    ),
     ...BY_PROMETHEUS,
     ...RECORDED,
   ]);

@@ -1,7 +1,13 @@
 /**
  * Tests why two Pegasus errors do not recommend moving to the other side. The planner is real, and the hosts are fakes.
  */
-import { fake, buildMigrationArgs, buildHistoryAfterMove, NEW, setServerState } from "../migration/fake-migration";
+import {
+  fake,
+  buildMigrationArgs,
+  buildHistoryAfterMove,
+  NEW,
+  setServerState,
+} from "../migration/fake-migration";
 import { listSteps } from "../../../core/engine/step";
 import { recordUnexpectedStart } from "../../../core/journal/unexpected-starts";
 import { toStepArguments } from "../../../core/migration/state/args";
@@ -12,13 +18,13 @@ import { planRepointStages } from "../../../core/migration/plan/consumer-stages"
 import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { planRollback } from "../../../core/migration/plan/rollback";
 import { verifyCopy } from "../../../core/zookeeper/steps/tree/verify-copy";
-import { buildFakeRun } from "../engine/scene";
+import { buildFakeRun } from "../engine/fake-execution";
 import { createTestContext, FakeHost } from "../runtime";
 import { buildHostArgs } from "../zookeeper/samples";
 import { readRecordedRun } from "./recorded";
-import { fakeMeta } from "./running-meta";
+import { fakeMeta } from "./fake-meta";
 import { getRequestedRoute } from "../../../core/migration/state/route";
-import { handlers, RECORD } from "./scene";
+import { handlers, RECORD } from "./step-context";
 import { fakeIdleHost } from "../sockets";
 
 const PEGASUS = {
@@ -58,16 +64,22 @@ test("once a meta has run on the target, acceptLost and active: source copy over
 });
 
 test("after a recovery with losses, the rollback recovers too, and the error says so", async () => {
-  const args = buildMigrationArgs({ consumers: [{ ...PEGASUS, method: "recover" }], strategy: { kind: "none" } });
+  const args = buildMigrationArgs({
+    consumers: [{ ...PEGASUS, method: "recover" }],
+    strategy: { kind: "none" },
+  });
   const operation = { kind: "repoint", consumer: "pegasus", to: "target" } as const;
   const plan = { title: "repoint", operation, ...planOperationOffline(args, operation) };
   const recover = listSteps(plan).find(({ kind }) => kind === "pg.recover")!;
-  const history = readHistory([...buildHistoryAfterMove(args).runs, buildFakeRun({ plan, begunSteps: [recover] })]);
+  const history = readHistory([
+    ...buildHistoryAfterMove(args).runs,
+    buildFakeRun({ plan, begunSteps: [recover] }),
+  ]);
 
   const [observed] = await observeConsumers({ runtime: fake.runtime, args, history }, "source");
-  expect(listSteps({ stages: planRepointStages(args, observed!, getRequestedRoute(args, "source")) })).toContainEqual(
-    expect.objectContaining({ kind: "pg.recover" }),
-  );
+  expect(
+    listSteps({ stages: planRepointStages(args, observed!, getRequestedRoute(args, "source")) }),
+  ).toContainEqual(expect.objectContaining({ kind: "pg.recover" }));
 
   const answer = readRecordedRun("shell_recover_not_in_recover_mode.txt").stdout.replace(
     "ERR_SERVICE_ALREADY_RUNNING",

@@ -48,7 +48,10 @@ test("in any file, the edit changes only the two values, and the rollback restor
     "zookeeper",
     arbitraryEntry("hosts_list", fc.constantFrom("a:1", "a:1,b:2/x", "a:1, b:2")),
   );
-  const meta = arbitrarySection("meta_server", arbitraryEntry("recover_from_replica_server", fc.constantFrom("false", "true")));
+  const meta = arbitrarySection(
+    "meta_server",
+    arbitraryEntry("recover_from_replica_server", fc.constantFrom("false", "true")),
+  );
   const file = fc
     .tuple(zookeeper, meta, fc.boolean(), fc.constantFrom("\n", "\r\n"), fc.boolean())
     .map(([first, second, swapped, end, last]) => {

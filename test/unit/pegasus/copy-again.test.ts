@@ -1,11 +1,11 @@
 /** Tests whether the copy is repeated, depending on which meta servers were started after the first copy. */
 import { recordUnexpectedStart } from "../../../core/journal/unexpected-starts";
-import { findMetasUsingEnsemble } from "../../../core/consumers/pegasus/joined-ensemble";
+import { findMetasUsingEnsemble } from "../../../core/consumers/pegasus/destination-ensemble";
 import { DialFailed } from "../../../core/host/contract";
 import { FakeRuntime } from "../runtime";
 import { buildHostArgs } from "../zookeeper/samples";
-import { fakeMeta } from "./running-meta";
-import { handlers, createPegasusStepContext } from "./scene";
+import { fakeMeta } from "./fake-meta";
+import { handlers, createPegasusStepContext } from "./step-context";
 
 const LEFT = "10.0.0.1:2181,10.0.0.2:2181";
 const JOINED = "10.0.1.1:2181,10.0.1.2:2181";

@@ -2,9 +2,9 @@
  * Tests when the original config.ini is saved, and what is restored if a run was killed before, between or after its
  * edits.
  */
-import { getMigrationDirectory } from "../../../core/journal/folder";
+import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { FakeRuntime } from "../runtime";
-import { handlers, createPegasusStepContext, type StepOptions } from "./scene";
+import { handlers, createPegasusStepContext, type StepOptions } from "./step-context";
 import { fakeNames } from "../sockets";
 
 const PATH = "/pegasus/bin/config.ini";
@@ -40,7 +40,8 @@ const buildMigrationOptions = (recover?: string): StepOptions => ({
   source: SOURCE,
   target: TARGET,
 });
-const createEditContext = (step: StepOptions, runtime: FakeRuntime) => createPegasusStepContext(runtime, "pg.edit", step);
+const createEditContext = (step: StepOptions, runtime: FakeRuntime) =>
+  createPegasusStepContext(runtime, "pg.edit", step);
 const { "pg.edit": edit } = handlers;
 
 test("the first edit saves the original, and undo restores it byte for byte", async () => {
@@ -94,7 +95,10 @@ test("the first edit also saves a file that names the source through a load bala
 test("with method recover, an edit without a recovery also turns the recovery off", async () => {
   const host = fakeMetaHost(buildConfig(SOURCE, "recover_from_replica_server = true\n"));
   await edit?.apply(
-    createEditContext({ ...buildMigrationOptions(), args: { configPath: PATH, method: "recover" } }, host.runtime),
+    createEditContext(
+      { ...buildMigrationOptions(), args: { configPath: PATH, method: "recover" } },
+      host.runtime,
+    ),
   );
   expect(host.config()).toBe(buildConfig(TARGET, "recover_from_replica_server = false\n"));
 });
@@ -142,7 +146,9 @@ describe("a rollback without a saved original", () => {
     const host = fakeMetaHost(buildConfig(TARGET));
     await edit?.apply(createEditContext(buildRollbackOptions("true"), host.runtime));
     expect(host.config()).toBe(buildConfig(ADDRESSES, "recover_from_replica_server = true\n"));
-    expect(await edit?.observe(createEditContext(buildRollbackOptions("false"), host.runtime))).toMatchObject({ done: false });
+    expect(await edit?.observe(createEditContext(buildRollbackOptions("false"), host.runtime))).toMatchObject(
+      { done: false },
+    );
     await edit?.apply(createEditContext(buildRollbackOptions("false"), host.runtime));
     expect(host.config()).toBe(buildConfig(ADDRESSES, "recover_from_replica_server = false\n"));
   });

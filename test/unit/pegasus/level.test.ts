@@ -1,9 +1,9 @@
 /** Tests how a cluster's meta level is restored once a meta leads again. */
-import { createFixedHttpStream } from "../clickhouse/scene";
+import { createFixedHttpStream } from "../clickhouse/fake-server";
 import { FakeRuntime } from "../runtime";
 import { PREAMBLE } from "./recorded";
-import { fakeMeta } from "./running-meta";
-import { handlers, RECORD, createPegasusStepContext } from "./scene";
+import { fakeMeta } from "./fake-meta";
+import { handlers, RECORD, createPegasusStepContext } from "./step-context";
 
 const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
 const createRestoreLevelContext = (runtime: FakeRuntime) =>
@@ -26,7 +26,9 @@ async function collectSetLevels(levels: string[]): Promise<string[]> {
   fakeMeta(runtime.host("pg-meta1"), { shell });
   fakeMeta(runtime.host("pg-meta2"), { isRunning: false });
   await handlers["pg.restoreLevel"]?.apply(createRestoreLevelContext(runtime));
-  expect(await handlers["pg.restoreLevel"]?.observe(createRestoreLevelContext(runtime))).toMatchObject({ done: true });
+  expect(await handlers["pg.restoreLevel"]?.observe(createRestoreLevelContext(runtime))).toMatchObject({
+    done: true,
+  });
   return told;
 }
 
@@ -37,7 +39,10 @@ test("sets the level only if the metas started with a different level", async ()
 
 function createSetBlindContext(runtime: FakeRuntime) {
   const params = { metas: METAS, shellOn: "pg-meta1", copiesOver: false };
-  return { ...createPegasusStepContext(runtime, "pg.setBlind", { host: "pg-meta1", params }), result: () => RECORD };
+  return {
+    ...createPegasusStepContext(runtime, "pg.setBlind", { host: "pg-meta1", params }),
+    result: () => RECORD,
+  };
 }
 
 /** Two hosts whose meta servers do not run. Any use of a shell fails the test. */

@@ -4,7 +4,7 @@
 import { formatShellFailure } from "../../../core/consumers/pegasus/read/answer";
 import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
-import { findUnhealthyTables } from "../../../core/consumers/pegasus/read/judge";
+import { findUnhealthyTables } from "../../../core/consumers/pegasus/read/findings";
 import { readSetMetaLevel } from "../../../core/consumers/pegasus/read/meta-level";
 import { readRecover } from "../../../core/consumers/pegasus/read/recover";
 import { readShell } from "../../../core/consumers/pegasus/read/shell";

@@ -14,9 +14,9 @@ import { planFence, planRepoint } from "../../../core/consumers/pegasus/plan";
 import { pegasus } from "../../../core/consumers/pegasus/driver";
 import { findLastEdits } from "../../../core/consumers/driver";
 import type { Route } from "../../../core/engine/route";
-import { createFixedHttpStream } from "../clickhouse/scene";
-import { fakeConsumerMove } from "../consumer-scene";
-import { buildFakeRun } from "../engine/scene";
+import { createFixedHttpStream } from "../clickhouse/fake-server";
+import { fakeConsumerMove } from "../consumers/fake-move";
+import { buildFakeRun } from "../engine/fake-execution";
 import { FakeHost } from "../runtime";
 
 const connection = { host: "10.0.0.1", insecureIgnoreHostKey: true };
@@ -63,7 +63,8 @@ function buildMove(method: "copy" | "recover", facts = buildFacts(method), route
 }
 
 /** The ids of the steps, with one line for each stage. */
-const formatStageIds = (stages: readonly Stage[]) => stages.map(({ steps }) => steps.map(({ id }) => id).join(", "));
+const formatStageIds = (stages: readonly Stage[]) =>
+  stages.map(({ steps }) => steps.map(({ id }) => id).join(", "));
 
 test("copy: blind while every meta runs, then they stop; the primary stops last and starts first", () => {
   expect(formatStageIds(planFence(buildMove("copy")))).toEqual([
@@ -105,7 +106,9 @@ test.each([
     const autoRestarted = steps.filter(({ description }) => description.includes("its host starts it again"));
     expect(autoRestarted.map(({ id }) => id)).toEqual(expected);
     expect(autoRestarted.every(({ params }) => params["comesBack"] === true)).toBe(true);
-    expect(formatCrashImpact(move.consumer, move.route).includes("NONE COMES BACK")).toBe(expected.length === 0);
+    expect(formatCrashImpact(move.consumer, move.route).includes("NONE COMES BACK")).toBe(
+      expected.length === 0,
+    );
   },
 );
 
@@ -124,7 +127,10 @@ test("assumes the grace period for a replica server that does not report its lea
   const meta = readLease(Buffer.from("[replication]\nfd_grace_seconds = 62\n"));
   const host = new FakeHost("m1");
   host.dial = async () => createFixedHttpStream("ERR_OBJECT_NOT_FOUND: fd_lease_seconds is not found");
-  const found = computeLeaseWindow(await observeLeases(host, [{ address: "rep1:34801", alive: true }], meta), 2);
+  const found = computeLeaseWindow(
+    await observeLeases(host, [{ address: "rep1:34801", alive: true }], meta),
+    2,
+  );
   expect(found).toEqual({ servesFor: 9, stoppedAfter: 65, isAssumed: true });
   expect(describeImpact(buildArgs("recover"), found).join()).toContain("do not report their leases");
 });
@@ -153,7 +159,9 @@ test.each([
 });
 
 test("copies again even if no meta led on the abandoned side, because a file may be only partly edited", () => {
-  const steps = planRepoint(buildMove("copy", buildFacts("copy", false), BACK)).flatMap((stage) => stage.steps);
+  const steps = planRepoint(buildMove("copy", buildFacts("copy", false), BACK)).flatMap(
+    (stage) => stage.steps,
+  );
   expect(steps.filter(({ kind }) => kind === "pg.copyAgain")).toHaveLength(1);
 });
 
@@ -234,14 +242,18 @@ test("a recovery whose result was not journaled is planned again", () => {
 
 test("a copy is refused while a recovery is half done, because the destination's root is empty", () => {
   const findProblems = (by: "copy" | "recover", fencedBy?: string) =>
-    checkPegasus(buildMove("copy", { ...buildFacts(by), fencedBy }, {}), false).map((problem) => problem.found);
+    checkPegasus(buildMove("copy", { ...buildFacts(by), fencedBy }, {}), false).map(
+      (problem) => problem.found,
+    );
   expect(findProblems("recover", "move-1")).toEqual(["copy, while a recovery is half done"]);
   expect(findProblems("copy", "move-1")).toEqual([]);
   expect(findProblems("recover")).toEqual([]);
 });
 
 test.each([false, true])("recover: the summary's edit names hosts_list, restore %s", (restore) => {
-  const edits = findLastEdits(pegasus.planRepoint(fakeConsumerMove(buildArgs("recover"), restore ? BACK : TREE)));
+  const edits = findLastEdits(
+    pegasus.planRepoint(fakeConsumerMove(buildArgs("recover"), restore ? BACK : TREE)),
+  );
   expect(edits.map(({ brief }) => brief?.includes("/config.ini: hosts_list"))).toEqual([true, true]);
 });
 
@@ -259,9 +271,10 @@ describe("what a recovery would lose", () => {
   const lossy = { recoveryLosses: ["1 bulk loads: 3"], returning: ["the dropped table gone"] };
   const findProblems = (facts: Partial<PegasusFacts>, acceptLost = false) => {
     const all = { ...buildOfflineFacts(buildArgs("recover")), metas: [], ...facts };
-    return checkPegasus({ ...fakeConsumerMove({ ...buildArgs("recover"), acceptLost }, NONE), facts: all }, false).map(
-      (problem) => problem.found,
-    );
+    return checkPegasus(
+      { ...fakeConsumerMove({ ...buildArgs("recover"), acceptLost }, NONE), facts: all },
+      false,
+    ).map((problem) => problem.found);
   };
 
   test("needs acceptLost in a rollback too, and the summary then names it", () => {

@@ -77,7 +77,11 @@ function isNode(row: Row): boolean {
 }
 
 function toNodeShare(row: Row): NodeShare {
-  return { node: readText(row, "node"), primaries: readCount(row, "primary"), secondaries: readCount(row, "secondary") };
+  return {
+    node: readText(row, "node"),
+    primaries: readCount(row, "primary"),
+    secondaries: readCount(row, "secondary"),
+  };
 }
 
 function toPartitionHealth(row: Row): PartitionHealth {

@@ -1,12 +1,12 @@
 /** Tests what is recorded about a cluster before its metas stop, and the refusal to overwrite a meta's writes. */
-import { getMigrationDirectory } from "../../../core/journal/folder";
+import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { Refusal } from "../../../core/engine/errors";
 import type { JsonObject } from "../../../core/engine/step";
 import { recordUnexpectedStart, settleUnexpectedStarts } from "../../../core/journal/unexpected-starts";
 import { FakeRuntime } from "../runtime";
 import { readRecordedCluster, readRecordedRun } from "./recorded";
-import { fakeRunningMeta } from "./running-meta";
-import { handlers, LEASE, RECORD, createPegasusStepContext, type StepOptions } from "./scene";
+import { fakeRunningMeta } from "./fake-meta";
+import { handlers, LEASE, RECORD, createPegasusStepContext, type StepOptions } from "./step-context";
 import { fakeNames } from "../sockets";
 
 const SOURCE = "10.0.0.1:2181";
@@ -65,8 +65,14 @@ test("a run that starts over records the level that it first found, not the leve
 });
 
 test("records the configured level rather than freezed if too few replica servers are ALIVE", async () => {
-  expect(await applyRecordStep(fakeClusterAtLevel("freezed"))).toMatchObject({ level: "steady", freezed: true });
-  expect(await applyRecordStep(fakeClusterAtLevel("steady"))).toMatchObject({ level: "steady", freezed: false });
+  expect(await applyRecordStep(fakeClusterAtLevel("freezed"))).toMatchObject({
+    level: "steady",
+    freezed: true,
+  });
+  expect(await applyRecordStep(fakeClusterAtLevel("steady"))).toMatchObject({
+    level: "steady",
+    freezed: false,
+  });
 });
 
 test("before a recovery, waits for a previously ALIVE replica server that has not reported yet", async () => {
@@ -117,7 +123,9 @@ test.each(["pg.stop", "pg.setBlind"])(
   async (kind) => {
     const runtime = fakeBlindCluster(TARGET);
     const params = kind === "pg.stop" ? { ...OVER, which: "primary" } : OVER;
-    const applied = handlers[kind]!.apply(createPegasusStepContext(runtime, kind, { params, target: TARGET }));
+    const applied = handlers[kind]!.apply(
+      createPegasusStepContext(runtime, kind, { params, target: TARGET }),
+    );
     await expect(applied).rejects.toThrow(Refusal);
     const { calls, userCommands } = runtime.host("pg-meta1");
     expect(JSON.stringify([calls, userCommands])).not.toMatch(/stop-meta|set_meta_level/);

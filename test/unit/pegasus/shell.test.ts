@@ -236,7 +236,10 @@ const DENIES_WRITES = {
   "replica.slow_query_threshold": "88",
 };
 const twoStreams: Record<string, [Reader<unknown>, object]> = {
-  "shell_get_app_envs_j_two_streams.txt": [buildAppEnvsQuery(["t2", "t1"]).read, { value: [DENIES_WRITES, {}] }],
+  "shell_get_app_envs_j_two_streams.txt": [
+    buildAppEnvsQuery(["t2", "t1"]).read,
+    { value: [DENIES_WRITES, {}] },
+  ],
   "shell_get_app_envs_j_no_table_two_streams.txt": [
     buildAppEnvsQuery(["nosuch"]).read,
     { failure: { kind: "server-error", code: "ERR_OBJECT_NOT_FOUND" } },

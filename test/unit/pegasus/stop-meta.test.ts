@@ -2,8 +2,8 @@
 import { HostUnreachable } from "../../../core/engine/errors";
 import { FakeRuntime } from "../runtime";
 import { PREAMBLE, readRecordedRun } from "./recorded";
-import { fakeMeta } from "./running-meta";
-import { handlers, createPegasusStepContext } from "./scene";
+import { fakeMeta } from "./fake-meta";
+import { handlers, createPegasusStepContext } from "./step-context";
 
 const GONE = new HostUnreachable("pg-meta2", {
   code: "ssh-unreachable",
@@ -15,7 +15,9 @@ const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names
 /** @param clusterInfo the answer of the shell on pg-meta1 to `cluster_info` */
 function canStayStopped(clusterInfo: string, failure: Error = GONE, args: object = {}): Promise<boolean> {
   const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
-  fakeMeta(runtime.host("pg-meta1"), { shell: (input) => (input.includes("cluster_info") ? clusterInfo : "") });
+  fakeMeta(runtime.host("pg-meta1"), {
+    shell: (input) => (input.includes("cluster_info") ? clusterInfo : ""),
+  });
   runtime.host("pg-meta2").down = "no route";
   const params = { metas: METAS, shellOn: "pg-meta2", copiesOver: false, which: "backup" };
   return handlers["pg.stop"]!.canSkipUndo!(

@@ -11,8 +11,8 @@ import {
 } from "../../../core/consumers/pegasus/table-settings";
 import { FakeRuntime } from "../runtime";
 import { PREAMBLE, readRecordedCluster, readRecordedRun } from "./recorded";
-import { fakeMeta } from "./running-meta";
-import { handlers, LEASE, RECORD, createPegasusStepContext } from "./scene";
+import { fakeMeta } from "./fake-meta";
+import { handlers, LEASE, RECORD, createPegasusStepContext } from "./step-context";
 
 const DENIES = { "replica.deny_client_request": "reconfig*write", "replica.slow_query_threshold": "50" };
 const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
@@ -22,7 +22,8 @@ const END = "dsn exit with code 0\n";
 
 const SOME = readRecordedRun("shell_get_app_envs_j.txt");
 const NONE = readRecordedRun("shell_get_app_envs_j_none.txt");
-const extractBody = ({ stdout }: { stdout: string }) => stdout.slice(stdout.indexOf("\nOK\n") + 1, -END.length);
+const extractBody = ({ stdout }: { stdout: string }) =>
+  stdout.slice(stdout.indexOf("\nOK\n") + 1, -END.length);
 
 /** Running metas. Their shell prints what `answer` returns for its input. */
 function fakeRunningMetas(answer: (input: string) => string): FakeRuntime {
@@ -31,7 +32,12 @@ function fakeRunningMetas(answer: (input: string) => string): FakeRuntime {
   return runtime;
 }
 
-const buildTable = (id: number, envs: Record<string, string>) => ({ id, name: `t${id}`, isDropped: false, envs });
+const buildTable = (id: number, envs: Record<string, string>) => ({
+  id,
+  name: `t${id}`,
+  isDropped: false,
+  envs,
+});
 const buildApp = (id: number, envs: number) => ({ id, name: `t${id}`, status: "AVAILABLE", envs }) as App;
 
 test("one run of the shell answers for several tables, with and without envs", () => {
@@ -75,14 +81,14 @@ test("450 tables with envs take three runs of the shell, and a table without env
 test("detects changed envs even if their number is unchanged", () => {
   const before = [{ ...buildTable(1, { a: "1", b: "2" }), atomicIdempotent: true }];
   expect(findChangedSettings(before, before)).toEqual([]);
-  expect(findChangedSettings(before, [{ ...buildTable(1, { a: "9", c: "2" }), atomicIdempotent: false }])).toEqual(
-    [
-      "table t1 (1): the env a has another value",
-      "table t1 (1): the env b is gone",
-      "table t1 (1): the env c is new",
-      "table t1 (1): atomic_idempotent was true, is false",
-    ],
-  );
+  expect(
+    findChangedSettings(before, [{ ...buildTable(1, { a: "9", c: "2" }), atomicIdempotent: false }]),
+  ).toEqual([
+    "table t1 (1): the env a has another value",
+    "table t1 (1): the env b is gone",
+    "table t1 (1): the env c is new",
+    "table t1 (1): atomic_idempotent was true, is false",
+  ]);
   expect(
     findChangedSettings([buildTable(1, { "max_replica_count.update": "updating;2" })], [buildTable(1, {})]),
   ).toEqual([]);
@@ -99,7 +105,9 @@ describe("before the metas stop", () => {
     const runtime = fakeRunningMetas(answer);
     await saveSettings(runtime, PLACE, EARLIER);
     const params = { metas: METAS, copiesOver: false, strict: false, lease: LEASE, ...more };
-    const result = await handlers["pg.record"]!.apply(createPegasusStepContext(runtime, "pg.record", { params }));
+    const result = await handlers["pg.record"]!.apply(
+      createPegasusStepContext(runtime, "pg.record", { params }),
+    );
     return { result, saved: await loadSettings(runtime, { ...PLACE, metas: METAS.slice(1) }) };
   }
   const answerWithEnvs = (input: string) => (input.includes("get_app_envs") ? SOME.stdout : cluster);
@@ -143,7 +151,9 @@ describe("a recovery hint about a canary table", () => {
         { id: 11, name: "orders" },
       ],
     };
-    return handlers["pg.recover"]!.apply(createPegasusStepContext(runtime, "pg.recover", { params: { metas: METAS, record } }));
+    return handlers["pg.recover"]!.apply(
+      createPegasusStepContext(runtime, "pg.recover", { params: { metas: METAS, record } }),
+    );
   }
   const formatFewerReplicasHint = (partition: string) =>
     `WARNING: partition(${partition}) only collects 2/3 of replicas, may lost data\n`;
@@ -151,8 +161,8 @@ describe("a recovery hint about a canary table", () => {
   test("does not count as a loss, unlike the same hint about a user's table", async () => {
     const renamed = `WARNING: app(1)'s old name(${CANARY}) is conflict with others, rename it to (${CANARY}__1)\n`;
     expect(await recoverWithHints(renamed + formatFewerReplicasHint("1.0"))).toEqual({ nodes: [] });
-    await expect(recoverWithHints(formatFewerReplicasHint("1.0") + formatFewerReplicasHint("11.0"))).rejects.toThrow(
-      "ERR_OK, but partition 11.0 had only 2 of 3",
-    );
+    await expect(
+      recoverWithHints(formatFewerReplicasHint("1.0") + formatFewerReplicasHint("11.0")),
+    ).rejects.toThrow("ERR_OK, but partition 11.0 had only 2 of 3");
   });
 });

@@ -12,7 +12,12 @@ import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeep
 import { parseMigration } from "../inputs";
 
 const writers = { pause: ["pause-writers"], resume: ["resume-writers"] };
-const clickhouse = { kind: "clickhouse", name: "ck", hosts: buildHostArgs(["ck1", "ck2"], "10.0.0.31"), writers };
+const clickhouse = {
+  kind: "clickhouse",
+  name: "ck",
+  hosts: buildHostArgs(["ck1", "ck2"], "10.0.0.31"),
+  writers,
+};
 const buildPegasusConsumer = (method: string) => ({
   kind: "pegasus",
   name: "kv",
@@ -41,7 +46,8 @@ const STRATEGIES = {
   none: { strategy: { kind: "none" } },
 };
 
-const buildMigrationArgs = (change: object) => parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), ...change });
+const buildMigrationArgs = (change: object) =>
+  parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), ...change });
 
 describe.each(Object.entries(STRATEGIES))("%s", (strategy, options) => {
   // Only a recovery rebuilds what was not copied.
@@ -54,21 +60,30 @@ describe.each(Object.entries(STRATEGIES))("%s", (strategy, options) => {
       const verify = Object.fromEntries(declared.map(({ name }) => [name, ["own-check"]]));
       const args = buildMigrationArgs({ ...options, consumers: declared, verify });
       const repointings = declared.map(({ name }) =>
-        formatPlanOutline(`repoint ${name}`, planOperationOffline(args, { kind: "repoint", consumer: name, to })),
+        formatPlanOutline(
+          `repoint ${name}`,
+          planOperationOffline(args, { kind: "repoint", consumer: name, to }),
+        ),
       );
-      expect([formatPlanOutline("move", planMoveOffline(args, to)), ...repointings].join("\n")).toMatchSnapshot();
+      expect(
+        [formatPlanOutline("move", planMoveOffline(args, to)), ...repointings].join("\n"),
+      ).toMatchSnapshot();
     });
   });
 });
 
 test.each([false, true])("finalize, with cleanUpSource %s", (cleanUpSource) => {
-  expect(formatPlanOutline("finalize", planFinalize(buildMigrationArgs({ finalized: true, cleanUpSource })))).toMatchSnapshot();
+  expect(
+    formatPlanOutline("finalize", planFinalize(buildMigrationArgs({ finalized: true, cleanUpSource }))),
+  ).toMatchSnapshot();
 });
 
 /** One line for each step. A dash begins a stage, so that a new stage changes no other line. */
 function formatPlanOutline(title: string, { stages }: Pick<Plan, "stages">): string {
   const lines = stages.flatMap(({ phase, steps }) =>
-    steps.map(({ id, host, kind }, index) => `${index === 0 ? "-" : " "} ${phase} | ${host} | ${kind} | ${id}`),
+    steps.map(
+      ({ id, host, kind }, index) => `${index === 0 ? "-" : " "} ${phase} | ${host} | ${kind} | ${id}`,
+    ),
   );
   return [`${title}:`, ...lines].join("\n");
 }

@@ -1,7 +1,7 @@
 import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { createMoveOperation, formatOperation } from "../../../core/engine/operation";
 import { collectSecrets, concealSecrets } from "../../../core/report/conceal";
-import { groupRunsByReport } from "../../../core/report/switchovers";
+import { groupRunsByReport } from "../../../core/report/run-groups";
 import { buildReport } from "../../../core/report/model";
 import { renderReportPage } from "../../../core/report/page/report-page";
 import { context, forward, repointed, buildSampleRun, undone } from "./sample";
@@ -11,7 +11,11 @@ const buildEmptyRun = (operation: Operation, at: string) =>
   buildSampleRun({ title: formatOperation(operation), operation }, [], `2026-11-28T0${at}:00.000Z`);
 
 test("a move with its repointings is one report; so is a destroy", () => {
-  const repointOperation = (consumer: string, to: ActiveSide): Operation => ({ kind: "repoint", consumer, to });
+  const repointOperation = (consumer: string, to: ActiveSide): Operation => ({
+    kind: "repoint",
+    consumer,
+    to,
+  });
   const [forward, back] = [createMoveOperation("target"), createMoveOperation("source")];
   const expected = [
     [forward, repointOperation("a", "target"), repointOperation("b", "target")],
@@ -20,7 +24,9 @@ test("a move with its repointings is one report; so is a destroy", () => {
     [forward],
     [{ kind: "finalize" } as const],
   ];
-  const groups = groupRunsByReport(expected.flat().map((operation, index) => buildEmptyRun(operation, `1:${10 + index}`)));
+  const groups = groupRunsByReport(
+    expected.flat().map((operation, index) => buildEmptyRun(operation, `1:${10 + index}`)),
+  );
   expect(groups.map((runGroup) => runGroup.map(({ plan }) => plan.operation))).toEqual(expected);
 });
 

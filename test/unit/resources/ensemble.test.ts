@@ -47,8 +47,12 @@ test("a colleague's change is reviewed without the stored login", async () => {
 
 test("a repair that is impossible fails the preview, unless a rollback is asked for", async () => {
   const drifted = { ...STATE, drift: ["zk-new1: no route"] };
-  await expect(ensembleLifecycle.diff("id", drifted, buildInputs("alice"))).rejects.toThrow("[install-host-unreachable]");
-  expect(await ensembleLifecycle.diff("id", drifted, buildInputs("alice", { activeSide: "source" }))).toEqual({
-    changes: false,
-  });
+  await expect(ensembleLifecycle.diff("id", drifted, buildInputs("alice"))).rejects.toThrow(
+    "[install-host-unreachable]",
+  );
+  expect(await ensembleLifecycle.diff("id", drifted, buildInputs("alice", { activeSide: "source" }))).toEqual(
+    {
+      changes: false,
+    },
+  );
 });

@@ -1,6 +1,6 @@
 /** Once a migration is finalized, none of its resources contacts the old hosts, whatever has changed. */
 import { CLICKHOUSE, fake, buildMigrationArgs as parsed, NEW, OLD } from "../migration/fake-migration";
-import { FINALIZED_MARKER_FILE } from "../../../core/journal/folder";
+import { FINALIZED_MARKER_FILE } from "../../../core/journal/state-directory";
 import { getMigrationId } from "../../../core/migration/state/args";
 import { migrationSchema } from "../../../core/migration/state/schema";
 import { discoverFinalized } from "../../../core/migration/session/finalized";

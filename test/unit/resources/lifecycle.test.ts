@@ -22,7 +22,10 @@ test("undefined values are omitted from the checked inputs at any depth", () => 
 });
 
 test("outputs omit undefined values and include the schema version", () => {
-  expect(toEngine(toResourceOutputs({ report: undefined, timeline: [] }))).toEqual({ schemaVersion: 2, timeline: [] });
+  expect(toEngine(toResourceOutputs({ report: undefined, timeline: [] }))).toEqual({
+    schemaVersion: 2,
+    timeline: [],
+  });
 });
 
 test("a refusal lists every problem and keeps the arguments", () => {

@@ -16,7 +16,14 @@ test("the package still exports the entry point and the names that stored provid
   for (const name of ["ensemble", "migration", "repoint"]) expect(server).toContain(`export const ${name} =`);
 });
 
-describe.each(Object.entries({ ensemble: ensembleLifecycle, migration: migrationLifecycle, monitoring: monitoringLifecycle, repoint: repointLifecycle }))("%s", (_, resource) => {
+describe.each(
+  Object.entries({
+    ensemble: ensembleLifecycle,
+    migration: migrationLifecycle,
+    monitoring: monitoringLifecycle,
+    repoint: repointLifecycle,
+  }),
+)("%s", (_, resource) => {
   test.each([SCHEMA_VERSION - 1, SCHEMA_VERSION + 1])(
     "refuses schema version %d before reading any argument",
     async (schemaVersion) => {

@@ -15,7 +15,13 @@ beforeAll(() => generateKeyPair(privateKeyFile));
 afterAll(() => rmSync(directory, { recursive: true }));
 
 /** The entry of a host that is not in ~/.ssh/config, but has its key in known_hosts. */
-const buildDefaultSshEntry = (host: string): SshEntry => ({ host, port: 22, keyFiles: [], jumps: [], hostKey: KEY });
+const buildDefaultSshEntry = (host: string): SshEntry => ({
+  host,
+  port: 22,
+  keyFiles: [],
+  jumps: [],
+  hostKey: KEY,
+});
 const base = {
   ssh: { privateKeyFile },
   source: { ...EXISTING_ENSEMBLE, hosts: { zk1: { connection: { host: "zk1" } } } },
@@ -28,7 +34,10 @@ function readTestConfig(config: object, entries: Readonly<Record<string, Partial
     key,
     typeof value === "string" ? value : JSON.stringify(value),
   ]);
-  const open = () => (query: { host: string }) => ({ ...buildDefaultSshEntry(query.host), ...entries[query.host] });
+  const open = () => (query: { host: string }) => ({
+    ...buildDefaultSshEntry(query.host),
+    ...entries[query.host],
+  });
   const { args, problems } = readConfiguration(Object.fromEntries(texts) as Record<string, string>, open);
   return { args: args as unknown as typeof base, problems: problems.map(formatProblem) };
 }

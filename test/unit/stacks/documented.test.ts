@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { parse } from "yaml";
 import { z } from "zod";
 import { loginSchema } from "../../../core/arguments/hosts";
-import { getFieldMetadata, resolveSchema } from "../../../core/arguments/place";
+import { getFieldMetadata, resolveSchema } from "../../../core/arguments/schema-lookup";
 import { formatProblem } from "../../../core/engine/errors";
 import { componentSchema } from "../../../core/resources/monitoring-args";
 import { readConfiguration } from "../../../stacks/configuration";
@@ -17,8 +17,17 @@ function listConfigProblems(file: string): string[] {
     key.replace("pulumi-zookeeper:", ""),
     typeof value === "string" ? value : JSON.stringify(value),
   ]);
-  const lookUpSsh = ({ host }: { host: string }) => ({ host, port: 22, keyFiles: [], jumps: [], hostKey: KEY });
-  const { problems } = readConfiguration(Object.fromEntries(texts) as Record<string, string>, () => lookUpSsh);
+  const lookUpSsh = ({ host }: { host: string }) => ({
+    host,
+    port: 22,
+    keyFiles: [],
+    jumps: [],
+    hostKey: KEY,
+  });
+  const { problems } = readConfiguration(
+    Object.fromEntries(texts) as Record<string, string>,
+    () => lookUpSsh,
+  );
   return problems.filter(({ where }) => !where.startsWith("ssh")).map(formatProblem);
 }
 

@@ -48,7 +48,8 @@ async function captureCommandInputs(host: HostArgs): Promise<Inputs> {
   return inputs;
 }
 
-const captureConnection = async (connection: Connection) => (await captureCommandInputs({ connection })).connection.value;
+const captureConnection = async (connection: Connection) =>
+  (await captureCommandInputs({ connection })).connection.value;
 
 describe("the connection", () => {
   test("has the host keys of the host and its jump host, and is a secret", async () => {
@@ -87,13 +88,19 @@ describe("the connection", () => {
     const lock = { passphrase: "phrase", cipher: "aes256-ctr", rounds: 1 };
     const locked = utils.generateKeyPairSync("ecdsa", { bits: 256, ...lock }).private;
     writeFileSync(privateKeyFile, locked);
-    expect(await captureConnection(given)).toMatchObject({ privateKey: locked, privateKeyPassword: "phrase" });
+    expect(await captureConnection(given)).toMatchObject({
+      privateKey: locked,
+      privateKeyPassword: "phrase",
+    });
     // Without the passphrase, the agent must have the key.
-    expect(await captureConnection({ ...given, privateKeyPassword: undefined })).not.toHaveProperty("privateKey");
+    expect(await captureConnection({ ...given, privateKeyPassword: undefined })).not.toHaveProperty(
+      "privateKey",
+    );
   });
 
   test("names an agent's socket only if it is not that of the login", async () => {
-    const captureWithAgent = (agentSocketPath: string) => captureConnection({ host: plain.host, hostKey, agentSocketPath });
+    const captureWithAgent = (agentSocketPath: string) =>
+      captureConnection({ host: plain.host, hostKey, agentSocketPath });
     expect(await captureWithAgent("/run/other")).toMatchObject({ agentSocketPath: "/run/other" });
     expect(await captureWithAgent("SSH_AUTH_SOCK")).not.toHaveProperty("agentSocketPath");
   });
@@ -105,9 +112,16 @@ describe("the script", () => {
   const renderFakeJava = (version: string) => `echo 'openjdk version "${version}" 2025-04-15' >&2`;
 
   /** The fake offers one package and, like a real package manager, consumes its standard input. */
-  function installFakePackageManager(name: string, offered: string, installs = 'ln -s new-java "$PATH/java"') {
+  function installFakePackageManager(
+    name: string,
+    offered: string,
+    installs = 'ln -s new-java "$PATH/java"',
+  ) {
     writeFakeProgram("new-java", renderFakeJava("11.0.27"));
-    writeFakeProgram("apt-cache", `[ "$2" = ${offered} ] && echo "  Candidate: 11.0.27" || echo "  Candidate: (none)"`);
+    writeFakeProgram(
+      "apt-cache",
+      `[ "$2" = ${offered} ] && echo "  Candidate: 11.0.27" || echo "  Candidate: (none)"`,
+    );
     writeFakeProgram(
       name,
       `while read -r _; do :; done
@@ -156,7 +170,10 @@ describe("the script", () => {
     ["no apt-get, dnf or yum", () => undefined],
     ["no OpenJDK 17, 11 or 8 in the sources of apt", () => installFakePackageManager("apt-get", "other")],
     ["no OpenJDK 17, 11 or 8 in the repositories of dnf", () => installFakePackageManager("dnf", "other")],
-    ["that apt-get cannot install", () => installFakePackageManager("apt-get", "openjdk-17-jre-headless", "exit 100")],
+    [
+      "that apt-get cannot install",
+      () => installFakePackageManager("apt-get", "openjdk-17-jre-headless", "exit 100"),
+    ],
     ["that yum cannot install", () => installFakePackageManager("yum", "java-17-openjdk-headless", "exit 1")],
   ])("fails if it finds %s", async (found, prepare) => {
     prepare();

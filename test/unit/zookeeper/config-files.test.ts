@@ -27,12 +27,11 @@ test.each([
 });
 
 test("only a server that looks up 0.0.0.0 as it starts waits less for DNS", () => {
-  const hasShortDnsTimeout = (change: Partial<EnsembleInput>) => renderFilesByName(change).get("java.env")?.includes("timeout:1");
-  expect([{ version: "3.8.4" }, { version: "3.8.4", metrics: false as const }, {}].map(hasShortDnsTimeout)).toEqual([
-    true,
-    false,
-    false,
-  ]);
+  const hasShortDnsTimeout = (change: Partial<EnsembleInput>) =>
+    renderFilesByName(change).get("java.env")?.includes("timeout:1");
+  expect(
+    [{ version: "3.8.4" }, { version: "3.8.4", metrics: false as const }, {}].map(hasShortDnsTimeout),
+  ).toEqual([true, false, false]);
 });
 
 /** Verifying a move needs lines that a server logs at INFO. */
@@ -40,8 +39,12 @@ test.each(["WARN", "ERROR"] as const)(
   "at level %s, a server still logs which tree it has loaded",
   (level) => {
     const quiet = { log4j: { level } };
-    expect(renderFilesByName(quiet).get("log4j.properties")).toMatch(/^log4j\.logger\.\S+\.ZKDatabase=INFO$/m);
-    expect(renderFilesByName({ ...quiet, version: "3.8.4" }).get("logback.xml")).toMatch(/ZKDatabase" level="INFO"/);
+    expect(renderFilesByName(quiet).get("log4j.properties")).toMatch(
+      /^log4j\.logger\.\S+\.ZKDatabase=INFO$/m,
+    );
+    expect(renderFilesByName({ ...quiet, version: "3.8.4" }).get("logback.xml")).toMatch(
+      /ZKDatabase" level="INFO"/,
+    );
   },
 );
 
@@ -54,7 +57,9 @@ test("3.8 and newer use logback", () => {
 
 test("each file has the expected path, mode and owner", () => {
   const conf = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/conf";
-  expect(renderConfigFiles(buildEnsembleArgs(), "zk-new2", 17).map(({ path, mode, owner }) => [path, mode, owner])).toEqual([
+  expect(
+    renderConfigFiles(buildEnsembleArgs(), "zk-new2", 17).map(({ path, mode, owner }) => [path, mode, owner]),
+  ).toEqual([
     [`${conf}/zoo.cfg`, "0644", "zookeeper:"],
     [`${conf}/java.env`, "0644", "zookeeper:"],
     [`${conf}/log4j.properties`, "0644", "zookeeper:"],
@@ -68,7 +73,9 @@ test("myid holds the server's given id, or else its position among the hosts", (
 });
 
 test("the user's zoo.cfg entries override the defaults", () => {
-  const text = renderFilesByName({ zooCfg: { maxClientCnxns: "60", "quorum.cnxTimeoutMs": "5000" } }).get("zoo.cfg")!;
+  const text = renderFilesByName({ zooCfg: { maxClientCnxns: "60", "quorum.cnxTimeoutMs": "5000" } }).get(
+    "zoo.cfg",
+  )!;
   expect(text.match(/^maxClientCnxns=.*$/gm)).toEqual(["maxClientCnxns=60"]);
   expect(text).toContain("quorum.cnxTimeoutMs=5000\n");
 });

@@ -42,7 +42,10 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(join(directories.dataDir, ".."), { recursive: true }));
 
-const names = () => [...readdirSync(directories.dataDir), ...readdirSync(join(directories.dataLogDir, "version-2"))];
+const names = () => [
+  ...readdirSync(directories.dataDir),
+  ...readdirSync(join(directories.dataLogDir, "version-2")),
+];
 
 test("renames a member's myid to a name that explains itself, and restores it unchanged", async () => {
   expect(await isDisabled(host, directories)).toBe(false);

@@ -61,7 +61,10 @@ export function buildServingFacts(
 }
 
 /** Builds the observed configuration of a server that runs with these zoo.cfg entries. */
-export function buildRunningConfig(entries: Readonly<Record<string, string>>, path?: string): ObservedServer["config"] {
+export function buildRunningConfig(
+  entries: Readonly<Record<string, string>>,
+  path?: string,
+): ObservedServer["config"] {
   const { dataDir = EXISTING_ENSEMBLE.dataDir, dataLogDir = dataDir } = entries;
   return knownFact({
     path,

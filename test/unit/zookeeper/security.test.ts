@@ -25,12 +25,9 @@ test("parses a keytab with a deleted entry, and rejects a truncated keytab and o
     Buffer.of(0, 0, 0, entry.length),
     entry,
   ]);
-  expect([keytab, keytab.subarray(0, 18), Buffer.from("text"), Buffer.of()].map(listKeytabPrincipals)).toEqual([
-    ["zk/h@R"],
-    undefined,
-    undefined,
-    undefined,
-  ]);
+  expect(
+    [keytab, keytab.subarray(0, 18), Buffer.from("text"), Buffer.of()].map(listKeytabPrincipals),
+  ).toEqual([["zk/h@R"], undefined, undefined, undefined]);
 });
 
 const BOTH = { securePort: 2281, plainPort: 2181 };

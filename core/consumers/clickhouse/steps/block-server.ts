@@ -5,9 +5,9 @@ import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { sideParam } from "../../../zookeeper/steps/definition/define-step";
 import { runServiceCommand } from "../../steps/service";
-import { toClickHouseServer } from "../asked-server";
+import { toClickHouseServer } from "../server";
 import { addBlock, isBlocked, removeBlock, type FirewallBlock } from "../block";
-import { observeEnsembleConnections } from "../../connected";
+import { observeEnsembleConnections } from "../../connections";
 import type { ReplicaServerFacts } from "../observe";
 import { query } from "../query";
 import { observeServerStopped } from "./stop-server";
@@ -42,11 +42,13 @@ export const blockServer = defineClickHouseStep({
     const { uid, side } = context.params;
     await addBlock(toBlock(context), uid, context.runtime.ensemble(side).addresses);
     // Any ZooKeeper request makes the blocked connection fail immediately. The query's result is irrelevant.
-    await query(toClickHouseServer(context), "SELECT count() FROM system.zookeeper WHERE path = '/'", 250).catch(
-      (error: unknown) => {
-        if (!(error instanceof MigrationError)) throw error;
-      },
-    );
+    await query(
+      toClickHouseServer(context),
+      "SELECT count() FROM system.zookeeper WHERE path = '/'",
+      250,
+    ).catch((error: unknown) => {
+      if (!(error instanceof MigrationError)) throw error;
+    });
     await waitFor(() => observeDisconnected(context), { timeoutMs: DISCONNECT_TIMEOUT_MS });
   },
   async undo(context) {
@@ -58,7 +60,11 @@ export const blockServer = defineClickHouseStep({
   canSkipUndo: async ({ step }, failure) => isRemovedHostError(failure, step.host),
 });
 
-async function observeDisconnected({ host, runtime, params: { side, uid } }: Context<Params>): Promise<Observation> {
+async function observeDisconnected({
+  host,
+  runtime,
+  params: { side, uid },
+}: Context<Params>): Promise<Observation> {
   const { isFrom, found } = await observeEnsembleConnections(
     host,
     { from: runtime.ensemble(side), to: { addresses: [] } },
@@ -67,6 +73,11 @@ async function observeDisconnected({ host, runtime, params: { side, uid } }: Con
   return { done: !isFrom, found: isFrom ? `still ${found}` : "blocked" };
 }
 
-function toBlock({ host, runtime: { migration }, consumer, params: { side } }: Context<Params>): FirewallBlock {
+function toBlock({
+  host,
+  runtime: { migration },
+  consumer,
+  params: { side },
+}: Context<Params>): FirewallBlock {
   return { host, migration, consumer: consumer.name, side };
 }

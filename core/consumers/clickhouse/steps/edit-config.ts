@@ -5,7 +5,7 @@ import type { ConfigFile } from "../../config-files";
 import type { HostContext } from "../../driver";
 import { defineEditStep } from "../../steps/config-file";
 import { clickhouseSchema, type ClickHouseArgs } from "../args";
-import { toClickHouseServer } from "../asked-server";
+import { toClickHouseServer } from "../server";
 import { checkEditable, nodesNotFoundProblem } from "../check-configuration";
 import { toConfigFile } from "../config-file";
 import { readConfiguration } from "../configuration";
@@ -46,7 +46,8 @@ export async function listConfigFiles(
   if (observed) return observed.configuration?.edited.map(toConfigFile) ?? [];
   const configured = { name, configuration: await readConfiguration(context) };
   const { edited } = configured.configuration;
-  const problems = edited.length === 0 ? [nodesNotFoundProblem(configured, "migration")] : checkEditable(configured);
+  const problems =
+    edited.length === 0 ? [nodesNotFoundProblem(configured, "migration")] : checkEditable(configured);
   if (problems.length > 0) throw new Refusal(problems);
   return edited.map(toConfigFile);
 }

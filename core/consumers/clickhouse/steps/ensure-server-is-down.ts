@@ -13,7 +13,7 @@ import {
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
 import { runServiceCommand } from "../../steps/service";
 import { isBlocked } from "../block";
-import { observeEnsembleConnections } from "../../connected";
+import { observeEnsembleConnections } from "../../connections";
 import type { ReplicaServerFacts } from "../observe";
 import { canReloadZooKeeper } from "../version";
 import { getReconnectStepId } from "./reconnect";

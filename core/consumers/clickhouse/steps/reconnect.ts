@@ -6,11 +6,11 @@ import { z } from "zod";
 import { Refusal, MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { observeToleratingErrors, waitFor } from "../../../engine/wait";
-import { toClickHouseServer } from "../asked-server";
+import { toClickHouseServer } from "../server";
 import { isBlocked, removeBlock, type FirewallBlock } from "../block";
 import { formatNodes, createNodeClassifier } from "../config-file";
-import { observeEnsembleConnections } from "../../connected";
-import { toElementPath, readLoadedConfig, readSessions, type LoadedConfig } from "../loaded";
+import { observeEnsembleConnections } from "../../connections";
+import { toElementPath, readLoadedConfig, readSessions, type LoadedConfig } from "../loaded-config";
 import type { ReplicaServerFacts } from "../observe";
 import { query, reloadConfig, type ClickHouseServer } from "../query";
 import { readVersion, canReloadZooKeeper } from "../version";
@@ -84,7 +84,10 @@ export const reconnect = defineClickHouseStep({
  */
 async function reloadUntilReconnected(context: Context): Promise<void> {
   const { done, found, failure } = await waitFor(
-    async () => ({ failure: await reloadConfig(toClickHouseServer(context)), ...(await observeReconnected(context)) }),
+    async () => ({
+      failure: await reloadConfig(toClickHouseServer(context)),
+      ...(await observeReconnected(context)),
+    }),
     { timeoutMs: RELOAD_TIMEOUT_MS, everyMs: 300 },
   );
   if (!done)
@@ -127,22 +130,29 @@ function observeReconnected(context: Context): Promise<Observation> {
       ensembles.flatMap(([, nodes]) => nodes),
     );
     // Check the configuration first, because querying the sessions would block on the abandoned ensemble.
-    const [stale, nodes = []] = ensembles.find(([, ensembleNodes]) => classifyNodes(ensembleNodes).isFrom) ?? [];
+    const [stale, nodes = []] =
+      ensembles.find(([, ensembleNodes]) => classifyNodes(ensembleNodes).isFrom) ?? [];
     if (stale !== undefined)
       return { done: false, found: `it has loaded ${formatNodes(nodes)} as ${toElementPath(stale)}` };
     const sessions = await readSessions(server);
-    if (!sessions) return observeEnsembleConnections(host, context).then(({ done, found }) => ({ done, found }));
-    const moved = ensembles.flatMap(([name, ensembleNodes]) => (classifyNodes(ensembleNodes).isTo ? [name] : []));
+    if (!sessions)
+      return observeEnsembleConnections(host, context).then(({ done, found }) => ({ done, found }));
+    const moved = ensembles.flatMap(([name, ensembleNodes]) =>
+      classifyNodes(ensembleNodes).isTo ? [name] : [],
+    );
     const classifySessionNodes = await createNodeClassifier(
       host,
       context,
       sessions.map(({ node }) => node),
     );
     const relevantSessions = sessions.filter(
-      ({ ensemble, node }) => moved.includes(ensemble) || Object.values(classifySessionNodes([node])).includes(true),
+      ({ ensemble, node }) =>
+        moved.includes(ensemble) || Object.values(classifySessionNodes([node])).includes(true),
     );
     return {
-      done: moved.length + relevantSessions.length > 0 && relevantSessions.every(({ node }) => classifySessionNodes([node]).isTo),
+      done:
+        moved.length + relevantSessions.length > 0 &&
+        relevantSessions.every(({ node }) => classifySessionNodes([node]).isTo),
       found: `connected to ${formatNodes(relevantSessions.map(({ node }) => node)) || "no server of the migration"}`,
     };
   });

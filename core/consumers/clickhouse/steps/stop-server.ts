@@ -6,7 +6,7 @@ import type { Observation } from "../../../engine/step";
 import { isListening } from "../../../host/sockets";
 import { defineStopStep } from "../../steps/service";
 import { clickhouseSchema } from "../args";
-import { getHttpPort } from "../asked-server";
+import { getHttpPort } from "../server";
 import type { Context } from "./define";
 
 export const { definition: stopServer, plan: stopServerStep } = defineStopStep("ck.stop", clickhouseSchema, {

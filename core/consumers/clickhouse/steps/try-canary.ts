@@ -3,9 +3,9 @@ import { z } from "zod";
 import { listHostNames } from "../../../arguments/hosts";
 import type { Step } from "../../../engine/step";
 import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
-import { toClickHouseServer } from "../asked-server";
+import { toClickHouseServer } from "../server";
 import { runClickHouseCanary } from "../canary";
-import { MAIN_ENSEMBLE } from "../loaded";
+import { MAIN_ENSEMBLE } from "../loaded-config";
 import type { ReplicaServerFacts } from "../observe";
 import { defineClickHouseStep, type Subject } from "./define";
 
@@ -39,7 +39,9 @@ export const tryCanary = defineClickHouseStep({
   observe: alwaysApply("the canary worked", "not tried yet"),
   async apply({ runtime, consumer, params: { ensemble } }) {
     const { database, cluster } = consumer.query;
-    const servers = listHostNames(consumer.hosts).map((name) => toClickHouseServer({ host: runtime.host(name), consumer }));
+    const servers = listHostNames(consumer.hosts).map((name) =>
+      toClickHouseServer({ host: runtime.host(name), consumer }),
+    );
     return runClickHouseCanary(servers, { database, cluster, ensemble, migration: runtime.migration });
   },
 });

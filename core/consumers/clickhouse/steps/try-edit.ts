@@ -36,7 +36,8 @@ export const tryEdit = defineClickHouseStep({
     const configuration = await readConfiguration(context);
     const { unread, edited } = configuration;
     if (unread) throw unread;
-    if (edited.length === 0) throw new Refusal([nodesNotFoundProblem({ name: host.name, configuration }, "migration")]);
+    if (edited.length === 0)
+      throw new Refusal([nodesNotFoundProblem({ name: host.name, configuration }, "migration")]);
     for (const { path } of edited) {
       const file = { host, migration: runtime.migration, path };
       await rewriteFile(file, await readEditedFile(file, "ClickHouse's configuration"));

@@ -6,7 +6,7 @@ import { z } from "zod";
 import { Refusal, getErrorText, type MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { isRollback } from "../../driver";
-import { toClickHouseServer } from "../asked-server";
+import { toClickHouseServer } from "../server";
 import type { ReplicaServerFacts } from "../observe";
 import { QueryFailed, reloadConfig } from "../query";
 import type { TrialTime } from "./try-edit";
@@ -34,7 +34,10 @@ export const tryReload = defineClickHouseStep({
     // On resume, the fence may already have stopped the server, so only an error returned by ClickHouse counts as a
     // failure.
     const failure = await attemptReload(context);
-    return { done: !(failure instanceof QueryFailed), found: failure ? getErrorText(failure) : "it has reloaded" };
+    return {
+      done: !(failure instanceof QueryFailed),
+      found: failure ? getErrorText(failure) : "it has reloaded",
+    };
   },
   async apply(context) {
     const failure = await attemptReload(context);

@@ -5,7 +5,7 @@
 import { z } from "zod";
 import type { Observation, Step } from "../../../engine/step";
 import { observeToleratingErrors, waitFor } from "../../../engine/wait";
-import { toClickHouseServer } from "../asked-server";
+import { toClickHouseServer } from "../server";
 import { readReplicas, findReplicaProblems } from "../health";
 import type { ReplicaServerFacts } from "../observe";
 import { defineClickHouseStep, type Subject } from "./define";
@@ -44,7 +44,9 @@ function observeHealth(
   const ignoresInactive = isRollback(context);
   return observeToleratingErrors(async () => {
     const replicas = await readReplicas(toClickHouseServer(context), context.params.staying);
-    const own = replicas.map((replica) => (ignoresInactive && replica.active > 0 ? { ...replica, total: replica.active } : replica));
+    const own = replicas.map((replica) =>
+      ignoresInactive && replica.active > 0 ? { ...replica, total: replica.active } : replica,
+    );
     const problems = findReplicaProblems(own).map(({ found }) => found);
     return { done: problems.length === 0, found: problems.join("; ") || "every replicated table works" };
   });

@@ -19,7 +19,9 @@ export function buildAppEnvsQuery(tables: readonly string[]) {
       // `use` prints OK on standard error, so the body has that line only if the user's command merges the streams. Each
       // answer starts with a brace in the first column: nested objects are indented, and line breaks in values escaped.
       const answers = body.replace(/^OK$/gm, "").split(/^(?=\{)/m);
-      const envs = answers.flatMap((text) => parseJson(answerSchema, text) ?? []).map((answer) => answer.app_envs);
+      const envs = answers
+        .flatMap((text) => parseJson(answerSchema, text) ?? [])
+        .map((answer) => answer.app_envs);
       if (envs.length === tables.length) return envs;
       throw new UnreadableAnswer(`the envs of ${tables.length} tables as JSON`, `those of ${envs.length}`);
     },

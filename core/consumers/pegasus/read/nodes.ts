@@ -25,7 +25,10 @@ export function readNodes(body: string): readonly ReplicaServer[] {
   const servers = getSectionRows(sections, "details").map(toReplicaServer);
   const summary = getSectionPairs(sections, "summary");
   const alive = servers.filter((server) => server.alive).length;
-  if (readCount(summary, "total_node_count") !== servers.length || readCount(summary, "alive_node_count") !== alive) {
+  if (
+    readCount(summary, "total_node_count") !== servers.length ||
+    readCount(summary, "alive_node_count") !== alive
+  ) {
     throw new UnreadableAnswer(
       `${readText(summary, "total_node_count")} nodes, ${readText(summary, "alive_node_count")} alive, as its summary says`,
       `${servers.length} nodes, ${alive} alive`,

@@ -31,12 +31,17 @@ export function readShell<T>(run: ShellRun, read: Reader<T>): ShellAnswer<T> {
 
   const unknown = outputLines.find((line) => line.startsWith("ERROR: invalid subcommand"));
   if (unknown !== undefined) return toFailedAnswer({ kind: "unknown-command", text: unknown });
-  if (opened === undefined) return toFailedAnswer({ kind: "not-a-shell", exitCode: run.code, text: formatLastLines(outputLines) });
+  if (opened === undefined)
+    return toFailedAnswer({ kind: "not-a-shell", exitCode: run.code, text: formatLastLines(outputLines) });
 
   const fatal = [...err.fatal, ...out.fatal][0];
   const closing = bodyLines.findIndex((line) => CLOSING.test(line));
   if (run.code !== 0 || fatal !== undefined || bodyLines[closing] !== "dsn exit with code 0") {
-    return toFailedAnswer({ kind: "aborted", exitCode: run.code, text: shortenToLine(fatal ?? formatLastLines(outputLines)) });
+    return toFailedAnswer({
+      kind: "aborted",
+      exitCode: run.code,
+      text: shortenToLine(fatal ?? formatLastLines(outputLines)),
+    });
   }
   const answered = bodyLines.slice(0, closing);
   const failure = findFailure([...err.lines, ...answered]);
@@ -85,7 +90,9 @@ const PREAMBLE = [
 ];
 
 /** Separates the shell's preamble from the answer, and discards anything that `run.sh` printed before the preamble. */
-function splitPreamble(lines: readonly string[]): { preamble: Preamble; body: readonly string[] } | undefined {
+function splitPreamble(
+  lines: readonly string[],
+): { preamble: Preamble; body: readonly string[] } | undefined {
   const banner = lines.findIndex((line) => /^Pegasus Shell \S+$/.test(line));
   if (banner < 0) return undefined;
   let end = banner + 1;
@@ -100,7 +107,9 @@ function splitPreamble(lines: readonly string[]): { preamble: Preamble; body: re
     preamble: {
       version: readValueAfter("Pegasus Shell ") ?? "",
       clusterName: readValueAfter("The cluster name is: "),
-      metaServers: (readValueAfter("The cluster meta list is: ") ?? "").split(",").filter((meta) => meta !== ""),
+      metaServers: (readValueAfter("The cluster meta list is: ") ?? "")
+        .split(",")
+        .filter((meta) => meta !== ""),
     },
     body: lines.slice(end),
   };

@@ -13,7 +13,7 @@ import { RECOVERY_MARKER, withEnsemble } from "../metadata";
 import type { PegasusMove } from "../observe";
 import { definePegasusStep, toRecordedParams, recordedParams, getMetadataRoot, type Context } from "./define";
 import { createDigestReader } from "../../../zookeeper/steps/tree/tree-args";
-import { saveDump } from "../../../zookeeper/steps/tree/keep-dump";
+import { saveDump } from "../../../zookeeper/steps/tree/save-dump";
 
 /** The lock node of a killed meta lives as long as its session. */
 const SESSION_EXPIRY_TIMEOUT_MS = 120_000;

@@ -9,7 +9,7 @@ import type { Step } from "../../../engine/step";
 import { settleUnexpectedStarts } from "../../../journal/unexpected-starts";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
 import type { PegasusMove } from "../observe";
-import { hasSameServers } from "../read/judge";
+import { hasSameServers } from "../read/findings";
 import { getDownStepId, ensureMetaIsDown } from "./ensure-meta-is-down";
 import { definePegasusStep, type Context } from "./define";
 import { copyAndVerify } from "../../../zookeeper/steps/tree/verify-copy";
@@ -109,7 +109,12 @@ function findRestartedMetas({ consumer, to, result }: Context<typeof params>): {
  * Marks the unexpected starts as resolved. A start on the destination stays recorded until the meta is repointed,
  * because a rollback needs it.
  */
-async function settleRestarts({ consumer, to, runtime, params: { since } }: Context<typeof params>): Promise<void> {
+async function settleRestarts({
+  consumer,
+  to,
+  runtime,
+  params: { since },
+}: Context<typeof params>): Promise<void> {
   const isSettled = (on: string) => !hasSameServers(on, to.connectString);
   await Promise.all(
     listHostNames(consumer.metas).map((host) =>

@@ -16,9 +16,9 @@ import { isRollback, type HostContext } from "../../driver";
 import { defineTrialWriteStep } from "../../steps/config-file";
 import { pegasusSchema, type PegasusArgs } from "../args";
 import { replaceHostsListServers, readSettings, writeSettings } from "../config";
-import { parseHostsList } from "../users-config";
+import { parseHostsList } from "../user-config";
 import { computeEditedConfig, isOriginal, type ConfigEdit } from "../edited-config";
-import { toDestinationEnsemble } from "../joined-ensemble";
+import { toDestinationEnsemble } from "../destination-ensemble";
 import type { PegasusMove, PegasusFacts } from "../observe";
 import { definePegasusStep, type Context } from "./define";
 
@@ -118,7 +118,11 @@ export const editConfig = definePegasusStep({
     if (await isOriginal(edit, current)) await saveOriginal(edit);
     await replaceContent(edit, edited);
     const change = { before: current.toString("utf8"), after: edited.toString("utf8") };
-    return { diffs: [{ where: formatLocation(context), diff: formatUnifiedDiff(edit.path, change, findLineSecrets) }] };
+    return {
+      diffs: [
+        { where: formatLocation(context), diff: formatUnifiedDiff(edit.path, change, findLineSecrets) },
+      ],
+    };
   },
   async undo(context) {
     const edit = toConfigEdit(context);

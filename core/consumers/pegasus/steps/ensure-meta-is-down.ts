@@ -11,8 +11,8 @@ import {
 } from "../../../journal/unexpected-starts";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
 import { readSettings } from "../config";
-import { toDestinationEnsemble, isHostsListOfEnsemble } from "../joined-ensemble";
-import { observeLoadedConfig } from "../loaded";
+import { toDestinationEnsemble, isHostsListOfEnsemble } from "../destination-ensemble";
+import { observeLoadedConfig } from "../loaded-config";
 import { AUTO_RESTART_NOTE, keepStopped, readAutoRestartHostsList, stopService } from "../meta-service";
 import type { MetaFacts, PegasusMove } from "../observe";
 import { definePegasusStep, toClusterParams, getStepMeta, metaParams, type Context } from "./define";
@@ -104,6 +104,10 @@ async function readResult(context: Context<typeof params>): Promise<z.output<typ
   return starts ? { ranOn: starts.on, settled: starts.settled } : {};
 }
 
-function toStoppedServer({ host, consumer, params: { since } }: Context<typeof params>): StoppedConsumerServer {
+function toStoppedServer({
+  host,
+  consumer,
+  params: { since },
+}: Context<typeof params>): StoppedConsumerServer {
   return { host: host.name, consumer: consumer.name, since };
 }

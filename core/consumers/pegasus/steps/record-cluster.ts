@@ -6,7 +6,7 @@ import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { getMigrationDirectory, createMigrationDirectory } from "../../../journal/folder";
+import { getMigrationDirectory, createMigrationDirectory } from "../../../journal/state-directory";
 import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
 import type { Host } from "../../../host/contract";
 import type { RuntimeContext } from "../../../zookeeper/steps/definition/runtime";
@@ -15,11 +15,11 @@ import { readLease, leaseSchema, observeLeases, computeLeaseWindow } from "../le
 import { observeCluster, type ClusterState, type PegasusMove } from "../observe";
 import { toOverwritingParams, overwritingParams, refuseOverwriting } from "../overwriting";
 import { formatShellFailure } from "../read/answer";
-import { findMissingNodes, isSameHostsList } from "../read/judge";
+import { findMissingNodes, isSameHostsList } from "../read/findings";
 import { GET_META_LEVEL, type MetaLevel } from "../read/meta-level";
 import { listAliveAddresses } from "../read/nodes";
 import { recordSchema, type ClusterRecord } from "../record";
-import { areAllMetasDown } from "../running";
+import { areAllMetasDown } from "../running-metas";
 import { queryShell, type ShellLocation } from "../shell";
 import { loadSettings, observeSettings, saveSettings } from "../table-settings";
 import {
@@ -225,7 +225,11 @@ async function makeRecord(context: Recording, cluster: ClusterState): Promise<Cl
  * only `get_meta_level` reveals the configured level. Source: Pegasus `meta_service::get_function_level` and
  * `on_control_meta_level`.
  */
-async function readConfiguredLevel(runtime: RuntimeContext, shell: ShellLocation, inForce: MetaLevel): Promise<MetaLevel> {
+async function readConfiguredLevel(
+  runtime: RuntimeContext,
+  shell: ShellLocation,
+  inForce: MetaLevel,
+): Promise<MetaLevel> {
   if (inForce !== "freezed") return inForce;
   const answer = await queryShell(runtime, shell, GET_META_LEVEL);
   if (!answer.ok)

@@ -12,7 +12,14 @@ import { readTables, toTableSettings, withEnsemble, type TableZnode } from "../m
 import type { PegasusMove } from "../observe";
 import { tableLayoutSchema, type TableLayout } from "../read/apps";
 import { saveSettings } from "../table-settings";
-import { toClusterParams, clusterParams, definePegasusStep, listDeclaredMetas, getSettingsLocation, type Context } from "./define";
+import {
+  toClusterParams,
+  clusterParams,
+  definePegasusStep,
+  listDeclaredMetas,
+  getSettingsLocation,
+  type Context,
+} from "./define";
 import { getDownStepId, ensureMetaIsDown } from "./ensure-meta-is-down";
 
 export function recordTablesAgainStep(pegasus: PegasusMove): Step {

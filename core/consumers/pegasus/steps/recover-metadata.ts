@@ -11,12 +11,19 @@ import type { PegasusArgs } from "../args";
 import type { MetaFacts, PegasusMove } from "../observe";
 import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
-import { CANARY_PREFIX, isCanary, classifyRecovery, type RecoveryVerdict } from "../read/judge";
+import { CANARY_PREFIX, isCanary, classifyRecovery, type RecoveryVerdict } from "../read/findings";
 import { formatRecoverNodeList } from "../read/nodes";
 import { readRecover, type RecoveryHint } from "../read/recover";
 import { requireRecord, type ClusterRecord } from "../record";
 import { queryShell, queryShellOnce } from "../shell";
-import { definePegasusStep, getStepMeta, toRecordedParams, recordedParams, getShellLocation, type Context } from "./define";
+import {
+  definePegasusStep,
+  getStepMeta,
+  toRecordedParams,
+  recordedParams,
+  getShellLocation,
+  type Context,
+} from "./define";
 
 /** The shell's default for `recover -w`. The shell gets another 30 s to start and exit. */
 const RECOVER_WAIT_SECONDS = 100;
@@ -43,7 +50,9 @@ export const recoverMetadata = definePegasusStep({
   kind: "pg.recover",
   role: "copy",
   params: recordedParams,
-  describe: ({ consumer }) => ({ action: `recover -f <the nodes that were ALIVE>${formatRecoverFlags(consumer)}` }),
+  describe: ({ consumer }) => ({
+    action: `recover -f <the nodes that were ALIVE>${formatRecoverFlags(consumer)}`,
+  }),
   observe: alwaysApply("recovered", "not asked by this process"),
   async apply(context) {
     const { consumer, params, log: say } = context;

@@ -26,5 +26,6 @@ export const restoreLevel = definePegasusStep({
       ? { done: true, found: `level ${level}` }
       : observeMetaLevel(context.runtime, getShellLocation(context), level);
   },
-  apply: (context) => restoreMetaLevel(context.runtime, getShellLocation(context), requireRecord(context.params).level),
+  apply: (context) =>
+    restoreMetaLevel(context.runtime, getShellLocation(context), requireRecord(context.params).level),
 });

@@ -9,10 +9,17 @@ import type { Step } from "../../../engine/step";
 import { isDropped, readTables, RECOVERY_MARKER, withEnsemble, type TableZnode } from "../metadata";
 import type { PegasusMove } from "../observe";
 import { CLUSTER_INFO } from "../read/cluster-info";
-import { isCanary } from "../read/judge";
+import { isCanary } from "../read/findings";
 import { queryShell } from "../shell";
 import { loadSettings, getSettingsPath, type TableSettings } from "../table-settings";
-import { definePegasusStep, toRecordedParams, recordedParams, getMetadataRoot, getSettingsLocation, getShellLocation } from "./define";
+import {
+  definePegasusStep,
+  toRecordedParams,
+  recordedParams,
+  getMetadataRoot,
+  getSettingsLocation,
+  getShellLocation,
+} from "./define";
 
 export function restoreTableSettingsStep(pegasus: PegasusMove): Step {
   const id = `restore settings of ${pegasus.consumer.name}`;
@@ -56,7 +63,10 @@ export const restoreTableSettings = definePegasusStep({
       if (unknown.length > 0) {
         const found = `no saved envs of ${unknown.join(", ")}`;
         if (!consumer.acceptLost)
-          throw new DecisionRequiredError("pegasus-envs-not-restorable", `found ${found}; ${MISSING_ENVS_ADVICE}`);
+          throw new DecisionRequiredError(
+            "pegasus-envs-not-restorable",
+            `found ${found}; ${MISSING_ENVS_ADVICE}`,
+          );
         say(`${found}: they keep those with which their replicas were created`);
       }
       await Promise.all(
@@ -64,7 +74,8 @@ export const restoreTableSettings = definePegasusStep({
           client.setData(path, Buffer.from(JSON.stringify(app)), version),
         ),
       );
-      if (await client.exists(`${root}/${RECOVERY_MARKER}`)) await client.delete(`${root}/${RECOVERY_MARKER}`);
+      if (await client.exists(`${root}/${RECOVERY_MARKER}`))
+        await client.delete(`${root}/${RECOVERY_MARKER}`);
       return { restored: changed.length, unknown };
     });
   },

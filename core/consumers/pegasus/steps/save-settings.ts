@@ -12,7 +12,13 @@ import { readLockPath } from "../config";
 import { findResurrectedTables, observeMetadata } from "../metadata";
 import type { PegasusMove } from "../observe";
 import { loadSettings, saveSettings, type SavedSettings, type TableSettings } from "../table-settings";
-import { definePegasusStep, toRecordedParams, recordedParams, getMetadataRoot, getSettingsLocation } from "./define";
+import {
+  definePegasusStep,
+  toRecordedParams,
+  recordedParams,
+  getMetadataRoot,
+  getSettingsLocation,
+} from "./define";
 
 export function saveTableSettingsStep(pegasus: PegasusMove): Step {
   const id = `save settings of ${pegasus.consumer.name}`;
@@ -53,7 +59,10 @@ export const saveTableSettings = definePegasusStep({
     }
     if (read.length === 0) say(formatFallback(saved));
     const tables = new Map([...selectUsableSettings(saved), ...read].map((table) => [table.id, table]));
-    await saveSettings(runtime, getSettingsLocation(context), { isCurrent: true, tables: [...tables.values()] });
+    await saveSettings(runtime, getSettingsLocation(context), {
+      isCurrent: true,
+      tables: [...tables.values()],
+    });
     return { tables: tables.size, fromEnsemble: read.length, lost };
   },
 });

@@ -7,9 +7,15 @@ import type { Step } from "../../../engine/step";
 import { observeMetaLevel, restoreMetaLevel, setMetaLevel } from "../level";
 import type { PegasusMove } from "../observe";
 import { toOverwritingParams, overwritingParams, refuseOverwriting } from "../overwriting";
-import { areAllMetasDown } from "../running";
+import { areAllMetasDown } from "../running-metas";
 import { recordCluster, getRecordStepId } from "./record-cluster";
-import { definePegasusStep, toClusterParams, clusterParams, listDeclaredMetas, getShellLocation } from "./define";
+import {
+  definePegasusStep,
+  toClusterParams,
+  clusterParams,
+  listDeclaredMetas,
+  getShellLocation,
+} from "./define";
 
 export function setBlindStep(pegasus: PegasusMove): Step {
   const params = { ...toClusterParams(pegasus), ...toOverwritingParams(pegasus) };
@@ -30,7 +36,8 @@ export const setBlind = definePegasusStep({
     // The leading meta has confirmed the level. Skip a second query, because no table can be created until the metas
     // are back.
     if (applied) return { done: true, found: "level blind" };
-    if (await areAllMetasDown(runtime, listDeclaredMetas(context))) return { done: true, found: "no meta runs" };
+    if (await areAllMetasDown(runtime, listDeclaredMetas(context)))
+      return { done: true, found: "no meta runs" };
     return observeMetaLevel(runtime, getShellLocation(context), "blind");
   },
   async apply(context) {

@@ -17,14 +17,21 @@ import { isAcceptingConnections } from "../../../host/sockets";
 import { formatAnswer } from "../../../zookeeper/protocol/srvr";
 import type { Ensemble } from "../../../zookeeper/server/ensemble";
 import { observePortFree } from "../../../zookeeper/server/stop-server";
-import { toDestinationEnsemble, isHostsListOfEnsemble } from "../joined-ensemble";
-import { observeLoadedConfig, type LoadedMetaConfig } from "../loaded";
+import { toDestinationEnsemble, isHostsListOfEnsemble } from "../destination-ensemble";
+import { observeLoadedConfig, type LoadedMetaConfig } from "../loaded-config";
 import { LEAD_TIMEOUT_MS, restartService, startService, stopService } from "../meta-service";
 import type { MetaFacts, PegasusMove } from "../observe";
 import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
 import { queryShell } from "../shell";
-import { definePegasusStep, toClusterParams, clusterParams, getStepMeta, getShellLocation, type Context } from "./define";
+import {
+  definePegasusStep,
+  toClusterParams,
+  clusterParams,
+  getStepMeta,
+  getShellLocation,
+  type Context,
+} from "./define";
 
 const params = clusterParams.extend({
   /** The state to wait for: the meta knows the leader (`leads`), or is waiting for `recover` (`waits`). */
@@ -125,14 +132,20 @@ export const startMeta = definePegasusStep({
 });
 
 function observeMetaConfig(context: Starting): Promise<LoadedMetaConfig | undefined> {
-  return observeLoadedConfig(context.host, { ...getStepMeta(context).args, ...toDestinationEnsemble(context) });
+  return observeLoadedConfig(context.host, {
+    ...getStepMeta(context).args,
+    ...toDestinationEnsemble(context),
+  });
 }
 
 async function waitForPrimaryToListen({ params: { metas, behind }, host, runtime }: Starting): Promise<void> {
   const first = metas.find(({ name }) => name === behind);
   if (!first) return;
   const primary = { host, port: first.port, address: runtime.host(first.name).address };
-  const observeListening = async () => ({ done: await isAcceptingConnections(primary, HEAD_START_MS), found: "" });
+  const observeListening = async () => ({
+    done: await isAcceptingConnections(primary, HEAD_START_MS),
+    found: "",
+  });
   await waitFor(observeListening, { timeoutMs: HEAD_START_MS });
 }
 
@@ -154,7 +167,10 @@ async function observeReady(context: Starting, origin: ProcessOrigin): Promise<O
   if (!loaded) return { done: false, found: `nothing listens on ${getStepMeta(context).args.port}` };
   const difference = await findConfigMismatch(loaded, context, origin);
   if (difference !== undefined) return { done: false, found: difference };
-  const answer = await queryShell(runtime, getShellLocation(context), { ...CLUSTER_INFO, through: host.name });
+  const answer = await queryShell(runtime, getShellLocation(context), {
+    ...CLUSTER_INFO,
+    through: host.name,
+  });
   if (answer.ok) {
     const primary = answer.value.primaryMetaServer;
     // A backup may lead instead if its host boots meanwhile.

@@ -34,7 +34,10 @@ export const stayedDown = definePegasusStep({
   }),
   observe: alwaysApply("still stopped", "not checked yet"),
   async apply(context) {
-    if ((await keepStopped(getStepMeta(context))).done && (await readAutoRestartHostsList(getStepMeta(context))) === undefined)
+    if (
+      (await keepStopped(getStepMeta(context))).done &&
+      (await readAutoRestartHostsList(getStepMeta(context))) === undefined
+    )
       return;
     throw new MigrationError(
       "pegasus-meta-started-after-copy",

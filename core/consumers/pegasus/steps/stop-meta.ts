@@ -8,8 +8,8 @@ import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import type { Host } from "../../../host/contract";
 import type { RuntimeContext } from "../../../zookeeper/steps/definition/runtime";
-import { toDestinationEnsemble } from "../joined-ensemble";
-import { observeLoadedConfig } from "../loaded";
+import { toDestinationEnsemble } from "../destination-ensemble";
+import { observeLoadedConfig } from "../loaded-config";
 import {
   AUTO_RESTART_NOTE,
   keepStopped,
@@ -22,7 +22,7 @@ import type { MetaFacts, PegasusMove } from "../observe";
 import { toOverwritingParams, overwritingParams, refuseOverwriting } from "../overwriting";
 import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
-import { hasSameServers } from "../read/judge";
+import { hasSameServers } from "../read/findings";
 import { queryShell, type ShellLocation } from "../shell";
 import { definePegasusStep, toClusterParams, getStepMeta, metaParams, getShellLocation } from "./define";
 

@@ -76,7 +76,8 @@ async function removeLocks(context: Context<typeof params>, queue: string, via: 
       const owner = String((await client.getData(`${queue}/${child}`)).data);
       const meta = metas.find(({ names }) => names.includes(owner));
       // Check the meta after listing its node, so that the node cannot belong to a meta that has started since.
-      if (!meta || !(await observePortFree({ host: runtime.host(meta.name), port: meta.port })).done) continue;
+      if (!meta || !(await observePortFree({ host: runtime.host(meta.name), port: meta.port })).done)
+        continue;
       await client.delete(`${queue}/${child}`);
       removed++;
     }

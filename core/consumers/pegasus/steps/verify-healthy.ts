@@ -5,12 +5,19 @@
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { toDestinationEnsemble } from "../joined-ensemble";
+import { toDestinationEnsemble } from "../destination-ensemble";
 import type { PegasusMove } from "../observe";
 import { verifyCluster, type ExpectedClusterState, type ClusterObservation } from "../verify";
 import { hasMetaRunSinceFence, recordTablesAgain, getRecordTablesAgainStepId } from "./record-tables-again";
 import { getLeasesStepId, waitForLeases } from "./wait-for-leases";
-import { definePegasusStep, listDeclaredMetas, toRecordedParams, recordedParams, getShellLocation, type Context } from "./define";
+import {
+  definePegasusStep,
+  listDeclaredMetas,
+  toRecordedParams,
+  recordedParams,
+  getShellLocation,
+  type Context,
+} from "./define";
 
 const VERIFIED =
   "every meta with the new hosts_list, one leads, level, nodes, tables and envs as before, every partition fully healthy";
@@ -85,7 +92,8 @@ export const verifyHealthy = definePegasusStep({
 function observeVerification(context: Context<typeof recordedParams>): Promise<ClusterObservation> {
   return verifyCluster(context.runtime, toExpectedState(context), {
     workedSince: hasMetaRunSinceFence(context),
-    recordedAgain: context.resultIfAny(recordTablesAgain, getRecordTablesAgainStepId(context.consumer.name))?.tables,
+    recordedAgain: context.resultIfAny(recordTablesAgain, getRecordTablesAgainStepId(context.consumer.name))
+      ?.tables,
   });
 }
 

@@ -10,14 +10,18 @@ import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
 import type { RuntimeContext } from "../../../zookeeper/steps/definition/runtime";
 import { observePortFree } from "../../../zookeeper/server/stop-server";
 import type { PegasusMove } from "../observe";
-import type { MetaPort } from "../running";
+import type { MetaPort } from "../running-metas";
 import { definePegasusStep, toClusterParams, clusterParams, listDeclaredMetas } from "./define";
 
 export function waitForLeasesStep(pegasus: PegasusMove): Step {
   const { consumer, facts } = pegasus;
   const seconds = facts.record?.leaseSeconds ?? facts.leaseWindow.stoppedAfter;
   const params = { ...toClusterParams(pegasus), seconds };
-  return waitForLeases.step(pegasus, { id: getLeasesStepId(consumer.name), host: facts.metas[0]?.name, params });
+  return waitForLeases.step(pegasus, {
+    id: getLeasesStepId(consumer.name),
+    host: facts.metas[0]?.name,
+    params,
+  });
 }
 
 export function getLeasesStepId(consumer: string): string {

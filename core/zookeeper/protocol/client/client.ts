@@ -170,7 +170,9 @@ export class ZooKeeperClient {
     if (body.atEnd) this.check(code, description, "");
     const results = readMultiResults(body, operations);
     if (isErrorCodes(results)) throw this.toMultiError(operations, results);
-    return results.map((item) => (item.kind === "create" ? { ...item, path: this.stripChroot(item.path) } : item));
+    return results.map((item) =>
+      item.kind === "create" ? { ...item, path: this.stripChroot(item.path) } : item,
+    );
   }
 
   /**

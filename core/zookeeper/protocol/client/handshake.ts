@@ -84,7 +84,11 @@ export async function performHandshake(
   }
 }
 
-function encodeConnectRequest({ sessionTimeoutMs = 30_000, resume, lastZxidSeen = 0n }: HandshakeOptions): Buffer {
+function encodeConnectRequest({
+  sessionTimeoutMs = 30_000,
+  resume,
+  lastZxidSeen = 0n,
+}: HandshakeOptions): Buffer {
   return new JuteWriter()
     .int(0)
     .long(lastZxidSeen)

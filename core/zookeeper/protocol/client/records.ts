@@ -196,7 +196,10 @@ export function endOperations(to: JuteWriter): void {
 }
 
 /** Reads the reply to a multi: its results or, if an operation failed, the error codes of all operations. */
-export function readMultiResults(from: JuteReader, operations: readonly MultiOp[]): OperationResult[] | number[] {
+export function readMultiResults(
+  from: JuteReader,
+  operations: readonly MultiOp[],
+): OperationResult[] | number[] {
   const results: OperationResult[] = [];
   const codes: number[] = [];
   for (;;) {

@@ -12,7 +12,13 @@ import type { Duplex } from "node:stream";
 import { formatMs } from "../../../host/deadline";
 import { ConnectionLost, RequestTimedOut, RequestTooLarge } from "./errors";
 import { Framer } from "./framer";
-import { MAX_REPLY_BYTES, SLOW_SERVER_FIX, performHandshake, type GrantedSession, type HandshakeOptions } from "./handshake";
+import {
+  MAX_REPLY_BYTES,
+  SLOW_SERVER_FIX,
+  performHandshake,
+  type GrantedSession,
+  type HandshakeOptions,
+} from "./handshake";
 import { JuteReader, JuteWriter } from "./jute";
 import { OpCode } from "./records";
 
@@ -288,13 +294,19 @@ export class ZooKeeperSession {
       if (waiting.settled) continue;
       waiting.settled = true;
       const reason = `no answer to ${waiting.description} within ${formatMs(this.terms.requestTimeoutMs)}`;
-      waiting.reject(new RequestTimedOut(this.host, { code: "request-timeout", reason, fix: SLOW_SERVER_FIX }));
+      waiting.reject(
+        new RequestTimedOut(this.host, { code: "request-timeout", reason, fix: SLOW_SERVER_FIX }),
+      );
     }
   }
 
   private failConnection(reason: string): void {
     if (this.lost) return;
-    this.lost = new ConnectionLost(this.host, { code: "session-connection-lost", reason, fix: CONNECTION_LOST_FIX });
+    this.lost = new ConnectionLost(this.host, {
+      code: "session-connection-lost",
+      reason,
+      fix: CONNECTION_LOST_FIX,
+    });
     clearInterval(this.clock);
     this.socket.destroy();
     for (const waiting of [...this.inFlight.splice(0), ...this.authentications.splice(0)]) {

@@ -7,7 +7,7 @@
  * log is accepted only if the next log continues with exactly the next zxid, because then nothing can be missing.
  */
 import type { Problem } from "../../../engine/errors";
-import { findSequenceBreaks } from "./breaks";
+import { findSequenceBreaks } from "./sequence-breaks";
 import { formatZxid, parseFileZxid } from "./file-name";
 import type { LogVerdict } from "./log";
 import { getZxidCounter, classifyZxidOrder } from "./zxid-order";

@@ -45,6 +45,7 @@ export function computeContentCrc(path: Buffer, data: Buffer | null): number {
 /** Whether the path is below /zookeeper/. Each ensemble writes these znodes itself, so digests exclude them. */
 export function isInternalZnode(path: Buffer): boolean {
   return (
-    path.length > INTERNAL_PREFIX.length && path.compare(INTERNAL_PREFIX, 0, INTERNAL_PREFIX.length, 0, INTERNAL_PREFIX.length) === 0
+    path.length > INTERNAL_PREFIX.length &&
+    path.compare(INTERNAL_PREFIX, 0, INTERNAL_PREFIX.length, 0, INTERNAL_PREFIX.length) === 0
   );
 }

@@ -21,7 +21,7 @@ export interface ReadableFile {
 
 /**
  * @param before the snapshot's sums
- * @throws BrokenFile if one of the files is damaged, or the log does not continue from the snapshot
+ * @throws BrokenFileError if one of the files is damaged, or the log does not continue from the snapshot
  */
 export async function computeExpectedTree(
   snapshot: ReadableFile,

@@ -74,7 +74,7 @@ export class JuteStream {
     return size >= bytes;
   }
 
-  /** As {@link fill}, but an early end is an error. @throws BrokenFile `truncated` */
+  /** As {@link fill}, but an early end is an error. @throws BrokenFileError `truncated` */
   async requireBytes(bytes: number, description: string): Promise<void> {
     if (await this.fill(bytes)) return;
     const left = this.buffer.length - this.at;
@@ -97,7 +97,7 @@ export class JuteStream {
 
   /**
    * The length of a buffer or string, checked: −1 (null) to {@link MAX_FIELD_BYTES}.
-   * @throws BrokenFile `bad-structure`
+   * @throws BrokenFileError `bad-structure`
    */
   length(offset: number, description: string): number {
     const length = this.int(offset);

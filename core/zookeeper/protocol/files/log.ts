@@ -15,7 +15,14 @@
 import { ADLER32_START, adler32 } from "./adler32";
 import { drain } from "./drain";
 import { JuteStream, MAX_FIELD_BYTES, type Bytes } from "./jute-stream";
-import { toCorruptEnd, END_OF_RECORD, classifyLogEnd, FRAME_BYTES, TXN_HEADER_BYTES, type LogEnd } from "./log-end";
+import {
+  toCorruptEnd,
+  END_OF_RECORD,
+  classifyLogEnd,
+  FRAME_BYTES,
+  TXN_HEADER_BYTES,
+  type LogEnd,
+} from "./log-end";
 import { readTxnZxid } from "./txn";
 import { collectTypes } from "./txn-types";
 import { classifyZxidOrder, type ZxidOrder } from "./zxid-order";
@@ -96,7 +103,11 @@ async function readHeader(reader: JuteStream, log: LogState): Promise<LogEnd | u
   if (reader.int(4) !== 2) {
     return {
       kind: "corrupt",
-      broken: reader.createError("bad-structure", { found: `version ${reader.int(4)}`, expected: "2", offset: 4 }),
+      broken: reader.createError("bad-structure", {
+        found: `version ${reader.int(4)}`,
+        expected: "2",
+        offset: 4,
+      }),
     };
   }
   reader.skip(LOG_HEADER_BYTES);
@@ -144,7 +155,9 @@ async function* readRecords(
     }
     if (length < TXN_HEADER_BYTES) {
       const found = `a transaction of ${length} bytes`;
-      return toCorruptEnd(reader.createError("bad-structure", { found, expected: `${TXN_HEADER_BYTES} or more` }));
+      return toCorruptEnd(
+        reader.createError("bad-structure", { found, expected: `${TXN_HEADER_BYTES} or more` }),
+      );
     }
     log.add(reader.position, payload);
     visit(payload, reader.position);

@@ -91,7 +91,7 @@ export class ReplayedTree implements SnapshotVisitor {
     }
   }
 
-  /** @throws BrokenFile if the transaction does not fit the tree */
+  /** @throws BrokenFileError if the transaction does not fit the tree */
   apply(txn: Txn): void {
     this.lastZxid = txn.zxid;
     if (txn.type === OpCode.closeSession) {
@@ -139,11 +139,17 @@ export class ReplayedTree implements SnapshotVisitor {
       stat.writeBigInt64BE(zxid, DIGEST_STAT_OFFSETS.pzxid);
     });
     const stat = Buffer.alloc(DIGEST_STAT_BYTES);
-    for (const field of ["czxid", "mzxid", "pzxid"] as const) stat.writeBigInt64BE(zxid, DIGEST_STAT_OFFSETS[field]);
+    for (const field of ["czxid", "mzxid", "pzxid"] as const)
+      stat.writeBigInt64BE(zxid, DIGEST_STAT_OFFSETS[field]);
     for (const field of ["ctime", "mtime"] as const) stat.writeBigInt64BE(time, DIGEST_STAT_OFFSETS[field]);
     stat.writeBigInt64BE(ephemeralOwner, DIGEST_STAT_OFFSETS.ephemeralOwner);
     const pathBytes = Buffer.from(path);
-    const znode = { pathBytes, contentCrc: computeContentCrc(pathBytes, data), stat, aclCrc: computeAclCrc(acl) };
+    const znode = {
+      pathBytes,
+      contentCrc: computeContentCrc(pathBytes, data),
+      stat,
+      aclCrc: computeAclCrc(acl),
+    };
     this.kept.set(path, znode);
     this.znodes++;
     this.updateDigests(znode, "add");
@@ -158,7 +164,8 @@ export class ReplayedTree implements SnapshotVisitor {
     this.znodes--;
     this.ephemerals.get(znode.stat.readBigInt64BE(DIGEST_STAT_OFFSETS.ephemeralOwner))?.delete(path);
     this.updateZnode(getParentPath(path), ({ stat }) => {
-      if (zxid > stat.readBigInt64BE(DIGEST_STAT_OFFSETS.pzxid)) stat.writeBigInt64BE(zxid, DIGEST_STAT_OFFSETS.pzxid);
+      if (zxid > stat.readBigInt64BE(DIGEST_STAT_OFFSETS.pzxid))
+        stat.writeBigInt64BE(zxid, DIGEST_STAT_OFFSETS.pzxid);
     });
   }
 

@@ -51,7 +51,7 @@ const DIGEST_BYTES = 20;
 
 /**
  * Reads a whole, uncompressed snapshot.
- * @throws BrokenFile if the file ends early, fails a checksum or cannot be decoded
+ * @throws BrokenFileError if the file ends early, fails a checksum or cannot be decoded
  */
 export async function readSnapshot(
   file: string,
@@ -103,7 +103,7 @@ export async function* walkTree(
 
 /**
  * The sessions in a snapshot, in the order of the file. Reads only the head of the file.
- * @throws BrokenFile if the head is damaged
+ * @throws BrokenFileError if the head is damaged
  */
 export async function readSessionIds(file: string, bytes: Bytes): Promise<bigint[]> {
   const reader = new JuteStream(file, bytes);
@@ -121,7 +121,10 @@ async function readHeader(reader: JuteStream): Promise<void> {
   await reader.fill(16);
   const magic = reader.buffer.subarray(0, 4);
   if (magic.length === 4 && !magic.equals(MAGIC)) {
-    throw reader.createError("bad-magic", { found: JSON.stringify(magic.toString("latin1")), expected: '"ZKSN"' });
+    throw reader.createError("bad-magic", {
+      found: JSON.stringify(magic.toString("latin1")),
+      expected: '"ZKSN"',
+    });
   }
   await reader.requireBytes(16, "the file header");
   if (reader.int(4) !== VERSION)
@@ -179,7 +182,8 @@ async function measureAcl(reader: JuteStream): Promise<number> {
 async function readCount(reader: JuteStream, description: string): Promise<number> {
   await reader.requireBytes(4, `the number of ${description}`);
   const count = reader.int();
-  if (count < 0) throw reader.createError("bad-structure", { found: `${count} ${description}`, expected: "0 or more" });
+  if (count < 0)
+    throw reader.createError("bad-structure", { found: `${count} ${description}`, expected: "0 or more" });
   reader.skip(4);
   return count;
 }
@@ -200,7 +204,8 @@ function readBufferedNodes(reader: JuteStream, visitor: SnapshotVisitor, view: Z
   for (;;) {
     if (!reader.hasBytes(4)) return 4;
     const pathBytes = reader.length(0, "a path");
-    if (pathBytes < 0) throw reader.createError("bad-structure", { found: "a null path", expected: "a path" });
+    if (pathBytes < 0)
+      throw reader.createError("bad-structure", { found: "a null path", expected: "a path" });
     if (!reader.hasBytes(4 + pathBytes)) return 4 + pathBytes;
     const slash = pathBytes > 0 && reader.buffer[reader.at + 4] === 0x2f;
     if (pathBytes === 1 && slash) {
@@ -245,7 +250,11 @@ async function readDigest(reader: JuteStream): Promise<SnapshotSeal["treeDigest"
   await reader.requireBytes(DIGEST_BYTES, "the tree digest");
   const version = reader.int(8);
   if (version !== 2)
-    throw reader.createError("bad-structure", { found: `digest version ${version}`, expected: "2", offset: 8 });
+    throw reader.createError("bad-structure", {
+      found: `digest version ${version}`,
+      expected: "2",
+      offset: 8,
+    });
   const treeDigest = { zxid: reader.long(), version, digest: reader.long(12) };
   reader.skip(DIGEST_BYTES);
   await readSeal(reader);

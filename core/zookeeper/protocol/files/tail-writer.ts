@@ -7,7 +7,7 @@
  */
 import { ADLER32_START, adler32 } from "./adler32";
 import { END_OF_RECORD, FRAME_BYTES } from "./log-end";
-import { downgradeTxn } from "./older-txn";
+import { downgradeTxn } from "./downgrade-txn";
 import { listTxnChanges, encodeCloseSession, parseTxn, type Txn } from "./txn";
 import { OpCode } from "./txn-types";
 import type { Sample } from "./tree-summary";

@@ -8,7 +8,13 @@
  */
 import { crc32 } from "node:zlib";
 import { JuteReader } from "../client/jute";
-import { computeContentCrc, copyDigestStat, DIGEST_STAT_BYTES, isInternalZnode, ENCODED_OPEN_ACL } from "./digest-parts";
+import {
+  computeContentCrc,
+  copyDigestStat,
+  DIGEST_STAT_BYTES,
+  isInternalZnode,
+  ENCODED_OPEN_ACL,
+} from "./digest-parts";
 import type { SnapshotVisitor } from "./snapshot";
 import { Sum64 } from "./sum64";
 import type { ZnodeView, ZnodeKind } from "./znode";

@@ -65,7 +65,11 @@ export type TreeChange =
   | { readonly kind: "setACL"; readonly path: string; readonly acl: Buffer; readonly version: number };
 
 /** The payload that a leader writes when a session ends. */
-export function encodeCloseSession({ clientId, zxid, time }: Pick<Txn, "clientId" | "zxid" | "time">): Buffer {
+export function encodeCloseSession({
+  clientId,
+  zxid,
+  time,
+}: Pick<Txn, "clientId" | "zxid" | "time">): Buffer {
   const payload = Buffer.alloc(TXN_HEADER_BYTES);
   payload.writeBigInt64BE(clientId);
   payload.writeBigInt64BE(zxid, 12);
@@ -91,7 +95,7 @@ export function parseTxn(payload: Buffer): Txn {
 
 /**
  * Lists the changes that a transaction makes to the tree, in order. Creating or closing a session yields no change.
- * @throws BrokenFile if the body does not match its type
+ * @throws BrokenFileError if the body does not match its type
  */
 export function listTxnChanges(file: string, txn: Txn): readonly TreeChange[] {
   if (txn.type !== OpCode.multi) return toList(decodeChange(file, txn));
@@ -102,7 +106,7 @@ export function listTxnChanges(file: string, txn: Txn): readonly TreeChange[] {
 
 /**
  * Decodes a body by the layout of its type. An unknown type has no fields.
- * @throws BrokenFile if the body ends before its last field
+ * @throws BrokenFileError if the body ends before its last field
  */
 export function decodeTxn(file: string, { type, body }: TxnPart): Readonly<TxnFields> {
   try {
@@ -111,7 +115,13 @@ export function decodeTxn(file: string, { type, body }: TxnPart): Readonly<TxnFi
     // Compared by name, because under Jest, Buffer's RangeError comes from another realm and fails instanceof.
     if ((error as Error).name !== "RangeError") throw error;
     const found = `a transaction of ${body.length} bytes that ends early`;
-    throw new BrokenFileError({ file, kind: "bad-structure", offset: 0, found, expected: "all of its fields" });
+    throw new BrokenFileError({
+      file,
+      kind: "bad-structure",
+      offset: 0,
+      found,
+      expected: "all of its fields",
+    });
   }
 }
 

@@ -15,7 +15,7 @@ import { JuteStream, type Bytes } from "./jute-stream";
 
 /**
  * @param file name for error messages; its extension, as the server wrote it, says how the file is compressed
- * @throws BrokenFile `bad-compression` or `truncated`, while a damaged file is read
+ * @throws BrokenFileError `bad-compression` or `truncated`, while a damaged file is read
  */
 export function decompressSnapshot(file: string, bytes: Bytes): Bytes {
   if (file.endsWith(".gz")) return gunzip(file, bytes);
@@ -65,7 +65,8 @@ const MAX_BLOCK_BYTES = 16 * 1024 * 1024;
 
 async function* decompressSnappy(file: string, bytes: Bytes): AsyncGenerator<Buffer> {
   const reader = new JuteStream(file, bytes);
-  const createError = (found: string, expected: string) => reader.createError("bad-compression", { found, expected });
+  const createError = (found: string, expected: string) =>
+    reader.createError("bad-compression", { found, expected });
   try {
     await reader.requireBytes(SNAPPY_HEADER_BYTES, "the header of snappy");
     if (!reader.buffer.subarray(reader.at, reader.at + SNAPPY_MAGIC.length).equals(SNAPPY_MAGIC))
@@ -85,7 +86,10 @@ async function* decompressSnappy(file: string, bytes: Bytes): AsyncGenerator<Buf
   }
 }
 
-function decompressBlock(block: Buffer, createError: (found: string, expected: string) => BrokenFileError): Buffer {
+function decompressBlock(
+  block: Buffer,
+  createError: (found: string, expected: string) => BrokenFileError,
+): Buffer {
   try {
     return uncompress(block, MAX_BLOCK_BYTES);
   } catch (error) {

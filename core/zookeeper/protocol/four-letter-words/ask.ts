@@ -9,9 +9,10 @@ import type { Duplex } from "node:stream";
 import { HostUnreachable, MigrationError } from "../../../engine/errors";
 import { DialFailed, formatEndpoint, type Endpoint } from "../../../host/contract";
 import { Deadline, formatMs } from "../../../host/deadline";
-import { dialWithDeadline } from "../../../host/dial-within";
+import { dialWithDeadline } from "../../../host/dial-with-deadline";
 
-export type FourLetterWord = "srvr" | "mntr" | "cons" | "conf" | "ruok" | "isro" | "hash" | "dump" | "stat" | "envi";
+export type FourLetterWord =
+  "srvr" | "mntr" | "cons" | "conf" | "ruok" | "isro" | "hash" | "dump" | "stat" | "envi";
 
 /**
  * - `answered`: the server's text.
@@ -47,7 +48,11 @@ const MAX_ANSWER_BYTES = 64 * 1024 * 1024;
  * Rejects with {@link HostUnreachable} when the host cannot be reached or the server does not answer in time, and with
  * {@link DialFailed} when the network blocks the connection.
  */
-export async function sendFourLetterWord(endpoint: Endpoint, word: FourLetterWord, options: AskOptions = {}): Promise<Answer> {
+export async function sendFourLetterWord(
+  endpoint: Endpoint,
+  word: FourLetterWord,
+  options: AskOptions = {},
+): Promise<Answer> {
   const { name } = endpoint.host;
   const deadline = new Deadline(options.timeoutMs ?? 10_000);
   const place = `${name}: ${formatEndpoint(endpoint)}`;

@@ -47,7 +47,10 @@ export const listFilesScript = defineScript<DataDirectories>(__dirname, "scripts
 );
 
 /** Lists the files whose names a server would write, and ignores all others. A missing directory counts as empty. */
-export function listServerFiles(host: Pick<Host, "query">, { dataDir, dataLogDir }: DataDirectories): Promise<DataFiles> {
+export function listServerFiles(
+  host: Pick<Host, "query">,
+  { dataDir, dataLogDir }: DataDirectories,
+): Promise<DataFiles> {
   return host.query(listFilesScript, { dataDir, dataLogDir });
 }
 

@@ -64,7 +64,9 @@ export async function* streamLogs(
   for (const name of names) {
     // The first record is skipped when reading begins in the middle, so the file name stands in for its zxid.
     const skipped =
-      name === start?.log ? { ...createEmptyVerdict(name, start.bytes), firstZxid: parseFileZxid(name) } : createEmptyVerdict(name);
+      name === start?.log
+        ? { ...createEmptyVerdict(name, start.bytes), firstZxid: parseFileZxid(name) }
+        : createEmptyVerdict(name);
     const bytes = await host.readStream(getDataFilePath(dataLogDir, name), {
       start: skipped.usedBytes,
       withoutPadding: true,

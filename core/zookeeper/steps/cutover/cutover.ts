@@ -3,18 +3,24 @@
  * tail step, and returns the same result.
  *
  * Consumers are restarted afterwards, so their old sessions are closed, or each consumer would wait for its own
- * ephemerals. Other clients keep their sessions (`kept-sessions.ts`) with their original timeouts (`timeouts.ts`).
+ * ephemerals. Other clients keep their sessions (`keep-sessions.ts`) with their original timeouts (`timeouts.ts`).
  */
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineMoveStep, alwaysApply } from "../definition/define-step";
 import { hasContainerSupport } from "../../server/ensemble";
-import { checkLogsReachServer } from "../../protocol/files/choose-set";
+import { checkLogsReachServer } from "../../protocol/files/choose-file-set";
 import { fencedLogsParams, toFencedLogsParams, withFencedLogsCheck } from "../fence/fenced-logs";
 import type { MoveArgs, MoveFacts } from "../definition/move";
-import { fencedByParam, listFenceStepIds, findHighestReportedZxid, tail, tailResultSchema } from "../tail/tail";
-import { buildKeptSessionFilter } from "./kept-sessions";
-import { ensureRelay, relayParams, retireRelay } from "./running";
+import {
+  fencedByParam,
+  listFenceStepIds,
+  findHighestReportedZxid,
+  tail,
+  tailResultSchema,
+} from "../tail/tail";
+import { buildKeptSessionFilter } from "./keep-sessions";
+import { ensureRelay, relayParams, retireRelay } from "./running-relay";
 import { formatZxid } from "../../protocol/files/file-name";
 
 export function cutoverStep(move: MoveArgs, facts: MoveFacts): Step {
@@ -48,7 +54,11 @@ export const cutover = defineMoveStep({
     const { lastZxid, end } = await withFencedLogsCheck(context, async () => {
       const finished = await relay.finish(leader);
       const where = `${leader.name}:${leader.directories.log}`;
-      const problems = checkLogsReachServer(where, finished.lastZxid, findHighestReportedZxid(params.fencedBy, context));
+      const problems = checkLogsReachServer(
+        where,
+        finished.lastZxid,
+        findHighestReportedZxid(params.fencedBy, context),
+      );
       if (problems.length > 0) throw new Refusal(problems);
       return finished;
     });

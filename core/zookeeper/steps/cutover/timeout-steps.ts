@@ -8,8 +8,8 @@ import { defineProblem, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineMoveStep, alwaysApply, zxidParam } from "../definition/define-step";
 import { formatServers, type EnsemblePair } from "../../server/ensemble";
-import { buildKeptSessionFilter } from "./kept-sessions";
-import { releaseSessions, getRunningRelay } from "./running";
+import { buildKeptSessionFilter } from "./keep-sessions";
+import { releaseSessions, getRunningRelay } from "./running-relay";
 
 const RESTORE_TIMEOUT_MS = 60_000;
 

@@ -2,7 +2,7 @@
 import type { ActiveSide } from "../../../engine/operation";
 import type { EnsembleArgs } from "../../config/args";
 import type { Ensemble } from "../../server/ensemble";
-import { toEnsemble } from "../../server/ensemble-of";
+import { toEnsemble } from "../../server/build-ensemble";
 import type { Arguments } from "./runtime";
 import type { HostsByName } from "../../../host/contract";
 

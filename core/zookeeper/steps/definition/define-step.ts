@@ -191,7 +191,9 @@ export function createStepDefiner<Names extends z.ZodRawShape, Subject extends o
       return Object.assign(buildCommonContext(context, checkHost), found);
     };
     const parseResult = ({ result }: { readonly result: JsonObject }) =>
-      definition.result ? parseJournalValue(definition.result, result, `a result of ${kind}`) : (result as Result);
+      definition.result
+        ? parseJournalValue(definition.result, result, `a result of ${kind}`)
+        : (result as Result);
     const findFirstStep = (plan: Pick<Plan, "stages">) => listSteps(plan).find((step) => step.kind === kind);
     return {
       kind,

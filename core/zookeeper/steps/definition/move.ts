@@ -48,7 +48,10 @@ export function getTarget({ from, to }: EnsemblePair): Ensemble {
 }
 
 /** Returns the host and path of the staging directory, for a step that runs on the compaction host. */
-export function locateStaging(context: EnsemblePair & { readonly step: Step }): { host: Host; folder: string } {
+export function locateStaging(context: EnsemblePair & { readonly step: Step }): {
+  host: Host;
+  folder: string;
+} {
   const { host, directories: folders } = getTarget(context).server(context.step.host);
   return { host, folder: `${folders.data}/.pulumi-zookeeper-staging` };
 }

@@ -5,7 +5,14 @@ import type { Step } from "../../../engine/step";
 import { defineServerStep, isAboutToApply } from "../definition/define-step";
 import { isPortMarkedClosed, markPortClosed, unmarkPortClosed } from "../../server/disable";
 import type { Server } from "../../server/ensemble";
-import { closeClientPort, resetClientConnections, toPortObservation, isPortClosed, openClientPort, buildPortRule } from "../../server/port-rule";
+import {
+  closeClientPort,
+  resetClientConnections,
+  toPortObservation,
+  isPortClosed,
+  openClientPort,
+  buildPortRule,
+} from "../../server/port-rule";
 import { formatClientPorts } from "../../config/client-ports";
 
 export function closePortStep(server: Server): Step {

@@ -71,7 +71,8 @@ export async function withFencedLogsCheck<Copied extends { readonly lastZxid: bi
   // In a broken ensemble, a minority with damaged files may be ahead for good, and must not prevent the rollback.
   if (ahead.length > 0 && (mayBeAcknowledged || !params.chosenByFiles))
     throw new Refusal([donorBehindProblem(params.donor, lastZxid, ahead)]);
-  if (mayBeAcknowledged) throw new Refusal([logsUnreadableProblem(listServerNames({ servers: unknown }), params.donor)]);
+  if (mayBeAcknowledged)
+    throw new Refusal([logsUnreadableProblem(listServerNames({ servers: unknown }), params.donor)]);
   return copied;
 }
 

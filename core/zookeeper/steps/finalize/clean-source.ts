@@ -42,7 +42,8 @@ export async function listSourceData({ host, directories: folders }: Server): Pr
   return host.query(listSourceDataScript, { dataDir: folders.data, dataLogDir: folders.log });
 }
 
-export const listSourceDataScript = defineScript<DataDirectories>(__dirname, "scripts/list-source-data.sh").returning(
-  (output) => [...new Set(output.all("data"))].sort(),
-);
+export const listSourceDataScript = defineScript<DataDirectories>(
+  __dirname,
+  "scripts/list-source-data.sh",
+).returning((output) => [...new Set(output.all("data"))].sort());
 const removeSourceDataScript = defineScript<DataDirectories>(__dirname, "scripts/remove-source-data.sh");

@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { FINALIZED_MARKER_FILE, createMigrationDirectory } from "../../../journal/folder";
+import { FINALIZED_MARKER_FILE, createMigrationDirectory } from "../../../journal/state-directory";
 import type { Host } from "../../../host/contract";
 import { defineServerStep } from "../definition/define-step";
 import type { Server } from "../../server/ensemble";

@@ -2,7 +2,12 @@
 import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
-import { defineMoveStep, defineServerStep, indexHandlersByKind, alwaysApply } from "../definition/define-step";
+import {
+  defineMoveStep,
+  defineServerStep,
+  indexHandlersByKind,
+  alwaysApply,
+} from "../definition/define-step";
 import { formatServers, type Server, type EnsemblePair } from "../../server/ensemble";
 import { buildForwarding, getForwardingPartner, listPortPairs } from "../../server/forwarding-pairs";
 import {
@@ -76,7 +81,10 @@ const keepForwardingDefinition = defineServerStep({
 
 /** Stops the forwarding on a host whose own server is about to accept clients again. */
 export function stopForwardingStep(server: Server): Step {
-  return stopForwardingDefinition.step({ server }, { id: `stop forwarding ${server.name}`, params: {}, pointOfNoReturn: true });
+  return stopForwardingDefinition.step(
+    { server },
+    { id: `stop forwarding ${server.name}`, params: {}, pointOfNoReturn: true },
+  );
 }
 
 const stopForwardingDefinition = defineServerStep({
@@ -106,4 +114,10 @@ async function observeForwarding({ endpoint }: Server, wanted: ForwardingState):
   return { done: state === wanted, found: `forwarding: ${state}` };
 }
 
-export const forwardingHandlers = indexHandlersByKind([tryForwardingDefinition, forward, keepForwardingDefinition, stopForwardingDefinition, removeForwardingDefinition]);
+export const forwardingHandlers = indexHandlersByKind([
+  tryForwardingDefinition,
+  forward,
+  keepForwardingDefinition,
+  stopForwardingDefinition,
+  removeForwardingDefinition,
+]);

@@ -20,7 +20,9 @@ const SPARE_PORT = 21810;
  */
 export async function tryForwarding(move: EnsemblePair): Promise<Problem[]> {
   const { from, to } = move;
-  const listening = await Promise.all(to.servers.map(({ host }) => openTemporaryListeners(host, listClientPorts(to))));
+  const listening = await Promise.all(
+    to.servers.map(({ host }) => openTemporaryListeners(host, listClientPorts(to))),
+  );
   try {
     return (await Promise.all(from.servers.map((server) => tryServerPorts(move, server)))).flat();
   } finally {
@@ -36,7 +38,11 @@ async function tryServerPorts(move: EnsemblePair, server: Server): Promise<Probl
   return problems;
 }
 
-async function tryForwardedPort(move: EnsemblePair, { name, host, address }: Server, toPort: number): Promise<Problem[]> {
+async function tryForwardedPort(
+  move: EnsemblePair,
+  { name, host, address }: Server,
+  toPort: number,
+): Promise<Problem[]> {
   const port = await findFreePort(host, SPARE_PORT);
   const forwarding = { ...buildForwarding(move, name), port, pairs: [[port, toPort] as const] };
   const held = await forwardTemporarily(forwarding);

@@ -39,7 +39,8 @@ export const configure = defineInstallStep({
     for (const file of selectConfigFiles(installed, host.name, which)) {
       const found = await host.readFile(file.path);
       const isSame =
-        found?.toString(getFileEncoding(file)) === file.content && (await findExposedSecrets(host, [file])).length === 0;
+        found?.toString(getFileEncoding(file)) === file.content &&
+        (await findExposedSecrets(host, [file])).length === 0;
       if (!isSame) return { done: false, found: `${file.path} is different` };
     }
     return { done: true, found: "the files are as they should be" };
@@ -65,8 +66,14 @@ export const configure = defineInstallStep({
   },
 });
 
-function selectConfigFiles(installed: EnsembleArgs, name: string, { files, javaMajor }: z.output<typeof params>) {
-  return renderConfigFiles(installed, name, javaMajor).filter((file) => files.includes(getConfigFileName(file)));
+function selectConfigFiles(
+  installed: EnsembleArgs,
+  name: string,
+  { files, javaMajor }: z.output<typeof params>,
+) {
+  return renderConfigFiles(installed, name, javaMajor).filter((file) =>
+    files.includes(getConfigFileName(file)),
+  );
 }
 
 function getConfigFileName({ path, secret }: ConfigFile): string {

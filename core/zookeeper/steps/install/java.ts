@@ -29,7 +29,9 @@ export async function inspectJava(
   { jvm: { flags }, service }: Pick<EnsembleArgs, "jvm" | "service">,
 ): Promise<JavaFacts> {
   // zkServer.sh passes the flags as one string, which the shell splits at spaces.
-  const words = flags.flatMap((flag) => flag.split(/\s+/)).filter((word) => word !== "" && !FLAGS_WITH_SIDE_EFFECTS.test(word));
+  const words = flags
+    .flatMap((flag) => flag.split(/\s+/))
+    .filter((word) => word !== "" && !FLAGS_WITH_SIDE_EFFECTS.test(word));
   return host.query(inspectJavaScript, { service, args: words }, { timeoutMs: 20_000 });
 }
 

@@ -2,7 +2,7 @@
 import { indexHandlersByKind } from "../definition/define-step";
 import { configure } from "./configure";
 import { fetchRelease } from "./fetch";
-import { checkMetrics } from "./metrics";
+import { checkMetrics } from "./check-metrics";
 import { remove } from "./remove";
 import { unpack } from "./unpack";
 

@@ -17,16 +17,16 @@ import type { ConfigFile } from "../../config/config-files";
 import { renderConfigFiles } from "../../config/config-files";
 import type { EnsembleArgs } from "../../config/args";
 import { getReleaseDirectory } from "../../config/args";
-import { awaitQuorumStep, planJoins } from "../service/joined";
+import { awaitQuorumStep, planJoins } from "../service/await-quorum";
 import { orderMembers, type StartOrder } from "../../server/member-data";
 import { startStep } from "../service/start";
 import { findPrematureVoters } from "../../server/start-order";
 import { stopStep } from "../service/stop";
 import type { Ensemble, Server } from "../../server/ensemble";
-import { toEnsemble } from "../../server/ensemble-of";
+import { toEnsemble } from "../../server/build-ensemble";
 import { configureStep } from "./configure";
 import { fetchStep } from "./fetch";
-import { checkMetricsStep } from "./metrics";
+import { checkMetricsStep } from "./check-metrics";
 import type { ObservedInstallation, ServerState } from "./observe";
 import { unpackStep } from "./unpack";
 
@@ -79,7 +79,11 @@ export function planEnsemble(args: EnsembleArgs, observed: ObservedInstallation,
  * Describes how the servers differ from the arguments, one line for each difference.
  * @param leaveDown whether servers may be down
  */
-export function describeDrift(args: EnsembleArgs, observed: ObservedInstallation, leaveDown = false): string[] {
+export function describeDrift(
+  args: EnsembleArgs,
+  observed: ObservedInstallation,
+  leaveDown = false,
+): string[] {
   return observed.servers.flatMap((state) => [
     ...(state.mode === "down" && !leaveDown ? [`${state.name}: not running`] : []),
     ...(state.mode === "no quorum" ? [`${state.name}: runs without a quorum`] : []),

@@ -8,9 +8,9 @@ import type { Host } from "../../../host/contract";
 import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
 import { UNIT_PATH } from "../../config/config-files";
 import { defineInstallStep } from "./define";
-import { DIRECTORY_ARGUMENTS, REMOVABLE_NAME_REGEXES } from "../../config/own-folders";
+import { DIRECTORY_ARGUMENTS, REMOVABLE_NAME_REGEXES } from "../../config/own-directories";
 import { listFilesForHost } from "../../config/security-files";
-import { findForeignFiles } from "../../security/check-own";
+import { findForeignFiles } from "../../security/check-security";
 import { defineScript } from "../../../host/script";
 
 const findMatchingScript = defineScript<{ args: readonly string[] }>(
@@ -43,7 +43,10 @@ interface Removal {
 }
 
 function listRemovals(installed: EnsembleArgs, name: string): Removal {
-  const folders = DIRECTORY_ARGUMENTS.map((argument) => ({ path: installed[argument], names: REMOVABLE_NAME_REGEXES[argument] }));
+  const folders = DIRECTORY_ARGUMENTS.map((argument) => ({
+    path: installed[argument],
+    names: REMOVABLE_NAME_REGEXES[argument],
+  }));
   return {
     paths: [
       getReleaseDirectory(installed),

@@ -23,8 +23,13 @@ import {
   needsCertificate,
   getPrincipal,
   isPrincipalForHost,
-} from "../../security/check-own";
-import { toPlannedServerConfig, readCredentials, listTlsPrefixes, type Credentials } from "../../security/credentials";
+} from "../../security/check-security";
+import {
+  toPlannedServerConfig,
+  readCredentials,
+  listTlsPrefixes,
+  type Credentials,
+} from "../../security/credentials";
 import { formatJaas, isKerberos, listDigestUsers, type LoginModule } from "../../security/jaas";
 import { splitPrincipal } from "../../security/keytab";
 
@@ -121,13 +126,21 @@ interface TrialClient {
   readonly schemes: readonly string[];
 }
 
-async function buildTrialClient({ server: { settings, host }, login, tls: { ssl } }: Credentials): Promise<TrialClient> {
-  const presentsCertificate = ssl !== undefined && allowsClientAuth(ssl.own) && isTrusted(ssl.chain, ssl.trusted);
+async function buildTrialClient({
+  server: { settings, host },
+  login,
+  tls: { ssl },
+}: Credentials): Promise<TrialClient> {
+  const presentsCertificate =
+    ssl !== undefined && allowsClientAuth(ssl.own) && isTrusted(ssl.chain, ssl.trusted);
   const usesTls =
-    ssl !== undefined && isTrusted(ssl.chain, ssl.trusted) && (presentsCertificate || !needsCertificate(settings));
+    ssl !== undefined &&
+    isTrusted(ssl.chain, ssl.trusted) &&
+    (presentsCertificate || !needsCertificate(settings));
   const module = login && buildClientLoginModule(login);
   const isClientSetting = (key: string) =>
-    key === "fips-mode" || (/^ssl\.(?!quorum)/.test(key) && (presentsCertificate || !key.includes("keyStore")));
+    key === "fips-mode" ||
+    (/^ssl\.(?!quorum)/.test(key) && (presentsCertificate || !key.includes("keyStore")));
   const entries = {
     ...Object.fromEntries([...settings].filter(([key]) => isClientSetting(key))),
     ...(usesTls && {

@@ -34,11 +34,17 @@ export async function tryPorts(
 ): Promise<TriedPorts> {
   const { servers } = ensemble;
   const ports = listens ? listRequiredPorts(args).map(([, port]) => port) : [];
-  const held = await Promise.all(listens ? servers.map(({ host }) => openTemporaryListeners(host, ports)) : []);
+  const held = await Promise.all(
+    listens ? servers.map(({ host }) => openTemporaryListeners(host, ports)) : [],
+  );
   try {
-    const own = await Promise.all(servers.map((server, index) => checkLocalPorts(server, held[index]?.ports ?? [])));
+    const own = await Promise.all(
+      servers.map((server, index) => checkLocalPorts(server, held[index]?.ports ?? [])),
+    );
     const all = (
-      await Promise.all(servers.map((server) => observePorts(server, listens ? ports : listClientPorts(ensemble))))
+      await Promise.all(
+        servers.map((server) => observePorts(server, listens ? ports : listClientPorts(ensemble))),
+      )
     ).flat();
     const isQuorumPort = ({ port }: PortState) => port === args.peerPort || port === args.electionPort;
     const tried = await Promise.all([
@@ -133,23 +139,32 @@ function formatFailedDials(failedDials: FailedDials): string {
   return `no connection to ${failedDials.map(({ to }) => to).join(", ")}: ${reasons}`;
 }
 
-const consumerCannotReachProblem = defineProblem("consumer-cannot-reach-target", (where: string, failedDials: FailedDials) => ({
-  where,
-  found: formatFailedDials(failedDials),
-  expected: "a connection to every server of the target: the consumer will use these names or addresses",
-  fix: "Open the port for this host (firewall, security group), or correct the target's hosts.*.address.",
-}));
+const consumerCannotReachProblem = defineProblem(
+  "consumer-cannot-reach-target",
+  (where: string, failedDials: FailedDials) => ({
+    where,
+    found: formatFailedDials(failedDials),
+    expected: "a connection to every server of the target: the consumer will use these names or addresses",
+    fix: "Open the port for this host (firewall, security group), or correct the target's hosts.*.address.",
+  }),
+);
 
-const peerPortsClosedProblem = defineProblem("peer-ports-closed", (where: string, failedDials: FailedDials) => ({
-  where,
-  found: formatFailedDials(failedDials),
-  expected: "peerPort and electionPort open between all new hosts, or they cannot keep a quorum",
-  fix: "Open both for the other new hosts (firewall, security group), or correct hosts.*.address.",
-}));
+const peerPortsClosedProblem = defineProblem(
+  "peer-ports-closed",
+  (where: string, failedDials: FailedDials) => ({
+    where,
+    found: formatFailedDials(failedDials),
+    expected: "peerPort and electionPort open between all new hosts, or they cannot keep a quorum",
+    fix: "Open both for the other new hosts (firewall, security group), or correct hosts.*.address.",
+  }),
+);
 
-const ownPortsClosedProblem = defineProblem("own-ports-closed", (where: string, failedDials: FailedDials) => ({
-  where,
-  found: formatFailedDials(failedDials),
-  expected: "that the host reaches its own ports at its address, through sshd",
-  fix: `Correct hosts.${where}.address, open the ports, or allow them in sshd_config (AllowTcpForwarding, PermitOpen).`,
-}));
+const ownPortsClosedProblem = defineProblem(
+  "own-ports-closed",
+  (where: string, failedDials: FailedDials) => ({
+    where,
+    found: formatFailedDials(failedDials),
+    expected: "that the host reaches its own ports at its address, through sshd",
+    fix: `Correct hosts.${where}.address, open the ports, or allow them in sshd_config (AllowTcpForwarding, PermitOpen).`,
+  }),
+);

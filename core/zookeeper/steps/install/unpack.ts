@@ -25,7 +25,9 @@ export const unpack = defineInstallStep({
   kind: "zk.unpack",
   role: "prepare",
   params: z.object({}),
-  describe: ({ installed }) => ({ action: `unpack into ${getReleaseDirectory(installed)}, run as ${installed.runAs}` }),
+  describe: ({ installed }) => ({
+    action: `unpack into ${getReleaseDirectory(installed)}, run as ${installed.runAs}`,
+  }),
   async observe({ host, installed }) {
     const home = getReleaseDirectory(installed);
     const done = await isUnpacked(host, home);
@@ -33,7 +35,13 @@ export const unpack = defineInstallStep({
   },
   async apply({ host, installed, run }) {
     const { version, runAs } = installed;
-    const params = { archive: getArchivePath(installed), home: getReleaseDirectory(installed), version, user: runAs, run };
+    const params = {
+      archive: getArchivePath(installed),
+      home: getReleaseDirectory(installed),
+      version,
+      user: runAs,
+      run,
+    };
     await host.exec(unpackScript, params, { timeoutMs: 120_000 });
   },
 });

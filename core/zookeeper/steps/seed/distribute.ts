@@ -13,7 +13,7 @@ import type { Observation, Step } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
 import { defineMoveStep, zxidParam } from "../definition/define-step";
 import type { Ensemble } from "../../server/ensemble";
-import { rewriteSnapshot } from "../../protocol/files/refit-snapshot";
+import { rewriteSnapshot } from "../../protocol/files/rewrite-snapshot";
 import { getEpoch } from "../../protocol/files/zxid-order";
 import { hasExpiringZnodes } from "../../protocol/files/tree-summary";
 import { extendTimeout, SEEDED_SESSION_EXTENSION_MS } from "../../protocol/timeouts";
@@ -22,8 +22,8 @@ import { isLiveMove, getServerHosts, locateStaging, type MoveArgs, type MoveFact
 import { getCompactedPath } from "./offline-start";
 import { fileNameParam, limitsParam, namesParam, treeSumsSchema } from "../definition/params";
 import { stage } from "./stage";
-import { checkTreeLoadable, listUnsupportedKinds, getServerLimits, checkAddressAcls } from "./unfit";
-import { writeToServers } from "../../server/data/write-to-each";
+import { checkTreeLoadable, listUnsupportedKinds, getServerLimits, checkAddressAcls } from "./server-limits";
+import { writeToServers } from "../../server/data/write-to-servers";
 import { reportThroughput } from "../../../engine/progress";
 import { defineScript } from "../../../host/script";
 
@@ -78,7 +78,9 @@ export const distribute = defineMoveStep({
     const refit = rewriteSnapshot(path, reportThroughput(bytes as AsyncIterable<Buffer>, file, say), {
       asPersistent: limits.acceptDataLoss ? listUnsupportedKinds(limits) : undefined,
       membership: to.side === "target" ? to.membership : params.membership,
-      mapSessionTimeout: params.isReplicating ? (ms) => extendTimeout(ms, SEEDED_SESSION_EXTENSION_MS) : undefined,
+      mapSessionTimeout: params.isReplicating
+        ? (ms) => extendTimeout(ms, SEEDED_SESSION_EXTENSION_MS)
+        : undefined,
     });
     const zxid = BigInt(result(stage).lastZxid);
     const name = `snapshot.${zxid.toString(16)}`;
@@ -88,7 +90,9 @@ export const distribute = defineMoveStep({
     const { written, madePersistent, membershipBefore } = refit.result();
     const problems = [
       ...checkTreeLoadable(params.servers.join(","), limits, written),
-      ...(params.isReplicating && to.mayForward && to.side === "target" ? checkAddressAcls(path, written) : []),
+      ...(params.isReplicating && to.mayForward && to.side === "target"
+        ? checkAddressAcls(path, written)
+        : []),
     ];
     if (problems.length > 0) throw new Refusal(problems);
     const { znodes, dataBytes, digest, aclDigest, sessions } = written;

@@ -87,9 +87,10 @@ export const chownStagingScript = defineScript<StagingParams & { user: string }>
   "scripts/chown-staging.sh",
 );
 export const startOfflineScript = runAsUser(defineScript<StartParams>(__dirname, "scripts/start-offline.sh"));
-export const awaitSnapshotScript = defineScript<StagingParams>(__dirname, "scripts/await-snapshot.sh").returning(
-  (output) => output.has("compacted"),
-);
+export const awaitSnapshotScript = defineScript<StagingParams>(
+  __dirname,
+  "scripts/await-snapshot.sh",
+).returning((output) => output.has("compacted"));
 export const stopOfflineScript = defineScript<StagingParams>(__dirname, "scripts/stop-offline.sh");
 export const listStagedSnapshotsScript = defineScript<StagingParams>(
   __dirname,

@@ -6,11 +6,11 @@ import { z } from "zod";
 import { HostUnreachable } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineMoveStep, nameParam, alwaysApply, versionParam, zxidParam } from "../definition/define-step";
-import { copyFileSet, removeStagedFiles, TTL_SETTINGS } from "./copy-set";
+import { copyFileSet, removeStagedFiles, TTL_SETTINGS } from "./copy-file-set";
 import { locateStaging, type MoveArgs, type MoveFacts } from "../definition/move";
 import { fileNameParam, limitsParam, namesParam } from "../definition/params";
-import { getServerLimits } from "./unfit";
-import { ensureEmptyTreeIsLogged } from "../../server/unwritten";
+import { getServerLimits } from "./server-limits";
+import { ensureEmptyTreeIsLogged } from "../../server/empty-tree";
 
 const traitsParam = z.object({
   version: versionParam.optional(),
@@ -18,7 +18,10 @@ const traitsParam = z.object({
   extendedTypes: z.boolean(),
 });
 
-export function stageStep(move: MoveArgs, { donor, compactionHost: compactOn, reachableTo: servers }: MoveFacts): Step {
+export function stageStep(
+  move: MoveArgs,
+  { donor, compactionHost: compactOn, reachableTo: servers }: MoveFacts,
+): Step {
   const { version, juteMaxBuffer, extendedTypes } = move.from;
   const fromTraits = { version, juteMaxBuffer, extendedTypes };
   return stage.step(move, {

@@ -1,6 +1,6 @@
 /** The steps that start and stop servers. */
 import { indexHandlersByKind } from "../definition/define-step";
-import { awaitQuorum } from "./joined";
+import { awaitQuorum } from "./await-quorum";
 import { sessionIds, sessionIdsOnUndo } from "./session-ids";
 import { start } from "./start";
 import { stop } from "./stop";

@@ -22,7 +22,13 @@ import {
   type StepContextFor,
 } from "../definition/define-step";
 import { isLeaderMode, hasLeader, isProcessUp, formatAnswer, formatServerAnswers } from "../../protocol/srvr";
-import { listServerNames, listObserverNames, type Ensemble, type Server, type ServerStatus } from "../../server/ensemble";
+import {
+  listServerNames,
+  listObserverNames,
+  type Ensemble,
+  type Server,
+  type ServerStatus,
+} from "../../server/ensemble";
 import { probeSessionId } from "../../server/probe";
 import { hasServingQuorum } from "../../server/quorum";
 
@@ -66,7 +72,9 @@ export const sessionIds = defineEnsembleStep({
   role: "prepare",
   params,
   describe: ({ params: { isReplicating: follows } }) => ({
-    action: follows ? "restart the followers one by one, so that their session ids differ" : RESTART_DESCRIPTION,
+    action: follows
+      ? "restart the followers one by one, so that their session ids differ"
+      : RESTART_DESCRIPTION,
   }),
   async observe(context) {
     if (context.params.isReplicating) return alwaysApply("restarted", "not restarted yet")(context);
@@ -127,7 +135,9 @@ async function selectFollowersToRestart(context: Context): Promise<Server[]> {
   const joinedAt = new Map<string, bigint>();
   for (const { server } of serving) joinedAt.set(server.name, (await probeSessionId(server)) >> COUNTER_BITS);
   const all = [...joinedAt.values()];
-  return followers.filter(({ name }) => all.filter((timestamp) => timestamp === joinedAt.get(name)).length > 1);
+  return followers.filter(
+    ({ name }) => all.filter((timestamp) => timestamp === joinedAt.get(name)).length > 1,
+  );
 }
 
 /** The time that a follower needs to sync once there is a leader. Writers may be waiting, so it is short. */
@@ -137,10 +147,18 @@ const SYNC_TIMEOUT_MS = 10_000;
  * Lists the serving servers, after waiting for running servers to sync. A stopped server gets new ids when it comes
  * back.
  */
-async function findServingServers({ ensemble, params: { servers }, log: say }: Context): Promise<ServerStatus[]> {
+async function findServingServers({
+  ensemble,
+  params: { servers },
+  log: say,
+}: Context): Promise<ServerStatus[]> {
   const observe = async () => {
     const answers = await ensemble.only(servers).status();
-    return { done: answers.filter(isProcessUp).every(hasLeader), found: formatServerAnswers(answers), answers };
+    return {
+      done: answers.filter(isProcessUp).every(hasLeader),
+      found: formatServerAnswers(answers),
+      answers,
+    };
   };
   const { answers } = await waitFor(observe, { timeoutMs: SYNC_TIMEOUT_MS });
   const others = answers.filter((status) => !hasLeader(status));

@@ -1,5 +1,5 @@
 /**
- * Starts one server, which counts as started when it answers. `joined.ts` waits for a quorum once all servers are
+ * Starts one server, which counts as started when it answers. `await-quorum.ts` waits for a quorum once all servers are
  * started.
  */
 import { z } from "zod";

@@ -61,7 +61,11 @@ export function stopStep(ensemble: Ensemble, { name }: Pick<Server, "name">, opt
  * Stops and disables a server of the abandoned ensemble. The undo restarts the server, and waits for a leader once a
  * majority is running.
  */
-export function fenceStep(ensemble: Ensemble, server: Pick<Server, "name">, options: StopStepOptions = {}): Step {
+export function fenceStep(
+  ensemble: Ensemble,
+  server: Pick<Server, "name">,
+  options: StopStepOptions = {},
+): Step {
   return stopStep(ensemble, server, { ...options, disable: true });
 }
 
@@ -148,7 +152,9 @@ async function findRestartablePeers(context: Context): Promise<Ensemble> {
     ensemble.servers.map(({ host }) => ifReachable(hasBackup(host, backup))),
   );
   return ensemble.only(
-    listServerNames(ensemble).filter((name, index) => name === context.server.name || holdsCopy[index] === false),
+    listServerNames(ensemble).filter(
+      (name, index) => name === context.server.name || holdsCopy[index] === false,
+    ),
   );
 }
 

@@ -15,15 +15,15 @@ import {
 } from "../definition/define-step";
 import { readSessionIds } from "../../protocol/files/snapshot";
 import { stop, getStopStepId } from "../service/stop";
-import { copyLogTail } from "./bring-tail";
+import { copyLogTail } from "./copy-log-tail";
 import { compact } from "../seed/compact";
 import { fencedLogsParams, toFencedLogsParams, withFencedLogsCheck } from "../fence/fenced-logs";
 import { getServerHosts, locateStaging, type MoveArgs, type MoveFacts } from "../definition/move";
-import { awaitNoWrites } from "../fence/no-writes";
+import { awaitNoWrites } from "../fence/await-no-writes";
 import { getCompactedPath } from "../seed/offline-start";
 import { fileNameParam, limitsParam, namesParam } from "../definition/params";
 import { stage } from "../seed/stage";
-import { getServerLimits, listUnsupportedTxnTypes } from "../seed/unfit";
+import { getServerLimits, listUnsupportedTxnTypes } from "../seed/server-limits";
 
 export const tailResultSchema = z.object({
   /** The name of the log that the servers received. Absent if nothing was left to copy. */
@@ -43,7 +43,9 @@ export const tailResultSchema = z.object({
 export const fencedByParam = z.array(stepIdParam);
 
 export function listFenceStepIds({ route, from }: MoveArgs, { reachableFrom }: MoveFacts): string[] {
-  return route.fromKeepsServing ? [String(awaitNoWrites.id)] : from.only(reachableFrom).servers.map(getStopStepId);
+  return route.fromKeepsServing
+    ? [String(awaitNoWrites.id)]
+    : from.only(reachableFrom).servers.map(getStopStepId);
 }
 
 export function tailStep(move: MoveArgs, facts: MoveFacts): Step {
@@ -51,7 +53,13 @@ export function tailStep(move: MoveArgs, facts: MoveFacts): Step {
   const limits = getServerLimits(move.to, move.acceptDataLoss);
   return tail.step(move, {
     host: compactOn,
-    params: { donor, servers, limits, fencedBy: listFenceStepIds(move, facts), ...toFencedLogsParams(move, facts) },
+    params: {
+      donor,
+      servers,
+      limits,
+      fencedBy: listFenceStepIds(move, facts),
+      ...toFencedLogsParams(move, facts),
+    },
   });
 }
 
@@ -94,7 +102,7 @@ export const tail = defineMoveStep({
       );
       return { brought: copied, lastZxid: copied.originZxid };
     };
-    // An ensemble that keeps serving has no stopped servers. `no-writes-since.ts` checks it after the copy.
+    // An ensemble that keeps serving has no stopped servers. `check-no-writes-since.ts` checks it after the copy.
     const keepsServing = params.fencedBy.includes(String(awaitNoWrites.id));
     const { brought: copied } = await (keepsServing ? copy() : withFencedLogsCheck(context, copy));
     for (const note of copied.chain.notes) say(note);
@@ -115,7 +123,10 @@ export function findHighestReportedZxid(
   { resultIfAny }: Pick<StepContext<unknown>, "resultIfAny">,
 ): bigint | undefined {
   const zxids = fencedBy.flatMap((id) => {
-    const zxid = resultIfAny<{ readonly zxid?: string }>(id === awaitNoWrites.id ? awaitNoWrites : stop, id)?.zxid;
+    const zxid = resultIfAny<{ readonly zxid?: string }>(
+      id === awaitNoWrites.id ? awaitNoWrites : stop,
+      id,
+    )?.zxid;
     return zxid === undefined ? [] : [BigInt(zxid)];
   });
   return zxids.reduce<bigint | undefined>((a, b) => (a === undefined || b > a ? b : a), undefined);

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { dumpTree } from "../../tree/dump";
-import { hasSavedDump, saveDump } from "./keep-dump";
+import { hasSavedDump, saveDump } from "./save-dump";
 import { surveyTree } from "../../tree/survey";
 import { defineTreeStep, resolveStepTree, treeParams, type TreePart } from "./tree-args";
 

@@ -5,7 +5,7 @@ import { alwaysApply } from "../definition/define-step";
 import { copyTree } from "../../tree/copy";
 import { TreeAclError, TreeStoppedError } from "../../tree/errors";
 import { formatTreeProgress } from "../../tree/progress";
-import { maskedAclError } from "../../tree/refuse";
+import { maskedAclError } from "../../tree/znode-errors";
 import { surveyTree } from "../../tree/survey";
 import { defineTreeStep, resolveStepTree, treeParams, type TreePart } from "./tree-args";
 

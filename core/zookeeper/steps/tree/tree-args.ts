@@ -29,7 +29,11 @@ type Subject = Omit<TreePart, "excluded">;
  */
 export const defineTreeStep = createStepDefiner({
   names: z.object({ to: sideParam, fromServers: z.array(nameParam), toServers: z.array(nameParam) }),
-  name: ({ from, to }: Subject) => ({ to: to.side, fromServers: listServerNames(from), toServers: listServerNames(to) }),
+  name: ({ from, to }: Subject) => ({
+    to: to.side,
+    fromServers: listServerNames(from),
+    toServers: listServerNames(to),
+  }),
   host: ({ to }) => to.servers[0]?.name,
   find: ({ to, fromServers, toServers }, args) => ({
     from: args.ensemble(to === "target" ? "source" : "target").only(fromServers),
@@ -41,7 +45,13 @@ export const defineTreeStep = createStepDefiner({
 /** The excluded paths come from the consumers' files. They are safe to store, because they can only narrow the copy. */
 export const treeParams = z.object({ excluded: z.array(z.string()) });
 
-export function resolveStepTree({ runtime, from, to, roots, params }: StepContextFor<typeof treeParams, Subject>): TreeCopySpec {
+export function resolveStepTree({
+  runtime,
+  from,
+  to,
+  roots,
+  params,
+}: StepContextFor<typeof treeParams, Subject>): TreeCopySpec {
   return buildTreeCopy(runtime, { from, to, roots, excluded: params.excluded });
 }
 
@@ -58,7 +68,11 @@ export function buildTreeCopy(
   { from, to, roots, excluded }: TreePart,
 ): TreeCopySpec {
   const toNamespace = (ensemble: Ensemble) =>
-    createNamespace({ name: listServerNames(ensemble).join(","), servers: ensemble.servers, digest: createDigestReader(runtime) });
+    createNamespace({
+      name: listServerNames(ensemble).join(","),
+      servers: ensemble.servers,
+      digest: createDigestReader(runtime),
+    });
   const excludedPaths = new Set(excluded);
   return { from: toNamespace(from), to: toNamespace(to), roots, excluded: (path) => excludedPaths.has(path) };
 }

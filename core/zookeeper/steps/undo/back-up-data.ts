@@ -11,7 +11,13 @@ import { enableServer, getDisablingLogPath } from "../../server/disable";
 import { listObserverNames, type Server } from "../../server/ensemble";
 import { pathExists } from "../../../host/exists";
 import { hasServingQuorum } from "../../server/quorum";
-import { backUpVersionDirs, hasBackup, observeBackup, restoreVersionDirs, type Backup } from "../../server/data/backup";
+import {
+  backUpVersionDirs,
+  hasBackup,
+  observeBackup,
+  restoreVersionDirs,
+  type Backup,
+} from "../../server/data/backup";
 import { distribute } from "../seed/distribute";
 import { isLiveMove, type MoveArgs } from "../definition/move";
 import { namesParam } from "../definition/params";
@@ -72,7 +78,11 @@ export const backUpData = defineServerStep({
     const { host, server, applied } = context;
     const found = await observeBackup(host, toBackup(context));
     // The file that disabled the server went into the backup, and a kill may have come before the new one was written.
-    if (found === "empty" && !applied && !(await pathExists(host, getDisablingLogPath(server.directories.log))))
+    if (
+      found === "empty" &&
+      !applied &&
+      !(await pathExists(host, getDisablingLogPath(server.directories.log)))
+    )
       return { done: false, found: "empty, but not disabled" };
     return { done: found === "empty", found };
   },
@@ -102,7 +112,11 @@ function toBackup({ server: { directories: folders }, run }: Context): Backup {
 }
 
 /** Only a server that serves others, and a target that has never been open, are enabled again. */
-async function shouldStayDisabled({ server, params: { servesOthers }, resultIfAny }: Context): Promise<boolean> {
+async function shouldStayDisabled({
+  server,
+  params: { servesOthers },
+  resultIfAny,
+}: Context): Promise<boolean> {
   if (servesOthers) return false;
   if (server.ensemble.side === "source" || resultIfAny(tail)) return true;
   // The restored directory shows whether the server was disabled before the move.
@@ -164,7 +178,9 @@ function checkOtherVoters(context: Context, readWrites: ReadWrites): Promise<Wri
       );
     // The read is retried once, because the voter's own step runs concurrently and may rename its directories during
     // the read.
-    return (await hasConclusiveLogs()) || (await hasConclusiveLogs()) ? ABSENT : unknownFact("logs that cannot tell");
+    return (await hasConclusiveLogs()) || (await hasConclusiveLogs())
+      ? ABSENT
+      : unknownFact("logs that cannot tell");
   });
 }
 
@@ -199,7 +215,10 @@ export async function requireServerStopped(server: Server): Promise<void> {
 }
 
 /** Checks the files themselves, because a run that started over may have emptied the directories since the copy. */
-async function hasCompleteCopy({ server: { host, directories: folders }, resultIfAny }: Context): Promise<boolean> {
+async function hasCompleteCopy({
+  server: { host, directories: folders },
+  resultIfAny,
+}: Context): Promise<boolean> {
   const [distributed, copiedTail] = [resultIfAny(distribute), resultIfAny(tail)];
   if (!distributed || !copiedTail) return false;
   const files = [

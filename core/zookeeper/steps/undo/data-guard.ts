@@ -96,7 +96,9 @@ function selectRequiredZxid(
   reported: readonly ({ readonly zxid?: string } | undefined)[],
   staged?: { readonly lastZxid: string },
 ): bigint | undefined {
-  const zxids = reported.map((result) => BigInt(result?.zxid ?? 0)).filter((zxid) => getZxidCounter(zxid) > 0n);
+  const zxids = reported
+    .map((result) => BigInt(result?.zxid ?? 0))
+    .filter((zxid) => getZxidCounter(zxid) > 0n);
   if (zxids.length > 0) return zxids.reduce((highest, zxid) => (zxid > highest ? zxid : highest));
   return getZxidCounter(BigInt(staged?.lastZxid ?? 0)) > 0n ? 1n : undefined;
 }

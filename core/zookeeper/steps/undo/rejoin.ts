@@ -26,7 +26,10 @@ const ELECTION_TIMEOUT_MS = 60_000;
  *   that holds the data.
  */
 export function rejoinStep(server: Server, leftOut: readonly Server[]): Step {
-  const params = { leftOut: listServerNames({ servers: leftOut }), observers: listObserverNames(server.ensemble) };
+  const params = {
+    leftOut: listServerNames({ servers: leftOut }),
+    observers: listObserverNames(server.ensemble),
+  };
   return rejoin.step({ server }, { id: getRejoinStepId(server), params });
 }
 

@@ -102,7 +102,9 @@ async function stopAndReadWrites(context: Context, zxid: string): Promise<Writes
     }
   };
   const { quorum } = whole;
-  const possiblyRunning = (await Promise.all(started.servers.map(tryToStop))).filter((isStopped) => !isStopped);
+  const possiblyRunning = (await Promise.all(started.servers.map(tryToStop))).filter(
+    (isStopped) => !isStopped,
+  );
   if (possiblyRunning.length >= quorum) return unknownFact("a quorum that may still run");
   return readWritesSince({ servers: started.servers, quorum }, { zxid });
 }

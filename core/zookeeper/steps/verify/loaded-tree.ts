@@ -11,10 +11,10 @@ import { defineProblem, type Problem } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
 import type { Ensemble, Server } from "../../server/ensemble";
 import { formatZxid, parseFileZxid } from "../../protocol/files/file-name";
-import { describeSnapshot } from "../../protocol/files/refit-snapshot";
+import { describeSnapshot } from "../../protocol/files/rewrite-snapshot";
 import type { TreeSums } from "../../protocol/files/replayed-tree";
 import { decompressSnapshot } from "../../protocol/files/unpack";
-import type { ExpectedTree } from "./expected-tree";
+import type { ExpectedTree } from "./compute-expected-tree";
 import { listServerFiles, getDataFilePath } from "../../server/data/data-directory";
 import { readLeaderTree } from "../../relay/served-tree";
 import { defineScript } from "../../../host/script";
@@ -47,7 +47,9 @@ export async function compareSrvrAnswer(
     ...(!expected.hasChanged && (surplus < 0 || surplus > MAX_INTERNAL_ZNODES)
       ? [toProblem(`${answer.nodeCount} znodes`, `${expected.znodes} as distributed`)]
       : []),
-    ...(answer.zxid < zxid ? [toProblem(`zxid ${formatZxid(answer.zxid)}`, `at least ${formatZxid(zxid)}`)] : []),
+    ...(answer.zxid < zxid
+      ? [toProblem(`zxid ${formatZxid(answer.zxid)}`, `at least ${formatZxid(zxid)}`)]
+      : []),
   ];
   return { isServing: true, problems };
 }
@@ -76,7 +78,11 @@ export const findLastMatchScript = defineScript<{ file: string; pattern: string 
   "find-last-match.sh",
 ).returning(({ stdout }) => stdout);
 
-async function compareLoggedDigest(host: Host, logFile: string, expected: TreeExpectation): Promise<Problem[]> {
+async function compareLoggedDigest(
+  host: Host,
+  logFile: string,
+  expected: TreeExpectation,
+): Promise<Problem[]> {
   const zxid = BigInt(expected.zxid).toString(16);
   // If clients have written, the zxid selects the original load, because a restart since then has loaded their writes
   // too.
@@ -116,9 +122,12 @@ function compareSums(where: string, tree: TreeSums, sums: TreeSums): Problem[] {
   return found === expected ? [] : [treeDiffersProblem(where, found, expected)];
 }
 
-const treeDiffersProblem = defineProblem("loaded-tree-differs", (where: string, found: string, expected: string) => ({
-  where,
-  found,
-  expected,
-  fix: "The loaded tree differs from the distributed one, and must not be used.",
-}));
+const treeDiffersProblem = defineProblem(
+  "loaded-tree-differs",
+  (where: string, found: string, expected: string) => ({
+    where,
+    found,
+    expected,
+    fix: "The loaded tree differs from the distributed one, and must not be used.",
+  }),
+);

@@ -14,7 +14,11 @@ import type { Ensemble } from "../../server/ensemble";
 import { formatZxid } from "../../protocol/files/file-name";
 import { probeWrite } from "../../server/probe";
 import { distribute } from "../seed/distribute";
-import { expectedTreeSchema, computeExpectedTreeDefinition, type ExpectedTree } from "./expected-tree";
+import {
+  expectedTreeSchema,
+  computeExpectedTreeDefinition,
+  type ExpectedTree,
+} from "./compute-expected-tree";
 import { compareSrvrAnswer, compareLoadedTree, compareServedTree, type TreeExpectation } from "./loaded-tree";
 import { isLiveMove, type MoveArgs, type MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
@@ -30,7 +34,10 @@ const params = z.object({
 
 type Context = StepContextFor<typeof params, { readonly ensemble: Ensemble }>;
 
-export function verifyTreeStep(move: MoveArgs, { compactionHost: compactOn, reachableTo: servers }: MoveFacts): Step {
+export function verifyTreeStep(
+  move: MoveArgs,
+  { compactionHost: compactOn, reachableTo: servers }: MoveFacts,
+): Step {
   return verifyTree.step(
     { ensemble: move.to },
     { host: compactOn, params: { servers, isReplicating: isLiveMove(move) } },
@@ -72,7 +79,8 @@ export const verifyTree = defineEnsembleStep({
       return compareTrees(context, { ...expected, hasChanged: true });
     });
     const compared = { servers, trees, ...expected };
-    if (context.params.isReplicating) return { ...compared, probe: "no test write, since the servers replicate" };
+    if (context.params.isReplicating)
+      return { ...compared, probe: "no test write, since the servers replicate" };
     const started = ensemble.only(servers);
     await probeWrite(started.servers);
     const zxid = findHighestZxid(await started.status());

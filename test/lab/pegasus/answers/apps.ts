@@ -87,7 +87,11 @@ export function buildAppTables(table: AppView, flavour: OutputFlavour, detailed:
         `[${partition.secondaries.map(({ name }) => name).join(",")}]`,
       ]),
     },
-    { name: "nodes", columns: ["node", "primary", "secondary", "total"], rows: buildNodeShareRows(table, flavour) },
+    {
+      name: "nodes",
+      columns: ["node", "primary", "secondary", "total"],
+      rows: buildNodeShareRows(table, flavour),
+    },
     {
       name: "healthy",
       pairs: [
@@ -149,7 +153,9 @@ function countPartitionHealth(partitions: readonly PartitionRecord[]): Health {
     (partition) => partition.primary !== undefined && countMembers(partition) >= partition.max_replica_count,
   ).length;
   const write = partitions.filter(
-    (partition) => partition.primary === undefined || countMembers(partition) < Math.floor(partition.max_replica_count / 2) + 1,
+    (partition) =>
+      partition.primary === undefined ||
+      countMembers(partition) < Math.floor(partition.max_replica_count / 2) + 1,
   ).length;
   const read = partitions.filter((partition) => partition.primary === undefined).length;
   return { full, unhealthy: partitions.length - full, write, read };

@@ -73,8 +73,9 @@ function countNodeReplicas(view: ClusterView, node: Node): { primaries: number; 
   const partitions = view.apps.filter((app) => app.status === "AVAILABLE").flatMap((app) => app.partitions);
   return {
     primaries: partitions.filter((partition) => partition.primary?.name === node.name).length,
-    total: partitions.filter((partition) => listPartitionMembers(partition).some(({ name }) => name === node.name))
-      .length,
+    total: partitions.filter((partition) =>
+      listPartitionMembers(partition).some(({ name }) => name === node.name),
+    ).length,
   };
 }
 
@@ -84,7 +85,10 @@ function countNodeReplicas(view: ClusterView, node: Node): { primaries: number; 
  */
 function formatReplicaDeviations(view: ClusterView): readonly [primaries: string, totals: string] {
   const counts = view.nodes.map((node) => countNodeReplicas(view, node)).filter(({ total }) => total > 0);
-  return [formatStandardDeviation(counts.map(({ primaries }) => primaries)), formatStandardDeviation(counts.map(({ total }) => total))];
+  return [
+    formatStandardDeviation(counts.map(({ primaries }) => primaries)),
+    formatStandardDeviation(counts.map(({ total }) => total)),
+  ];
 }
 
 function formatStandardDeviation(values: readonly number[]): string {

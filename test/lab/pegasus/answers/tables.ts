@@ -31,7 +31,10 @@ export function formatTables(tables: readonly Table[]): string {
 /** The object that both JSON forms print. */
 export function toTablesJson(tables: readonly Table[]): Record<string, Record<string, unknown>> {
   return Object.fromEntries(
-    tables.map((table) => [table.name, "pairs" in table ? Object.fromEntries(table.pairs) : toGridJson(table)]),
+    tables.map((table) => [
+      table.name,
+      "pairs" in table ? Object.fromEntries(table.pairs) : toGridJson(table),
+    ]),
   );
 }
 

@@ -24,7 +24,8 @@ export function findMetaHttpHandler(
     case "/meta/nodes":
       return (view) => toJsonResponse(toTablesJson(buildNodeTables(view, detailed)));
     case "/meta/apps":
-      return (view) => toJsonResponse(toTablesJson(buildAppListTables(view, "http", { all: false, detailed })));
+      return (view) =>
+        toJsonResponse(toTablesJson(buildAppListTables(view, "http", { all: false, detailed })));
     case "/meta/app":
       return (view) => answerAppRequest(view, query.get("name") ?? "", detailed);
     default:

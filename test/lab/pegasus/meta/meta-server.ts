@@ -68,7 +68,10 @@ export class MetaServer {
       "enter election",
       this.election.enter(() => void this.assumeLeadership()),
     );
-    setInterval(() => this.state.markDeadNodes(this.getGraceMs()), this.readDurationMs("fd_check_interval_seconds", 2));
+    setInterval(
+      () => this.state.markDeadNodes(this.getGraceMs()),
+      this.readDurationMs("fd_check_interval_seconds", 2),
+    );
   }
 
   private async assumeLeadership(): Promise<void> {
@@ -171,7 +174,9 @@ export class MetaServer {
     if (this.phase === "following") return { ...buildFollowerHandlers(() => this.election?.leader), info };
     const { leader } = this;
     return {
-      ...(leader === undefined ? buildAwaitingRecoveryHandlers() : { ...buildLeaderHandlers(leader), view: () => this.buildViewReply() }),
+      ...(leader === undefined
+        ? buildAwaitingRecoveryHandlers()
+        : { ...buildLeaderHandlers(leader), view: () => this.buildViewReply() }),
       info,
       beacon: ({ node }) => {
         this.state.recordBeacon(node);
@@ -200,7 +205,8 @@ export class MetaServer {
       zookeeperRoot: config.text("meta_server", "cluster_root", "/"),
       level: this.state.level,
       levelSet: this.state.levelSet,
-      allReported: Date.now() - this.leaderSince > config.getNumber("stand_in", "all_reported_after_ms", 35_000),
+      allReported:
+        Date.now() - this.leaderSince > config.getNumber("stand_in", "all_reported_after_ms", 35_000),
       nodes: this.state.nodes,
       apps: [...this.state.apps.values()],
     };

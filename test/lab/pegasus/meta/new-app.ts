@@ -37,5 +37,8 @@ export function buildNewApp(id: number, { name, partitions, replicas, initPartit
     last_drops: [],
     last_committed_decree: 0,
   });
-  return { ...record, partitions: Array.from({ length: partitions }, (_, index) => buildEmptyPartition(index)) };
+  return {
+    ...record,
+    partitions: Array.from({ length: partitions }, (_, index) => buildEmptyPartition(index)),
+  };
 }

@@ -5,7 +5,11 @@
 import type { ChangeType } from "../server/protocol";
 import type { Node, PartitionRecord } from "../server/records";
 
-export function reconfigurePartition(partition: PartitionRecord, type: ChangeType, node: Node): PartitionRecord {
+export function reconfigurePartition(
+  partition: PartitionRecord,
+  type: ChangeType,
+  node: Node,
+): PartitionRecord {
   const others = partition.secondaries.filter(({ name }) => name !== node.name);
   const drops = partition.last_drops.filter(({ name }) => name !== node.name);
   const next = { ...partition, ballot: partition.ballot + 1 };

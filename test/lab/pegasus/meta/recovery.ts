@@ -48,7 +48,11 @@ export async function recoverFromReplicaServers(
 }
 
 /** Derives the table and partition records from the collected replicas, without any I/O. */
-export function rebuildApps(collected: readonly CollectedReplica[], skipLost: boolean, hintsBefore = ""): RecoveryResult {
+export function rebuildApps(
+  collected: readonly CollectedReplica[],
+  skipLost: boolean,
+  hintsBefore = "",
+): RecoveryResult {
   const named = assignUniqueAppNames(collected);
   let hint = hintsBefore + named.hint;
   let lost = false;
@@ -75,7 +79,10 @@ export function rebuildApps(collected: readonly CollectedReplica[], skipLost: bo
  * Takes each table's record from the first node that reports it. Of several tables with the same name, the highest id
  * keeps the name, even if that table was dropped. The others become `{name}__{id}` (`server_state::construct_apps`).
  */
-function assignUniqueAppNames(collected: readonly CollectedReplica[]): { apps: readonly AppRecord[]; hint: string } {
+function assignUniqueAppNames(collected: readonly CollectedReplica[]): {
+  apps: readonly AppRecord[];
+  hint: string;
+} {
   const byId = new Map([...collected].reverse().map(({ replica }) => [replica.app.app_id, replica.app]));
   const newestFirst = [...byId.values()].sort((a, b) => b.app_id - a.app_id);
   const names = new Set<string>();
@@ -101,7 +108,11 @@ function assignUniqueAppNames(collected: readonly CollectedReplica[]): { apps: r
  * The replica with the highest ballot becomes primary. If ballots are equal, the highest decree decides, then the order
  * of the list of nodes.
  */
-function rebuildPartition(pid: string, app: AppRecord, replicas: readonly CollectedReplica[]): PartitionRecord {
+function rebuildPartition(
+  pid: string,
+  app: AppRecord,
+  replicas: readonly CollectedReplica[],
+): PartitionRecord {
   const ranked = [...replicas].sort(
     (a, b) => b.replica.ballot - a.replica.ballot || b.replica.decree - a.replica.decree,
   );

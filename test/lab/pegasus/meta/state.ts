@@ -32,7 +32,8 @@ export class MetaState {
     for (const app of apps) {
       this.apps.set(app.app_id, app);
       for (const partition of app.partitions) {
-        for (const node of listPartitionMembers(partition)) if (!this.known.has(node.name)) this.recordBeacon(node);
+        for (const node of listPartitionMembers(partition))
+          if (!this.known.has(node.name)) this.recordBeacon(node);
       }
     }
   }
@@ -98,8 +99,9 @@ export class MetaState {
     const partitions = [...this.apps.values()].flatMap((app) => app.partitions);
     return {
       primaries: partitions.filter((partition) => partition.primary?.name === node.name).length,
-      total: partitions.filter((partition) => listPartitionMembers(partition).some(({ name }) => name === node.name))
-        .length,
+      total: partitions.filter((partition) =>
+        listPartitionMembers(partition).some(({ name }) => name === node.name),
+      ).length,
     };
   }
 }

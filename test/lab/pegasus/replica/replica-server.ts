@@ -35,7 +35,11 @@ export class ReplicaServer {
     const { config } = this.process;
     const { replicas } = this;
     await startHttpServer(this.process, createCommonHttpHandler(config), () => ({
-      info: () => ({ err: "ERR_OK", version: getStandInVersion(config.release), started: PROCESS_START_TIME }),
+      info: () => ({
+        err: "ERR_OK",
+        version: getStandInVersion(config.release),
+        started: PROCESS_START_TIME,
+      }),
       "query-replicas": () => ({ err: "ERR_OK", replicas: replicas.stored }),
       proposal: (request) => replicas.handleProposal(request),
       learn: (request) => replicas.learn(request),

@@ -185,7 +185,8 @@ export class Replicas {
     }
     if (type === "ADD_SECONDARY") {
       const learned = await callServer(node.name, "learn", { app, config, of: replica.stored });
-      if (learned.err !== "ERR_OK") return this.logIgnoredProposal(type, config.pid, `${node.name}: ${learned.err}`);
+      if (learned.err !== "ERR_OK")
+        return this.logIgnoredProposal(type, config.pid, `${node.name}: ${learned.err}`);
     }
     const agreed = await this.requestConfigUpdate(config, type, node);
     if (agreed === undefined) return;

@@ -48,7 +48,9 @@ function loadOrAbort(path: string): Config {
   try {
     return Config.load(path);
   } catch (error) {
-    process.stderr.write(`${formatLogPrefix("F")} stand-in: fail to load config file ${path}: ${String(error)}\n`);
+    process.stderr.write(
+      `${formatLogPrefix("F")} stand-in: fail to load config file ${path}: ${String(error)}\n`,
+    );
     process.exit(134);
   }
 }

@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { type Table, formatTable, toTablesJson, formatTables } from "../answers/tables";
 import type { Release } from "../server/config";
 import type { Calls, ClusterView, ErrorCode, Reply } from "../server/protocol";
-import type { MetaPicker } from "./picks";
+import type { MetaPicker } from "./meta-picker";
 
 export interface ShellContext {
   readonly clusterName: string;

@@ -9,9 +9,21 @@ import { GIT_COMMIT } from "../server/config";
 import { type ClusterView, callServer } from "../server/protocol";
 import type { PartitionRecord } from "../server/records";
 import { parseOptionSpecs, readOptions } from "./arguments";
-import { type Outcome, type ShellContext, callMeta, writeStderr, reportNoAppInUse, writeStdout, printTables, fetchClusterView } from "./context";
+import {
+  type Outcome,
+  type ShellContext,
+  callMeta,
+  writeStderr,
+  reportNoAppInUse,
+  writeStdout,
+  printTables,
+  fetchClusterView,
+} from "./context";
 
-export async function runClusterInfoCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
+export async function runClusterInfoCommand(
+  context: ShellContext,
+  words: readonly string[],
+): Promise<Outcome> {
   const options = readOptions("cluster_info", words, parseOptionSpecs("r:resolve_ip o:output= j:json"));
   if (!options.ok) return reportUsageError(options.problem);
   const found = await fetchClusterView(
@@ -21,11 +33,18 @@ export async function runClusterInfoCommand(context: ShellContext, words: readon
   );
   if (found === undefined) return "done";
   const table = buildClusterInfoTable(found, context.clusterName);
-  printTables([table], { json: options.flags.has("json"), output: options.values.get("output"), single: true });
+  printTables([table], {
+    json: options.flags.has("json"),
+    output: options.values.get("output"),
+    single: true,
+  });
   return "done";
 }
 
-export async function runGetAppEnvsCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
+export async function runGetAppEnvsCommand(
+  context: ShellContext,
+  words: readonly string[],
+): Promise<Outcome> {
   const options = readOptions("get_app_envs", words, parseOptionSpecs("j:json"));
   if (!options.ok) return reportUsageError(options.problem);
   if (context.currentApp === undefined) return reportNoAppInUse();
@@ -56,7 +75,11 @@ export async function runNodesCommand(context: ShellContext, words: readonly str
   if (!options.ok) return reportUsageError(options.problem);
   const status = options.values.get("status") ?? "all";
   if (status !== "all" && status !== "alive" && status !== "unalive") return "usage";
-  const found = await fetchClusterView(context, "RPC_CM_LIST_NODES", (code) => `list nodes failed, error=${code}`);
+  const found = await fetchClusterView(
+    context,
+    "RPC_CM_LIST_NODES",
+    (code) => `list nodes failed, error=${code}`,
+  );
   if (found === undefined) return "done";
   const output = options.values.get("output");
   const parameters = [
@@ -81,7 +104,10 @@ export async function runLsCommand(context: ShellContext, words: readonly string
   });
   if (found === undefined) return "done";
   const { flags } = options;
-  const tables = buildAppListTables(found, "shell", { all: flags.has("all"), detailed: flags.has("detailed") });
+  const tables = buildAppListTables(found, "shell", {
+    all: flags.has("all"),
+    detailed: flags.has("detailed"),
+  });
   printTables(tables, { json: flags.has("json"), output: options.values.get("output") });
   return "done";
 }
@@ -115,13 +141,20 @@ export async function runAppCommand(context: ShellContext, words: readonly strin
 }
 
 export async function runGetMetaLevelCommand(context: ShellContext): Promise<Outcome> {
-  const found = await fetchClusterView(context, "RPC_CM_CONTROL_META", (code) => `get meta level got error ${code}`);
+  const found = await fetchClusterView(
+    context,
+    "RPC_CM_CONTROL_META",
+    (code) => `get meta level got error ${code}`,
+  );
   if (found !== undefined) writeStdout(`current meta level is fl_${found.levelSet}\n`);
   return "done";
 }
 
 /** Lists partitions that have no primary, and for which the meta cannot choose one by itself. */
-export async function runDddDiagnoseCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
+export async function runDddDiagnoseCommand(
+  context: ShellContext,
+  words: readonly string[],
+): Promise<Outcome> {
   const options = readOptions(
     "ddd_diagnose",
     words,
@@ -150,7 +183,10 @@ export async function runDddDiagnoseCommand(context: ShellContext, words: readon
   return "done";
 }
 
-export async function runServerInfoCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
+export async function runServerInfoCommand(
+  context: ShellContext,
+  words: readonly string[],
+): Promise<Outcome> {
   const options = readOptions("server_info", words, parseOptionSpecs("t:type= l:list= r:resolve_ip"));
   if (!options.ok) return reportUsageError(options.problem);
   const wanted = options.values.get("type") ?? "all";
@@ -216,7 +252,9 @@ function formatDddPartition(
         `collected(${alive.has(name)}), ballot(-1), last_committed(-1), last_prepared(-1)${formatDropMarker(position)}`,
     ),
     "    ----",
-    ...drops.map(({ name }, position) => `    last_drops[${position}]: node(${name})${formatDropMarker(position)}`),
+    ...drops.map(
+      ({ name }, position) => `    last_drops[${position}]: node(${name})${formatDropMarker(position)}`,
+    ),
     "    ----",
     `    ddd_reason: ${drops
       .filter(({ name }) => !alive.has(name))

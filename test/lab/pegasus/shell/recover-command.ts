@@ -17,7 +17,8 @@ export async function runRecoverCommand(context: ShellContext, words: readonly s
   if (!options.ok) return reportUsageError(options.problem);
   const { flags, values } = options;
   const wait = Number(values.get("wait_seconds") ?? "100");
-  if (!Number.isInteger(wait)) return reportUsageError(`parse ${values.get("wait_seconds")} as wait_seconds failed`);
+  if (!Number.isInteger(wait))
+    return reportUsageError(`parse ${values.get("wait_seconds")} as wait_seconds failed`);
   if (wait <= 0) return reportUsageError(`invalid wait_seconds ${wait}, should be positive number`);
   const file = values.get("node_list_file");
   const list = values.get("node_list_str");
@@ -26,7 +27,8 @@ export async function runRecoverCommand(context: ShellContext, words: readonly s
   if (file !== undefined && list !== undefined)
     return reportUsageError("should only specify one of node_list_file/node_list_str");
 
-  const nodes = file === undefined ? await parseNodeList(context, list ?? "") : await readNodeListFile(context, file);
+  const nodes =
+    file === undefined ? await parseNodeList(context, list ?? "") : await readNodeListFile(context, file);
   if (nodes === undefined) return "done";
   const flagsAsked = {
     skipBadNodes: flags.has("skip_bad_nodes"),
@@ -52,7 +54,9 @@ async function requestRecovery(
   print(
     `Wait seconds: ${wait}\nSkip bad nodes: ${request.skipBadNodes}\nSkip lost partitions: ${request.skipLostPartitions}\n`,
   );
-  print(`Node list:\n${SEPARATOR_LINE}\n${request.nodes.map((node) => `${node}\n`).join("")}${SEPARATOR_LINE}\n`);
+  print(
+    `Node list:\n${SEPARATOR_LINE}\n${request.nodes.map((node) => `${node}\n`).join("")}${SEPARATOR_LINE}\n`,
+  );
   let seconds = 0;
   const ticking = setInterval(() => print(`Wait recovery for ${seconds++} seconds\n`), 1000);
   const reply = await callMeta(context, "start-recovery", request, wait * 1000);
@@ -73,7 +77,9 @@ async function readNodeListFile(context: ShellContext, file: string): Promise<re
     const line = raw.trim();
     if (line === "" || line.startsWith("#") || line.startsWith(";")) continue;
     if (!(await canResolveNode(line))) {
-      return printError(`parse ${line} at file ${file} line ${index + 1} as ${getNodeAddressFormat(context)} failed`);
+      return printError(
+        `parse ${line} at file ${file} line ${index + 1} as ${getNodeAddressFormat(context)} failed`,
+      );
     }
     nodes.push(line);
   }
@@ -84,7 +90,8 @@ async function parseNodeList(context: ShellContext, list: string): Promise<reado
   const nodes = list.split(",").filter((node) => node !== "");
   if (nodes.length === 0) return printError("can't parse node from node_list_str");
   for (const node of nodes) {
-    if (!(await canResolveNode(node))) return printError(`parse ${node} as a ${getNodeAddressFormat(context)} node failed`);
+    if (!(await canResolveNode(node)))
+      return printError(`parse ${node} as a ${getNodeAddressFormat(context)} node failed`);
   }
   return nodes;
 }

@@ -47,7 +47,10 @@ const COMMANDS: Readonly<Record<string, Command>> = {
       "done"
     ),
   },
-  cluster_info: { usage: ["[-r|--resolve_ip] [-o|--output file_name] [-j|--json]"], run: runClusterInfoCommand },
+  cluster_info: {
+    usage: ["[-r|--resolve_ip] [-o|--output file_name] [-j|--json]"],
+    run: runClusterInfoCommand,
+  },
   app: {
     usage: ["<app_name> [-d|--detailed] [-r|--resolve_ip] [-o|--output file_name]", "[-j|--json]"],
     run: runAppCommand,
@@ -61,7 +64,10 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     ],
     run: runNodesCommand,
   },
-  create: { usage: ["<app_name> [-p|--partition_count num] [-r|--replica_count num]"], run: runCreateCommand },
+  create: {
+    usage: ["<app_name> [-p|--partition_count num] [-r|--replica_count num]"],
+    run: runCreateCommand,
+  },
   drop: { usage: ["<app_name> [-r|--reserve_seconds num]"], run: runDropCommand },
   rename: { usage: ["<old_app_name> <new_app_name>"], run: runRenameCommand },
   use: { usage: ["[app_name]"], run: runUseCommand },
@@ -70,7 +76,10 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   set_app_envs: { usage: ["<key> <value> [key value...]"], run: runSetAppEnvsCommand },
   set_meta_level: { usage: ["<stopped|blind|freezed|steady|lively>"], run: runSetMetaLevelCommand },
   get_meta_level: { usage: [""], run: runGetMetaLevelCommand },
-  server_info: { usage: ["[-t all|meta-server|replica-server] [-r|--resolve_ip]"], run: runServerInfoCommand },
+  server_info: {
+    usage: ["[-t all|meta-server|replica-server] [-r|--resolve_ip]"],
+    run: runServerInfoCommand,
+  },
   recover: {
     usage: [
       "[-f|--node_list_file file_name] [-s|--node_list_str str]",
@@ -97,14 +106,17 @@ export async function runShell(context: ShellContext, input: NodeJS.ReadableStre
   writeStdout(`Pegasus Shell ${getStandInVersion(context.release)}\n`);
   writeStdout('Type "help" for more information.\nType "Ctrl-D" or "Ctrl-C" to exit the shell.\n\n');
   writeStdout("log_dir is not set, use './pegasus_shell.data/log' instead\nThe config file is: config.ini\n");
-  writeStdout(`The cluster name is: ${context.clusterName}\nThe cluster meta list is: ${context.metas.join(",")}\n`);
+  writeStdout(
+    `The cluster name is: ${context.clusterName}\nThe cluster meta list is: ${context.metas.join(",")}\n`,
+  );
   for await (const line of createInterface({ input })) {
     const [name, ...words] = splitLine(line);
     if (name === undefined) continue;
     if (name === "exit" || name === "quit") break;
     const command = Object.hasOwn(COMMANDS, name) ? COMMANDS[name] : undefined;
     if (command === undefined) abortOnUnknownCommand(name);
-    else if ((await command.run(context, words)) === "usage") writeStdout(`USAGE: ${formatUsage(name, command)}`);
+    else if ((await command.run(context, words)) === "usage")
+      writeStdout(`USAGE: ${formatUsage(name, command)}`);
   }
   writeStdout("dsn exit with code 0\n");
 }

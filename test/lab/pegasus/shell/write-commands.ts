@@ -7,11 +7,22 @@ import { setTimeout as pause } from "node:timers/promises";
 import type { ErrorCode } from "../server/protocol";
 import { listPartitionMembers } from "../server/records";
 import { parseOptionSpecs, readOptions } from "./arguments";
-import { type Outcome, type ShellContext, callMeta, writeStderr, reportNoAppInUse, writeStdout, printRedError } from "./context";
+import {
+  type Outcome,
+  type ShellContext,
+  callMeta,
+  writeStderr,
+  reportNoAppInUse,
+  writeStdout,
+  printRedError,
+} from "./context";
 
 const LEVELS = ["stopped", "blind", "freezed", "steady", "lively"];
 
-export async function runSetMetaLevelCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
+export async function runSetMetaLevelCommand(
+  context: ShellContext,
+  words: readonly string[],
+): Promise<Outcome> {
   const [level] = words;
   if (level === undefined) return "usage";
   if (!LEVELS.includes(level)) {
@@ -73,7 +84,10 @@ export async function runUseCommand(context: ShellContext, words: readonly strin
   return "done";
 }
 
-export async function runSetAppEnvsCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
+export async function runSetAppEnvsCommand(
+  context: ShellContext,
+  words: readonly string[],
+): Promise<Outcome> {
   if (context.currentApp === undefined) return reportNoAppInUse();
   if (words.length < 2) return "usage";
   const envs = Object.fromEntries(
@@ -85,7 +99,10 @@ export async function runSetAppEnvsCommand(context: ShellContext, words: readonl
   return "done";
 }
 
-export async function runDelAppEnvsCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
+export async function runDelAppEnvsCommand(
+  context: ShellContext,
+  words: readonly string[],
+): Promise<Outcome> {
   if (context.currentApp === undefined) return reportNoAppInUse();
   if (words.length === 0) return "usage";
   const reply = await callMeta(context, "set-envs", { name: context.currentApp, envs: {}, deleted: words });
@@ -148,7 +165,9 @@ async function waitUntilReady(
     const reply = await callMeta(context, "view", { task: "RPC_CM_QUERY_PARTITION_CONFIG_BY_INDEX" });
     if (reply.err !== "ERR_OK") return reply.err;
     const table = reply.view?.apps.find((candidate) => candidate.app_name === name);
-    const ready = (table?.partitions ?? []).filter((partition) => listPartitionMembers(partition).length >= replicas).length;
+    const ready = (table?.partitions ?? []).filter(
+      (partition) => listPartitionMembers(partition).length >= replicas,
+    ).length;
     if (ready === partitions) {
       writeStdout(`${name} is ready now: (${ready}/${partitions})\n`);
       return undefined;

@@ -17,7 +17,10 @@ import {
   RENAMED_MYID,
   unmarkClosedScript,
 } from "../../../../core/zookeeper/server/disable";
-import { createStagingScript, truncateFilesScript } from "../../../../core/zookeeper/steps/seed/copy-set";
+import {
+  createStagingScript,
+  truncateFilesScript,
+} from "../../../../core/zookeeper/steps/seed/copy-file-set";
 import { countDataFilesScript } from "../../../../core/zookeeper/steps/seed/distribute";
 import {
   awaitSnapshotScript,
@@ -114,7 +117,9 @@ modelScript(startOfflineScript, ({ disk, machine }, { folder: directory }) => {
 });
 modelScript(awaitSnapshotScript, () => true);
 modelScript(stopOfflineScript, () => undefined);
-modelScript(listStagedSnapshotsScript, ({ disk }, { folder: directory }) => disk.list(`${directory}/data/version-2`));
+modelScript(listStagedSnapshotsScript, ({ disk }, { folder: directory }) =>
+  disk.list(`${directory}/data/version-2`),
+);
 modelScript(countDataFilesScript, ({ disk }, { args: folders }) => {
   const names = folders.flatMap((directory) => Object.keys(readFileSizes(disk, directory)));
   return names.filter((name) => name.includes(".") && name !== NO_LOG).length;

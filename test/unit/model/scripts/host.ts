@@ -2,7 +2,7 @@
 import { listenOnPortsScript } from "../../../../core/host/listen";
 import { pingScript } from "../../../../core/host/reachable";
 import { findUnsafeLinksScript, removePathScript } from "../../../../core/host/safe-paths";
-import { makePrivateDirectoryScript } from "../../../../core/journal/folder";
+import { makePrivateDirectoryScript } from "../../../../core/journal/state-directory";
 import { checkMountPointScript } from "../../../../core/journal/in-place";
 import { copyOriginalScript, readModeAndOwnerScript } from "../../../../core/journal/originals";
 import { findObstaclesScript } from "../../../../core/journal/replaceable";

@@ -3,7 +3,7 @@ import { CommandFailed } from "../../../../core/engine/errors";
 import { checkCommandsScript } from "../../../../core/migration/preflight/check-commands";
 import { readUnitScript } from "../../../../core/migration/preflight/data-directories";
 import { readJournalsScript } from "../../../../core/migration/preflight/found-migrations";
-import { findManagementSignsScript } from "../../../../core/migration/preflight/managed";
+import { findManagementSignsScript } from "../../../../core/migration/preflight/config-management";
 import { listScheduledJobsScript } from "../../../../core/migration/preflight/scheduled-jobs";
 import { readExpiryScript } from "../../../../core/zookeeper/server/expiry";
 import { checkPidFileScript, startScript } from "../../../../core/zookeeper/server/start-server";

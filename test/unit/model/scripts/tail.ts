@@ -1,5 +1,5 @@
 /** Models of the scripts that copy the tail of the log. */
-import { removeEarlierTailScript } from "../../../../core/zookeeper/steps/tail/bring-tail";
+import { removeEarlierTailScript } from "../../../../core/zookeeper/steps/tail/copy-log-tail";
 import { modelScript } from "../script-models";
 
 modelScript(removeEarlierTailScript, ({ disk }, { versionDir, keepPattern }) => {

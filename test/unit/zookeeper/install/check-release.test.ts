@@ -18,12 +18,16 @@ execFileSync("tar", ["-czf", path, "-C", directory, "apache-zookeeper-3.7.1-bin"
 const sum = createHash("sha512").update(readFileSync(path)).digest("hex");
 
 async function checkDistribution(from: { path: string } | { url: string }, sha512 = sum, version = "3.7.1") {
-  const problems = await checkRelease({ distribution: { ...from, sha512 }, version }, [createShellHost("zk1")]);
+  const problems = await checkRelease({ distribution: { ...from, sha512 }, version }, [
+    createShellHost("zk1"),
+  ]);
   return problems.map(formatProblem).join();
 }
 
 test("refuses a file that is missing or has a different checksum", async () => {
-  expect(await checkDistribution({ path: `${path}.gone` })).toContain(`found no file ${path}.gone that can be read`);
+  expect(await checkDistribution({ path: `${path}.gone` })).toContain(
+    `found no file ${path}.gone that can be read`,
+  );
   expect(await checkDistribution({ path }, SHA512)).toContain(
     `found SHA-512 ${sum} of ${path}; expected SHA-512 ${SHA512}`,
   );
@@ -34,7 +38,9 @@ test.each([{ path }, { url: `file://${path}` }])(
   "refuses the release of another version: %j",
   async (from) => {
     expect(await checkDistribution(from)).toBe("");
-    expect(await checkDistribution(from, sum, "3.8.4")).toMatch(/found ZooKeeper 3\.7\.1 in .*version 3\.8\.4/);
+    expect(await checkDistribution(from, sum, "3.8.4")).toMatch(
+      /found ZooKeeper 3\.7\.1 in .*version 3\.8\.4/,
+    );
   },
 );
 
@@ -43,5 +49,7 @@ test("refuses a URL that cannot be fetched or that returns a web page", async ()
     /^zk1: distribution.url: found no download of .*curl/,
   );
   writeFileSync(join(directory, "login.html"), "<html>");
-  expect(await checkDistribution({ url: `file://${directory}/login.html` })).toContain("which is not a .tar.gz");
+  expect(await checkDistribution({ url: `file://${directory}/login.html` })).toContain(
+    "which is not a .tar.gz",
+  );
 });

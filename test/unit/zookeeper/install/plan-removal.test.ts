@@ -1,7 +1,7 @@
 /** Tests which files are removed with an ensemble, and in which order its servers stop. */
 import { planRemoval } from "../../../../core/zookeeper/steps/install/plan-removal";
 import { listSteps } from "../../../../core/engine/step";
-import { toEnsemble } from "../../../../core/zookeeper/server/ensemble-of";
+import { toEnsemble } from "../../../../core/zookeeper/server/build-ensemble";
 import type { EnsembleInput } from "../../inputs";
 import { buildEnsembleArgs, buildServingFacts } from "../samples";
 

@@ -16,8 +16,14 @@ const buildEmptyServer = (name: string): ServerState => ({
 });
 
 /** Builds the state of a server that was installed with `input`. */
-function buildInstalledServer(name: string, mode: ServerState["mode"], input: Partial<EnsembleInput> = {}): ServerState {
-  const files = renderConfigFiles(buildEnsembleArgs(input), name, 17).map(({ path, content }) => [path, content] as const);
+function buildInstalledServer(
+  name: string,
+  mode: ServerState["mode"],
+  input: Partial<EnsembleInput> = {},
+): ServerState {
+  const files = renderConfigFiles(buildEnsembleArgs(input), name, 17).map(
+    ({ path, content }) => [path, content] as const,
+  );
   const servingZxid = mode === "leader" || mode === "follower" ? 0x200000009n : undefined;
   const isRunning = servingZxid !== undefined || mode === "no quorum";
   const data = { name, hasLog: true, fileZxid: 0x200000001n, servingZxid, isRunning };
@@ -54,13 +60,17 @@ test("prepares all servers concurrently and starts them together if none is runn
 });
 
 test("plans nothing and reports no drift if the servers are up to date", () => {
-  const observed = buildThreeServers((name) => buildInstalledServer(name, name === "zk-new2" ? "leader" : "follower"));
+  const observed = buildThreeServers((name) =>
+    buildInstalledServer(name, name === "zk-new2" ? "leader" : "follower"),
+  );
   expect(planEnsemble(buildEnsembleArgs(), observed).stages).toEqual([]);
   expect(describeDrift(buildEnsembleArgs(), observed)).toEqual([]);
 });
 
 test("rolls out a change one server at a time, the leader last, and waits for all to join in between", () => {
-  const observed = buildThreeServers((name) => buildInstalledServer(name, name === "zk-new1" ? "leader" : "follower"));
+  const observed = buildThreeServers((name) =>
+    buildInstalledServer(name, name === "zk-new1" ? "leader" : "follower"),
+  );
   const plan = planEnsemble(buildEnsembleArgs({ tickTime: 3000 }), observed);
   expect(plan.stages.every((stage) => stage.steps.length === 1)).toBe(true);
   const ids = plan.stages.map((stage) => stage.steps[0]!.id);
@@ -76,7 +86,9 @@ test("rolls out a change one server at a time, the leader last, and waits for al
 });
 
 test("stops and changes a server that does not answer on its own, because it may be serving", () => {
-  const observed = buildThreeServers((name) => buildInstalledServer(name, name === "zk-new1" ? "no answer" : "follower"));
+  const observed = buildThreeServers((name) =>
+    buildInstalledServer(name, name === "zk-new1" ? "no answer" : "follower"),
+  );
   const { stages } = planEnsemble(buildEnsembleArgs({ tickTime: 3000 }), observed);
   expect(stages.slice(1, 4).map(({ steps }) => steps.map(({ id }) => id))).toEqual([
     ["stop zk-new1"],
@@ -105,7 +117,9 @@ test("changes only the server and the file that differ", () => {
 });
 
 test("rewrites the files that name logDir when it changes", () => {
-  const observed = buildThreeServers((name) => buildInstalledServer(name, name === "zk-new1" ? "leader" : "follower"));
+  const observed = buildThreeServers((name) =>
+    buildInstalledServer(name, name === "zk-new1" ? "leader" : "follower"),
+  );
   const { stages } = planEnsemble(buildEnsembleArgs({ logDir: "/var/log/zk" }), observed);
   expect(stages[2]!.steps[0]).toMatchObject({
     id: "configure zk-new2",
@@ -115,7 +129,11 @@ test("rewrites the files that name logDir when it changes", () => {
 
 test("repairs a stopped server first, because the quorum needs it", () => {
   const observed = {
-    servers: [buildInstalledServer("zk-new1", "leader"), buildInstalledServer("zk-new2", "follower"), buildEmptyServer("zk-new3")],
+    servers: [
+      buildInstalledServer("zk-new1", "leader"),
+      buildInstalledServer("zk-new2", "follower"),
+      buildEmptyServer("zk-new3"),
+    ],
   };
   const plan = planEnsemble(buildEnsembleArgs({ tickTime: 3000 }), observed);
   expect(plan.stages.map((stage) => stage.steps[0]!.id).slice(0, 7)).toEqual([
@@ -156,7 +174,11 @@ describe("members that have lost their data", () => {
   const isStart = (stage: string) => !stage.startsWith("metrics");
 
   test("join one at a time after the member with data, and get their myid only when it is their turn", () => {
-    const stages = listStageIds({}, [buildWipedServer("zk-new1"), buildWipedServer("zk-new2"), buildInstalledServer("zk-new3", "down")]);
+    const stages = listStageIds({}, [
+      buildWipedServer("zk-new1"),
+      buildWipedServer("zk-new2"),
+      buildInstalledServer("zk-new3", "down"),
+    ]);
     expect(stages.filter(isStart)).toEqual([
       "start zk-new3",
       "configure zk-new1",
@@ -184,7 +206,11 @@ describe("members that have lost their data", () => {
   });
 
   test("wait for a member that is still loading its data", () => {
-    const stages = listStageIds({}, [buildWipedServer("zk-new1"), buildWipedServer("zk-new2"), buildInstalledServer("zk-new3", "no answer")]);
+    const stages = listStageIds({}, [
+      buildWipedServer("zk-new1"),
+      buildWipedServer("zk-new2"),
+      buildInstalledServer("zk-new3", "no answer"),
+    ]);
     expect(stages.slice(0, 3)).toEqual(["await zk-new3", "configure zk-new1", "start zk-new1"]);
   });
 
@@ -264,7 +290,9 @@ test("prepares servers that are to stay down without starting or awaiting them",
       steps.map(({ id }) => id).join(", "),
     );
   };
-  expect(planLeavingDown("down", "down", "down")).toEqual(["configure zk-new1, configure zk-new2, configure zk-new3"]);
+  expect(planLeavingDown("down", "down", "down")).toEqual([
+    "configure zk-new1, configure zk-new2, configure zk-new3",
+  ]);
   expect(planLeavingDown("down", "down", "no quorum")).toEqual([
     "stop zk-new3",
     "configure zk-new1, configure zk-new2, configure zk-new3",
@@ -294,7 +322,11 @@ test("repairs all servers together if the ensemble never had a quorum", () => {
 
 test("gives steps unique ids when some servers are repaired and others are rolled", () => {
   const { stages } = planEnsemble(buildEnsembleArgs({ tickTime: 3000 }), {
-    servers: [buildEmptyServer("zk-new1"), buildInstalledServer("zk-new2", "leader"), buildInstalledServer("zk-new3", "no quorum")],
+    servers: [
+      buildEmptyServer("zk-new1"),
+      buildInstalledServer("zk-new2", "leader"),
+      buildInstalledServer("zk-new3", "no quorum"),
+    ],
   });
   const ids = stages.flatMap(({ steps }) => steps.map(({ id }) => id));
   expect(new Set(ids).size).toBe(ids.length);
@@ -303,6 +335,8 @@ test("gives steps unique ids when some servers are repaired and others are rolle
 test("builds the same plan from the same facts, with unique step ids", () => {
   const observed = buildThreeServers(buildEmptyServer);
   expect(planEnsemble(buildEnsembleArgs(), observed)).toEqual(planEnsemble(buildEnsembleArgs(), observed));
-  const ids = planEnsemble(buildEnsembleArgs(), observed).stages.flatMap(({ steps }) => steps.map(({ id }) => id));
+  const ids = planEnsemble(buildEnsembleArgs(), observed).stages.flatMap(({ steps }) =>
+    steps.map(({ id }) => id),
+  );
   expect(new Set(ids).size).toBe(ids.length);
 });

@@ -112,7 +112,9 @@ test("reports an unreachable host together with every problem of the other hosts
 });
 
 test("does not report the managed server's own ports as taken", () => {
-  const withListener = (config: string) => ({ listeners: new Map([[2181, { pid: 77, args: ["java", config] }]]) });
+  const withListener = (config: string) => ({
+    listeners: new Map([[2181, { pid: 77, args: ["java", config] }]]),
+  });
   const home = "/opt/zookeeper/apache-zookeeper-3.7.1-bin";
   expect(listProblems(withListener(`${home}/bin/../conf/zoo.cfg`))).toEqual([]);
   expect(listProblems(withListener("/opt/zookeeper-3.4.14/bin/../conf/zoo.cfg"))).toHaveLength(1);
@@ -180,7 +182,11 @@ test("reports a version-2 with another owner, and flags that the host's Java rej
   expect(wrong?.refusedFlags).toContain("PrintGCDateStampsOfJava8");
   expect(right).toMatchObject({ foreignFiles: new Map(), refusedFlags: undefined });
   expect(
-    listProblems({ ...SUITABLE_HOST, foreignFiles: wrong!.foreignFiles, refusedFlags: "Unrecognized VM option 'X'" }),
+    listProblems({
+      ...SUITABLE_HOST,
+      foreignFiles: wrong!.foreignFiles,
+      refusedFlags: "Unrecognized VM option 'X'",
+    }),
   ).toEqual([
     expect.stringMatching(
       /^zk1: found jvm\.flags with which Java 17\.0\.15 does not start: Unrecognized VM option 'X'; /,
@@ -231,7 +237,10 @@ test.each([
   const runtime = new FakeRuntime(["zk1"]);
   runtime.hosts.set("zk1", createShellHost("zk1"));
   const hosts = { zk1: { connection: { host: "10.0.0.21" } } };
-  const [facts] = await observeHosts(runtime, buildEnsembleArgs({ hosts, installDir, dataDir: `${installDir}/data` }));
+  const [facts] = await observeHosts(
+    runtime,
+    buildEnsembleArgs({ hosts, installDir, dataDir: `${installDir}/data` }),
+  );
   rmSync(installDir, { recursive: true });
   expect(facts?.seen).toMatchObject({ unpacked: false });
   expect(facts?.seen?.otherVersion).toBe(other);

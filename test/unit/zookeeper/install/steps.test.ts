@@ -48,7 +48,12 @@ function createDataDirectory(name: string): string {
 }
 
 function buildContext(kind: string, change: Partial<EnsembleArgs>, args: JsonObject = {}) {
-  const folders = { installDir: root, dataDir: resolvePath("data"), dataLogDir: resolvePath("log"), logDir: resolvePath("log") };
+  const folders = {
+    installDir: root,
+    dataDir: resolvePath("data"),
+    dataLogDir: resolvePath("log"),
+    logDir: resolvePath("log"),
+  };
   const hosts = { zk1: { connection: { host: "10.0.0.21" } } };
   const installed = { ...buildEnsembleArgs({ hosts }), runAs: userInfo().username, ...folders, ...change };
   const runtime = new FakeRuntime(["zk1"]).withArguments({ installed: () => installed });

@@ -20,7 +20,10 @@ test.each([
   const { port } = server.address() as AddressInfo;
   const whileOpen = await probeWithoutForwarding(port, before).finally(() => server.close());
   expect(whileOpen).toEqual({ kind: "open", reason: "" });
-  expect(await probeWithoutForwarding(port, before)).toEqual({ kind: "refused", reason: "Connection refused" });
+  expect(await probeWithoutForwarding(port, before)).toEqual({
+    kind: "refused",
+    reason: "Connection refused",
+  });
 });
 
 test.each([

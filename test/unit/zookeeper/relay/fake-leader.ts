@@ -5,13 +5,13 @@
 import { EventEmitter, on } from "node:events";
 import { parseTxn } from "../../../../core/zookeeper/protocol/files/txn";
 import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
-import type { ObserveCommitsOptions } from "../../../../core/zookeeper/relay/follow";
+import type { ObserveCommitsOptions } from "../../../../core/zookeeper/relay/observe-commits";
 import { CheckpointReader } from "../../../../core/zookeeper/protocol/mark";
 import type { Observer } from "../../../../core/zookeeper/relay/observer";
 import { PacketType } from "../../../../core/zookeeper/protocol/quorum-packet";
 import { SessionTable } from "../../../../core/zookeeper/relay/sessions";
 
-jest.mock("../../../../core/zookeeper/relay/follow", () => ({
+jest.mock("../../../../core/zookeeper/relay/observe-commits", () => ({
   observeCommits: (_peers: unknown, options: ObserveCommitsOptions) => observeFakeLeader(options),
 }));
 jest.mock("../../../../core/zookeeper/relay/status", () => ({

@@ -1,7 +1,7 @@
 /** Reads logs that servers are still writing. The servers are fakes: files in a map, and an answer to srvr. */
 import type { Server } from "../../../../core/zookeeper/server/ensemble";
 import { readTxnZxid } from "../../../../core/zookeeper/protocol/files/txn";
-import { LogTailer } from "../../../../core/zookeeper/relay/committed";
+import { LogTailer } from "../../../../core/zookeeper/relay/log-tailer";
 import { LogReader } from "../../../../core/zookeeper/relay/log-reader";
 import type { ByteRange } from "../../../../core/host/contract";
 import { encodeLog, computeReferenceAdler32 } from "../protocol/recorded";
@@ -91,7 +91,10 @@ test("reads a log and a record that are each longer than one read", async () => 
 });
 
 test("transactions that are logged twice are read once", async () => {
-  const reader = createReader({ "log.500000001": encodeLog(...listZxids(E5, 1, 4), ...listZxids(E5, 3, 6)) }, E5 + 1n);
+  const reader = createReader(
+    { "log.500000001": encodeLog(...listZxids(E5, 1, 4), ...listZxids(E5, 3, 6)) },
+    E5 + 1n,
+  );
   expect(await collectZxids(reader.upTo(E5 + 6n))).toEqual(listZxids(E5, 2, 6));
 });
 
@@ -125,11 +128,18 @@ test("a bookmark saves reading what comes before", async () => {
   expect(await collectZxids(reader.readRemaining())).toEqual(listZxids(E5, 8, 9));
 });
 
-const AROUND_ELECTION = { "log.500000001": encodeLogRange(E5, 1, 3), "log.700000001": encodeLogRange(E7, 1, 3) };
+const AROUND_ELECTION = {
+  "log.500000001": encodeLogRange(E5, 1, 3),
+  "log.700000001": encodeLogRange(E7, 1, 3),
+};
 
 describe.each([
   ["purged", { "log.500000007": encodeLogRange(E5, 7, 9) }, "0x500000007 as the next transaction"],
-  ["purged up to an election", { "log.700000001": encodeLogRange(E7, 1, 3) }, "a log that does not have that one"],
+  [
+    "purged up to an election",
+    { "log.700000001": encodeLogRange(E7, 1, 3) },
+    "a log that does not have that one",
+  ],
   [
     "sent as a snapshot",
     { ...AROUND_ELECTION, "snapshot.0": SNAPSHOT, "snapshot.500000009": SNAPSHOT },
@@ -150,7 +160,11 @@ describe.each([
     { ...AROUND_ELECTION, "log.500000001": encodeLogRange(E5, 1, 1) },
     "a log that does not have that one",
   ],
-  ["damaged", { ...AROUND_ELECTION, "log.500000001": encodeLogRange(E5, 1, 5).fill(7, 140, 141) }, "Adler-32"],
+  [
+    "damaged",
+    { ...AROUND_ELECTION, "log.500000001": encodeLogRange(E5, 1, 5).fill(7, 140, 141) },
+    "Adler-32",
+  ],
 ])("transactions that were %s", (_, files, found) => {
   test("are reported as missing while the server is running", () =>
     expect(collectZxids(createReader(files, E5 + 2n).upTo(E7 + 3n))).rejects.toThrow(found));
@@ -193,5 +207,7 @@ describe("an ensemble", () => {
   });
 
   test("refuses if no server's log has the next transaction", () =>
-    expect(readUpTo(createFakeServers(LAGGED, LAGGED), E7 + 3n)).rejects.toThrow(/^zk-old1:.*\[live-log-gap\]$/));
+    expect(readUpTo(createFakeServers(LAGGED, LAGGED), E7 + 3n)).rejects.toThrow(
+      /^zk-old1:.*\[live-log-gap\]$/,
+    ));
 });

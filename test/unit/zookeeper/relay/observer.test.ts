@@ -59,7 +59,12 @@ describe("transactions come once and in order", () => {
   it.each([
     [
       "while the observer catches up",
-      [encodeProposal(EPOCH + 2n), encodeCommit(EPOCH + 2n), encodeProposal(EPOCH + 3n), encodeCommit(EPOCH + 3n)],
+      [
+        encodeProposal(EPOCH + 2n),
+        encodeCommit(EPOCH + 2n),
+        encodeProposal(EPOCH + 3n),
+        encodeCommit(EPOCH + 3n),
+      ],
       [2, 3],
     ],
     [
@@ -67,20 +72,33 @@ describe("transactions come once and in order", () => {
       [encodeProposal(EPOCH + 1n), encodeCommit(EPOCH + 1n), encodeInform(EPOCH + 2n)],
       [2],
     ],
-    ["when 3.4.5 sends both a proposal and an inform", [encodeProposal(EPOCH + 2n), encodeInform(EPOCH + 2n)], [2]],
+    [
+      "when 3.4.5 sends both a proposal and an inform",
+      [encodeProposal(EPOCH + 2n), encodeInform(EPOCH + 2n)],
+      [2],
+    ],
     ["without those that are only proposed", [encodeInform(EPOCH + 2n), encodeProposal(EPOCH + 3n)], [2]],
-    ["across a change of epoch", [encodeInform(EPOCH + 2n), encodeInform((6n << 32n) + 1n)], [2, 2 ** 32 + 1]],
+    [
+      "across a change of epoch",
+      [encodeInform(EPOCH + 2n), encodeInform((6n << 32n) + 1n)],
+      [2, 2 ** 32 + 1],
+    ],
   ])("%s", async (_, packets, zxids) => {
     expect(await collectZxids(joinFakeLeader(EPOCH + 1n, diff, ...packets))).toEqual(zxids);
   });
 
   it("and a missing transaction is reported as a gap", async () => {
-    await expect(collectZxids(joinFakeLeader(EPOCH + 1n, diff, encodeInform(EPOCH + 3n)))).rejects.toThrow("after 0x500000001");
+    await expect(collectZxids(joinFakeLeader(EPOCH + 1n, diff, encodeInform(EPOCH + 3n)))).rejects.toThrow(
+      "after 0x500000001",
+    );
   });
 });
 
 test("a leader that no longer has the transactions in memory causes a gap error with its zxid", async () => {
-  const { observer } = joinFakeLeader(EPOCH + 1n, encodePacket({ type: PacketType.snap, zxid: EPOCH + 900n }));
+  const { observer } = joinFakeLeader(
+    EPOCH + 1n,
+    encodePacket({ type: PacketType.snap, zxid: EPOCH + 900n }),
+  );
   const gap = (await observer.catch((error: unknown) => error)) as TransactionGapError;
   expect(gap).toBeInstanceOf(TransactionGapError);
   expect(gap).toMatchObject({ after: EPOCH + 1n, leaderAt: EPOCH + 900n });

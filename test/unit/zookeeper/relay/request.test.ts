@@ -163,7 +163,10 @@ describe("the request that leads to a transaction", () => {
     ] as const) {
       for (const digest of [false, true]) {
         const txn = normalizeTxn(knowsContainers, encodePayload(type, body, digest));
-        expect([getTxnTypeName(txn.type), encodeRequestBody(txn)]).toEqual([getTxnTypeName(requestType), encodeBytes(requestBody)]);
+        expect([getTxnTypeName(txn.type), encodeRequestBody(txn)]).toEqual([
+          getTxnTypeName(requestType),
+          encodeBytes(requestBody),
+        ]);
       }
     }
   });

@@ -9,7 +9,7 @@ import { encodeMark } from "../../../../core/zookeeper/protocol/mark";
 import { toUnframedBytes } from "../../../../core/zookeeper/protocol/quorum-packet";
 import { createTestContext, fakeEnsemble, FakeRuntime } from "../../runtime";
 import { encodeLog } from "../protocol/recorded";
-import { FakeDiskHost } from "./disk";
+import { FakeDiskHost } from "./fake-disk-host";
 import { hasBackupScript, observeBackupScript } from "../../../../core/zookeeper/server/data/backup";
 import { readReplicaWrites, type Writes } from "../../../../core/zookeeper/server/writes-since";
 
@@ -43,7 +43,9 @@ function setUp(files: readonly Files[], { hasBackup = false } = {}) {
 function buildRelayedLog(zxid: bigint): Buffer {
   const writer = new TailWriter("log", { after: 0n, sessions: [], unknown: new Set(), now: 0 });
   writer.add(
-    toUnframedBytes(new JuteWriter().long(1n).int(encodeMark(zxid)).long(zxid).long(0n).int(OpCode.delete).string("/a")),
+    toUnframedBytes(
+      new JuteWriter().long(1n).int(encodeMark(zxid)).long(zxid).long(0n).int(OpCode.delete).string("/a"),
+    ),
   );
   return Buffer.concat(writer.take());
 }

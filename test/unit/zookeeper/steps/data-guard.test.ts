@@ -2,7 +2,7 @@
 import { requiresDecision } from "../../../../core/engine/advice";
 import { CannotUndo } from "../../../../core/engine/undo";
 import { dataGuard, dataGuardStep } from "../../../../core/zookeeper/steps/undo/data-guard";
-import { FakeDiskHost } from "./disk";
+import { FakeDiskHost } from "./fake-disk-host";
 import { buildLog, FACTS, fenceSource, MOVE, type OldServer } from "./fenced-source";
 
 const AT_ZXID_8: OldServer = { reported: 8, logged: 8 };

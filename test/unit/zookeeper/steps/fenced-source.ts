@@ -9,8 +9,8 @@ import { fenceStep, stop } from "../../../../core/zookeeper/steps/service/stop";
 import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/definition/move";
 import { createTestContext, fakeEnsemble, FakeRuntime } from "../../runtime";
 import { SRVR_3_4_14 } from "../../host/fourlw-recorded";
-import { createFakeServerSocket } from "../answering";
-import { FakeDiskHost } from "./disk";
+import { createFakeServerSocket } from "../fake-client-port";
+import { FakeDiskHost } from "./fake-disk-host";
 
 const OLD = ["old1", "old2", "old3"];
 const ENSEMBLES = { source: fakeEnsemble("source", OLD), target: fakeEnsemble("target", ["new1"]) };
@@ -79,7 +79,9 @@ export async function fenceSource(...servers: readonly [OldServer, OldServer, Ol
       `Zxid: 0x${reported?.toString(16)}`,
     );
     host.dial = async () =>
-      reported === undefined ? createFakeServerSocket("no quorum") : createFakeServerSocket(mode, undefined, { srvr, "srvr\n": srvr });
+      reported === undefined
+        ? createFakeServerSocket("no quorum")
+        : createFakeServerSocket(mode, undefined, { srvr, "srvr\n": srvr });
     host.on(stopScript, () => undefined);
     runtime.hosts.set(host.name, host);
     const step = fenceStep(ENSEMBLES.source, host, { kill: true });

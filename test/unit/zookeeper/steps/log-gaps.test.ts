@@ -6,9 +6,9 @@ import { readTxnZxid } from "../../../../core/zookeeper/protocol/files/txn";
 import { LogReader } from "../../../../core/zookeeper/relay/log-reader";
 import { listChangesAfter } from "../../../../core/zookeeper/server/data/changes-after";
 import type { Server } from "../../../../core/zookeeper/server/ensemble";
-import { copyLogTail } from "../../../../core/zookeeper/steps/tail/bring-tail";
+import { copyLogTail } from "../../../../core/zookeeper/steps/tail/copy-log-tail";
 import { encodeLog } from "../protocol/recorded";
-import { FakeDiskHost } from "./disk";
+import { FakeDiskHost } from "./fake-disk-host";
 
 type Files = Readonly<Record<string, Buffer>>;
 
@@ -72,7 +72,13 @@ test.each<Row>([
   ["a torn record that the next log has", { ...TORN, "log.4": encodeLog(4n) }, 4n, true, 4n],
   ["a torn record before a new epoch", { ...TORN, ...NEW_EPOCH }, EPOCH + 1n, true, CHAIN],
   ["an empty last log", { ...FIRST, "log.4": encodeLog() }, 3n, true, 3n],
-  ["an empty log before a new epoch", { ...FIRST, "log.4": encodeLog(), ...NEW_EPOCH }, EPOCH + 1n, true, CHAIN],
+  [
+    "an empty log before a new epoch",
+    { ...FIRST, "log.4": encodeLog(), ...NEW_EPOCH },
+    EPOCH + 1n,
+    true,
+    CHAIN,
+  ],
   ["a wrong checksum", { "log.1": encodeLog(1n, 2n, 3n).fill(7, 140, 141) }, BROKEN, false, CHAIN],
   [
     "data far behind the end",
@@ -93,7 +99,8 @@ test.each<Row>([
 async function readAsRelay(host: FakeDiskHost): Promise<bigint> {
   const server = { name: host.name, host, directories: { data: "/logs", log: "/logs" } } as unknown as Server;
   let last = AFTER;
-  for await (const payloads of new LogReader(server, AFTER).readRemaining()) last = readTxnZxid(payloads.at(-1)!);
+  for await (const payloads of new LogReader(server, AFTER).readRemaining())
+    last = readTxnZxid(payloads.at(-1)!);
   return last;
 }
 

@@ -3,10 +3,10 @@ import { describeSteps } from "../../../../core/engine/plan-text";
 import type { Stage } from "../../../../core/engine/step";
 import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/definition/move";
 import { planMove } from "../../../../core/migration/plan/whole-ensemble";
-import { fakeStep } from "../../engine/scene";
+import { fakeStep } from "../../engine/fake-execution";
 import { buildEnsembleArgs, EXISTING_ENSEMBLE } from "../samples";
 import type { Route } from "../../../../core/engine/route";
-import { toEnsemble } from "../../../../core/zookeeper/server/ensemble-of";
+import { toEnsemble } from "../../../../core/zookeeper/server/build-ensemble";
 import { listServerNames } from "../../../../core/zookeeper/server/ensemble";
 
 const source = toEnsemble("source", { ...EXISTING_ENSEMBLE, clientPort: 2181 });
@@ -61,7 +61,9 @@ test("a snapshot migration stages the files, fences the source with the leader l
 
 test("a live migration replicates to a closed target before the fence, and leaves only the last transactions for the pause", () => {
   expect(
-    collapseSpaces(describeSteps(buildPlan({ route: { ...FORWARD, strategy: "live" }, consumerAddresses: ["10.0.0.9"] }))),
+    collapseSpaces(
+      describeSteps(buildPlan({ route: { ...FORWARD, strategy: "live" }, consumerAddresses: ["10.0.0.9"] })),
+    ),
   ).toMatchSnapshot();
 });
 
@@ -142,7 +144,11 @@ test("checks that a donor chosen as leader still leads from just before the fenc
 test("tells the tail step which steps recorded the last zxid, with or without stopping the servers", () => {
   const findStep = (movePlan: ReturnType<typeof buildPlan>, id: string) =>
     movePlan.stages.flatMap((stage) => stage.steps).find((candidate) => candidate.id === id)!;
-  expect(findStep(buildPlan(), "tail").params["fencedBy"]).toEqual(["stop zk-old1", "stop zk-old2", "stop zk-old3"]);
+  expect(findStep(buildPlan(), "tail").params["fencedBy"]).toEqual([
+    "stop zk-old1",
+    "stop zk-old2",
+    "stop zk-old3",
+  ]);
   const quiet = buildPlan({ route: { ...FORWARD, fromKeepsServing: true } });
   const waiting = quiet.stages
     .flatMap(({ steps }) => steps)

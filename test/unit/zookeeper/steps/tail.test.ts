@@ -2,7 +2,7 @@
 import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/definition/move";
 import { tail, tailStep } from "../../../../core/zookeeper/steps/tail/tail";
 import { encodeLog, readRecordedFile } from "../protocol/recorded";
-import { LOG_DIRECTORY } from "./disk";
+import { LOG_DIRECTORY } from "./fake-disk-host";
 import { buildLog, FACTS, fenceSource, MOVE } from "./fenced-source";
 
 type Source = Awaited<ReturnType<typeof fenceSource>>;
@@ -42,7 +42,8 @@ describe.each<[string, (source: Source, name: string) => void]>([
   ["has lost its files", ({ runtime }, name) => runtime.host(name).files.clear()],
   [
     "has a corrupt log",
-    ({ runtime }, name) => runtime.host(name).files.set(`${LOG_DIRECTORY}/log.1`, buildLog(8).fill(1, 300, 310)),
+    ({ runtime }, name) =>
+      runtime.host(name).files.set(`${LOG_DIRECTORY}/log.1`, buildLog(8).fill(1, 300, 310)),
   ],
   ["was not stopped", ({ results }, name) => results.delete(`stop ${name}`)],
 ])("a follower that %s", (_, damage) => {

@@ -4,7 +4,7 @@ import { stopScript } from "../../../../core/zookeeper/server/stop-server";
 import { undoGuard } from "../../../../core/zookeeper/steps/undo/undo-guard";
 import { createTestContext, fakeEnsemble, FakeRuntime } from "../../runtime";
 import { encodeLog } from "../protocol/recorded";
-import { FakeDiskHost } from "./disk";
+import { FakeDiskHost } from "./fake-disk-host";
 
 const NAMES = ["zk1", "zk2", "zk3"];
 
@@ -34,9 +34,13 @@ test("proceeds if the servers that are still running are fewer than a quorum", a
 });
 
 test("refuses if a quorum may still run, although no log has a write yet", async () => {
-  await expect(undoGuardStepWith({ unstoppable: ["zk1", "zk2"] })).rejects.toMatchObject({ code: "writes-unknown" });
+  await expect(undoGuardStepWith({ unstoppable: ["zk1", "zk2"] })).rejects.toMatchObject({
+    code: "writes-unknown",
+  });
 });
 
 test("refuses if the logs of a quorum cannot be read", async () => {
-  await expect(undoGuardStepWith({ corrupt: ["zk1", "zk2"] })).rejects.toMatchObject({ code: "writes-unknown" });
+  await expect(undoGuardStepWith({ corrupt: ["zk1", "zk2"] })).rejects.toMatchObject({
+    code: "writes-unknown",
+  });
 });

@@ -1,5 +1,10 @@
 /** The frontier visits every znode once, parents first, and holds only a small part of the tree at a time. */
-import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "../../../../core/zookeeper/tree/frontier";
+import {
+  Frontier,
+  type Directory,
+  type ChildGroup,
+  type TreeVisitor,
+} from "../../../../core/zookeeper/tree/frontier";
 
 interface Sized extends Directory {
   readonly depth: number;

@@ -1,0 +1,106 @@
+/**
+ * Finds the schema and the metadata that apply to a value.
+ *
+ * A schema can be wrapped in defaults, optionals, transforms and unions. Error messages and secret detection need the
+ * inner schema that matches the value that the user wrote.
+ */
+import { z } from "zod";
+
+export interface FieldMetadata {
+  /** A noun phrase, such as "the directory that holds the snapshots". */
+  readonly description?: string;
+  /** As the user would write it in the configuration. */
+  readonly examples?: readonly string[];
+  /** Whether the value must never be shown, and is encrypted wherever Pulumi keeps it. */
+  readonly secret?: boolean;
+  /** The name of the field's type in the generated SDKs. */
+  readonly title?: string;
+  /**
+   * The role of a consumer's field:
+   * - `hosts`: the hosts of the consumer's servers.
+   * - `command`: a command that is checked before the move. A string runs on each of those hosts; in a list, each
+   *   command names its own host.
+   * - `acceptsLoss`: a flag that reports list among the accepted risks.
+   * - `correctable`: affects only how something is done, so, like a command, it may change while a run is unfinished.
+   */
+  readonly mark?: "hosts" | "command" | "acceptsLoss" | "correctable";
+  /**
+   * Whether the field names consumer files that are edited. A repointing is undone only while the field is unchanged.
+   */
+  readonly namesFiles?: boolean;
+  /** Lets the stack set this secret once for all consumers, with `pulumi config set --secret KEY`. */
+  readonly stackSecret?: { readonly key: string; readonly description: string };
+}
+
+/** Returns a field's metadata. A wrapper's metadata overrides that of the schema that it wraps. */
+export function getFieldMetadata(schema: unknown): FieldMetadata {
+  if (!(schema instanceof z.ZodType)) return {};
+  const inner = unwrapSchema(schema);
+  return {
+    ...(inner === schema ? {} : getFieldMetadata(inner)),
+    ...(z.globalRegistry.get(schema) as FieldMetadata),
+  };
+}
+
+/** Strips the wrappers from a schema and, for a union, selects the option that best matches the value. */
+export function resolveSchema(schema: unknown, value: unknown): unknown {
+  const inner = unwrapSchema(schema);
+  if (inner instanceof z.ZodUnion)
+    return resolveSchema(inner.options[findClosestUnionOption(inner, value)], value);
+  return inner === schema ? schema : resolveSchema(inner, value);
+}
+
+/** The schema for `key`; undefined when there is no such key. */
+export function getChildSchema(schema: unknown, value: unknown, key: PropertyKey): unknown {
+  const resolved = resolveSchema(schema, value);
+  if (resolved instanceof z.ZodObject)
+    return Object.hasOwn(resolved.shape, key) ? resolved.shape[String(key)] : undefined;
+  if (resolved instanceof z.ZodRecord) return resolved.valueType;
+  return resolved instanceof z.ZodArray ? resolved.element : undefined;
+}
+
+/** Index of the option that the user most likely meant. */
+export function findClosestOption(schema: unknown, value: unknown): number {
+  const inner = unwrapSchema(schema);
+  if (inner instanceof z.ZodUnion) return findClosestUnionOption(inner, value);
+  return inner === schema ? 0 : findClosestOption(inner, value);
+}
+
+function findClosestUnionOption(union: z.ZodUnion, value: unknown): number {
+  const scores = union.options.map((option) => scoreMatch(option, value));
+  return scores.indexOf(Math.max(...scores));
+}
+
+function unwrapSchema(schema: unknown): unknown {
+  if (schema instanceof z.ZodDefault || schema instanceof z.ZodOptional || schema instanceof z.ZodPrefault)
+    return schema.unwrap();
+  // When a value is converted before it is checked, the schema of the converted value counts.
+  if (schema instanceof z.ZodPipe) return schema.in instanceof z.ZodTransform ? schema.out : schema.in;
+  return schema;
+}
+
+function scoreMatch(option: unknown, value: unknown): number {
+  const resolved = resolveSchema(option, value);
+  if (resolved instanceof z.ZodObject) return isMap(value) ? scoreObjectMatch(resolved, value) : 0;
+  if (resolved instanceof z.ZodLiteral)
+    return resolved.values.has(value as z.core.util.Literal) ? 2 : scoreTypeMatch(resolved, value);
+  if (resolved instanceof z.ZodString) return typeof value === "string" ? 1 : 0;
+  return resolved instanceof z.ZodNumber && typeof value === "number" ? 1 : 0;
+}
+
+function scoreTypeMatch(literal: z.ZodLiteral, value: unknown): number {
+  return [...literal.values].some((allowed) => typeof allowed === typeof value) ? 1 : 0;
+}
+
+/** Counts the known keys. A key that names the option (`kind`) counts more than all others together. */
+function scoreObjectMatch(object: z.ZodObject, value: Readonly<Record<string, unknown>>): number {
+  return Object.entries(object.shape).reduce((sum, [key, schema]) => {
+    if (!Object.hasOwn(value, key)) return sum;
+    if (!(schema instanceof z.ZodLiteral)) return sum + 1;
+    return sum + (schema.values.has(value[key] as z.core.util.Literal) ? 1000 : 0);
+  }, 1);
+}
+
+export function isMap(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}

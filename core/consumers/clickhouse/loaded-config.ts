@@ -1,0 +1,157 @@
+/**
+ * Queries a ClickHouse server for its effective ZooKeeper configuration and sessions.
+ *
+ * ClickHouse merges config.xml, everything in config.d and the `include_from` file, and saves the result in
+ * preprocessed_configs under its data directory (ConfigProcessor). That file shows what the server has read, while the
+ * sessions show which ZooKeeper servers are in use.
+ */
+import { EditError } from "../../editors/errors";
+import { decodeText } from "../../editors/text";
+import { listEnsembles, listRoots } from "../../editors/xml/list-ensembles";
+import { Refusal } from "../../engine/errors";
+import { waitFor } from "../../engine/wait";
+import { defineScript } from "../../host/script";
+import type { Node } from "./config-file";
+import { ignoreUnknownIdentifier, query, type ClickHouseServer } from "./query";
+
+export interface LoadedConfig {
+  /**
+   * The nodes of each ensemble, keyed by ClickHouse's name for the ensemble: {@link MAIN_ENSEMBLE} or an auxiliary
+   * name.
+   */
+  readonly ensembles: ReadonlyMap<string, readonly Node[]>;
+  /** The server's root znode in each ensemble: the `<root>` setting, or `/`. */
+  readonly roots: ReadonlyMap<string, string>;
+  /** The files that were merged, starting with the main configuration. */
+  readonly files: readonly string[];
+}
+
+/** ClickHouse's name for the ensemble in `<zookeeper>`. */
+export const MAIN_ENSEMBLE = "default";
+
+const AUXILIARY_PREFIX = "auxiliary_zookeepers/";
+
+/** Returns the path of the element that configures the named ensemble. */
+export function toElementPath(ensemble: string): string {
+  return ensemble === MAIN_ENSEMBLE ? "zookeeper" : `${AUXILIARY_PREFIX}${ensemble}`;
+}
+
+/**
+ * The inverse of {@link toElementPath}. Returns undefined for other elements, which ClickHouse uses only through
+ * `incl`.
+ */
+export function toEnsembleName(element: string): string | undefined {
+  if (element === toElementPath(MAIN_ENSEMBLE)) return MAIN_ENSEMBLE;
+  return element.startsWith(AUXILIARY_PREFIX) ? element.slice(AUXILIARY_PREFIX.length) : undefined;
+}
+
+/** ClickHouse rewrites the file in place whenever it reloads (ConfigProcessor::savePreprocessedConfig). */
+const REWRITE_TIMEOUT_MS = 2_000;
+
+/**
+ * @param dataDirectory with a trailing slash; by default, the server is queried for the path
+ * @throws MigrationError if the server does not answer; Refusal if the merged configuration stays unreadable
+ */
+export async function readLoadedConfig(
+  server: ClickHouseServer,
+  dataDirectory?: string,
+): Promise<LoadedConfig> {
+  const directory = `${dataDirectory ?? (await readDataDirectory(server))}preprocessed_configs`;
+  const { loaded } = await waitFor(
+    async () => {
+      const loaded = await readMergedConfig(server, directory);
+      return { done: !(loaded instanceof Refusal), found: "the merged configuration", loaded };
+    },
+    { timeoutMs: REWRITE_TIMEOUT_MS },
+  );
+  if (loaded instanceof Refusal) throw loaded;
+  return loaded;
+}
+
+/**
+ * @returns a Refusal if the file is incomplete, which may be temporary
+ * @throws Refusal if the file does not exist
+ */
+async function readMergedConfig(
+  { host }: ClickHouseServer,
+  directory: string,
+): Promise<LoadedConfig | Refusal> {
+  const path = (await host.query(findMergedConfig, { directory })) ?? `${directory}/config.xml`;
+  const toRefusal = (found: string) =>
+    new Refusal([
+      {
+        code: "clickhouse-config-unreadable",
+        where: `${host.name}:${path}`,
+        found,
+        ...UNREADABLE_CONFIG_ADVICE,
+      },
+    ]);
+  const file = await host.readFile(path);
+  if (!file) throw toRefusal("no such file, or no right to see it");
+  const { text } = decodeText(file);
+  const files = parseMergedPaths(text);
+  if (files.length === 0) return toRefusal("no list of the merged files");
+  try {
+    const used = [...listEnsembles(text)].flatMap(([element, nodes]) => {
+      const name = toEnsembleName(element);
+      return name === undefined ? [] : [[name, nodes] as const];
+    });
+    const written = listRoots(text);
+    const roots = new Map(used.map(([name]) => [name, written.get(toElementPath(name)) || "/"]));
+    return { ensembles: new Map(used), roots, files };
+  } catch (error) {
+    if (error instanceof EditError) return toRefusal(error.problem.found);
+    throw error;
+  }
+}
+
+const UNREADABLE_CONFIG_ADVICE = {
+  expected: "the configuration that ClickHouse has loaded: nothing else shows which files name ZooKeeper",
+  fix: "Set sudo: true for this host. If ClickHouse runs in a container, its data and configuration need the same paths on the host.",
+};
+
+/** Returns the path with a trailing slash. Versions before 19.15 lack `system.disks`. */
+async function readDataDirectory(server: ClickHouseServer): Promise<string> {
+  const disks = await query(server, "SELECT path FROM system.disks WHERE name = 'default'").catch(
+    ignoreUnknownIdentifier,
+  );
+  const rows = disks ?? (await query(server, "SELECT data_path FROM system.databases WHERE name = 'system'"));
+  const path = rows[0]?.[0] ?? "";
+  return disks ? path : path.replace(/data\/system\/$/, "");
+}
+
+export const findMergedConfig = defineScript<{ directory: string }>(
+  __dirname,
+  "scripts/find-merged-config.sh",
+).returning(({ stdout }) => stdout.trim() || undefined);
+
+/** The first comment of the loaded configuration lists the merged files, one per line. */
+function parseMergedPaths(text: string): string[] {
+  const comment = /<!--.*?-->/s.exec(text)?.[0] ?? "";
+  return [...comment.matchAll(/^\s*(\/\S.*?)\s*(?:-->)?$/gm)].flatMap(([, path]) => path ?? []);
+}
+
+export interface Session {
+  /** ClickHouse's name for the ensemble, as in {@link LoadedConfig.ensembles}. */
+  readonly ensemble: string;
+  /**
+   * The ZooKeeper server of the session. An expired session with an auxiliary ensemble still reports its last server.
+   */
+  readonly node: Node;
+}
+
+/**
+ * Returns one session for each ensemble that the server has used. The query itself connects to the main ensemble.
+ * @returns undefined for versions without `system.zookeeper_connection`
+ * @throws QueryFailed if the main ensemble does not answer
+ */
+export async function readSessions(server: ClickHouseServer): Promise<Session[] | undefined> {
+  const rows = await query(server, "SELECT name, host, port FROM system.zookeeper_connection").catch(
+    ignoreUnknownIdentifier,
+  );
+  return rows?.map(([ensemble = "", host = "", port]) => ({
+    ensemble,
+    // A node with `<secure>` has this scheme before its host (seen with 25.8).
+    node: { host: host.replace(/^secure:\/\//, ""), port: Number(port) },
+  }));
+}

@@ -1,0 +1,49 @@
+/** Builds the connection settings for querying a ClickHouse server from the consumer's arguments. */
+import { readFileSync } from "node:fs";
+import { Refusal } from "../../engine/errors";
+import type { Host } from "../../host/contract";
+import type { TlsOptions } from "../../host/http";
+import { resolveLocalPath } from "../../host/local-path";
+import type { ClickHouseArgs } from "./args";
+import type { ClickHouseServer } from "./query";
+
+/** @throws Refusal if `query.caFile` cannot be read */
+export function toClickHouseServer(context: {
+  readonly host: Host;
+  readonly consumer: ClickHouseArgs;
+}): ClickHouseServer {
+  const { query } = context.consumer;
+  const { user, password, https } = query;
+  return {
+    host: context.host,
+    port: getHttpPort(context.consumer),
+    user,
+    password,
+    tls: https ? loadTlsOptions(query) : undefined,
+  };
+}
+
+/** The port of the HTTP or HTTPS interface, which is open whenever the server runs. */
+export function getHttpPort({ query: { port, https } }: ClickHouseArgs): number {
+  return port ?? (https ? 8443 : 8123);
+}
+
+function loadTlsOptions({ caFile, serverName, insecureSkipVerify }: ClickHouseArgs["query"]): TlsOptions {
+  const options = { serverName, insecureSkipVerify };
+  if (caFile === undefined) return options;
+  try {
+    return { ...options, ca: readFileSync(resolveLocalPath(caFile), "utf8") };
+  } catch (error) {
+    const found = `${resolveLocalPath(caFile)}, which cannot be read (${(error as NodeJS.ErrnoException).code})`;
+    const expected = "a PEM file on the machine that runs Pulumi";
+    throw new Refusal([
+      {
+        code: "clickhouse-ca-file-invalid",
+        where: "query.caFile",
+        found,
+        expected,
+        fix: "Correct the path.",
+      },
+    ]);
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * Determines which ensemble a meta server uses. Files may name the same ensemble differently: the migration writes
+ * addresses, while users may write host names or list only some of the servers.
+ */
+import { isRollback, type ConsumerEndpoints } from "../driver";
+import { ifReachable } from "../../engine/errors";
+import { readUnexpectedStarts } from "../../journal/unexpected-starts";
+import type { Host } from "../../host/contract";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { readSettings } from "./config";
+import type { PegasusArgs } from "./args";
+import { observeLoadedConfig } from "./loaded-config";
+import { hasPendingRestart, readAutoRestartHostsList } from "./meta-service";
+import { hasSameServers, isSameHostsList } from "./read/findings";
+import type { MetaPort } from "./running-metas";
+import { readUserConfig } from "./user-config";
+
+/** The ensemble that the metas are repointed to. */
+export interface DestinationEnsemble {
+  /** Path of config.ini. */
+  readonly path: string;
+  /** The destination's connect string, such as `10.0.0.1:2181,10.0.0.2:2181`. */
+  readonly servers: string;
+  /** The connect string of the ensemble that the metas leave. */
+  readonly left: string;
+  /** Whether this is a rollback, in which each meta's original file may name the source differently. */
+  readonly restore: boolean;
+}
+
+/** An ensemble that no meta is allowed to use. */
+export type ForbiddenEnsemble = DestinationEnsemble & {
+  /** Name of the consumer. */
+  readonly consumer: string;
+  /** The id of the move that stopped the metas; absent if they are not fenced. */
+  readonly since?: string;
+};
+
+export function toDestinationEnsemble({
+  consumer,
+  from,
+  to,
+}: ConsumerEndpoints<PegasusArgs>): DestinationEnsemble {
+  return {
+    path: consumer.configPath,
+    servers: to.connectString,
+    left: from.connectString,
+    restore: isRollback({ to }),
+  };
+}
+
+/**
+ * @param hostsList the list that a meta has loaded
+ * @param on the host of that meta
+ */
+export async function isHostsListOfEnsemble(
+  hostsList: string,
+  ensemble: DestinationEnsemble,
+  on: { readonly runtime: RuntimeContext; readonly host: Host },
+): Promise<boolean> {
+  if (hasSameServers(hostsList, ensemble.servers)) return true;
+  if (!ensemble.restore) return false;
+  const userConfig = await readUserConfig(on.host, on.runtime.migration, ensemble);
+  return userConfig !== undefined && isSameHostsList(hostsList, readSettings(userConfig).hostsList);
+}
+
+/**
+ * Finds the metas that use the ensemble, regardless of their current files, or that are about to be auto-restarted
+ * against it. A meta that ran there unexpectedly and was stopped again also counts until its writes are copied. Metas
+ * on unreachable hosts are omitted.
+ */
+export async function findMetasUsingEnsemble(
+  runtime: RuntimeContext,
+  metas: readonly MetaPort[],
+  ensemble: ForbiddenEnsemble,
+): Promise<string[]> {
+  const found = metas.map(async (meta) => {
+    const host = runtime.host(meta.name);
+    const lists = (await ifReachable(collectHostsLists(runtime, meta, ensemble))) ?? [];
+    const matches = await Promise.all(
+      lists.map((list) => isHostsListOfEnsemble(list, ensemble, { runtime, host })),
+    );
+    return matches.includes(true) ? [meta.name] : [];
+  });
+  return (await Promise.all(found)).flat();
+}
+
+async function collectHostsLists(
+  runtime: RuntimeContext,
+  { name, port }: MetaPort,
+  ensemble: ForbiddenEnsemble,
+): Promise<string[]> {
+  const host = runtime.host(name);
+  const meta = { runtime, host, args: { port } };
+  // Check for a pending restart first, so that a restart that completes meanwhile is caught by the observations below.
+  const file = (await hasPendingRestart(meta)) ? await host.readFile(ensemble.path) : undefined;
+  const [loaded, cameBack, starts] = await Promise.all([
+    observeLoadedConfig(host, { ...ensemble, port }),
+    readAutoRestartHostsList(meta),
+    readUnexpectedStarts(runtime, { ...ensemble, host: name }),
+  ]);
+  const unsettled = starts && !starts.settled ? starts.on : [];
+  return [file && readSettings(file).hostsList, loaded?.hostsList, cameBack, ...unsettled].filter(
+    (list) => list !== undefined,
+  );
+}

@@ -1,0 +1,66 @@
+/**
+ * Determines which ensemble a running meta server uses. The host is inspected instead of the server, because `/config`
+ * reports `hosts_list` only since Pegasus 2.5, and HTTP may be disabled.
+ *
+ * A connection to either ensemble is conclusive. Without a connection, config.ini decides, unless the file has changed
+ * since the process started: a meta reads the file only on start.
+ */
+import type { Host } from "../../host/contract";
+import { defineScript } from "../../host/script";
+import { listProcessConnections, findListeners } from "../../host/sockets";
+import { isRecoveryEnabled, readSettings } from "./config";
+import { classifyHostsList } from "./user-config";
+
+/**
+ * A meta server and the connect strings of the destination (`servers`) and of the ensemble that the meta leaves
+ * (`left`).
+ */
+export interface MetaEndpoints {
+  readonly port: number;
+  /** Path of config.ini. */
+  readonly path: string;
+  readonly servers: string;
+  readonly left: string;
+}
+
+export interface LoadedMetaConfig {
+  /**
+   * The connect string of the ensemble that the meta is connected to or, without a connection, the list in its file.
+   */
+  readonly hostsList: string;
+  /**
+   * False if the meta is connected to neither ensemble and its file has changed, so that it may have loaded a different
+   * list.
+   */
+  readonly isCertain: boolean;
+  /** The loaded `recover_from_replica_server`. Undefined if the file has changed since the process started. */
+  readonly recover?: boolean;
+}
+
+/** Undefined if no meta runs. @throws HostUnreachable */
+export async function observeLoadedConfig(
+  host: Host,
+  meta: MetaEndpoints,
+): Promise<LoadedMetaConfig | undefined> {
+  const pids = (await findListeners({ host, port: meta.port })).map(({ pid }) => pid);
+  const [pid] = pids;
+  if (pid === undefined) return undefined;
+  // Read the file before checking its age, so that a modification in between is detected.
+  const [config, connections] = await Promise.all([
+    host.readFile(meta.path),
+    listProcessConnections(host, pids),
+  ]);
+  const age = await host.query(compareFileAge, { pid, path: meta.path });
+  if (age === "ended") return undefined;
+  const file = config && readSettings(config);
+  const recover = file && age === "older" ? isRecoveryEnabled(file) : undefined;
+  const peers = connections.map(({ peer }) => `${peer.address}:${peer.port}`);
+  const { isTo, isFrom } = await classifyHostsList(host, peers.join(","), meta);
+  if (isTo || isFrom) return { hostsList: isFrom ? meta.left : meta.servers, isCertain: true, recover };
+  return { hostsList: file?.hostsList ?? "unknown", isCertain: recover !== undefined, recover };
+}
+
+export const compareFileAge = defineScript<{ pid: number; path: string }>(
+  __dirname,
+  "scripts/compare-file-age.sh",
+).returning(({ stdout }) => stdout.trim() as "older" | "newer" | "ended");

@@ -1,0 +1,125 @@
+/**
+ * The methods to log in to a host, in the order in which they are tried.
+ *
+ * If the arguments name a method, only that one is used. If they name none, or only a key file, we also try the user's
+ * SSH agent, as `ssh` does. The key may have a passphrase, and the agent may already have the key unlocked.
+ */
+import { readFileSync } from "node:fs";
+import { utils, type AuthenticationType, type ParsedKey, type PublicKeyAuthMethod } from "ssh2";
+import type { Connection } from "../contract";
+import { resolveLocalPath } from "../local-path";
+
+export interface AuthMethod {
+  /** The method's name in messages. */
+  readonly description: string;
+  /** For ssh2: a name (the details are in its configuration), or an object. */
+  readonly method: AuthenticationType | PublicKeyAuthMethod;
+}
+
+/** The keys that `ssh` tries by default. */
+const DEFAULT_KEY_FILES = ["~/.ssh/id_ed25519", "~/.ssh/id_ecdsa", "~/.ssh/id_rsa"];
+
+/** The method "none" is left out: it would cost a round trip. */
+export function listAuthMethods(connection: Connection): AuthMethod[] {
+  const agent = findAgentSocket(connection);
+  return [
+    ...toKeyAuthMethods("publickey", connection.privateKey, connection),
+    ...listKeyFiles(connection).flatMap((file) => toKeyAuthMethods(file, readKey(file), connection)),
+    ...(agent === undefined ? [] : [toNamedAuthMethod("agent")]),
+    ...(connection.password === undefined
+      ? []
+      : [toNamedAuthMethod("password"), toNamedAuthMethod("keyboard-interactive")]),
+  ];
+}
+
+/**
+ * Selects a single set of credentials, for an SSH client that tries only one source of keys, reads no key files, and
+ * rejects a passphrase for an unencrypted key. The order of preference is a key from the arguments, the agent, and the
+ * default key files.
+ */
+export function selectCredentials(
+  connection: Connection,
+): Pick<Connection, "password" | "privateKey" | "privateKeyPassword" | "agentSocketPath"> {
+  const { password, privateKeyFile, privateKeyPassword } = connection;
+  const prefersAgent = privateKeyFile === undefined && findAgentSocket(connection) !== undefined;
+  const privateKey = [
+    connection.privateKey,
+    ...(prefersAgent ? [] : listKeyFiles(connection).map(readKey)),
+  ].find((text) => text !== undefined && checkKey(text, privateKeyPassword) === undefined);
+  const isLocked = privateKey !== undefined && checkKey(privateKey, undefined) !== undefined;
+  return {
+    password,
+    privateKey,
+    privateKeyPassword: isLocked ? privateKeyPassword : undefined,
+    // The path of the login agent's socket differs in each session, so the client has to read it from its environment.
+    agentSocketPath:
+      connection.agentSocketPath === "SSH_AUTH_SOCK"
+        ? undefined
+        : connection.agentSocketPath && findAgentSocket(connection),
+  };
+}
+
+/** Socket of the agent to use. */
+export function findAgentSocket(connection: Connection): string | undefined {
+  const { agentSocketPath } = connection;
+  const usesLoginAgent = agentSocketPath === "SSH_AUTH_SOCK" || !hasExplicitAuthMethod(connection);
+  return usesLoginAgent
+    ? process.env["SSH_AUTH_SOCK"]
+    : agentSocketPath?.replace(/^~\/.*/, (path) => resolveLocalPath(path));
+}
+
+function listKeyFiles(connection: Connection): readonly string[] {
+  if (connection.privateKeyFile !== undefined) return [connection.privateKeyFile];
+  return hasExplicitAuthMethod(connection) ? [] : DEFAULT_KEY_FILES;
+}
+
+/** Whether the arguments name a method other than a key file. */
+function hasExplicitAuthMethod({ privateKey, agentSocketPath, password }: Connection): boolean {
+  return [privateKey, agentSocketPath, password].some((credential) => credential !== undefined);
+}
+
+/** Returns an empty list if the key is missing or unreadable. */
+function toKeyAuthMethods(
+  description: string,
+  text: string | undefined,
+  connection: Connection,
+): AuthMethod[] {
+  if (text === undefined) return [];
+  const key = parseKeyCached(text, connection.privateKeyPassword);
+  if (key instanceof Error || !key?.isPrivateKey()) return [];
+  return [{ description, method: { type: "publickey", username: connection.user ?? "root", key } }];
+}
+
+/** Returns undefined if the file cannot be read. */
+export function readKey(file: string): string | undefined {
+  try {
+    return readFileSync(resolveLocalPath(file), "utf8");
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns undefined for a private key. For any other text, says what it is, without quoting any of it. */
+export function checkKey(text: string, passphrase: string | undefined): string | undefined {
+  const key = parseKeyCached(text, passphrase);
+  if (key instanceof Error) return `text that cannot be read: ${key.message}`;
+  return key?.isPrivateKey() ? undefined : "a public key";
+}
+
+/** Parsed keys, by text and passphrase. */
+const parsedKeys = new Map<string, ParsedKey | Error | undefined>();
+
+/**
+ * Opens each key only once. Decrypting is slow on purpose (bcrypt, see `-a` in ssh-keygen's manual), and this process
+ * can do nothing else in the meantime. Every operation needs the key for every host, also while writes are paused.
+ * @returns undefined for a key file that holds no key
+ */
+function parseKeyCached(text: string, passphrase: string | undefined): ParsedKey | Error | undefined {
+  const id = JSON.stringify([text, passphrase]);
+  if (!parsedKeys.has(id)) parsedKeys.set(id, [utils.parseKey(text, passphrase)].flat()[0]);
+  return parsedKeys.get(id);
+}
+
+function toNamedAuthMethod(method: AuthenticationType): AuthMethod {
+  return { description: method, method };
+}

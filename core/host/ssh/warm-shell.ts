@@ -1,0 +1,83 @@
+/**
+ * A shell that waits on a host for scripts: see {@link Host.warmUp}. A script then takes one round trip, and neither a
+ * login shell nor sudo has to start.
+ */
+import { setImmediate } from "node:timers/promises";
+import { CommandFailed } from "../../engine/errors";
+import type { RunResult } from "../contract";
+import { createMark } from "../output";
+import { abbreviateCommand, quote } from "../quote";
+import { renderHostLockCheck } from "./frame";
+import type { ExecContext, HostLock } from "./program";
+import { Coprocess } from "./coprocess";
+
+interface Request {
+  readonly argv: readonly string[];
+  readonly hostLock?: HostLock;
+  /** The program's standard input. @default none */
+  readonly stdin?: string;
+  /** After this time, the program and its children are stopped, and the exit code is 124. At most {@link MAX_TIMEOUT_MS}. */
+  readonly timeoutMs?: number;
+}
+
+/** The longest time limit that a request may have. */
+export const MAX_TIMEOUT_MS = 120_000;
+/** How long a batch may take, in addition to the longest time limit in it. */
+const BATCH_TIMEOUT_MS = 30_000;
+
+export class WarmShell extends Coprocess {
+  protected override readonly lifeSeconds = 30 + (BATCH_TIMEOUT_MS + MAX_TIMEOUT_MS) / 1000;
+  /** Whether the shell is running and idle. */
+  isFree = false;
+  /** Scripts that are requested in the same tick share one round trip, and run in sequence. */
+  private batch: { readonly requests: Request[]; readonly results: Promise<RunResult[]> } | undefined;
+
+  constructor(private readonly starter: ExecContext) {
+    super(starter, "exec sh", "export SHLVL=1");
+  }
+
+  /** Like {@link Host.run} without options. */
+  async run(request: Request): Promise<RunResult> {
+    if (!this.batch) {
+      const requests: Request[] = [];
+      this.batch = { requests, results: setImmediate().then(() => this.send(requests)) };
+    }
+    const index = this.batch.requests.push(request) - 1;
+    const result = (await this.batch.results)[index] as RunResult;
+    const { code, stdout, stderr } = result;
+    if (code === 0) return result;
+    const output = stderr.trim() || stdout;
+    throw new CommandFailed(this.starter.connection.name, abbreviateCommand(request.argv), { code, output });
+  }
+
+  private async send(requests: readonly Request[]): Promise<RunResult[]> {
+    [this.batch, this.isFree] = [undefined, false];
+    await Promise.all(requests.flatMap(({ hostLock }) => hostLock?.acquire() ?? []));
+    const mark = createMark();
+    let received = Buffer.alloc(0);
+    const parseResponse = (chunk: Buffer) => {
+      received = Buffer.concat([received, chunk]);
+      const all = received.toString("utf8").split(mark);
+      return all.length > 3 * requests.length ? all : undefined;
+    };
+    const text = requests.map((request) => renderRequest(request, mark)).join("");
+    const longestMs = Math.max(...requests.map(({ timeoutMs = 0 }) => timeoutMs));
+    const parts = await this.sendRequest(Buffer.from(text), parseResponse, BATCH_TIMEOUT_MS + longestMs);
+    this.isFree = true;
+    return requests.map((_, index) => {
+      const [stdout = "", exit, stderr = ""] = parts.slice(3 * index);
+      return { code: Number(exit), stdout, stderr };
+    });
+  }
+}
+
+/** The text is one compound command, so the shell runs nothing if only a part arrives. */
+function renderRequest({ argv, hostLock, stdin, timeoutMs }: Request, mark: string): string {
+  const enter = hostLock ? renderHostLockCheck(hostLock.args) : "";
+  const input = stdin === undefined ? "" : `printf %s ${quote(stdin)} | `;
+  const limit = timeoutMs === undefined ? "" : `timeout -k 3 ${Math.ceil(timeoutMs / 1000)} `;
+  return `{
+    said=$({ ${enter}\n${input}${limit}${argv.map(quote).join(" ")} 9>&-; exit $?; } 2>&1 >&3 3>&- </dev/null)
+    printf '${mark}%s${mark}%s${mark}' "$?" "$said"
+  } 3>&1\n`;
+}

@@ -1,0 +1,23 @@
+/** Caches the journal after the first read. This is safe because only the run that holds the lock can write. */
+import { createSerialQueue } from "../engine/serial-queue";
+import type { Entry, JournalStore } from "../engine/journal";
+
+/** Drops undefined fields, so that cached entries equal entries that were read from the hosts. */
+const normalizeEntries = (entries: readonly Entry[]) => JSON.parse(JSON.stringify(entries)) as Entry[];
+
+/** @param store must from now on be accessed only through the returned cache */
+export function cacheJournal(store: JournalStore): JournalStore {
+  let cached: readonly Entry[] | undefined;
+  const queue = createSerialQueue();
+  return {
+    append: (entries) =>
+      queue(async () => {
+        const before = cached;
+        // If this fails, some hosts may have the entries. Then the next read asks the hosts.
+        cached = undefined;
+        await store.append(entries);
+        cached = before && [...before, ...normalizeEntries(entries)];
+      }),
+    read: () => queue(async () => (cached ??= await store.read())),
+  };
+}

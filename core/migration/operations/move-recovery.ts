@@ -1,0 +1,220 @@
+/**
+ * Handles a failed move: decides whether to undo it, and what to tell the operator.
+ *
+ * A failed migration is undone completely. No consumer has been repointed, so the unchanged source serves again.
+ *
+ * A failed rollback is undone if it has not fenced yet, or if it was refused, which needs the operator's decision. The
+ * target then keeps serving. After any other failure, the rollback stops with the consumers fenced, and the next
+ * command resumes it.
+ *
+ * In both directions, consumers that the previous move left fenced stay fenced, because they may be partly repointed.
+ * Nothing is undone once clients may have written to the destination.
+ */
+import {
+  formatDataLossAdvice,
+  formatActivateCommand,
+  RunFailedError,
+  requiresDecision,
+  getOppositeSide,
+} from "../../engine/advice";
+import { getErrorText, Refusal, MigrationError } from "../../engine/errors";
+import { isPastPointOfNoReturn, StepFailed } from "../../engine/execute";
+import { CannotUndo, UndoFailed } from "../../engine/undo";
+import type { Run } from "../../engine/journal";
+import type { ActiveSide } from "../../engine/operation";
+import type { Session } from "../session/session";
+import { hasFenced, readHistory } from "../state/history";
+import type { MigrationArgs } from "../state/args";
+import { requireVerified } from "./verification";
+
+export interface MoveRecoveryOptions {
+  readonly args: MigrationArgs;
+  readonly to: ActiveSide;
+  /** Hosts that serve no clients while `to` is inactive, so that a failed undo on them is harmless. */
+  readonly destinationHosts: ReadonlySet<string>;
+}
+
+/** Runs a move, and handles its failure as described at the top of this file. */
+export async function withMoveRecovery(
+  session: Session,
+  { args, to, destinationHosts }: MoveRecoveryOptions,
+  act: () => Promise<Run>,
+): Promise<Run> {
+  try {
+    return await act();
+  } catch (error) {
+    if (!(error instanceof MigrationError) || session.lost.aborted) throw error;
+    // The run could not start over. No step has failed, so the caller resumes the run.
+    if (error instanceof CannotUndo) throw error;
+    const { pendingMove, standby } = readHistory(await session.runs());
+    const failed = pendingMove ?? standby;
+    if (!failed) throw error;
+    // If only client writes prevent the undo, the operator may choose to discard them.
+    const mayGiveUp = !isPastPointOfNoReturn({ ...failed, kept: false });
+    if (isPastPointOfNoReturn(failed)) throw createPastReturnError(error, to, mayGiveUp);
+    if (to === "source" && hasFenced(failed) && !isRefusal(error)) throw createStoppedFencedError(error);
+    session.progress.log(`${error.text}; undoing what was done`);
+    const leftOvers = await undoIgnoringDestination(session, failed, destinationHosts).catch(
+      (second: Error) => {
+        if (!(second instanceof CannotUndo)) throw createUndoFailedError(error, second, to);
+        throw createPastReturnError(
+          new MigrationError(second.code, `${error.message}\n${second.message}`, { cause: error }),
+          to,
+          true,
+        );
+      },
+    );
+    await requireVerified(session, args, error);
+    const { awaitsRepointing, isReleased } = readHistory(await session.runs());
+    const undone = {
+      cause: error,
+      leftOvers,
+      fenced: args.consumers
+        .map(({ name }) => name)
+        .filter((name) => awaitsRepointing(name) && !isReleased(name)),
+      hadFenced: hasFenced(failed),
+    };
+    throw to === "source" ? new RollbackRefused(undone) : createMoveUndoneError(undone);
+  }
+}
+
+/**
+ * Undoes a run. Failures on destination hosts are logged and left for the next run.
+ * @throws UndoFailed if the undo fails on any other host
+ */
+export async function undoIgnoringDestination(
+  session: Session,
+  run: Run,
+  destinationHosts: ReadonlySet<string>,
+): Promise<readonly string[]> {
+  try {
+    await session.undoRun(run);
+    return [];
+  } catch (error) {
+    if (
+      !(error instanceof UndoFailed) ||
+      !error.failures.every(({ step }) => destinationHosts.has(step.host))
+    ) {
+      throw error;
+    }
+    const leftOvers = error.failures.map(({ error: failure }) => getErrorText(failure));
+    session.progress.log(`left for the next run to clean up: ${leftOvers.join("; ")}`);
+    return [...new Set(leftOvers)];
+  }
+}
+
+/** Whether the error is a refusal, which a retry cannot fix. */
+export function isRefusal(error: MigrationError): boolean {
+  return error instanceof Refusal || (error instanceof StepFailed && error.cause instanceof Refusal);
+}
+
+/**
+ * The error for a move that failed after the destination was opened to clients.
+ * @param mayGiveUp whether `acceptDataLoss` would still allow an undo
+ */
+function createPastReturnError(cause: Error, to: ActiveSide, mayGiveUp: boolean): RunFailedError {
+  const giveUp = mayGiveUp ? ` If the ${to} cannot be repaired, ${formatDataLossAdvice(to)}` : "";
+  return new RunFailedError("past-point-of-no-return", {
+    facts: `${cause.message}\nThe ${to} has all the data, and clients may write there already. So nothing is undone.`,
+    advice: `Fix the cause, start each of its servers that is down, and run the same command again.${giveUp}`,
+    cause,
+  });
+}
+
+interface UndoOutcome {
+  readonly cause: Error;
+  readonly leftOvers: readonly string[];
+  /** Consumers that were fenced before the move began. */
+  readonly fenced: readonly string[];
+  /** Whether this move had begun its own fence. */
+  readonly hadFenced: boolean;
+}
+
+/** The error for a failed migration that was undone completely. */
+export function createMoveUndoneError({ cause, leftOvers, fenced }: UndoOutcome): RunFailedError {
+  const [consumers, advice] =
+    fenced.length === 0
+      ? ["were resumed", "Fix the cause and run pulumi up again."]
+      : [
+          `are as they were before: ${fenced.join(", ")} fenced by a rollback that did not end`,
+          `Retry: fix the cause and run pulumi up again. Roll back: ${formatActivateCommand("source")} resumes them there.`,
+        ];
+  return new RunFailedError("move-undone", {
+    facts: `${cause.message}\nNo consumer was repointed: the source serves again, untouched, and its consumers ${consumers}.`,
+    advice: `${advice}${formatLeftOvers(leftOvers)}`,
+    cause,
+  });
+}
+
+/** The rollback would lose data, or cannot be planned in the current state. The target keeps serving. */
+export class RollbackRefused extends RunFailedError {
+  readonly hadFenced: boolean;
+
+  constructor({ cause, leftOvers, fenced, hadFenced }: UndoOutcome) {
+    const stay =
+      fenced.length === 0
+        ? ""
+        : `Still fenced since the move forward: ${fenced.join(", ")}; pulumi up with active: target resumes them there. `;
+    super("rollback-refused", {
+      facts: `${cause.message}\nNothing was moved: the target still serves, with all its data, and the writers that this run paused were resumed.`,
+      advice: `${stay}Decide as described above, then run the same command again.${formatLeftOvers(leftOvers)}`,
+      cause,
+    });
+    this.hadFenced = hadFenced;
+  }
+}
+
+/** The error for a failed repointing that `onFailure: rollBack` has rolled back. */
+export function createRolledBackError(cause: Error): RunFailedError {
+  return new RunFailedError("rolled-back", {
+    facts:
+      `${getCauseMessage(cause)}\nRolled back, as onFailure: rollBack asks for: the source serves again with everything that was written ` +
+      "since, every consumer works with it, and its writers were resumed.",
+    advice: "Fix the cause and run pulumi up again.",
+    cause,
+  });
+}
+
+/** The error for a failed repointing whose automatic rollback failed too. */
+export function createRollbackFailedError(cause: Error, second: Error): RunFailedError {
+  // The arguments still say `active: target`, so repeating the command would not resume the rollback.
+  const why = second instanceof RunFailedError ? second.facts : second.message;
+  return new RunFailedError("not-rolled-back", {
+    facts: `${getCauseMessage(cause)}\nRolling back, as onFailure: rollBack asks for, failed too: ${why}\nConsumers may still be fenced.`,
+    advice: `Fix the cause. Then resume the rollback: ${formatActivateCommand("source")}. Or try the target again: pulumi up.`,
+    cause,
+  });
+}
+
+/** Returns the underlying failure, without the advice that applies only if there is no automatic rollback. */
+function getCauseMessage(error: Error): string {
+  return error.cause instanceof Error ? error.cause.message : error.message;
+}
+
+/** The error for a failed move whose undo failed too. */
+function createUndoFailedError(cause: Error, second: Error, to: ActiveSide): RunFailedError {
+  const other = getOppositeSide(to);
+  const advice = `Fix that first. Then the same command continues to the ${to}, and ${formatActivateCommand(other)} stays on the ${other}.`;
+  return new RunFailedError("not-undone", {
+    facts: `${cause.message}\nUndoing it failed too: ${second.message}\nConsumers may still be fenced.`,
+    advice: requiresDecision(second) ? "" : advice,
+    cause: second,
+  });
+}
+
+/** The error for a rollback that failed after its fence, while moving the only complete copy of the data. */
+function createStoppedFencedError(cause: Error): RunFailedError {
+  const advice =
+    "Repeating the command resumes the rollback; pulumi up with active: target makes the target serve again, " +
+    "even if a host is gone for good; then rolling back is planned without it.";
+  return new RunFailedError("rollback-stopped-fenced", {
+    facts: `${cause.message}\nThe consumers stay fenced, nothing is lost.`,
+    advice: requiresDecision(cause) ? "" : advice,
+    cause,
+  });
+}
+
+function formatLeftOvers(leftOvers: readonly string[]): string {
+  if (leftOvers.length === 0) return "";
+  return `\nLeft for the next run to clean up (the active side does not need these hosts): ${leftOvers.join("; ")}`;
+}

@@ -1,0 +1,92 @@
+/**
+ * Protects an abandoned ensemble's data from being replaced or deleted while it has writes that the active side lacks.
+ * The last move is read from the journal, because the arguments may have changed since.
+ */
+import type { Problem } from "../../engine/errors";
+import type { Run } from "../../engine/journal";
+import type { ActiveSide } from "../../engine/operation";
+import { type Server, formatServers } from "../../zookeeper/server/ensemble";
+import { getEpoch } from "../../zookeeper/protocol/files/zxid-order";
+import { replicate } from "../../zookeeper/steps/cutover/replicate";
+import { hasBackup } from "../../zookeeper/server/data/backup";
+import type { WriteBaseline } from "../../zookeeper/server/data/changes-after";
+import { readEarlierMove } from "../state/earlier-move";
+import { stage } from "../../zookeeper/steps/seed/stage";
+import { tail } from "../../zookeeper/steps/tail/tail";
+import type { MigrationContext } from "../state/context";
+import type { History } from "../state/history";
+import {
+  collectWrites,
+  formatWriteList,
+  readReplicaWrites,
+  readServerWrites,
+  type Writes,
+} from "../../zookeeper/server/writes-since";
+import { ABSENT } from "../../engine/fact";
+
+/**
+ * Returns the side's last transaction that was copied to the other side, or undefined if no move has copied the whole
+ * ensemble.
+ */
+export function findLastCopiedZxid(history: History, side: ActiveSide): WriteBaseline | undefined {
+  const move = history.findLastMoveTo(side === "source" ? "target" : "source");
+  const zxid = tail.findResult(move)?.lastZxid;
+  if (!move || zxid === undefined) return undefined;
+  // The operator has accepted losing the rest of that epoch, which may be on unreadable disks.
+  const isRestLost = side === "target" && readEarlierMove(move)?.acceptDataLoss === true;
+  return { zxid: isRestLost ? String(((getEpoch(BigInt(zxid)) + 1n) << 32n) - 1n) : zxid };
+}
+
+/** Reads what clients have written on the inactive side since it was abandoned, whether or not its servers run. */
+export async function readWritesSinceAbandoned(
+  { runtime, history }: MigrationContext,
+  side: ActiveSide,
+): Promise<Writes> {
+  const observers = side === "source" ? readEarlierMove(history.findLastMoveTo("target"))?.observers : [];
+  const ensemble = runtime.ensemble(side).with({ observers });
+  const { dataDir, dataLogDir } = ensemble;
+  const unfinished = history.pendingMove ?? history.standby;
+  const own = findLastCopiedZxid(history, side);
+  return collectWrites(ensemble, async (server) => {
+    if (unfinished && (await hasBackup(server.host, { dataDir, dataLogDir, run: unfinished.id }))) {
+      // The data directory holds our copy. The server's own files were checked before they were backed up.
+      return readWritesInCopy(server, unfinished);
+    }
+    // A target that no rollback has copied was either never abandoned, or its loss was accepted.
+    return side === "target" && !own ? ABSENT : readServerWrites(server, own);
+  });
+}
+
+/** Reports no writes from the cutover on, or for a snapshot move, because the move's undo checks those cases. */
+async function readWritesInCopy(server: Server, { plan, found: results }: Run): Promise<Writes> {
+  const isReplicating = replicate.isIn(plan) && !tail.findResult({ results });
+  return isReplicating ? readReplicaWrites(server, stage.findResult({ results })?.lastZxid) : ABSENT;
+}
+
+/** Refuses a move that would replace client writes on the given side. */
+export async function checkOverwrittenWrites(
+  context: MigrationContext,
+  side: ActiveSide,
+): Promise<Problem[]> {
+  if (context.args.acceptDataLoss) return [];
+  const writes = await readWritesSinceAbandoned(context, side);
+  if (writes.state === "absent") return [];
+  return [
+    {
+      code: "writes-would-be-replaced",
+      where: formatServers(context.runtime.ensemble(side)),
+      found: formatStrayWrites(writes, side),
+      expected: `a ${side} as it was left: the move replaces its data`,
+      fix:
+        `${writes.state === "known" ? "Copy what is needed of it to the other ensemble" : "Bring its hosts back if they are down"}. ` +
+        "To proceed without it, set acceptDataLoss: true and run pulumi up. It then stays only in version-2.aside-… on these hosts.",
+    },
+  ];
+}
+
+/** @param writes must be in the state `known` or `unknown` */
+export function formatStrayWrites(writes: Writes, side: ActiveSide): string {
+  return writes.state === "known"
+    ? `${formatWriteList(writes.value)} in the ${side}'s logs since the fence: clients have written there`
+    : `too few readable logs to tell whether clients have written on the ${side} since the fence`;
+}

@@ -1,0 +1,81 @@
+/** Classifies the migrations found on the hosts (`preflight/found-migrations.ts`) as finished or conflicting. */
+import { defineProblem, Refusal } from "../../engine/errors";
+import { listSteps } from "../../engine/step";
+import { getMigrationDirectory } from "../../journal/state-directory";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import type { EnsembleArgs } from "../../zookeeper/config/args";
+import { start } from "../../zookeeper/steps/service/start";
+import { stop } from "../../zookeeper/steps/service/stop";
+import type { MigrationArgs } from "../state/args";
+import type { History } from "../state/history";
+import { isUndoneExceptOnDestination } from "../state/history";
+import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
+import { listJournalHosts } from "./open";
+
+/** Whether the migration is finalized, or its data is back on the source. */
+export function isMigrationOver({ history }: FoundMigration): boolean {
+  return history.finalized || history.isSettledOn("source");
+}
+
+/** Whether an unfinished move or standby has stopped servers of the ensemble. */
+export function isStoppedByMove(ensemble: EnsembleArgs, { history }: FoundMigration): boolean {
+  const unfinished = history.pendingMove ?? history.standby;
+  if (!unfinished || isUndoneExceptOnDestination(unfinished)) return false;
+  return unfinished.begunSteps.some(({ kind, host }) => kind === stop.kind && host in ensemble.hosts);
+}
+
+/**
+ * Lists the consumers that may still use the ensemble after a rollback. If the ensemble were started before they are
+ * repointed, they would write data that the source never receives.
+ */
+export function listRemainingConsumers(
+  ensemble: EnsembleArgs,
+  { history }: FoundMigration,
+): readonly string[] {
+  const back = history.findLastMoveTo("source");
+  // Only a snapshot rollback starts the source and leaves the target stopped. With the other strategies, both keep
+  // running.
+  const started = back ? listSteps(back.plan).filter(({ kind }) => kind === start.kind) : [];
+  return started.length > 0 && !started.some(({ host }) => host in ensemble.hosts)
+    ? history.unreleasedConsumers
+    : [];
+}
+
+/**
+ * A migration's id is derived from its addresses, so a changed list of hosts looks like a new migration with an empty
+ * journal. That migration would overwrite the consumers' data on the target with stale data from the source, or find
+ * nothing to do when asked to roll back.
+ * @throws Refusal if the target belongs to another unfinished migration
+ */
+export async function refuseConflictingMigration(
+  runtime: RuntimeContext,
+  args: MigrationArgs,
+  history: History,
+): Promise<void> {
+  // This migration has moved data itself, so nothing may block its rollback.
+  if (!history.isSettledOn("source")) return;
+  const others = (await findMigrationsOnHosts(runtime, listJournalHosts(args))).filter(
+    (migration) =>
+      migration.folder !== getMigrationDirectory(runtime.migration) &&
+      migration.hosts.some((name) => name in args.target.hosts) &&
+      !isMigrationOver(migration),
+  );
+  if (others.length > 0) throw new Refusal(others.map(anotherMigrationProblem));
+}
+
+const anotherMigrationProblem = defineProblem(
+  "another-migration",
+  ({ folder, hosts, history: { pendingMove, runs } }: FoundMigration) => {
+    const move = runs.findLast(({ plan, outcome }) => plan.operation.kind === "move" && outcome !== "undone");
+    return {
+      where: `${folder} on ${hosts.join(", ")}`,
+      found:
+        `another migration of these hosts, ${pendingMove ? "half done" : "whose data is on its target"}: ` +
+        `${move?.plan.title}, begun ${move?.begun}`,
+      expected: "the source and target of that migration, or one that is back on its source or finalized",
+      fix:
+        "Nothing was changed. Set the hosts and ports of source and target back to what they were, and run the same command " +
+        "again. Or, if you no longer need the rollback, first finalize that migration: set finalized: true with its hosts.",
+    };
+  },
+);

@@ -1,0 +1,242 @@
+/**
+ * Chooses the files that together hold a server's whole tree: one snapshot, and the logs that follow it.
+ *
+ * The newest snapshot and the newest log are not enough. A server replays from the snapshot's zxid + 1 on, silently
+ * skips missing logs, and takes a truncated log for a complete one. Each of these loses writes. So we check the set:
+ * from the newest intact snapshot on, the files must hold every transaction in order, up to the last one that the tree
+ * and the server itself are known to have seen.
+ *
+ * Pure: the verdicts come from `snapshot.ts`, `tree-summary.ts` and `log.ts`, and nothing is read here. The files alone
+ * cannot prove everything, for example that an epoch is complete. We accept such cases only in the forms that ZooKeeper
+ * itself produces, and report them in `notes`.
+ */
+import type { Problem } from "../../../engine/errors";
+import type { BrokenFileError } from "./broken-file";
+import { chainLogs, type ChainedLog, type LogFacts, type TornTail } from "./chain-logs";
+import { parseFileName, formatZxid, parseFileZxid } from "./file-name";
+import { getZxidCounter } from "./zxid-order";
+
+/** The result of validating a snapshot. */
+export type SnapshotFacts =
+  | {
+      readonly name: string;
+      readonly whole: true;
+      readonly maxZxid: bigint;
+      /** The uncompressed size up to the end of the seal that follows the tree. */
+      readonly treeBytes: number;
+    }
+  | { readonly name: string; readonly whole: false; readonly broken: BrokenFileError };
+
+/** The files in a server's `version-2` directories, under both `dataDir` and `dataLogDir`. */
+export interface DataFileListing {
+  /** The location for error messages, such as `zk-old2:/var/lib/zookeeper`. */
+  readonly where: string;
+  /** The validated snapshots, from the newest back to the first intact snapshot. */
+  readonly snapshots: readonly SnapshotFacts[];
+  readonly logs: readonly LogFacts[];
+  /** Whether the server was seen to have an empty tree. Then logs without a snapshot may begin in any epoch. @default false */
+  readonly isEmptyTree?: boolean;
+}
+
+export interface FileSet {
+  /** Undefined only if {@link trustEmpty} is set. */
+  readonly snapshot: { readonly name: string; readonly zxid: bigint; readonly treeBytes: number } | undefined;
+  /** In the order of replay. Only the first `usedBytes` of each log need to be copied. */
+  readonly logs: readonly ChainedLog[];
+  /** The last transaction in the set. */
+  readonly lastZxid: bigint;
+  /**
+   * Whether the set starts at the very first transaction, and must be loaded once with
+   * -Dzookeeper.snapshot.trust.empty=true.
+   */
+  readonly trustEmpty: boolean;
+  /** The record that was being written when the server stopped. This server never acknowledged it. */
+  readonly torn: TornTail | undefined;
+  /** Transaction types in the logs. */
+  readonly types: readonly number[];
+  /** Newer snapshots that were skipped, and what cannot be proven from these files alone. */
+  readonly notes: readonly string[];
+}
+
+export type FileSetChoice =
+  | { readonly ok: true; readonly set: FileSet }
+  | { readonly ok: false; readonly problems: readonly Problem[] };
+
+/**
+ * @param minZxid the highest zxid that the server is known to have reached (`srvr`), if any. Without this bound, a
+ * missing newest log goes unnoticed.
+ */
+export function chooseFileSet(listing: DataFileListing, minZxid: bigint | undefined): FileSetChoice {
+  const unknown = checkFileNames(listing);
+  if (unknown.length > 0) return { ok: false, problems: unknown };
+  const snapshots = sortByZxid(listing.snapshots).reverse();
+  const logs = sortByZxid(listing.logs);
+  const best = snapshots.findIndex((snapshot) => snapshot.whole);
+  const broken = snapshots.slice(0, best < 0 ? undefined : best);
+  const notes = broken.flatMap((file) => (file.whole ? [] : [`skipped ${file.broken.text}`]));
+  const snapshot = snapshots[best];
+  if (!snapshot?.whole) return chooseLogsWithoutSnapshot({ ...listing, logs }, notes, minZxid);
+
+  const zxid = parseFileZxid(snapshot.name);
+  const chain = chainLogs(listing.where, { name: snapshot.name, zxid }, logs);
+  const problems = [
+    ...chain.problems,
+    ...checkLogsReachSnapshot(listing.where, snapshot, chain.lastZxid),
+    ...checkLogsReachServer(listing.where, chain.lastZxid, minZxid),
+  ];
+  if (problems.length > 0)
+    return { ok: false, problems: [...problems, ...listBrokenSnapshotProblems(listing.where, broken)] };
+  if (minZxid === undefined && chain.logs.length === 0) {
+    notes.push(
+      `no log belongs to ${snapshot.name}: the files do not show whether anything was written after it`,
+    );
+  }
+  const { logs: chained, lastZxid, torn, types } = chain;
+  return {
+    ok: true,
+    set: {
+      snapshot: { name: snapshot.name, zxid, treeBytes: snapshot.treeBytes },
+      logs: chained,
+      lastZxid,
+      trustEmpty: false,
+      torn,
+      types,
+      notes: [...notes, ...chain.notes],
+    },
+  };
+}
+
+/**
+ * Chooses logs without a snapshot. That works only if they start at the very first transaction (a young 3.4 server).
+ * @param listing its logs must be sorted by zxid
+ */
+function chooseLogsWithoutSnapshot(
+  listing: DataFileListing,
+  notes: readonly string[],
+  minZxid: bigint | undefined,
+): FileSetChoice {
+  const { where, logs } = listing;
+  const fix =
+    "Take the files of another server of this ensemble, or restart this one so that it writes a snapshot.";
+  const first = logs.find((log) => log.verdict.records > 0)?.verdict.firstZxid;
+  if (first === undefined || !isStartOfHistory(first, listing)) {
+    const found =
+      first === undefined
+        ? "neither snapshot nor log that can be read"
+        : `no whole snapshot, and logs from ${formatZxid(first)} on`;
+    const expected = "a whole snapshot, or logs from 0x1 or 0x100000001 on";
+    return {
+      ok: false,
+      problems: [
+        { code: "snapshot-missing", where, found, expected, fix },
+        ...listBrokenSnapshotProblems(where, listing.snapshots),
+      ],
+    };
+  }
+  const chain = chainLogs(where, { name: "an empty tree", zxid: first - 1n }, logs);
+  const problems = [...chain.problems, ...checkLogsReachServer(where, chain.lastZxid, minZxid)];
+  if (problems.length > 0) return { ok: false, problems };
+  const { logs: chained, lastZxid, torn, types } = chain;
+  const set = { snapshot: undefined, logs: chained, lastZxid, trustEmpty: true, torn, types };
+  return { ok: true, set: { ...set, notes: [...notes, ...chain.notes] } };
+}
+
+/** Whether logs that begin at `firstZxid` can be replayed without a snapshot. */
+export function isStartOfHistory(
+  firstZxid: bigint,
+  { isEmptyTree = false }: Pick<DataFileListing, "isEmptyTree">,
+): boolean {
+  return INITIAL_ZXIDS.has(firstZxid) || (isEmptyTree && getZxidCounter(firstZxid) === 1n);
+}
+
+/** The first zxid of a standalone server, and of an ensemble in its first epoch. */
+const INITIAL_ZXIDS: ReadonlySet<bigint> = new Set([0x1n, 0x1_0000_0001n]);
+
+/** Snapshots are fuzzy: they are taken while writes go on, so they may hold writes after the zxid in their name. */
+function checkLogsReachSnapshot(
+  where: string,
+  { name, maxZxid }: { readonly name: string; readonly maxZxid: bigint },
+  lastZxid: bigint,
+): readonly Problem[] {
+  if (maxZxid <= lastZxid) return [];
+  return [
+    {
+      code: "logs-end-before-snapshot",
+      where: `${where}/${name}`,
+      found: `a tree with changes up to ${formatZxid(maxZxid)}, and logs that end at ${formatZxid(lastZxid)}`,
+      expected: `logs up to ${formatZxid(maxZxid)} at least: the snapshot was taken while they were written`,
+      fix: "Look for newer logs in dataLogDir, or take the files of another server of this ensemble.",
+    },
+  ];
+}
+
+/** Reports a problem if the logs end before the last zxid that the server has reached. */
+export function checkLogsReachServer(
+  where: string,
+  lastZxid: bigint,
+  minZxid: bigint | undefined,
+): readonly Problem[] {
+  if (minZxid === undefined || minZxid <= lastZxid) return [];
+  if ((minZxid & 0xffff_ffffn) === 0n && minZxid >> 32n > lastZxid >> 32n) return [];
+  return [
+    {
+      code: "logs-end-before-server",
+      where,
+      found: `transactions up to ${formatZxid(lastZxid)}`,
+      expected: `${formatZxid(minZxid)}, which the server has reached`,
+      fix: "Check that dataLogDir is the folder that the server really writes to, and copy again once it has stopped.",
+    },
+  ];
+}
+
+function checkFileNames(listing: DataFileListing): readonly Problem[] {
+  const seen = new Set<string>();
+  const problems: Problem[] = [];
+  const checkName = (name: string, kind: "snapshot" | "log"): void => {
+    const where = `${listing.where}/${name}`;
+    if (parseFileName(name)?.kind !== kind) {
+      const fix = "Leave other files out of the listing.";
+      problems.push({
+        code: "data-file-name-invalid",
+        where,
+        found: `a ${kind} by that name`,
+        expected: `${kind}.<zxid in hex>`,
+        fix,
+      });
+    } else if (seen.has(name)) {
+      const fix =
+        "Leave both in place while the server runs, and check that dataDir and dataLogDir are the ones in its configuration.";
+      problems.push({
+        code: "data-file-found-twice",
+        where,
+        found: "two files by that name",
+        expected: "one",
+        fix,
+      });
+    }
+    seen.add(name);
+  };
+  for (const { name } of listing.snapshots) checkName(name, "snapshot");
+  for (const { name } of listing.logs) checkName(name, "log");
+  return problems;
+}
+
+function listBrokenSnapshotProblems(where: string, snapshots: readonly SnapshotFacts[]): readonly Problem[] {
+  return snapshots.flatMap((file) =>
+    file.whole
+      ? []
+      : [
+          {
+            code: "snapshot-broken",
+            where: `${where}/${file.name}`,
+            found: file.broken.text,
+            expected: "a whole snapshot",
+            fix: "It was skipped. Move it away only after the server runs from another snapshot.",
+          },
+        ],
+  );
+}
+
+function sortByZxid<T extends { readonly name: string }>(files: readonly T[]): T[] {
+  return [...files].sort((a, b) => (parseFileZxid(a.name) < parseFileZxid(b.name) ? -1 : 1));
+}

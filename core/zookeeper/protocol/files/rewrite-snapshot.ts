@@ -1,0 +1,63 @@
+/**
+ * Rewrites a compacted snapshot in the layout that every server reads, with a new seal.
+ *
+ * The new snapshot holds the whole tree, including sessions and ephemerals. The log that we distribute with it ends the
+ * sessions (`tail-writer.ts`), except in a live move. We seal the output only after the input's own seals have been
+ * verified, so a truncated copy can never become a snapshot that loads.
+ */
+import { SnapshotRewriter, type RewriteResult, type RewriteOptions } from "./snapshot-rewriter";
+import { walkSnapshot, readSnapshot, type SnapshotSeal } from "./snapshot";
+import { TreeSummarizer, type TreeSummary } from "./tree-summary";
+import type { Bytes } from "./jute-stream";
+
+/** A snapshot that is being rewritten. Consume `bytes` to the end, then ask for the result. */
+export interface SnapshotRewrite {
+  readonly bytes: AsyncGenerator<Buffer, void, void>;
+  /** @throws Error when asked before `bytes` were consumed to the end */
+  result(): RewriteResult;
+}
+
+export interface SnapshotDescription {
+  readonly summary: TreeSummary;
+  readonly seal: SnapshotSeal;
+}
+
+/**
+ * Summarises a snapshot without writing one. Every znode counts, even ephemerals.
+ * @throws BrokenFileError if the snapshot is damaged
+ */
+export async function describeSnapshot(file: string, bytes: Bytes): Promise<SnapshotDescription> {
+  const summary = new TreeSummarizer();
+  const seal = await readSnapshot(file, bytes, summary);
+  return { summary: summary.result(), seal };
+}
+
+/**
+ * @param file name of the input for error messages
+ * @throws BrokenFileError (from `bytes`) if the input is damaged, or a node's ACL is not in it
+ */
+export function rewriteSnapshot(file: string, bytes: Bytes, options: RewriteOptions = {}): SnapshotRewrite {
+  let rewritten: RewriteResult | undefined;
+  const run = async function* (): AsyncGenerator<Buffer, void, void> {
+    rewritten = yield* generateRewrittenBytes(file, bytes, options);
+  };
+  return {
+    bytes: run(),
+    result: () => {
+      if (!rewritten) throw new Error(`${file}: the refitted snapshot was not read to its end`);
+      return rewritten;
+    },
+  };
+}
+
+async function* generateRewrittenBytes(
+  file: string,
+  bytes: Bytes,
+  options: RewriteOptions,
+): AsyncGenerator<Buffer, RewriteResult, void> {
+  const writer = new SnapshotRewriter(file, options);
+  for await (const _ of walkSnapshot(file, bytes, writer)) yield* writer.take();
+  writer.finish();
+  yield* writer.take();
+  return writer.result();
+}

@@ -1,0 +1,197 @@
+/**
+ * Builds a rewritten snapshot from slices of the input snapshot.
+ *
+ * Unchanged records are not copied: adjacent records are written as one slice of the input. The checksum is computed
+ * over the output. The output has the oldest layout, which ends with the tree and which every version reads. Later
+ * versions add data after the tree, and it depends on a server's settings whether the server reads that data
+ * (`snapshot.ts`).
+ */
+import { ADLER32_START, adler32 } from "./adler32";
+import { BrokenFileError } from "./broken-file";
+import { encodeInt } from "./jute-stream";
+import type { SnapshotVisitor } from "./snapshot";
+import { TreeSummarizer, type TreeSummary } from "./tree-summary";
+import { type ZnodeKind, ZnodeView } from "./znode";
+
+export interface RewriteOptions {
+  /**
+   * Kinds of znodes that the servers would delete when they load the snapshot, which would also cut off their children.
+   * We write them as persistent znodes instead. They keep their data, but are no longer deleted automatically.
+   * @default none
+   */
+  readonly asPersistent?: ReadonlySet<ZnodeKind>;
+  /** The new content of /zookeeper/config, if that znode exists. @default its old content */
+  readonly membership?: string;
+  /** Maps each session's timeout, in milliseconds. @default timeouts are unchanged */
+  readonly mapSessionTimeout?: (timeoutMs: number) => number;
+}
+
+export interface RewriteResult {
+  /** Describes the tree as written. */
+  readonly written: TreeSummary;
+  /** Znodes that were made persistent. */
+  readonly madePersistent: number;
+  /** The old content of /zookeeper/config. Undefined if there is no such znode, as before 3.5. */
+  readonly membershipBefore: string | undefined;
+}
+
+/**
+ * The membership znode. The leader serves it as loaded, whereas the other servers overwrite it with their own
+ * configuration (`Learner.syncWithLeader`). Digests exclude it.
+ */
+const CONFIG_PATH = Buffer.from("/zookeeper/config");
+/** The first byte of a TTL znode's ephemeralOwner (`EphemeralType`). */
+const TTL_MARK = 0xff;
+
+/**
+ * A visitor that rewrites one snapshot. Call {@link take} periodically for the output so far, and once more after
+ * {@link finish}.
+ */
+export class SnapshotRewriter implements SnapshotVisitor {
+  private readonly summary = new TreeSummarizer();
+  private readonly output: Buffer[] = [encodeFileHeader()];
+  private run: { readonly buffer: Buffer; readonly start: number; end: number } | undefined;
+  private checksum = ADLER32_START;
+  private written = 0;
+  private readonly acls = new Set<number>([-1]);
+  private madePersistent = 0;
+  private membershipBefore: string | undefined;
+
+  constructor(
+    private readonly file: string,
+    private readonly options: RewriteOptions,
+  ) {}
+
+  onSessionCount(sessions: number): void {
+    this.output.push(encodeInt(sessions));
+  }
+
+  onSession(id: bigint, timeoutMs: number): void {
+    this.summary.onSession();
+    const session = Buffer.alloc(12);
+    session.writeBigInt64BE(id);
+    session.writeInt32BE(this.options.mapSessionTimeout?.(timeoutMs) ?? timeoutMs, 8);
+    this.output.push(session);
+  }
+
+  onAclCount(lists: number): void {
+    this.output.push(encodeInt(lists));
+  }
+
+  onAcl(key: number, list: Buffer, record: Buffer): void {
+    this.acls.add(key);
+    this.summary.onAcl(key, list);
+    this.output.push(record);
+  }
+
+  onNode(found: ZnodeView): void {
+    const node = this.convertNode(found);
+    if (!this.acls.has(node.aclKey)) {
+      throw this.createError(
+        `ACL key ${node.aclKey} of ${node.path}, which is not in the file`,
+        "a key in the file",
+      );
+    }
+    this.summary.onNode(node);
+    if (this.run?.buffer === node.buffer && this.run.end === node.start) {
+      this.run.end = node.end;
+    } else {
+      this.endRun();
+      this.run = { buffer: node.buffer, start: node.start, end: node.end };
+    }
+  }
+
+  /** Ends the tree and seals it. */
+  finish(): void {
+    this.endRun();
+    this.output.push(encodeString("/"));
+    const pending = this.output.reduce((sum, part) => adler32(sum, part), this.checksum);
+    const seal = Buffer.alloc(13);
+    seal.writeBigInt64BE(BigInt(pending));
+    encodeString("/").copy(seal, 8);
+    this.output.push(seal);
+  }
+
+  /** Removes and returns the output produced so far. */
+  take(): Buffer[] {
+    this.endRun();
+    for (const part of this.output) {
+      this.checksum = adler32(this.checksum, part);
+      this.written += part.length;
+    }
+    return this.output.splice(0);
+  }
+
+  result(): RewriteResult {
+    const { madePersistent, membershipBefore } = this;
+    return { written: this.summary.result(), madePersistent, membershipBefore };
+  }
+
+  private convertNode(node: ZnodeView): ZnodeView {
+    if (node.pathBytes.equals(CONFIG_PATH)) {
+      this.membershipBefore = node.data?.toString();
+      const { membership } = this.options;
+      return membership === undefined ? node : withData(node, Buffer.from(membership));
+    }
+    if (this.options.asPersistent?.has(node.kind)) {
+      this.madePersistent++;
+      return copyWithOwner(node, (owner) => owner.fill(0));
+    }
+    // Only servers that emulate 3.5.3 recognize that release's TTL marker, so it is replaced with the current marker.
+    return node.kind === "ttl353" ? copyWithOwner(node, (owner) => owner.writeUInt8(TTL_MARK)) : node;
+  }
+
+  private endRun(): void {
+    if (this.run) this.output.push(this.run.buffer.subarray(this.run.start, this.run.end));
+    this.run = undefined;
+  }
+
+  private createError(found: string, expected: string): BrokenFileError {
+    return new BrokenFileError({
+      file: this.file,
+      kind: "bad-structure",
+      offset: this.written,
+      found,
+      expected,
+    });
+  }
+}
+
+/**
+ * Changes the owner in a copy of the record, because the input's checksum is still computed over the original bytes.
+ */
+function copyWithOwner(
+  { buffer, start, end }: ZnodeView,
+  change: (ephemeralOwner: Buffer) => void,
+): ZnodeView {
+  const copy = new ZnodeView();
+  const record = Buffer.from(buffer.subarray(start, end));
+  copy.moveTo(record, 0);
+  change(record.subarray(copy.dataEnd + 52, copy.dataEnd + 60));
+  return copy;
+}
+
+function withData({ buffer, start, pathEnd, dataEnd, end }: ZnodeView, data: Buffer): ZnodeView {
+  const record = [
+    buffer.subarray(start, pathEnd),
+    encodeInt(data.length),
+    data,
+    buffer.subarray(dataEnd, end),
+  ];
+  const copy = new ZnodeView();
+  copy.moveTo(Buffer.concat(record), 0);
+  return copy;
+}
+
+/** Encodes the snapshot header with dbid −1, as every server writes it. */
+function encodeFileHeader(): Buffer {
+  const bytes = Buffer.alloc(16);
+  bytes.write("ZKSN", "latin1");
+  bytes.writeInt32BE(2, 4);
+  bytes.writeBigInt64BE(-1n, 8);
+  return bytes;
+}
+
+function encodeString(text: string): Buffer {
+  return Buffer.concat([encodeInt(Buffer.byteLength(text)), Buffer.from(text)]);
+}

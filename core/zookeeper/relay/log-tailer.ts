@@ -1,0 +1,149 @@
+/**
+ * Tails an ensemble's transaction logs over SSH and yields the committed transactions. Nothing joins the quorum, so
+ * this also works for a standalone server and for a quorum that requires authentication. The logs act as the buffer:
+ * they are read only as fast as the caller consumes them.
+ *
+ * `srvr` reports the last committed zxid, and the leader's log is read up to that zxid. If that log has a gap, the
+ * transactions are read from another server's log.
+ */
+import { setTimeout as pause } from "node:timers/promises";
+import { HostUnreachable, ifReachable, Refusal } from "../../engine/errors";
+import type { Server } from "../server/ensemble";
+import { BrokenFileError } from "../protocol/files/broken-file";
+import type { LogPosition } from "../server/data/walk-logs";
+import { isLeaderMode } from "../protocol/srvr";
+import { LogReader } from "./log-reader";
+import { LeaderBehindError } from "./observer";
+
+/** 3.4 servers log every `srvr` command, so polling is fast only just before the cutover. */
+const POLL_INTERVAL_MS = { usually: 250, hurried: 25 };
+/**
+ * A leader logs a transaction shortly before committing it, so what was read may be ahead of its `srvr` zxid for this
+ * long.
+ */
+const LEADER_BEHIND_TIMEOUT_MS = 10_000;
+
+/** The position of an already processed transaction in a server's log. */
+export interface Bookmark extends LogPosition {
+  readonly server: string;
+}
+
+interface ServingServer {
+  readonly server: Server;
+  readonly zxid: bigint;
+  readonly leads: boolean;
+}
+
+export class LogTailer {
+  /** The last zxid that a leader has reported. Undefined until a leader has committed everything that was read. */
+  newest: bigint | undefined;
+  /** Set shortly before the cutover, to poll more often. */
+  isHurried = false;
+  private reader: LogReader | undefined;
+  /** For each server whose log lacks the next transaction, the error that says why. */
+  private readonly gaps = new Map<Server, Error>();
+  private aheadSince: number | undefined;
+
+  constructor(
+    private readonly servers: readonly Server[],
+    private readonly after: bigint,
+    private readonly bookmark?: Bookmark,
+  ) {}
+
+  /** The position after the last record that was read. */
+  get position(): LogPosition | undefined {
+    return this.reader?.position;
+  }
+
+  /** Yields every committed transaction once, in order. @throws Refusal if no server has the next transaction */
+  async *streamTransactions(signal: AbortSignal): AsyncGenerator<Buffer[], void, void> {
+    while (!signal.aborted) {
+      const next = performance.now() + POLL_INTERVAL_MS[this.isHurried ? "hurried" : "usually"];
+      const from = await raceWithAbort(this.chooseServer(), signal);
+      if (from) yield* this.readCommitted(from, signal);
+      const left = next - performance.now();
+      if (left > 0) await raceWithAbort(pause(left), signal);
+    }
+  }
+
+  /**
+   * Yields the rest of the log of the leader, which was stopped last. Call this after {@link streamTransactions} has
+   * ended.
+   */
+  readRemaining(leader: Server): AsyncGenerator<Buffer[], void, void> {
+    return this.getReader(leader).readRemaining();
+  }
+
+  private get last(): bigint {
+    return this.reader?.last ?? this.after;
+  }
+
+  /** Returns when the next poll is due, so that {@link newest} stays current even while the reader is far behind. */
+  private async *readCommitted(
+    { server, zxid }: ServingServer,
+    signal: AbortSignal,
+  ): AsyncGenerator<Buffer[], void, void> {
+    const until = performance.now() + POLL_INTERVAL_MS.usually;
+    try {
+      for await (const batch of this.getReader(server).upTo(zxid, signal)) {
+        yield batch;
+        if (performance.now() > until) return;
+      }
+      this.gaps.clear();
+    } catch (error) {
+      if (error instanceof Refusal || error instanceof BrokenFileError) this.gaps.set(server, error);
+      else if (!(error instanceof HostUnreachable)) throw error;
+    }
+  }
+
+  private getReader(server: Server): LogReader {
+    if (this.reader?.server.name === server.name) return this.reader;
+    const known = this.bookmark?.server === server.name ? this.bookmark : undefined;
+    return (this.reader = new LogReader(server, this.last, known));
+  }
+
+  /** Chooses the server whose log is read next. @returns undefined while the ensemble has no leader */
+  private async chooseServer(): Promise<ServingServer | undefined> {
+    const current = this.gaps.size === 0 ? this.reader?.server : undefined;
+    const [same] = current ? await queryServingServers([current]) : [];
+    const serving = same?.leads ? [same] : await queryServingServers(this.servers);
+    // A partitioned leader still reports itself as leader for a while. The current leader has the higher zxid.
+    const [leader] = serving.filter(({ leads }) => leads).sort((a, b) => (a.zxid > b.zxid ? -1 : 1));
+    if (!leader || this.isAheadOf(leader)) return undefined;
+    this.newest = leader.zxid;
+    const gap = this.gaps.get(leader.server);
+    if (!gap) return leader;
+    const other = serving.find(({ server, zxid }) => !this.gaps.has(server) && zxid > this.last);
+    if (!other) throw gap;
+    return other;
+  }
+
+  private isAheadOf({ server, zxid }: ServingServer): boolean {
+    this.aheadSince = zxid < this.last ? (this.aheadSince ?? performance.now()) : undefined;
+    if (this.aheadSince === undefined) return false;
+    if (performance.now() > this.aheadSince + LEADER_BEHIND_TIMEOUT_MS)
+      throw new LeaderBehindError(server.name, this.last, zxid);
+    return true;
+  }
+}
+
+async function queryServingServers(servers: readonly Server[]): Promise<ServingServer[]> {
+  const results = await Promise.all(
+    servers.map(async (server) => {
+      const answer = await ifReachable(server.status({ quick: true }));
+      if (answer?.kind !== "serving" || answer.mode === "read-only") return [];
+      return { server, zxid: answer.zxid, leads: isLeaderMode(answer.mode) };
+    }),
+  );
+  return results.flat();
+}
+
+/** @returns undefined as soon as the signal is aborted */
+function raceWithAbort<T>(work: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const onAbort = () => resolve(undefined);
+    if (signal.aborted) onAbort();
+    signal.addEventListener("abort", onAbort);
+    void work.then(resolve, reject).finally(() => signal.removeEventListener("abort", onAbort));
+  });
+}

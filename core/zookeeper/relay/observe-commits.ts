@@ -1,0 +1,82 @@
+/**
+ * Reads every transaction that the destination commits, once and in order, as an observer of its current leader. If the
+ * leader is lost, the observer joins the next leader and resumes after the last transaction that it received.
+ */
+import { setTimeout as pause } from "node:timers/promises";
+import { HostUnreachable } from "../../engine/errors";
+import { BrokenFileError } from "../protocol/files/broken-file";
+import { readTxnZxid } from "../protocol/files/txn";
+import { LogReader } from "./log-reader";
+import { LeaderBehindError, TransactionGapError, Observer, type ObserverOptions } from "./observer";
+import { findLeaderPeer, type Leader, type Peer } from "./peers";
+
+export interface ObserveCommitsOptions extends ObserverOptions {
+  readonly signal: AbortSignal;
+  readonly onLost?: () => void;
+}
+
+const RECONNECT_DELAY_MS = 50;
+
+/**
+ * Consume the transactions promptly, because unread transactions accumulate in the leader's memory.
+ * @throws Refusal if transactions are permanently lost
+ */
+export async function* observeCommits(
+  peers: readonly Peer[],
+  options: ObserveCommitsOptions,
+): AsyncGenerator<readonly Buffer[], void, void> {
+  const { signal } = options;
+  let { after } = options;
+  while (!signal.aborted) {
+    const leader = await findLeaderPeer(peers);
+    try {
+      for await (const transactions of leader ? readLeaderCommits(leader, { ...options, after }) : []) {
+        const last = transactions.at(-1);
+        if (last) after = readTxnZxid(last);
+        yield transactions;
+      }
+    } catch (error) {
+      if (!isConnectionLost(error)) throw error;
+    }
+    if (!signal.aborted) await pause(RECONNECT_DELAY_MS);
+  }
+}
+
+async function* readLeaderCommits(
+  leader: Leader,
+  options: ObserveCommitsOptions,
+): AsyncGenerator<readonly Buffer[], void, void> {
+  const { after, signal } = options;
+  try {
+    yield* receiveTransactions(await Observer.join(leader.peer, options), options);
+  } catch (error) {
+    // A 3.4 leader keeps only 500 transactions in memory. Nothing writes while the relay is away, so the log has the
+    // rest.
+    if (error instanceof TransactionGapError)
+      yield* new LogReader(leader.peer.server, error.after).upTo(leader.zxid, signal);
+    else if (!(error instanceof LeaderBehindError) || leader.zxid < after) throw error;
+  }
+}
+
+async function* receiveTransactions(
+  observer: Observer,
+  options: ObserveCommitsOptions,
+): AsyncGenerator<readonly Buffer[], void, void> {
+  const close = () => observer.close();
+  options.signal.addEventListener("abort", close, { once: true });
+  try {
+    if (!options.signal.aborted) yield* observer.streamTransactions();
+  } catch (error) {
+    // The next connection fetches the missing transactions.
+    if (!(error instanceof TransactionGapError)) throw error;
+  } finally {
+    options.signal.removeEventListener("abort", close);
+    close();
+    options.onLost?.();
+  }
+}
+
+/** Whether the error means a lost connection, as opposed to invalid data. */
+function isConnectionLost(error: unknown): boolean {
+  return error instanceof HostUnreachable || (error instanceof BrokenFileError && error.kind === "truncated");
+}

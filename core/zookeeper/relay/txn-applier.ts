@@ -1,0 +1,440 @@
+/**
+ * Sends the old ensemble's transactions to the destination's leader, as requests in the clients' own sessions, and
+ * compares each resulting transaction with the original.
+ *
+ * We join the leader as an observer, which lets us forward requests as a follower does and receive every commit.
+ * Requests are pipelined, and the leader handles them in order.
+ *
+ * After a lost connection, earlier requests may still arrive. So before resending anything on a new connection:
+ * 1. Send a barrier, a request that must fail. Once it is committed, so is every request that arrived before it.
+ * 2. Take over every session, so that late requests from the lost connection fail.
+ * 3. Send a milestone, which is a second barrier and also records the relay's position (`mark.ts`).
+ */
+import { Refusal } from "../../engine/errors";
+import { Deadline } from "../../host/deadline";
+import { JuteWriter } from "../protocol/client/jute";
+import type { Txn } from "../protocol/files/txn";
+import { encodeCloseSession, parseTxn, readTxnZxid } from "../protocol/files/txn";
+import { OpCode } from "../protocol/files/txn-types";
+import { expiredSessionError, failedRequestError, foreignWriteError, mismatchError } from "./diverged";
+import { observeCommits, type ObserveCommitsOptions } from "./observe-commits";
+import {
+  createBarrier,
+  parseTxnHeader,
+  isForeignWrite,
+  isRelayed,
+  isResultOfRequest,
+  encodeMark,
+  createMilestone,
+  RELAY_SESSION_ID,
+  RESTORED_AT_CUTOVER_CXID,
+  type FailingRequest,
+  type TxnHeader,
+} from "../protocol/mark";
+import type { Observer } from "./observer";
+import { LEADER_SILENCE_TIMEOUT_MS, leaderSilentProblem, type Peer } from "./peers";
+import { encodePacket, PacketType, toUnframedBytes, type QuorumPacket } from "../protocol/quorum-packet";
+import { encodeRequestBody } from "./request";
+import { RELAYED_SESSION_EXTENSION_MS } from "../protocol/timeouts";
+import { normalizeTxn, isFailedTxn } from "../protocol/transaction";
+import { END_AT_CUTOVER_TIMEOUT_MS, isBrokerRegistration, type SessionTable } from "./sessions";
+
+/** The state of the destination when the relay starts or resumes. */
+export interface ReplicationStatus {
+  /** The destination's last zxid that `sessions` and `position` reflect. */
+  readonly zxid: bigint;
+  /** The sessions that are open on the destination. */
+  readonly sessions: SessionTable;
+  /** The old ensemble's last transaction that the destination holds. */
+  readonly position: bigint;
+}
+
+export interface EndedSessions {
+  /** The total number of sessions that were ended. */
+  readonly sessions: number;
+  /** Sessions that would have been kept, but belong to Kafka brokers that have to register again (`sessions.ts`). */
+  readonly brokers: readonly bigint[];
+  /** The new ensemble's last transaction afterwards. */
+  readonly zxid: bigint;
+}
+
+interface PendingRequest {
+  readonly txn: Txn;
+  readonly packet: Buffer;
+}
+
+/** How long sessions survive without a relay, and therefore how long a run may be interrupted. */
+const MAX_INTERRUPTION_MS = 3_600_000;
+/** The limit on requests in flight. It suffices for 10 000 requests a second over a link with 100 ms of latency. */
+export const MAX_PENDING_REQUESTS = 2_000;
+const MAX_PENDING_BYTES = 16 * 1024 * 1024;
+const SESSION_MOVED = -118;
+/** Well below the default of 100 000 transactions per log file, so that a full log contains a milestone. */
+const REQUESTS_PER_MILESTONE = 20_000;
+/**
+ * From 3.5 on, a follower that commits a createSession touches that session with the new timeout in its answer to the next
+ * ping (`LearnerSessionTracker.commitSession`), or to the following ping if it lags. Our answer to a third ping comes
+ * later.
+ */
+const PINGS_TO_OUTLAST_FOLLOWERS = 3;
+
+export class TxnApplier {
+  /** The requests in flight, keyed by {@link toRequestKey}, in the order in which they were sent. */
+  private readonly pending = new Map<string, PendingRequest>();
+  private pendingBytes = 0;
+  private readonly sessions: SessionTable;
+  /**
+   * The old ensemble's zxids of the last transaction that the destination confirmed, and of the last that was
+   * submitted.
+   */
+  private confirmed: bigint;
+  lastSubmitted: bigint;
+  /** Undefined while disconnected or still rejoining, when requests would be lost. */
+  private connection: Observer | undefined;
+  private joining:
+    { readonly observer: Observer; readonly barrier: FailingRequest; milestone?: FailingRequest } | undefined;
+  private sinceMilestone = 0;
+  private isWaitingLimited = false;
+  /** How long each touch keeps a session alive. On 3.4, a later touch cannot shorten the deadline. */
+  private keepAliveMs: number;
+  /**
+   * `holding`: the cutover is done and clients are about to use their sessions, so the relay only keeps the sessions
+   * alive and must not take them over. `released`: the relay's touches carry the clients' own timeouts.
+   */
+  private state: "relaying" | "holding" | "released" = "relaying";
+  /** The pings that we have answered, and the leader's answers to our revalidations of {@link RELAY_SESSION_ID}. */
+  private readonly counts = { pings: 0, receipts: 0 };
+  private readonly waiting: (() => void)[] = [];
+  private failure: { readonly error: unknown } | undefined;
+  /** The new ensemble's own last transaction. */
+  zxid: bigint;
+  /** The number of transactions that the destination committed identically. */
+  verified = 0;
+
+  /** @param supportsContainers whether the destination runs 3.5 or later */
+  constructor(
+    private readonly peers: readonly Peer[],
+    private readonly status: ReplicationStatus,
+    private readonly supportsContainers: boolean,
+  ) {
+    this.sessions = status.sessions;
+    this.zxid = status.zxid;
+    this.confirmed = this.lastSubmitted = status.position;
+    this.keepAliveMs = supportsContainers ? MAX_INTERRUPTION_MS : RELAYED_SESSION_EXTENSION_MS;
+  }
+
+  /** The old ensemble's last transaction that the destination holds. */
+  get position(): bigint {
+    return this.pending.size === 0 ? this.lastSubmitted : this.confirmed;
+  }
+
+  /** Runs until `signal` is aborted. @throws Refusal if the destination has diverged */
+  async run(signal: AbortSignal): Promise<void> {
+    const options: ObserveCommitsOptions = {
+      after: this.status.zxid,
+      signal,
+      sessions: () =>
+        [...this.sessions.open].map(([id, storedMs]) => [
+          id,
+          this.state === "released" ? storedMs : this.keepAliveMs,
+        ]),
+      onPing: () => this.countEvent("pings"),
+      onAnswer: (packet) => this.handleAnswer(packet),
+      onReady: (observer) => this.handleJoin(observer),
+      onLost: () => (this.connection = this.joining = undefined),
+    };
+    try {
+      for await (const transactions of observeCommits(this.peers, options)) {
+        if (this.state !== "relaying") continue;
+        for (const payload of transactions) this.handleCommit(payload);
+        const last = transactions.at(-1);
+        if (last) this.zxid = readTxnZxid(last);
+        this.wakeWaiters();
+      }
+    } catch (error) {
+      this.failure = { error };
+      throw error;
+    } finally {
+      this.failure ??= { error: new Error("the relay to the new ensemble has ended") };
+      this.wakeWaiters();
+    }
+  }
+
+  /** Resolves once the requests have been sent. @throws the error that ended {@link run} */
+  async submit(transactions: readonly Buffer[]): Promise<void> {
+    let packets: Buffer[] = [];
+    const send = () => {
+      if (packets.length > 0) this.connection?.send(Buffer.concat(packets));
+      packets = [];
+    };
+    for (const payload of transactions) {
+      const txn = normalizeTxn(this.supportsContainers, payload);
+      if (!isFailedTxn(txn)) {
+        while (!this.hasRoom()) {
+          send();
+          await this.waitForEvent();
+        }
+        const packet = encodeTxnPacket(txn);
+        this.pending.set(toRequestKey({ clientId: txn.clientId, cxid: encodeMark(txn.zxid) }), {
+          txn,
+          packet,
+        });
+        this.pendingBytes += packet.length;
+        packets.push(packet);
+        if (++this.sinceMilestone >= REQUESTS_PER_MILESTONE) {
+          packets.push(encodeFailingPacket(createMilestone(txn.zxid)));
+          this.sinceMilestone = 0;
+        }
+      }
+      this.lastSubmitted = txn.zxid;
+    }
+    send();
+  }
+
+  /**
+   * Restores the stored timeouts of the sessions that are kept, while relaying continues. Resolves once the relay's own
+   * touches determine their deadlines again.
+   */
+  async restoreTimeouts(isKept: (session: bigint) => boolean): Promise<void> {
+    if ((await this.storeOwnTimeouts([...this.sessions.open.keys()].filter(isKept), 0)) === 0) return;
+    const targetPings = this.counts.pings + PINGS_TO_OUTLAST_FOLLOWERS;
+    while (this.counts.pings < targetPings) await this.waitForEvent();
+  }
+
+  /**
+   * Ends every open session that is not to be kept or cannot be kept, which deletes its ephemerals. The remaining
+   * sessions get their own timeouts back, and are kept alive until {@link releaseSessions}. Nothing can be submitted
+   * afterwards.
+   */
+  async endSessions(isKept: (session: bigint) => boolean): Promise<EndedSessions> {
+    await this.waitUntilCommitted();
+    const time = BigInt(new Date().getTime());
+    const { open, endingAtCutover: doomed } = this.sessions;
+    const closing = [...open.keys()].filter((id) => !isKept(id) || doomed.has(id) || id === RELAY_SESSION_ID);
+    const sessions = closing.filter((id) => id !== RELAY_SESSION_ID);
+    // The old ensemble never logged these transactions, so they carry the mark of the current position. With a later
+    // zxid, a resumed cutover would search the old ensemble's log for a transaction that does not exist.
+    await this.submit(
+      closing.map((clientId) => encodeCloseSession({ clientId, zxid: this.lastSubmitted, time })),
+    );
+    await this.storeOwnTimeouts([...open.keys()].filter(isKept), RESTORED_AT_CUTOVER_CXID);
+    await this.waitUntilCommitted();
+    this.state = "holding";
+    this.connection?.touchSessions();
+    return { sessions: sessions.length, brokers: sessions.filter(isKept), zxid: this.zxid };
+  }
+
+  /**
+   * The sessions that are open on the destination. After {@link endSessions}, these are the survivors of the cutover.
+   */
+  get openSessions(): bigint[] {
+    return [...this.sessions.open.keys()];
+  }
+
+  /**
+   * Touches every session one last time, with its own timeout, so that a client that never reconnects loses its session as
+   * it would after an election. Resolves when the leader has processed the touch.
+   */
+  async releaseSessions(): Promise<void> {
+    this.state = "released";
+    while (!this.connection) await this.waitForEvent();
+    const before = this.counts.receipts;
+    this.connection.touchSessions();
+    // The leader reads packets in order, so its answer confirms the touch. The session is closed, so no transaction
+    // results.
+    this.connection.send(encodeRevalidation(RELAY_SESSION_ID, RELAYED_SESSION_EXTENSION_MS));
+    while (this.counts.receipts === before) await this.waitForEvent();
+  }
+
+  /**
+   * Resolves once the destination has committed everything that was submitted. @throws the error that ended {@link run}
+   */
+  async waitUntilCommitted(): Promise<void> {
+    while (this.pending.size > 0) await this.waitForEvent();
+  }
+
+  /**
+   * Call this when the cutover has begun. If the run is interrupted from then on, sessions survive only for minutes.
+   */
+  shortenKeepAlive(): void {
+    this.keepAliveMs = RELAYED_SESSION_EXTENSION_MS;
+    this.connection?.touchSessions();
+  }
+
+  /**
+   * Reopens each session that has an extended timeout, with the client's own timeout.
+   * @returns the number of sessions that had an extended timeout
+   */
+  private async storeOwnTimeouts(ids: readonly bigint[], cxid: number): Promise<number> {
+    const buildRestorePackets = () => {
+      // Skip sessions that are about to end, because a createSession after the closeSession would revive them.
+      const pending = [...this.pending.values()].map(({ txn }) => txn);
+      const ending = new Set(
+        pending.flatMap((txn) =>
+          txn.type === OpCode.closeSession || isBrokerRegistration(txn) ? txn.clientId : [],
+        ),
+      );
+      return ids.flatMap((id) => {
+        const timeoutMs = ending.has(id) ? undefined : this.sessions.findTimeoutToRestore(id);
+        return timeoutMs === undefined ? [] : encodeSessionPacket(id, timeoutMs, cxid);
+      });
+    };
+    const { length } = buildRestorePackets();
+    let sentOver: Observer | undefined;
+    for (let due = buildRestorePackets(); due.length > 0; due = buildRestorePackets()) {
+      if (this.connection !== sentOver) this.connection?.send(Buffer.concat(due));
+      sentOver = this.connection;
+      await this.waitForEvent();
+    }
+    return length;
+  }
+
+  /**
+   * Call this once writes are paused. Until then the relay outlasts any outage of the new ensemble. From now on, a wait
+   * ends with a `Refusal` if nothing is committed for a while, so that the move can be undone.
+   */
+  enableStallTimeout(): void {
+    this.isWaitingLimited = true;
+    this.wakeWaiters();
+  }
+
+  private hasRoom(): boolean {
+    const { connection, pending, pendingBytes } = this;
+    return (
+      connection !== undefined && pending.size < MAX_PENDING_REQUESTS && pendingBytes < MAX_PENDING_BYTES
+    );
+  }
+
+  /** Waits for the next commit, ping, answer or failure. */
+  private async waitForEvent(): Promise<void> {
+    if (!this.failure) {
+      const woken = new Promise<void>((resolve) => this.waiting.push(resolve));
+      const stalledError = () => new Refusal([leaderSilentProblem(this.peers)]);
+      await (this.isWaitingLimited
+        ? new Deadline(LEADER_SILENCE_TIMEOUT_MS).race(woken, stalledError)
+        : woken);
+    }
+    if (this.failure) throw this.failure.error;
+  }
+
+  private wakeWaiters(): void {
+    for (const resolve of this.waiting.splice(0)) resolve();
+  }
+
+  private countEvent(event: keyof typeof this.counts): void {
+    this.counts[event]++;
+    this.wakeWaiters();
+  }
+
+  private handleJoin(observer: Observer): void {
+    if (this.state !== "relaying") {
+      this.connection = observer;
+      return this.wakeWaiters();
+    }
+    this.joining = { observer, barrier: createBarrier() };
+    observer.send(encodeFailingPacket(this.joining.barrier));
+  }
+
+  private handleAnswer({ type, data }: QuorumPacket): void {
+    if (type !== PacketType.revalidate || data.readUInt8(8) !== 0) return;
+    const session = data.readBigInt64BE(0);
+    if (session === RELAY_SESSION_ID) this.countEvent("receipts");
+    else if (this.sessions.open.has(session)) throw expiredSessionError(session);
+  }
+
+  private handleCommit(payload: Buffer): void {
+    const header = parseTxnHeader(payload);
+    if (header.type === OpCode.error) return this.handleFailedRequest(payload, header);
+    const pending = isRelayed(header) ? this.pending.get(toRequestKey(header)) : undefined;
+    if (!pending) return this.handleUnexpectedTxn(header, payload);
+    const { txn, packet } = pending;
+    const replayed = normalizeTxn(this.supportsContainers, payload);
+    if (replayed.type !== txn.type || replayed.clientId !== txn.clientId || !replayed.body.equals(txn.body)) {
+      throw mismatchError(txn, replayed);
+    }
+    this.sessions.update(txn);
+    this.pending.delete(toRequestKey(header));
+    this.pendingBytes -= packet.length;
+    this.confirmed = txn.zxid;
+    this.verified++;
+  }
+
+  /**
+   * Handles a failed request: a barrier, a milestone, or a relayed transaction that is either a late duplicate or a
+   * divergence.
+   */
+  private handleFailedRequest(payload: Buffer, header: TxnHeader): void {
+    const { joining } = this;
+    if (joining && isResultOfRequest(header, joining.barrier)) {
+      const { observer } = joining;
+      this.sessions.open.delete(RELAY_SESSION_ID);
+      for (const id of this.sessions.open.keys()) observer.send(encodeRevalidation(id, this.keepAliveMs));
+      observer.send(encodeSessionPacket(RELAY_SESSION_ID, RELAYED_SESSION_EXTENSION_MS));
+      joining.milestone = createMilestone(this.position);
+      observer.send(encodeFailingPacket(joining.milestone));
+    } else if (joining?.milestone && isResultOfRequest(header, joining.milestone)) {
+      const packets = [...this.pending.values()].map(({ packet }) => packet);
+      if (packets.length > 0) joining.observer.send(Buffer.concat(packets));
+      this.connection = joining.observer;
+      this.joining = undefined;
+    } else if (this.connection && isRelayed(header)) {
+      const pending = this.pending.get(toRequestKey(header));
+      const error = parseTxn(payload);
+      // "Session moved" means that the request arrived late from the lost connection, and has already been resent.
+      if (pending && error.body.readInt32BE() !== SESSION_MOVED) throw failedRequestError(pending.txn, error);
+    }
+  }
+
+  /** Handles a committed transaction that matches no pending request. */
+  private handleUnexpectedTxn(header: TxnHeader, payload: Buffer): void {
+    const { type, clientId } = header;
+    // This is the result of a request from `encodeSessionPacket`.
+    if (type === OpCode.createSession && (clientId === RELAY_SESSION_ID || this.sessions.open.has(clientId)))
+      this.sessions.update(parseTxn(payload));
+    if (!isForeignWrite(header)) return;
+    if (this.sessions.open.has(header.clientId)) throw expiredSessionError(header.clientId);
+    if (header.type !== OpCode.closeSession) throw foreignWriteError(parseTxn(payload));
+  }
+}
+
+/** The cxid alone is not unique: all requests of {@link TxnApplier.endSessions} share one. */
+function toRequestKey({ clientId, cxid }: Pick<TxnHeader, "clientId" | "cxid">): string {
+  return `${clientId}:${cxid}`;
+}
+
+function encodeTxnPacket(txn: Txn): Buffer {
+  const packet = encodeRequestPacket(
+    { clientId: txn.clientId, cxid: encodeMark(txn.zxid), type: txn.type },
+    encodeRequestBody(txn),
+  );
+  return isBrokerRegistration(txn)
+    ? Buffer.concat([encodeSessionPacket(txn.clientId, END_AT_CUTOVER_TIMEOUT_MS), packet])
+    : packet;
+}
+
+/** Encodes a createSession request. For an open session, the request sets the timeout and takes the session over. */
+function encodeSessionPacket(clientId: bigint, timeoutMs: number, cxid = 0): Buffer {
+  return encodeRequestPacket(
+    { clientId, cxid, type: OpCode.createSession },
+    toUnframedBytes(new JuteWriter().int(timeoutMs)),
+  );
+}
+
+/** A request that always fails, because its session does not exist. */
+export function encodeFailingPacket({ session, cxid }: FailingRequest): Buffer {
+  const body = new JuteWriter().string("/zookeeper/there-is-none").int(-1);
+  return encodeRequestPacket({ clientId: session, cxid, type: OpCode.delete }, toUnframedBytes(body));
+}
+
+function encodeRequestPacket(
+  { clientId, cxid, type }: Pick<TxnHeader, "clientId" | "cxid" | "type">,
+  body: Buffer,
+): Buffer {
+  const data = new JuteWriter(body.length + 64).long(clientId).int(cxid).int(type).encoded(body);
+  return encodePacket({ type: PacketType.request, zxid: -1n, data: toUnframedBytes(data), as: "super" });
+}
+
+function encodeRevalidation(session: bigint, timeoutMs: number): Buffer {
+  const data = new JuteWriter().long(session).int(timeoutMs);
+  return encodePacket({ type: PacketType.revalidate, zxid: -1n, data: toUnframedBytes(data) });
+}

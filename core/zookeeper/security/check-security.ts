@@ -1,0 +1,283 @@
+/** Checks the files, principals and certificates of an ensemble that we install, before anything is written. */
+import type { X509Certificate } from "node:crypto";
+import { isIP } from "node:net";
+import { gte, lt, satisfies } from "semver";
+import { listHostNames } from "../../arguments/hosts";
+import { defineProblem, Refusal, type Problem } from "../../engine/errors";
+import type { Host, HostsByName } from "../../host/contract";
+import { defineScript } from "../../host/script";
+import { getHostAddress, type EnsembleArgs } from "../config/args";
+import { parseClientPorts, usesTls } from "../config/client-ports";
+import { getConfiguredSettings } from "../config/config-files";
+import { KRB5_CONF, type Settings } from "../config/settings";
+import {
+  toPlannedServerConfig,
+  readCredentials,
+  getJaasSectionName,
+  type Certificates,
+  type Credentials,
+} from "./credentials";
+import { listFilesForHost } from "../config/security-files";
+import { isKerberos, type LoginModule } from "./jaas";
+import { listKeytabPrincipals, splitPrincipal } from "./keytab";
+import type { TlsPrefix } from "./stores";
+import { isEnabled } from "../config/setting-values";
+import { resolveNames } from "../../host/addresses";
+
+export async function checkSecurity(hosts: HostsByName, args: EnsembleArgs): Promise<Problem[]> {
+  const settingProblems = checkSettings(getConfiguredSettings(args), args.version);
+  if (settingProblems.length > 0) return settingProblems;
+  const read: Credentials[] = [];
+  const checks = listHostNames(args.hosts).map((name) =>
+    collectRefusalProblems(async () => {
+      const host = hosts.host(name);
+      for (const file of listFilesForHost(args.files, name)) file.read();
+      const credentials = await readCredentials(toPlannedServerConfig(host, args));
+      read.push(credentials);
+      return [
+        ...(await checkFilePaths(host, args)),
+        ...(await checkLogins(credentials, getHostAddress(args.hosts, name))),
+        ...checkFipsMode(credentials, args.version),
+      ];
+    }),
+  );
+  const problems = (await Promise.all(checks)).flat();
+  return [...problems, ...read.flatMap((credentials) => checkCertificates(credentials, read))];
+}
+
+/** Returns the problems that `check` finds, or the problems of the Refusal that it throws. */
+export async function collectRefusalProblems(check: () => Promise<Problem[]>): Promise<Problem[]> {
+  try {
+    return await check();
+  } catch (error) {
+    if (error instanceof Refusal) return [...error.problems];
+    throw error;
+  }
+}
+
+function checkSettings(settings: Settings, version: string): Problem[] {
+  const ports = parseClientPorts(settings);
+  const passwordPath = [...settings.keys()].find((key) => /^ssl\..*passwordPath$/.test(key));
+  return [
+    ...(ports
+      ? []
+      : [
+          unusableSettingsProblem(
+            "clientPort=none without a secureClientPort",
+            "Set zooCfg.secureClientPort.",
+          ),
+        ]),
+    ...(ports?.tls && !settings.get("serverCnxnFactory")?.includes("Netty")
+      ? [
+          unusableSettingsProblem(
+            "a secureClientPort without Netty",
+            `Set zooCfg.serverCnxnFactory to ${NETTY}.`,
+          ),
+        ]
+      : []),
+    ...(passwordPath && lt(version, "3.8.0")
+      ? [
+          unusableSettingsProblem(
+            `${passwordPath}, which ${version} ignores`,
+            "Put it into notInherited, and the password into secretSettings.",
+          ),
+        ]
+      : []),
+  ];
+}
+
+const NETTY = "org.apache.zookeeper.server.NettyServerCnxnFactory";
+
+const unusableSettingsProblem = defineProblem("security-settings-unusable", (found: string, fix: string) => ({
+  where: "zooCfg",
+  found,
+  expected: "settings with which the servers start and take clients",
+  fix,
+}));
+
+export const findForeignFilesScript = defineScript<{ user: string; args: readonly string[] }>(
+  __dirname,
+  "scripts/find-foreign-files.sh",
+).returning((output) => output.all("foreign"));
+
+/** Returns the paths in `files` at which the host already has something other than a regular file of `runAs`. */
+export async function findForeignFiles(host: Host, { files, runAs }: EnsembleArgs): Promise<string[]> {
+  const paths = listFilesForHost(files, host.name).map(({ path }) => path);
+  return paths.length === 0 ? [] : host.query(findForeignFilesScript, { user: runAs, args: paths });
+}
+
+async function checkFilePaths(host: Host, args: EnsembleArgs): Promise<Problem[]> {
+  return (await findForeignFiles(host, args)).map((path) => ({
+    code: "file-belongs-to-host",
+    where: `${host.name}:${path}`,
+    found: `something that is no file of ${args.runAs}`,
+    expected:
+      "for files, a path of the ensemble's own: it is replaced, closed to other users, and removed with it",
+    fix: "Take it out of files to use it as it is, or choose another path.",
+  }));
+}
+
+async function checkLogins({ server, jaas, login }: Credentials, address: string): Promise<Problem[]> {
+  const { host, settings } = server;
+  const isOn = isEnabled(settings, "quorum.auth.enableSasl");
+  const quorumSections = isOn
+    ? [getJaasSectionName(settings, "quorumServer"), getJaasSectionName(settings, "learner")]
+    : [];
+  const lacking = quorumSections.filter((section) => !jaas.has(section));
+  if (lacking.length > 0) return [missingSectionsProblem(host.name, lacking)];
+  const peers = quorumSections.flatMap((section) => jaas.get(section) ?? []).filter(isKerberos);
+  const modules = [...(login && isKerberos(login) ? [login] : []), ...peers];
+  const krb5Conf = settings.get(KRB5_CONF);
+  if (krb5Conf !== undefined && modules.length > 0) await server.readFile(krb5Conf, KRB5_CONF);
+  for (const module of modules) {
+    const [path = "", principal] = [module.options.get("keyTab"), getPrincipal(module)];
+    const principals = listKeytabPrincipals(await server.readFile(path, "keyTab in the JAAS file"));
+    if (!principals?.some((name) => name === principal || name.startsWith(`${principal}@`)))
+      return [notInKeytabProblem(`${host.name}:${path}`, principal, principals)];
+  }
+  // `SaslQuorumServerCallbackHandler` accepts only peers whose principal contains a host name from a `server.N` line.
+  const misnamed = peers
+    .map(getPrincipal)
+    .find((name) => splitPrincipal(name).host?.toLowerCase() !== address.toLowerCase());
+  const isByHost = settings.get("quorum.auth.kerberos.servicePrincipal")?.includes("/_HOST");
+  return misnamed !== undefined && isByHost
+    ? [addressNotInPrincipalProblem(host.name, address, misnamed)]
+    : [];
+}
+
+/**
+ * From 3.8.5 and 3.9.4 on, a follower in FIPS mode does not log in with DIGEST-MD5 (`SecurityUtils.createSaslClient`), and
+ * so no quorum forms. That mode is the default of 3.9. The server still accepts such logins from its clients.
+ */
+function checkFipsMode({ server: { host, settings }, jaas }: Credentials, version: string): Problem[] {
+  const learner = jaas.get(getJaasSectionName(settings, "learner"));
+  const usesDigest = isEnabled(settings, "quorum.auth.enableSasl") && learner && !isKerberos(learner);
+  const isOn = settings.has("fips-mode") ? isEnabled(settings, "fips-mode") : gte(version, "3.9.0");
+  if (!usesDigest || !isOn || !satisfies(version, "~3.8.5 || >=3.9.4")) return [];
+  return [
+    {
+      code: "digest-in-fips-mode",
+      where: host.name,
+      found: `DIGEST-MD5 between the servers, which ${version} does not use in FIPS mode`,
+      expected: "servers that can log in to each other",
+      fix: 'Add to the ensemble: zooCfg: { fips-mode: "false" }.',
+    },
+  ];
+}
+
+export function getPrincipal({ options }: LoginModule): string {
+  return options.get("principal") ?? "";
+}
+
+const missingSectionsProblem = defineProblem(
+  "jaas-section-missing",
+  (where: string, sections: readonly string[]) => ({
+    where,
+    found: `no JAAS section ${sections.join(" or ")}`,
+    expected: "both, since quorum.auth.enableSasl is true",
+    fix: "Add them to the JAAS file, as the old servers have them.",
+  }),
+);
+
+const notInKeytabProblem = defineProblem(
+  "principal-not-in-keytab",
+  (where: string, principal: string, principals: readonly string[] | undefined) => ({
+    where,
+    found: principals ? `keys of ${principals.join(", ") || "nobody"}` : "a file that is no keytab",
+    expected: `a key of ${principal || "a principal"}, which the JAAS file names`,
+    fix: "Give this host its own keytab and JAAS file.",
+  }),
+);
+
+const addressNotInPrincipalProblem = defineProblem(
+  "address-not-in-principal",
+  (name: string, address: string, principal: string) => ({
+    where: `hosts.${name}.address`,
+    found: address,
+    expected: `the name in ${principal}, since the servers log in to each other with Kerberos`,
+    fix: `Set it to ${splitPrincipal(principal).host ?? "that name"}.`,
+  }),
+);
+
+function checkCertificates({ server, tls }: Credentials, all: readonly Credentials[]): Problem[] {
+  const { host, settings } = server;
+  return (Object.entries(tls) as [TlsPrefix, Certificates][]).flatMap(([prefix, { own, chain }]) => {
+    const isQuorum = prefix === "ssl.quorum";
+    const ports = parseClientPorts(settings);
+    const isOurClientCertificate = ports !== undefined && usesTls(ports) && needsCertificate(settings);
+    const verifiers = isQuorum ? all : isOurClientCertificate ? [{ server, tls }] : [];
+    const distrustingHost = verifiers.find((candidate) => !isTrusted(chain, candidate.tls[prefix]?.trusted))
+      ?.server.host.name;
+    const outdated = chain.find((candidate) => !isWithinValidity(candidate));
+    const isChecked = isEnabled(settings, `${prefix}.hostnameVerification`);
+    const faults = [
+      outdated && `that is valid only from ${outdated.validFrom} to ${outdated.validTo}`,
+      isChecked &&
+        !isCertificateForAddress(own, host.address) &&
+        `for ${listCertificateNames(own).join(", ")}, and not for ${host.address}`,
+      distrustingHost !== undefined && `that is signed by nobody in the trust store of ${distrustingHost}`,
+      verifiers.length > 0 && !allowsClientAuth(own) && "without the extended key usage clientAuth",
+    ];
+    return faults.flatMap((fault) =>
+      fault
+        ? unfitCertificateProblem(`${host.name}:${settings.get(`${prefix}.keyStore.location`)}`, fault)
+        : [],
+    );
+  });
+}
+
+const unfitCertificateProblem = defineProblem("certificate-unfit", (where: string, fault: string) => ({
+  where,
+  found: `a certificate ${fault}`,
+  expected: "one that clients and the other servers accept for this host",
+  fix: "Have a new one made. If it names the host in another way, set the host's address to that.",
+}));
+
+/** Whether clients on the TLS port must present a certificate, which is ZooKeeper's default. */
+export function needsCertificate(settings: Settings): boolean {
+  return (settings.get("ssl.clientAuth") || "need").toLowerCase() === "need";
+}
+
+function isWithinValidity({ validFrom, validTo }: X509Certificate): boolean {
+  const now = new Date();
+  return new Date(validFrom) <= now && now <= new Date(validTo);
+}
+
+export function isCertificateForAddress(certificate: X509Certificate, address: string): boolean {
+  return (isIP(address) ? certificate.checkIP(address) : certificate.checkHost(address)) !== undefined;
+}
+
+/** Lists the host names and addresses for which the certificate is valid. */
+export function listCertificateNames({ subjectAltName = "", subject }: X509Certificate): string[] {
+  const names = [...subjectAltName.matchAll(/(?:DNS|IP Address):([^,]+)/g)].map(([, name = ""]) => name);
+  return names.length > 0 ? names : [/^CN=(.*)/m.exec(subject)?.[1] ?? subject];
+}
+
+/** Whether the trust store accepts the chain. Without a trust store this returns true, and the trial login decides. */
+export function isTrusted(
+  chain: readonly X509Certificate[],
+  trusted: readonly X509Certificate[] | undefined,
+): boolean {
+  const isSignedOrSame = (root: X509Certificate, certificate: X509Certificate) =>
+    certificate.fingerprint256 === root.fingerprint256 ||
+    (certificate.checkIssued(root) && certificate.verify(root.publicKey));
+  return trusted?.some((root) => chain.some((certificate) => isSignedOrSame(root, certificate))) ?? true;
+}
+
+const CLIENT_AUTH = "1.3.6.1.5.5.7.3.2";
+
+/** Node calls the extended key usages `keyUsage`. */
+export function allowsClientAuth({ keyUsage }: X509Certificate): boolean {
+  return (keyUsage as readonly string[] | undefined)?.includes(CLIENT_AUTH) ?? true;
+}
+
+/** Whether the host name in the login's principal resolves to an address of `host`. */
+export async function isPrincipalForHost(
+  host: Credentials["server"]["host"],
+  login: LoginModule,
+): Promise<boolean> {
+  const { host: name } = splitPrincipal(getPrincipal(login));
+  if (name === undefined) return false;
+  const known = await resolveNames(host, [name, host.address]);
+  return known.get(name)?.some((address) => known.get(host.address)?.includes(address)) ?? false;
+}

@@ -1,0 +1,88 @@
+/** Builds an {@link Ensemble} from its arguments. */
+import { gte } from "semver";
+import { listHostNames } from "../../arguments/hosts";
+import type { ActiveSide } from "../../engine/operation";
+import type { EnsembleArgs, ExistingArgs } from "../config/args";
+import { getHostAddress, getReleaseDirectory } from "../config/args";
+import { createRemoteServer } from "./remote-server";
+import { getConfiguredSettings } from "../config/config-files";
+import type { ServerFactory, EnsembleSpec } from "./ensemble";
+import { Ensemble } from "./ensemble";
+import { formatMembership } from "../config/membership";
+import { DEFAULT_JUTE_MAX_BUFFER, isEnabled, readInteger } from "../config/setting-values";
+import { buildSupervisorCommands } from "../discovery/supervisor";
+import { parseClientPorts, type ClientPorts } from "../config/client-ports";
+import type { Commands } from "../config/supervisor-schema";
+
+/**
+ * The result is not connected to any hosts, which is enough for planning. Steps get a connected ensemble from their
+ * context.
+ */
+export function toEnsemble(
+  side: ActiveSide,
+  args: EnsembleArgs | ExistingArgs,
+  makeServer: ServerFactory = createRemoteServer,
+): Ensemble {
+  const { hosts, dataDir, dataLogDir = dataDir } = args;
+  const servers = listHostNames(hosts).map((name) => ({ name, address: getHostAddress(hosts, name) }));
+  const own = "distribution" in args ? buildManagedSettings(args) : buildExistingSettings(args);
+  const { clientPort, tls } = "distribution" in args ? getClientPorts(args) : args;
+  const consent = args.acceptEmptyMajority ? { acceptsEmptyMajority: true as const } : {};
+  return new Ensemble(
+    { side, servers, clientPort, ...(tls && { tls }), dataDir, dataLogDir, ...consent, ...own },
+    makeServer,
+  );
+}
+
+export function getClientPorts(args: EnsembleArgs): ClientPorts {
+  return parseClientPorts(getConfiguredSettings(args)) ?? { clientPort: args.clientPort };
+}
+
+type KindSpecificSettings = Omit<EnsembleSpec, "side" | "servers" | "clientPort" | "dataDir" | "dataLogDir">;
+
+function buildManagedSettings(args: EnsembleArgs): KindSpecificSettings {
+  return {
+    getCommands: () => ({
+      start: formatServiceCommand(args, "start"),
+      stop: formatServiceCommand(args, "stop"),
+      ...(args.service === "systemd" && { systemdUnit: "zookeeper.service" }),
+    }),
+    version: args.version,
+    membership: formatMembership(args),
+    managed: {
+      home: getReleaseDirectory(args),
+      runAs: args.runAs,
+      maxHeap: args.jvm.maxHeap,
+      digestLog: hasDigestsEnabled(args) ? `${args.logDir}/zookeeper.log` : undefined,
+    },
+    juteMaxBuffer: readInteger(getConfiguredSettings(args), "-Djute.maxbuffer"),
+    extendedTypes: isEnabled(getConfiguredSettings(args), "extendedTypesEnabled"),
+  };
+}
+
+/** Assumes ZooKeeper's default limits until the running servers have been observed. */
+function buildExistingSettings({
+  start,
+  stop,
+  supervisors,
+  inContainers,
+}: ExistingArgs): KindSpecificSettings {
+  const getCommands = (name: string): Commands => {
+    const supervisor = supervisors?.[name];
+    const unit = supervisor?.kind === "systemd" ? { systemdUnit: supervisor.unit } : {};
+    if (start !== undefined && stop !== undefined) return { start, stop, ...unit };
+    if (!supervisor) throw new Error(`${name} has no commands, and should have been refused`);
+    const own = buildSupervisorCommands(supervisor);
+    return { start: start ?? own.start, stop: stop ?? own.stop, ...unit };
+  };
+  return { getCommands, inContainers, juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER, extendedTypes: false };
+}
+
+function hasDigestsEnabled(args: EnsembleArgs): boolean {
+  return gte(args.version, "3.6.0") && isEnabled(getConfiguredSettings(args), "digest.enabled");
+}
+
+export function formatServiceCommand(args: EnsembleArgs, verb: "start" | "stop"): string {
+  if (args.service === "systemd") return `systemctl ${verb} zookeeper`;
+  return `runuser -u ${args.runAs} -- ${getReleaseDirectory(args)}/bin/zkServer.sh ${verb}`;
+}

@@ -1,0 +1,148 @@
+/** Sends four-letter words to a server, even while it is starting or replicating behind the firewall rule. */
+import { setTimeout as pause } from "node:timers/promises";
+import { HostUnreachable, MigrationError } from "../../engine/errors";
+import type { Dialler, Endpoint, Host } from "../../host/contract";
+import { DialFailed, formatEndpoint } from "../../host/contract";
+import { isListening } from "../../host/sockets";
+import { RESERVED_ADDRESS, type LateAnswer, type SrvrAnswer } from "../protocol/srvr";
+import type { Answer, FourLetterWord } from "../protocol/four-letter-words";
+import { parseSrvr } from "../protocol/four-letter-words";
+import { sendFourLetterWord, type AskOptions } from "../protocol/four-letter-words/ask";
+
+/**
+ * A 3.7 server that is queried before its database is open accepts the connection but never answers
+ * (NullPointerException in the command's thread), so the query is repeated at this interval.
+ */
+const RETRY_INTERVAL_MS = 2000;
+/** How long a busy server or a slow host may take to answer. */
+const BUSY_SERVER_TIMEOUT_MS = 10_000;
+
+/** Sends `srvr` with a short timeout. Use it when clients are waiting and a silent server may be treated as down. */
+export async function querySrvrQuickly(server: Endpoint): Promise<SrvrAnswer> {
+  return toSrvrAnswer(await queryWithRetries(RETRY_INTERVAL_MS, server, "srvr"));
+}
+
+/** Sends `srvr` with a long timeout. Use it when a slow server must not be mistaken for a stopped server. */
+export async function querySrvr(server: Endpoint): Promise<SrvrAnswer> {
+  return toSrvrAnswer(await queryWithRetries(BUSY_SERVER_TIMEOUT_MS, server, "srvr"));
+}
+
+function toSrvrAnswer(answer: Answer | LateAnswer): SrvrAnswer {
+  if (answer.kind !== "answered") return { kind: answer.kind };
+  const { mode, version, zxid, nodeCount, connections } = parseSrvr(answer.text);
+  if (mode === undefined || version === undefined || zxid === undefined) return { kind: "unreadable" };
+  return { kind: "serving", mode, version, zxid, nodeCount: nodeCount ?? 0, connections };
+}
+
+/** Sends a four-letter word, with a timeout that is long enough for a busy server. */
+export function queryFourLetterWord(server: Endpoint, word: FourLetterWord): Promise<Answer | LateAnswer> {
+  return queryWithRetries(BUSY_SERVER_TIMEOUT_MS, server, word);
+}
+
+/** Repeats the query every {@link RETRY_INTERVAL_MS}, and returns the first answer. */
+async function queryWithRetries(
+  totalTimeoutMs: number,
+  server: Endpoint,
+  word: FourLetterWord,
+): Promise<Answer | LateAnswer> {
+  const controller = new AbortController();
+  const pending: Promise<Answer | LateAnswer>[] = [];
+  try {
+    for (let timeoutMs = totalTimeoutMs; timeoutMs > 0; timeoutMs -= RETRY_INTERVAL_MS) {
+      pending.push(
+        mapTimeoutToLate(queryPastFirewall(server, word, { timeoutMs, signal: controller.signal })),
+      );
+      const more =
+        timeoutMs > RETRY_INTERVAL_MS
+          ? [pause(RETRY_INTERVAL_MS, undefined, { signal: controller.signal })]
+          : [];
+      const answer = await Promise.race([...pending, ...more]);
+      if (answer) return answer;
+    }
+    return { kind: "late" };
+  } finally {
+    controller.abort();
+  }
+}
+
+/** A connection over loopback that takes longer may have been dropped by the host's own firewall. */
+const LOOPBACK_TIMEOUT_MS = 200;
+
+/**
+ * Falls back to the reserved address, because the firewall of a replicating server refuses this tool at the usual
+ * address too.
+ */
+async function queryPastFirewall(
+  server: Endpoint,
+  word: FourLetterWord,
+  options: AskOptions,
+): Promise<Answer> {
+  const refused = await sendFourLetterWord(server, word, options);
+  if (refused.kind !== "refused" || server.address !== undefined) return refused;
+  const second = sendFourLetterWord({ ...server, address: RESERVED_ADDRESS }, word, options).catch(
+    (error: unknown) => {
+      // sshd may forbid forwarding to the reserved address.
+      if (error instanceof DialFailed) return refused;
+      throw error;
+    },
+  );
+  const prompt = await Promise.race([second, pause(LOOPBACK_TIMEOUT_MS, undefined, { ref: false })]);
+  if (prompt) return prompt;
+  const { host, port } = server;
+  return canRunScripts(host) && !(await isListening({ host, port })) ? refused : second;
+}
+
+function canRunScripts(host: Dialler): host is Host {
+  return "query" in host;
+}
+
+async function mapTimeoutToLate(pending: Promise<Answer>): Promise<Answer | LateAnswer> {
+  try {
+    return await pending;
+  } catch (error) {
+    // The next command on the host will show whether the host itself is lost.
+    if (error instanceof HostUnreachable && !(error instanceof DialFailed)) return { kind: "late" };
+    throw error;
+  }
+}
+
+/** The response from an address that accepted the connection. */
+export interface ProbeReply {
+  /** Where the query was sent, such as `10.0.0.11:2181, asked from zk-old2`. */
+  readonly at: string;
+  /** Whether the server sent any data, rather than only accepting the connection. */
+  readonly answers: boolean;
+  /** The last zxid, if the server serves. */
+  readonly zxid?: bigint;
+}
+
+/**
+ * Sends `srvr` once, and waits for the answer until `deadline` resolves.
+ * @returns undefined if no connection was made
+ */
+export async function probeEndpoint(
+  server: Endpoint,
+  deadline: Promise<unknown>,
+): Promise<ProbeReply | undefined> {
+  const { host } = server;
+  const at = `${formatEndpoint(server)}, asked from ${host.name}`;
+  let connected = false;
+  const dial: typeof host.dial = async (port, address) => {
+    const socket = await host.dial(port, address);
+    connected = true;
+    return socket;
+  };
+  const controller = new AbortController();
+  const watched = { ...server, host: { name: host.name, address: host.address, dial } };
+  const pending = sendFourLetterWord(watched, "srvr", { signal: controller.signal }).catch(
+    (error: unknown) => {
+      if (error instanceof MigrationError) return undefined;
+      throw error;
+    },
+  );
+  const answer = await Promise.race([pending, deadline.then(() => undefined)]);
+  controller.abort();
+  if (!connected) return undefined;
+  const zxid = answer?.kind === "answered" ? parseSrvr(answer.text).zxid : undefined;
+  return { at, answers: answer !== undefined && answer.kind !== "silent", zxid };
+}

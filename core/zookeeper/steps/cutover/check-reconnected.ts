@@ -1,0 +1,205 @@
+/**
+ * Checks that the clients whose sessions were kept at the cutover have reconnected.
+ *
+ * A client has reconnected if `cons` lists its session, or if the transaction log has a request from that session after
+ * the cutover. The log covers clients that have finished their work and closed their sessions in the meantime.
+ */
+import { z } from "zod";
+import { MigrationError } from "../../../engine/errors";
+import type { Run } from "../../../engine/journal";
+import type { Step } from "../../../engine/step";
+import { waitFor } from "../../../engine/wait";
+import { defineEnsembleStep, nameParam, alwaysApply, zxidParam } from "../definition/define-step";
+import type { Ensemble } from "../../server/ensemble";
+import { formatZxid } from "../../protocol/files/file-name";
+import { OpCode } from "../../protocol/files/txn-types";
+import { isLeaderMode } from "../../protocol/srvr";
+import { cutover } from "./cutover";
+import { collectSessionAnswers, keepSessions, buildKeptSessionFilter, listSessions } from "./keep-sessions";
+import { LogReader } from "../../relay/log-reader";
+import { parseTxnHeader } from "../../protocol/mark";
+import { detachSessions } from "./timeout-steps";
+
+/** Some libraries pause for a third of their session timeout before they try their addresses again. */
+const RECONNECT_TIMEOUT_MS = 20_000;
+const POLL_INTERVAL_MS = 500;
+const MAX_NAMED_CLIENTS = 20;
+
+const clientsSchema = z
+  .array(
+    z.object({
+      /** The session id, in decimal. */
+      session: zxidParam,
+      /** The client's address before the cutover. Absent if its server denied `cons`. */
+      address: z
+        .string()
+        .regex(/^[\w.:%-]+$/)
+        .optional(),
+    }),
+  )
+  .readonly();
+
+const resultSchema = z.object({
+  reconnected: z.int(),
+  /** Clients whose sessions have expired without a request. */
+  expired: clientsSchema,
+  /** The other clients that were not seen. */
+  missing: clientsSchema,
+  /** The servers that did not answer `cons`. A missing client may be connected to one of them. */
+  silent: z.array(nameParam),
+});
+
+type ReconnectResult = z.output<typeof resultSchema>;
+
+/**
+ * @param move a finished move to `ensemble`
+ * @returns undefined if the move kept no client's session
+ */
+export function checkReconnectedStep(move: Run, ensemble: Ensemble): Step | undefined {
+  const clients = listKeptClients(move);
+  const cutoverZxid = clients.length > 0 ? cutover.findResult(move)?.zxid : undefined;
+  return cutoverZxid === undefined
+    ? undefined
+    : checkReconnected.step({ ensemble }, { params: { clients, cutoverZxid } });
+}
+
+/**
+ * A missing client never fails this step, because the move is complete and only the client's owner can bring it back.
+ */
+export const checkReconnected = defineEnsembleStep({
+  kind: "zk.checkReconnected",
+  id: "check reconnected clients",
+  role: "verify",
+  params: z.object({ clients: clientsSchema, cutoverZxid: zxidParam }),
+  result: resultSchema,
+  describe: () => ({
+    action: `wait up to ${RECONNECT_TIMEOUT_MS / 1000} s for the clients that have kept their sessions`,
+  }),
+  observe: alwaysApply("checked", "not checked yet"),
+  async apply({ ensemble, params: { clients, cutoverZxid } }) {
+    const deadline = AbortSignal.timeout(RECONNECT_TIMEOUT_MS);
+    const log = new SessionLog(ensemble, BigInt(cutoverZxid));
+    const connected = new Set<string>();
+    const hasReconnected = (session: string) => connected.has(session) || log.active.has(session);
+    const isAwaited = ({ session }: { session: string }) =>
+      !hasReconnected(session) && !log.expired.has(session);
+    const observe = async () => {
+      const { clients: listed, silent } = await listSessions(ensemble);
+      for (const { session } of listed) connected.add(session);
+      if (clients.some(isAwaited)) await log.catchUp(deadline);
+      // Without any answer to `cons`, a client that only reads would be awaited in vain.
+      return {
+        done: !clients.some(isAwaited) || silent.length === ensemble.servers.length,
+        found: "",
+        silent,
+      };
+    };
+    const { silent } = await waitFor(observe, { timeoutMs: RECONNECT_TIMEOUT_MS, everyMs: POLL_INTERVAL_MS });
+    const absent = clients.filter(({ session }) => !hasReconnected(session));
+    return {
+      reconnected: clients.length - absent.length,
+      expired: absent.filter((client) => !isAwaited(client)),
+      missing: absent.filter(isAwaited),
+      silent,
+    };
+  },
+});
+
+/**
+ * Returns the closing lines of a run: a warning for each group of clients that has not reconnected, or a confirmation
+ * that all have.
+ */
+export function describeReconnected({ reconnected, expired, missing, silent }: ReconnectResult): string[] {
+  if (expired.length + missing.length === 0)
+    return [`verified: ${reconnected} of ${reconnected} clients whose sessions were kept have reconnected`];
+  const advice = "Check that they run and can reach the new servers.";
+  const missingWarning =
+    silent.length > 0
+      ? `it is unknown whether these clients have reconnected, because ${silent.join(", ")} did not answer cons ` +
+        `(4lw.commands.whitelist): ${formatClients(missing)}.`
+      : `these clients have not reconnected since the cutover: ${formatClients(missing)}. ${advice}`;
+  const expiredWarning =
+    "these clients did not reconnect in time, or have died since, and their sessions and ephemerals are gone: " +
+    `${formatClients(expired)}. ${advice}`;
+  const warnings = [
+    ...(expired.length > 0 ? [expiredWarning] : []),
+    ...(missing.length > 0 ? [missingWarning] : []),
+  ];
+  return warnings.map((warning) => `warning: ${warning}`);
+}
+
+function formatClients(clients: ReconnectResult["missing"]): string {
+  const named = clients.slice(0, MAX_NAMED_CLIENTS).map(({ session, address }) => {
+    const name = `session ${formatZxid(BigInt(session))}`;
+    return address === undefined ? name : `${address} (${name})`;
+  });
+  const more = clients.length - named.length;
+  return `${named.join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
+}
+
+/**
+ * Lists the clients whose sessions were kept. Consumers and their writers are excluded, because they are restarted and
+ * have their own checks.
+ */
+function listKeptClients(move: Run): ReconnectResult["missing"] {
+  if (!detachSessions.isIn(move.plan)) return [];
+  const results: Parameters<typeof buildKeptSessionFilter>[0] = {
+    resultIfAny: (kind, id) => kind.findResult(move, id),
+  };
+  const answers = collectSessionAnswers(results);
+  const addresses = new Map(answers.flatMap(({ connected = {} }) => Object.entries(connected)));
+  const ofConsumers = new Set(
+    answers.flatMap(({ ofConsumers: owned = [] }) => owned.map(({ session }) => session)),
+  );
+  const writers = keepSessions.findParams(move.plan)?.writerAddresses ?? [];
+
+  // A kept session may have had no connected client, which only a query that all servers answered can show.
+  const complete = answers.findLast(({ silent }) => silent?.length === 0)?.connected;
+  const survivors = detachSessions.findResult(move)?.sessions;
+  const survived = survivors && new Set(survivors);
+  const isKept = buildKeptSessionFilter(results);
+  return (complete ? Object.keys(complete) : (survivors ?? [...addresses.keys()]))
+    .filter((session) => (survived?.has(session) ?? isKept(BigInt(session))) && !ofConsumers.has(session))
+    .map((session) => ({ session, address: addresses.get(session) }))
+    .filter(({ address }) => address === undefined || !writers.includes(address));
+}
+
+/** Tracks the activity of sessions in the leader's log since the cutover. Session ids are in decimal. */
+class SessionLog {
+  /**
+   * The sessions in which a client has sent a request. A client's cxid starts at 1, whereas the leader's own requests
+   * have cxid 0.
+   */
+  readonly active = new Set<string>();
+  readonly expired = new Set<string>();
+  private reader: LogReader | undefined;
+
+  constructor(
+    private readonly ensemble: Ensemble,
+    private readonly cutoverZxid: bigint,
+  ) {}
+
+  /**
+   * Reads the leader's new transactions. Read errors are ignored, and the affected clients are then reported as
+   * missing.
+   */
+  async catchUp(signal: AbortSignal): Promise<void> {
+    const statuses = await this.ensemble.status({ quick: true });
+    const [leader] = statuses.flatMap(({ server, answer }) =>
+      answer?.kind === "serving" && isLeaderMode(answer.mode) ? { server, zxid: answer.zxid } : [],
+    );
+    if (!leader) return;
+    if (this.reader?.server.name !== leader.server.name)
+      this.reader = new LogReader(leader.server, this.reader?.last ?? this.cutoverZxid);
+    try {
+      for await (const transactions of this.reader.upTo(leader.zxid, signal)) {
+        for (const { clientId, cxid, type } of transactions.map(parseTxnHeader)) {
+          if (cxid > 0) this.active.add(`${clientId}`);
+          else if (type === OpCode.closeSession) this.expired.add(`${clientId}`);
+        }
+      }
+    } catch (error) {
+      if (!(error instanceof MigrationError)) throw error;
+    }
+  }
+}

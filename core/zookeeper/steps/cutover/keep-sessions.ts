@@ -1,0 +1,289 @@
+/**
+ * Decides which sessions survive the cutover.
+ *
+ * A consumer that is restarted for the cutover opens a new session and would wait for the ephemerals of its old
+ * session, so the old session is closed. A session counts as a consumer's only if `cons` lists it at a socket of the
+ * consumer's own process. When in doubt the session is kept: a consumer then waits for one session timeout, whereas
+ * another client would lose its locks.
+ *
+ * - With `forwardClientPort`, every client can reach the new servers, so all other sessions are kept.
+ * - Otherwise, only sessions with a connected client are kept, since that client may know both ensembles. The sessions
+ *   of declared writers are not kept.
+ *
+ * The servers are queried three times, and the answers are combined. A run that is interrupted after the fence repeats
+ * the last two queries against stopped servers, and then has only the first answer.
+ */
+import { z } from "zod";
+import { ifReachable } from "../../../engine/errors";
+import { getUnknownReason } from "../../../engine/fact";
+import type { JsonObject, Step } from "../../../engine/step";
+import { listClientPorts } from "../../config/client-ports";
+import {
+  identifyConnections,
+  scanHosts,
+  selectConsumerClients,
+  type ServerConnection,
+} from "../../observation/client-processes";
+import { parseCons } from "../../protocol/four-letter-words";
+import {
+  defineServerStep,
+  nameParam,
+  alwaysApply,
+  zxidParam,
+  type StepContextFor,
+  type StepContext,
+} from "../definition/define-step";
+import { hasContainerSupport, type Ensemble, type EnsembleTraits, type Server } from "../../server/ensemble";
+import { isLoopback } from "../../../host/addresses";
+import type { RuntimeContext } from "../definition/runtime";
+import type { MoveArgs, MoveFacts } from "../definition/move";
+
+const queryTimeParam = z.enum(["before it follows", "before the pause", "before it stops"]);
+
+type QueryTime = z.output<typeof queryTimeParam>;
+
+const ACTIONS: Readonly<Record<QueryTime, string>> = {
+  "before it follows": "list the sessions to keep: all clients that are not consumers",
+  "before the pause": "list the sessions opened during replication",
+  "before it stops": "list newly opened sessions",
+};
+
+const consumerSessionSchema = z.object({
+  /** The session id in decimal, like all session ids in this file. */
+  session: zxidParam,
+  consumer: nameParam,
+  host: nameParam,
+  pid: z.int().positive(),
+  /** The process's name and user, used only for comparison. */
+  program: z.string(),
+});
+
+/** A session that belongs to a consumer's process. */
+export type ConsumerSession = z.output<typeof consumerSessionSchema>;
+
+const answerSchema = z.object({
+  /** The sessions that are kept, unless `allBut` is present. */
+  sessions: z.array(zxidParam),
+  /** If present, all sessions except these are kept. */
+  allBut: z.array(zxidParam).optional(),
+  /** The source address of each connected session. Absent if the servers were not queried. */
+  connected: z.record(zxidParam, z.string()).optional(),
+  /** Names of the servers that did not answer `cons`. */
+  silent: z.array(nameParam).optional(),
+  /** The sessions that this query has attributed to consumers. */
+  ofConsumers: z.array(consumerSessionSchema).optional(),
+  /** The consumers' sessions that are kept, and must be closed when their consumer is restarted. */
+  closedOnRestart: z.array(consumerSessionSchema).optional(),
+});
+
+export type SessionsAnswer = z.output<typeof answerSchema>;
+
+export function keepSessionsStep(
+  { from, to, consumerAddresses: consumersAt = [], writerAddresses: writersAt }: MoveArgs,
+  { donor }: MoveFacts,
+  asked: QueryTime,
+): Step {
+  const params = {
+    asked,
+    consumerAddresses: consumersAt,
+    writerAddresses: writersAt,
+    lingers: canKeepDeadSessions(to) || undefined,
+  };
+  return keepSessions.step({ server: from.server(donor) }, { id: toStepId(asked), params });
+}
+
+const toStepId = (asked: QueryTime) => `sessions ${asked}`;
+
+const paramsSchema = z.object({
+  asked: queryTimeParam,
+  /**
+   * The addresses that consumers and their writers were found to connect from. They are only compared, never connected
+   * to.
+   */
+  consumerAddresses: z.array(z.string()).readonly(),
+  /** The declared addresses of the writers. */
+  writerAddresses: z.array(z.string()).readonly().optional(),
+  /** Whether {@link canKeepDeadSessions} is true of the destination. */
+  lingers: z.literal(true).optional(),
+});
+
+export const keepSessions = defineServerStep({
+  kind: "zk.keepSessions",
+  role: "prepare",
+  params: paramsSchema,
+  result: answerSchema,
+  describe: ({ params }) => ({ action: ACTIONS[params.asked] }),
+  observe: alwaysApply("found", "not listed yet"),
+  async apply(context): Promise<SessionsAnswer> {
+    const { runtime, server, params, log: log } = context;
+    const { ensemble } = server;
+    const keepers = runtime.consumerHosts().filter(({ keepsSession }) => keepsSession);
+    const needsAnswer =
+      !ensemble.mayForward || params.lingers || keepers.length < runtime.consumerHosts().length;
+    if (params.asked === "before it stops" && !needsAnswer) return { sessions: [], allBut: [] };
+
+    const { clients, silent } = await listSessions(ensemble);
+    const earlier = collectSessionAnswers(context);
+    const ofConsumers = await attributeSessions(context, clients, earlier);
+    const connected = Object.fromEntries(clients.map(({ session, peer }) => [session, peer.address]));
+    const found = { connected, silent, ofConsumers };
+    if (ensemble.mayForward) {
+      if (silent.length > 0 && runtime.consumerHosts().length > 0 && needsAnswer)
+        log(
+          `${silent.join(", ")}: no answer to cons, so the consumers' old sessions there are left to expire`,
+        );
+      const isKept = ({ consumer }: ConsumerSession) =>
+        keepers.some((keeper) => keeper.consumer === consumer);
+      const allBut = ofConsumers.filter((owned) => !isKept(owned)).map(({ session }) => session);
+      return {
+        ...found,
+        sessions: [],
+        allBut,
+        closedOnRestart: params.lingers && ofConsumers.filter(isKept),
+      };
+    }
+    if (silent.length > 0)
+      log(`${silent.join(", ")}: no answer to cons, so no further sessions of its clients are kept`);
+    const others = clients.filter(({ peer }) => !params.writerAddresses?.includes(peer.address));
+    const owned = [...earlier, found].flatMap((answer) => answer.ofConsumers ?? []);
+    const ownedIds = new Set(owned.map(({ session }) => session));
+    return { ...found, sessions: others.map(({ session }) => session).filter((id) => !ownedIds.has(id)) };
+  },
+});
+
+type Results = Pick<StepContext<unknown>, "resultIfAny">;
+
+/** Returns the results of the session queries so far, oldest first. */
+export function collectSessionAnswers({ resultIfAny }: Results): SessionsAnswer[] {
+  return queryTimeParam.options.flatMap((asked) => resultIfAny(keepSessions, toStepId(asked)) ?? []);
+}
+
+/** Returns a predicate that tells whether a session is kept, according to all queries so far. */
+export function buildKeptSessionFilter(results: Results): (session: bigint) => boolean {
+  const answers = collectSessionAnswers(results);
+  const keepsOthers = answers.some(({ allBut }) => allBut);
+  const named = new Set(answers.flatMap(({ sessions, allBut }) => allBut ?? sessions).map(BigInt));
+  return (session) => named.has(session) !== keepsOthers;
+}
+
+/**
+ * The sessions that the last live move left to be closed when their consumer is restarted.
+ * @param lastDone finds the latest result of a step in the journal
+ */
+export function findSessionsClosedOnRestart(
+  lastDone: (step: string) => { readonly result: JsonObject } | undefined,
+): ConsumerSession[] {
+  const sessions = queryTimeParam.options.flatMap((asked) => {
+    const done = lastDone(toStepId(asked));
+    return (done && keepSessions.parseResult(done).closedOnRestart) ?? [];
+  });
+  return [...new Map(sessions.map((owned) => [owned.session, owned])).values()];
+}
+
+/**
+ * Whether the ensemble's leader is unable to shorten the extended deadline that a session got during replication.
+ * Before 3.5, `SessionTrackerImpl.touchSession` ignores a touch that would shorten it. An unknown version counts as
+ * older than 3.5.
+ */
+export function canKeepDeadSessions(ensemble: Pick<EnsembleTraits, "version">): boolean {
+  return !hasContainerSupport(ensemble);
+}
+
+/** Returns the preview's warning about {@link canKeepDeadSessions}. @param move a noun phrase such as `the rollback` */
+export function formatDeadSessionsWarning(move: string): string {
+  return (
+    `ZooKeeper 3.4 cannot shorten a session's deadline: a client that dies or is restarted soon after ${move} may keep ` +
+    "its ephemerals and locks for about ten minutes. Only the old sessions of the consumers that are repointed are closed"
+  );
+}
+
+/** Returns a preview line for each server whose clients would lose their sessions. */
+export async function formatEndingSessions(ensemble: Ensemble): Promise<string[]> {
+  const { silent } = await listSessions(ensemble);
+  return silent.map(
+    (server) => `sessions of the clients of ${server}: it does not answer cons (4lw.commands.whitelist)`,
+  );
+}
+
+interface SessionConnection extends ServerConnection {
+  readonly session: string;
+}
+
+/**
+ * Sends `cons` to every server. ZooKeeper 3.5 and later deny the command by default.
+ * @returns the connections that have a session, and the names of the servers that did not answer
+ */
+export async function listSessions({
+  servers,
+}: Ensemble): Promise<{ clients: SessionConnection[]; silent: string[] }> {
+  const answers = await Promise.all(
+    servers.map(async (server) => ({ server, answer: await ifReachable(server.ask("cons")) })),
+  );
+  const clients = answers.flatMap(({ server, answer }) =>
+    (answer?.kind === "answered" ? parseCons(answer.text) : []).flatMap(({ sessionId, address, port }) =>
+      sessionId
+        ? {
+            session: `${sessionId}`,
+            server: server.name,
+            own: { address: server.address },
+            peer: { address, port },
+          }
+        : [],
+    ),
+  );
+  const silent = answers.flatMap(({ server, answer }) => (answer?.kind === "answered" ? [] : server.name));
+  return { clients, silent };
+}
+
+async function attributeSessions(
+  {
+    runtime,
+    server: { ensemble },
+    params,
+    log: log,
+  }: StepContextFor<typeof paramsSchema, { server: Server }>,
+  clients: readonly SessionConnection[],
+  earlier: readonly SessionsAnswer[],
+): Promise<ConsumerSession[]> {
+  // Listing processes takes a round trip and a walk through /proc, so the write pause skips it unless a consumer may
+  // have a new session.
+  const isPaused = params.asked === "before it stops";
+  const isPossiblyNewConsumerSession = ({ session, peer: { address } }: SessionConnection) =>
+    !earlier.some(({ connected }) => connected?.[session] !== undefined) &&
+    (params.consumerAddresses.includes(address) || isLoopback(address));
+  if (isPaused ? !clients.some(isPossiblyNewConsumerSession) : clients.length === 0) return [];
+
+  const consumerHosts = runtime.consumerHosts();
+  const hosts = consumerHosts.map(({ host }) => runtime.host(host));
+  const scans = await scanHosts(hosts, listDialledPorts(runtime, ensemble));
+  for (const { host, programs } of scans) {
+    const failure = programs ? getUnknownReason(programs) : "no answer";
+    if (failure) log(`${host}: found ${failure}, so its consumers' old sessions are left to expire`);
+  }
+  const identified = identifyConnections(clients, scans);
+  const owned = consumerHosts.flatMap((consumerHost) =>
+    selectConsumerClients(runtime, consumerHost, identified).map(
+      ({ session, program: { pid, name, user } }) => ({
+        session,
+        consumer: consumerHost.consumer,
+        host: consumerHost.host,
+        pid,
+        program: `${name} ${user}`,
+      }),
+    ),
+  );
+  // During the pause or in a resumed run, a consumer may be stopped. Another program would then be the only client on
+  // its host, and would be mistaken for the consumer.
+  const known = earlier.flatMap(({ ofConsumers = [] }) => ofConsumers);
+  const isKnownProgram = ({ consumer, program }: ConsumerSession) =>
+    known.some((before) => before.consumer === consumer && before.program === program);
+  return params.asked === "before it follows" ? owned : owned.filter(isKnownProgram);
+}
+
+/** A forwarded consumer connects to the ports of the other ensemble. */
+function listDialledPorts(runtime: RuntimeContext, ensemble: Ensemble): number[] {
+  const ensembles = ensemble.mayForward
+    ? [runtime.ensemble("source"), runtime.ensemble("target")]
+    : [ensemble];
+  return [...new Set(ensembles.flatMap(listClientPorts))];
+}

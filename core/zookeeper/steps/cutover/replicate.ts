@@ -1,0 +1,128 @@
+/**
+ * Replicates `from` to `to`. The step is done when the lag is small, and the relay keeps running in the background
+ * until the cutover.
+ */
+import { setTimeout as pause } from "node:timers/promises";
+import { z } from "zod";
+import { ifReachable, Refusal } from "../../../engine/errors";
+import type { Step } from "../../../engine/step";
+import { defineMoveStep } from "../definition/define-step";
+import { listObserverNames, hasContainerSupport } from "../../server/ensemble";
+import { isQuorumDown } from "../../server/quorum";
+import type { MoveArgs, MoveFacts } from "../definition/move";
+import { namesParam } from "../definition/params";
+import { tail } from "../tail/tail";
+import type { RelayProgress } from "../../relay/relay";
+import { endRelay, ensureRelay, relayParams, getRunningRelay } from "./running-relay";
+
+export function replicateStep(move: MoveArgs, facts: MoveFacts): Step {
+  return replicate.step(move, {
+    host: facts.reachableTo[0],
+    params: buildParams(move, facts),
+    startsAgain: true,
+  });
+}
+
+/**
+ * Checks the relay right before `from` is stopped. The relay may have failed while the writers were pausing, and is
+ * then restarted, or the move refused, while `from` still serves.
+ */
+export function checkReplicationStep(move: MoveArgs, facts: MoveFacts): Step {
+  return replicate.step(move, {
+    id: "check replication",
+    host: facts.reachableTo[0],
+    params: { ...buildParams(move, facts), again: true },
+  });
+}
+
+function buildParams({ from, to }: MoveArgs, { donor }: MoveFacts) {
+  return { donor, supportsContainers: hasContainerSupport(to), fromObservers: listObserverNames(from) };
+}
+
+/** A lag this small does not delay the cutover noticeably. */
+const CAUGHT_UP_LAG_TXNS = 100;
+/**
+ * The largest lag at which the step still counts as done, about a second or two of work. Clients keep writing, so the
+ * relay may fall behind again after catching up; the cutover replays the rest.
+ */
+const MAX_CUTOVER_LAG_TXNS = 1_000;
+const POLL_INTERVAL_MS = 100;
+const LOG_INTERVAL_MS = 1_000;
+/** How long the relay may run without reducing its lag. */
+const STALL_TIMEOUT_MS = 120_000;
+
+export const replicate = defineMoveStep({
+  kind: "zk.replicate",
+  id: "replicate",
+  role: "copy",
+  params: relayParams.extend({ fromObservers: namesParam, again: z.boolean().optional() }),
+  describe: ({ params }) =>
+    params.again
+      ? { action: "check that replication is live" }
+      : { action: `replicate from ${params.donor} until caught up`, undo: "stop replicating" },
+  async observe({ runtime, from, to, params, resultIfAny }) {
+    // After the cutover, clients may have written to `to`, so replication is neither possible nor needed.
+    if (resultIfAny(tail)) return { done: true, found: "past the cutover" };
+    const relay = getRunningRelay(runtime);
+    if (!relay) return { done: false, found: "not replicating" };
+    const { behind } = relay.progress();
+    const done = behind <= MAX_CUTOVER_LAG_TXNS && !relay.isSuspending;
+    if (done && params.again) {
+      await Promise.all([...from.servers, ...to.servers].map(({ host }) => ifReachable(host.warmUp())));
+      relay.speedUpPolling();
+    }
+    return { done, found: `${behind} transactions behind` };
+  },
+  async apply(context) {
+    const { params, log: say } = context;
+    const from = context.from.with({ observers: params.fromObservers });
+    const relay = await ensureRelay(context);
+    const failed = relay.waitUntilEnded();
+    failed.catch(() => {});
+    let smallestLag = { behind: Infinity, at: performance.now() };
+    let lastLogged = { ...relay.progress(), at: performance.now() };
+    for (;;) {
+      await Promise.race([failed, pause(POLL_INTERVAL_MS)]);
+      const now = performance.now();
+      const progress = relay.progress();
+      if (relay.isReady && !relay.isSuspending && progress.behind <= CAUGHT_UP_LAG_TXNS) return;
+      // A run that is resumed after the fence cannot catch up here. The cutover reads the rest from the donor's log.
+      if (!relay.isReady && (await isQuorumDown(from))) return;
+      if (progress.behind < smallestLag.behind || relay.isSuspending)
+        smallestLag = { behind: progress.behind, at: now };
+      if (now > smallestLag.at + STALL_TIMEOUT_MS) throw buildTooSlowRefusal(progress);
+      if (now < lastLogged.at + LOG_INTERVAL_MS) continue;
+      say(formatProgress(lastLogged, { ...progress, at: now }));
+      lastLogged = { ...progress, at: now };
+    }
+  },
+  undo: ({ runtime }) => endRelay(runtime),
+});
+
+type ProgressSample = Pick<RelayProgress, "behind" | "verified"> & {
+  /** The time of the sample, in milliseconds. */ readonly at: number;
+};
+
+/**
+ * Returns a line such as `18592 transactions behind, 8000 a second, about 3 s left`. The estimate uses the rate at
+ * which the lag shrinks, which is lower than the relay's throughput because clients keep writing.
+ */
+export function formatProgress(before: ProgressSample, now: ProgressSample): string {
+  const seconds = (now.at - before.at) / 1000;
+  const catchUpRate = (before.behind - now.behind) / seconds;
+  const rate = Math.round((now.verified - before.verified) / seconds);
+  const left = catchUpRate > 0 ? `, about ${Math.ceil(now.behind / catchUpRate)} s left` : "";
+  return `${now.behind} transactions behind, ${rate} a second${left}`;
+}
+
+function buildTooSlowRefusal({ behind }: RelayProgress): Refusal {
+  return new Refusal([
+    {
+      code: "live-relay-too-slow",
+      where: "relay",
+      found: `${behind} transactions behind, and not fewer for ${STALL_TIMEOUT_MS / 1000} s: clients write faster than it can be relayed`,
+      expected: "an ensemble that catches up",
+      fix: "Run the same command again when the write load is lower, or use strategy snapshot.",
+    },
+  ]);
+}

@@ -1,0 +1,79 @@
+/**
+ * Waits until the writers that connect directly to ZooKeeper have disconnected. Their connections are the only evidence
+ * that the `pause` command has worked, and a writer that stays connected may still write.
+ */
+import { z } from "zod";
+import { ifReachable } from "../../../engine/errors";
+import type { Observation, Step } from "../../../engine/step";
+import { waitFor } from "../../../engine/wait";
+import { listTcpConnections } from "../../../host/sockets";
+import { nameParam, sideParam, createStepDefiner } from "../definition/define-step";
+import type { Ensemble, Server } from "../../server/ensemble";
+import { canBeZooKeeper, findServerProcesses } from "../../discovery/process";
+import { listClientPorts } from "../../config/client-ports";
+
+interface Writers {
+  /** The ensemble that the writers must disconnect from. */
+  readonly ensemble: Ensemble;
+  readonly consumer: { readonly name: string; readonly writers: { readonly addresses: readonly string[] } };
+}
+
+const consumerWritersSchema = z.object({
+  name: z.string(),
+  writers: z.object({ addresses: z.array(z.string()).default([]) }).prefault({}),
+});
+
+const defineWritersStep = createStepDefiner({
+  names: z.object({ side: sideParam, consumer: nameParam }),
+  name: ({ ensemble, consumer }: Writers) => ({ side: ensemble.side, consumer: consumer.name }),
+  host: ({ ensemble }) => ensemble.servers[0]?.name,
+  find: ({ side, consumer }, args) => ({
+    ensemble: args.ensemble(side),
+    consumer: consumerWritersSchema.parse(args.consumer(consumer)),
+  }),
+});
+
+export function awaitWritersDisconnectedStep(consumer: Writers["consumer"], from: Ensemble): Step {
+  return awaitWritersDisconnected.step(
+    { ensemble: from, consumer },
+    { id: `writers of ${consumer.name} gone`, params: {} },
+  );
+}
+
+export const awaitWritersDisconnected = defineWritersStep({
+  kind: "zk.awaitWritersDisconnected",
+  role: "fence",
+  params: z.object({}),
+  describe: ({ consumer }) => ({
+    action: `no connection left from ${consumer.writers.addresses.join(", ")}`,
+  }),
+  observe: observeWritersDisconnected,
+  async apply(context) {
+    await waitFor(() => observeWritersDisconnected(context), { timeoutMs: 30_000 });
+  },
+});
+
+async function observeWritersDisconnected({ ensemble, consumer }: Writers): Promise<Observation<never>> {
+  const { addresses } = consumer.writers;
+  // An unreachable host is assumed to have no clients. Other steps fail if the move needs that host.
+  const lists = await Promise.all(ensemble.servers.map((server) => ifReachable(listClientAddresses(server))));
+  const stillConnected = addresses.filter((address) => lists.some((clients) => clients?.includes(address)));
+  return {
+    done: stillConnected.length === 0,
+    found:
+      stillConnected.length === 0
+        ? "none is connected"
+        : `still connected after the pause: ${stillConnected.join(", ")}`,
+  };
+}
+
+async function listClientAddresses({ host, endpoint, ensemble }: Server): Promise<string[]> {
+  const inContainer =
+    endpoint.containedWith && (await findServerProcesses(endpoint)).find(canBeZooKeeper)?.pid;
+  const connections = await listTcpConnections(
+    host,
+    { own: listClientPorts(ensemble) },
+    inContainer || undefined,
+  );
+  return connections.map(({ peer }) => peer.address);
+}

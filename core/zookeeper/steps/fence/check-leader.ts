@@ -1,0 +1,91 @@
+/**
+ * Checks that the donor is still the leader, right before its ensemble is stopped.
+ *
+ * Only the leader has every write up to the last moment, so it is stopped last. Another server may be elected while a
+ * move is being prepared or while its run is interrupted. The check also passes if too few servers are running to elect
+ * any leader, as when a run starts over after the fence, because no write can be acknowledged then.
+ */
+import { z } from "zod";
+import { Refusal } from "../../../engine/errors";
+import type { Observation, Step } from "../../../engine/step";
+import { waitFor } from "../../../engine/wait";
+import {
+  formatServerAnswers,
+  isLeaderMode,
+  hasLeader,
+  isProcessUp,
+  type NamedSrvrAnswer,
+} from "../../protocol/srvr";
+import { defineServerStep, type StepContextFor } from "../definition/define-step";
+import { listObserverNames, type Server } from "../../server/ensemble";
+import { getStopStepId } from "../service/stop";
+import type { MoveArgs, MoveFacts } from "../definition/move";
+import { namesParam } from "../definition/params";
+
+const params = z.object({
+  /** Names of the reachable servers of `from`. */
+  servers: namesParam,
+  observers: namesParam,
+});
+
+type Context = StepContextFor<typeof params, { readonly server: Server }>;
+
+export function checkLeaderStep({ from }: MoveArgs, { donor, reachableFrom: servers }: MoveFacts): Step {
+  const server = from.server(donor);
+  return checkLeader.step(
+    { server },
+    {
+      id: `${donor} still leads`,
+      params: { servers, observers: listObserverNames(from) },
+      holdsUntil: getStopStepId(server),
+    },
+  );
+}
+
+/** Long enough for an election or a busy server, but no longer, because the writers are paused. */
+const ELECTION_TIMEOUT_MS = 10_000;
+
+export const checkLeader = defineServerStep({
+  kind: "zk.checkLeader",
+  role: "check",
+  preview: { name: "whether the leader has changed", runs: "always" },
+  params,
+  describe: () => ({ action: "check that it is still leader" }),
+  async observe(context) {
+    const { held, found } = await observeLeadership(context);
+    return { done: held, found };
+  },
+  async apply(context) {
+    const { held, found } = await waitFor(() => observeLeadership(context), {
+      timeoutMs: ELECTION_TIMEOUT_MS,
+    });
+    if (held) return;
+    const { name } = context.server;
+    throw new Refusal([
+      {
+        code: "leader-changed",
+        where: name,
+        found,
+        expected: `${name} in the lead, as when the move was planned: its files are taken, and it is stopped last`,
+        fix: "Run the same command again: it plans the move from the server that leads then.",
+      },
+    ]);
+  },
+});
+
+/** The result is `done` once no election is under way, and `held` if this server leads or no server can. */
+async function observeLeadership({
+  server,
+  params: { servers, observers },
+}: Context): Promise<Observation & { readonly held: boolean }> {
+  const whole = server.ensemble.with({ observers });
+  const answers = await whole.only(servers).voters.status();
+  const isQuorum = (statuses: readonly NamedSrvrAnswer[]) => statuses.length >= whole.quorum;
+  const isLeader = ({ answer }: NamedSrvrAnswer) => answer?.kind === "serving" && isLeaderMode(answer.mode);
+  const serving = answers.filter(hasLeader);
+  const hasLeaderChanged = serving.some((status) => isLeader(status) !== (status.name === server.name));
+  // A leader that has just lost its followers still answers as leader, so a serving quorum is required too.
+  const hasLeaderWithQuorum = serving.some(isLeader) && isQuorum(serving);
+  const held = !hasLeaderChanged && (hasLeaderWithQuorum || !isQuorum(answers.filter(isProcessUp)));
+  return { done: hasLeaderChanged || held, held, found: formatServerAnswers(answers) };
+}

@@ -1,0 +1,125 @@
+/**
+ * Preflight checks of an ensemble's directories: where their symbolic links lead, and whether they hold unrelated
+ * files.
+ */
+import { posix } from "node:path";
+import type { Problem } from "../../../engine/errors";
+import type { Host } from "../../../host/contract";
+import { quote } from "../../../host/quote";
+import { defineScript } from "../../../host/script";
+import type { EnsembleArgs } from "../../config/args";
+import { getReleaseDirectory } from "../../config/args";
+import type { DirectoryArgument } from "../../config/own-directories";
+import {
+  DIRECTORY_ARGUMENTS,
+  containsPath,
+  isSystemDirectory,
+  OWN_NAME_PATTERNS,
+} from "../../config/own-directories";
+
+const resolveDirectoriesScript = defineScript<{
+  home: string;
+  dataDir: string;
+  dataLogDir: string;
+  logDir: string;
+  args: readonly string[];
+}>(__dirname, "scripts/resolve-directories.sh").returning(({ stdout }) => {
+  const lines = stdout.split("\n");
+  return { realPaths: lines.slice(0, 4), installedLines: lines.slice(4) };
+});
+
+const listDirectoryScript = defineScript<{ directory: string; args: readonly string[] }>(
+  __dirname,
+  "scripts/list-directory.sh",
+).returning(({ stdout }) => stdout.split("\n").filter((path) => path !== ""));
+
+/**
+ * Checks that each directory can safely be given to the server's user. Directories that the installed configuration
+ * already names are skipped, because they already belong to that user and a refusal would only prevent repairs.
+ * @param host must be connected as root
+ */
+export async function checkInstallDirectories(host: Host, args: EnsembleArgs): Promise<Problem[]> {
+  const given = [getReleaseDirectory(args), ...DIRECTORY_ARGUMENTS.map((argument) => args[argument])];
+  const lines = [
+    `dataDir=${args.dataDir}`,
+    `dataLogDir=${args.dataLogDir}`,
+    `export ZOO_LOG_DIR=${quote(args.logDir)}`,
+  ];
+  const { dataDir, dataLogDir, logDir } = args;
+  const { realPaths, installedLines } = await host.query(resolveDirectoriesScript, {
+    home: getReleaseDirectory(args),
+    dataDir,
+    dataLogDir,
+    logDir,
+    args: lines,
+  });
+  const [home = getReleaseDirectory(args), ...real] = given.map((path, index) => realPaths[index] || path);
+  const directories = DIRECTORY_ARGUMENTS.map((argument, index) => ({
+    argument,
+    real: real[index] ?? args[argument],
+  }));
+  const fresh = directories.filter((_, index) => !installedLines.includes(lines[index] ?? ""));
+  const found = await Promise.all(
+    fresh.map(async (directory): Promise<Problem[]> => {
+      const reason =
+        describeMisplacement(directory, home, directories) ??
+        (await describeForeignFiles(host, directory, { home, directories }));
+      if (reason === undefined) return [];
+      const { argument } = directory;
+      return [
+        {
+          code: "folder-not-exclusive",
+          where: `${host.name}:${args[argument]}`,
+          found: reason,
+          expected: `a directory for this ensemble alone: it is given to ${args.runAs} and closed to other users`,
+          fix: `Set ${argument} to a new directory, such as /srv/zookeeper/${argument.replace(/Dir$/, "")}.`,
+        },
+      ];
+    }),
+  );
+  return found.flat();
+}
+
+interface ResolvedDirectory {
+  readonly argument: DirectoryArgument;
+  /** The path with all symbolic links resolved. */
+  readonly real: string;
+}
+
+function describeMisplacement(
+  { real }: ResolvedDirectory,
+  home: string,
+  all: readonly ResolvedDirectory[],
+): string | undefined {
+  if (isSystemDirectory(real)) return `the system directory ${real}`;
+  if (containsPath(home, real)) return `${real}, inside the release, which is replaced and removed`;
+  const data = all.find((other) => /^(version-2|myid)/.test(posix.relative(other.real, real)));
+  return data && `${real}, inside ZooKeeper's own files in ${data.argument}, which a move replaces`;
+}
+
+/**
+ * Describes the unrelated files in a directory. Another of the ensemble's directories, or the release, may be nested in
+ * it, and the directories in between are accepted if they hold nothing else.
+ */
+async function describeForeignFiles(
+  host: Host,
+  { real }: ResolvedDirectory,
+  { home, directories }: { readonly home: string; readonly directories: readonly ResolvedDirectory[] },
+): Promise<string | undefined> {
+  const inside = [home, ...directories.map((other) => other.real)].filter((path) => path !== real);
+  const names = directories
+    .filter((other) => other.real === real)
+    .flatMap(({ argument }) => OWN_NAME_PATTERNS[argument]);
+  const skipped = [
+    ...inside,
+    ...[...names, "lost+found"].map((name) => posix.join(real, name)),
+    // Leftovers of an interrupted installation next to the release.
+    ...[".apache-zookeeper-*", ".unpack-*"].map((name) => posix.join(posix.dirname(home), name)),
+  ];
+  const paths = await host.query(listDirectoryScript, {
+    directory: real,
+    args: skipped.flatMap((path) => ["-o", "-path", path]),
+  });
+  const others = paths.filter((path) => !inside.some((own) => containsPath(path, own)));
+  return others.length === 0 ? undefined : `unrelated files, such as ${others.slice(0, 3).join(", ")}`;
+}

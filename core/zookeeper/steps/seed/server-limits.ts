@@ -1,0 +1,138 @@
+/**
+ * Finds data that the destination servers could not load, or would delete when they start.
+ *
+ * The newest snapshot and the compacted tree are checked while `from` still serves, so a refusal causes no write pause.
+ * After the fence, only the few transactions since staging are checked.
+ */
+import type { Problem } from "../../../engine/errors";
+import { type EnsembleTraits, hasContainerSupport } from "../../server/ensemble";
+import type { WrittenTail } from "../../protocol/files/tail-writer";
+import type { Sample, TreeSummary } from "../../protocol/files/tree-summary";
+import { OpCode, UNKNOWN_TO_34 } from "../../protocol/files/txn-types";
+import type { ZnodeKind } from "../../protocol/files/znode";
+
+export interface ServerLimits {
+  /** The size limit for requests and znodes, in bytes. */
+  readonly juteMaxBuffer: number;
+  /** Whether these servers keep TTL znodes. */
+  readonly extendedTypes: boolean;
+  /** Whether the servers support container znodes and the related transaction types. */
+  readonly containers: boolean;
+  /** Whether the user accepts losing the kinds of znodes that these servers do not support. */
+  readonly acceptDataLoss: boolean;
+}
+
+export function getServerLimits(traits: EnsembleTraits, acceptDataLoss: boolean): ServerLimits {
+  const { juteMaxBuffer, extendedTypes } = traits;
+  return { juteMaxBuffer, extendedTypes, containers: hasContainerSupport(traits), acceptDataLoss };
+}
+
+/**
+ * Lists the kinds of znodes that the servers do not support or have not enabled, and would delete as ephemerals of dead
+ * sessions.
+ */
+export function listUnsupportedKinds({ containers, extendedTypes }: ServerLimits): ReadonlySet<ZnodeKind> {
+  return new Set<ZnodeKind>([
+    ...(containers ? [] : (["container"] as const)),
+    ...(extendedTypes ? [] : (["ttl", "ttl353"] as const)),
+  ]);
+}
+
+/**
+ * Lists the transaction types that must be rewritten for these servers: unsupported types, types whose znodes the
+ * servers would delete, and `reconfig`, which applies to the other ensemble.
+ */
+export function listUnsupportedTxnTypes(limits: ServerLimits): ReadonlySet<number> {
+  const deleted = listUnsupportedKinds(limits);
+  return new Set([
+    OpCode.reconfig,
+    ...(limits.containers ? [] : UNKNOWN_TO_34),
+    ...(deleted.has("ttl") ? [OpCode.createTTL] : []),
+  ]);
+}
+
+/** @param where the servers that are to load the tree, for the message */
+export function checkTreeLoadable(where: string, limits: ServerLimits, tree: TreeSummary): Problem[] {
+  return [
+    ...checkRecordSize(where, limits, { what: "a znode", ...tree.largest }),
+    ...checkUnsupportedKinds(where, limits, [
+      ["container", "container", tree.containers],
+      ["ttl", "TTL", tree.ttls],
+      ["ttl353", "TTL (of 3.5.3)", tree.ttls353],
+    ]),
+  ];
+}
+
+/** Like {@link checkTreeLoadable}, for the transactions since staging. */
+export function checkTailLoadable(
+  where: string,
+  limits: ServerLimits,
+  { largest, created }: WrittenTail,
+): Problem[] {
+  return [
+    ...checkRecordSize(where, limits, { what: "a transaction", ...largest }),
+    ...checkUnsupportedKinds(where, limits, [
+      ["container", "container", created.container],
+      ["ttl", "TTL", created.ttl],
+    ]),
+  ];
+}
+
+function checkRecordSize(
+  where: string,
+  limits: ServerLimits,
+  { what, path, bytes }: { readonly what: string; readonly path: string; readonly bytes: number },
+): Problem[] {
+  // A znode shares its record with its path and stat (DataTree.serializeNode), so the size includes a margin for them.
+  const needed = bytes + 1024;
+  if (needed <= limits.juteMaxBuffer) return [];
+  return [
+    {
+      code: "znode-too-large",
+      where: path,
+      found: `${what} of ${bytes} bytes, which needs up to ${needed} with its path and stat`,
+      expected: `less than jute.maxbuffer of ${where}, which are to load it (${limits.juteMaxBuffer})`,
+      fix:
+        `Start them with -Djute.maxbuffer=${2 ** Math.ceil(Math.log2(needed))} (in the target's jvm.flags; ` +
+        "it has no effect in zoo.cfg), or make the znode smaller.",
+    },
+  ];
+}
+
+function checkUnsupportedKinds(
+  where: string,
+  limits: ServerLimits,
+  found: readonly (readonly [kind: ZnodeKind, name: string, sample: Sample])[],
+): Problem[] {
+  if (limits.acceptDataLoss) return [];
+  const deleted = listUnsupportedKinds(limits);
+  return found
+    .filter(([kind, , { count }]) => deleted.has(kind) && count > 0)
+    .map(([, name, { count, paths }]) => ({
+      code: "znode-kind-unsupported",
+      where,
+      found: `${count} ${name} znode${count === 1 ? "" : "s"} to load, for example ${paths.join(", ")}`,
+      expected: "only kinds that these servers keep: they would delete them as they start",
+      fix:
+        (limits.containers ? "Set extendedTypesEnabled=true there, or " : "") +
+        "stop the applications that own these znodes and let them clean up, or accept that they become persistent and are never deleted automatically: acceptDataLoss: true, then pulumi up.",
+    }));
+}
+
+/**
+ * Refuses `ip:` ACLs, which forwarding breaks.
+ * @param where the file or ensemble that holds the tree, for the message
+ */
+export function checkAddressAcls(where: string, { aclSchemes }: TreeSummary): Problem[] {
+  const found = aclSchemes.get("ip");
+  if (!found) return [];
+  return [
+    {
+      code: "forwarding-ip-acl",
+      where,
+      found: `${found.count} znodes with an ip: ACL, for example ${found.paths[0] || "/"}`,
+      expected: "for forwardClientPort, none: every forwarded client has the address of an old host",
+      fix: "Replace these ACLs by digest ones. Or repoint every client as a consumer.",
+    },
+  ];
+}

@@ -1,0 +1,159 @@
+/**
+ * Copies the donor's transactions since staging to every destination server, as one log that continues the snapshot.
+ * The donor's logs are read once, and all servers are written concurrently.
+ *
+ * Reading starts at the last staged transaction, which must still be in the log. A server that lost the lead may have
+ * truncated its log (`Learner.syncWithLeader`, TRUNC), in which case the compacted snapshot holds writes that were
+ * never acknowledged.
+ */
+import { defineProblem, Refusal } from "../../../engine/errors";
+import type { Host } from "../../../host/contract";
+import { chainLogs, type LogChain } from "../../protocol/files/chain-logs";
+import { checkLogsReachServer } from "../../protocol/files/choose-file-set";
+import { NO_LOG_PATTERN, formatZxid, parseFileZxid } from "../../protocol/files/file-name";
+import { TailWriter, type WrittenTail, type TailOptions } from "../../protocol/files/tail-writer";
+import { readTxnZxid } from "../../protocol/files/txn";
+import { findGap, classifyZxidOrder } from "../../protocol/files/zxid-order";
+import type { CopiedSet } from "../seed/copy-file-set";
+import {
+  type DataDirectories,
+  listServerFiles,
+  selectLogsToReplay,
+  getVersionDir,
+} from "../../server/data/data-directory";
+import { checkTailLoadable, type ServerLimits } from "../seed/server-limits";
+import { streamLogs } from "../../server/data/walk-logs";
+import { writeToServers } from "../../server/data/write-to-servers";
+import { defineScript } from "../../../host/script";
+
+export interface TailSource {
+  readonly from: Host;
+  readonly directories: DataDirectories;
+  readonly last: CopiedSet["last"];
+  /** The highest zxid that any server of `from` is known to have reached. */
+  readonly atLeast: bigint | undefined;
+}
+
+export interface TailTarget {
+  readonly hosts: readonly Host[];
+  readonly dataLogDir: string;
+  readonly limits: ServerLimits;
+}
+
+export interface CopiedTail extends WrittenTail {
+  /** Name of the log that every server received. Undefined if nothing was left to copy. */
+  readonly log: string | undefined;
+  /** The donor's logs, up to their end. */
+  readonly chain: LogChain;
+}
+
+/** @throws Refusal if the donor's logs do not continue from the staged files, or the servers cannot replay them */
+export async function copyLogTail(
+  source: TailSource,
+  target: TailTarget,
+  options: TailOptions,
+): Promise<CopiedTail> {
+  const writer = new TailWriter(`${source.from.name}:${source.directories.dataLogDir}`, options);
+  let chain: LogChain | undefined;
+  const bytes = (async function* () {
+    chain = yield* streamTail(source, writer, options.after);
+    const unfit = checkTailLoadable(
+      target.hosts.map(({ name }) => name).join(","),
+      target.limits,
+      writer.result(),
+    );
+    if (unfit.length > 0) throw new Refusal(unfit);
+  })();
+  const removal = { versionDir: getVersionDir(target.dataLogDir), keepPattern: NO_LOG_PATTERN };
+  await Promise.all(target.hosts.map((host) => host.exec(removeEarlierTailScript, removal)));
+  // A log is named after its first zxid, which is known once the first bytes arrive.
+  const first = await bytes.next();
+  const log = first.done ? undefined : `log.${writer.firstZxid?.toString(16)}`;
+  if (!first.done && log !== undefined) {
+    const file = { folder: target.dataLogDir, name: log };
+    await writeToServers(target.hosts, file, prependChunk(first.value, bytes));
+  }
+  if (!chain) throw new Error("the tail was not read to its end");
+  return { ...writer.result(), log, chain };
+}
+
+export const removeEarlierTailScript = defineScript<{ versionDir: string; keepPattern: string }>(
+  __dirname,
+  "remove-earlier-tail.sh",
+);
+
+async function* streamTail(
+  { from, directories: folders, last, atLeast }: TailSource,
+  writer: TailWriter,
+  after: bigint,
+): AsyncGenerator<Buffer, LogChain, void> {
+  const where = `${from.name}:${folders.dataLogDir}`;
+  const { logs: present, snapshots } = await listServerFiles(from, folders);
+  const names = last
+    ? present.map((log) => log.name).filter((name) => parseFileZxid(name) >= parseFileZxid(last.log))
+    : selectLogsToReplay(present, after);
+  const start = last && { log: last.log, bytes: last.offset };
+  /** The staged log, until its first record has turned out to be the last staged transaction. */
+  let unconfirmedLog = last?.log;
+  const snapshotZxids = snapshots.map(({ name }) => parseFileZxid(name));
+  let previous = after;
+  // Zxids alone cannot show that the end of an epoch is missing, but a snapshot in its place does.
+  const refuseSkippedEpochEnd = (next: bigint | undefined) => {
+    const found = findGap(previous, next, { snapshotZxids });
+    if (found !== undefined) throw new Refusal([tailIncompleteProblem(where, previous, found)]);
+  };
+  const stream = streamLogs(from, { dataLogDir: folders.dataLogDir, names, start }, (payload, file) => {
+    if (unconfirmedLog !== undefined) {
+      const found = file === unconfirmedLog ? readTxnZxid(payload) : undefined;
+      if (found !== after) throw buildTruncatedLogRefusal(`${where}/${unconfirmedLog}`, after, found);
+      unconfirmedLog = undefined;
+    }
+    const zxid = readTxnZxid(payload);
+    if (classifyZxidOrder(previous, zxid) === "new-epoch") refuseSkippedEpochEnd(zxid);
+    if (zxid > previous) previous = zxid;
+    writer.add(payload);
+  });
+  let step = await stream.next();
+  for (; !step.done; step = await stream.next()) yield* writer.take();
+  if (unconfirmedLog !== undefined)
+    throw buildTruncatedLogRefusal(`${where}/${unconfirmedLog}`, after, undefined);
+  const chain = chainLogs(where, { name: "what was staged", zxid: after }, step.value);
+  const problems = [...chain.problems, ...checkLogsReachServer(where, chain.lastZxid, atLeast)];
+  if (problems.length > 0) throw new Refusal(problems);
+  refuseSkippedEpochEnd(undefined);
+  writer.finish();
+  yield* writer.take();
+  return chain;
+}
+
+const tailIncompleteProblem = defineProblem(
+  "log-replaced-by-snapshot",
+  (where: string, last: bigint, found: string) => ({
+    where,
+    found: `logs up to ${formatZxid(last)}, and then ${found}`,
+    expected: "a log of every transaction since staging",
+    fix: "The server received a snapshot from another leader since. Run the same command again: it copies that snapshot.",
+  }),
+);
+
+function buildTruncatedLogRefusal(where: string, after: bigint, found: bigint | undefined): Refusal {
+  return new Refusal([
+    {
+      code: "log-cut-back",
+      where,
+      found:
+        found === undefined
+          ? "no transaction where staging ended"
+          : `${formatZxid(found)} where staging ended`,
+      expected: `${formatZxid(after)}, the last that was staged`,
+      fix:
+        "The server lost its lead or purged its logs since: the staged files may hold writes that were never acknowledged. " +
+        "Run the same command again. It then copies the files again.",
+    },
+  ]);
+}
+
+async function* prependChunk(first: Buffer, rest: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, void> {
+  yield first;
+  yield* rest;
+}

@@ -1,0 +1,113 @@
+/**
+ * Watches a run from outside, and checks what must hold at every moment.
+ *
+ * - Split brain: consumers or their writers are connected to servers of both ensembles at once. A server that does not
+ *   serve closes the connections that it accepts. So if we see a connection twice in a row, the server serves it.
+ *   A connection that sshd forwards does not count: it is our own, for example to test that a server can be reached.
+ * - Half written: a configuration file has a text that is not one of the intended texts.
+ */
+import type { ChaosFinding } from "./finding";
+import { listClientConnections, listSideServers, type Side, type Subject } from "./subject";
+import type { LabSocketAddress } from "../lab/connections";
+
+const POLL_INTERVAL_MS = 100;
+const NO_FILE = Buffer.from("no such file").toString("base64");
+
+export class InvariantMonitor {
+  private readonly findings = new Map<string, ChaosFinding>();
+  private readonly texts = new Map<string, Set<string>>();
+  private timer: NodeJS.Timeout | undefined;
+  /** The connections at the previous poll, if both ensembles had connections. */
+  private suspects: readonly LabSocketAddress[] = [];
+  private learning = true;
+
+  constructor(private readonly subject: Subject) {}
+
+  start(): void {
+    this.suspects = [];
+    this.timer ??= setInterval(() => this.observe(), POLL_INTERVAL_MS);
+  }
+
+  /** Call this while the explorer itself is a client. */
+  stop(): void {
+    clearInterval(this.timer);
+    this.timer = undefined;
+  }
+
+  /** Ends the baseline, whose uninterrupted runs wrote the intended texts. From now on, any other text is a finding. */
+  endBaseline(): void {
+    this.learning = false;
+  }
+
+  /** Files that had more texts than intended during the baseline. */
+  findUnintendedTexts(): string[] {
+    const { intendedTexts } = this.subject;
+    return [...this.texts]
+      .filter(([, texts]) => texts.size > intendedTexts)
+      .map(([file, texts]) => {
+        const shown = [...texts].map((text) => Buffer.from(text, "base64").toString()).join("\n--\n");
+        return `${file}: ${texts.size} texts were seen, expected ${intendedTexts}:\n${shown}`;
+      });
+  }
+
+  /** What was found since the last call. */
+  takeFindings(): ChaosFinding[] {
+    const findings = [...this.findings.values()];
+    this.findings.clear();
+    return findings;
+  }
+
+  /** Polls once. After {@link start}, a timer calls this. */
+  observe(): void {
+    this.checkForSplitBrain();
+    for (const { host, path } of this.subject.configs) {
+      const text = this.subject.lab.host(host).readFile(path)?.toString("base64") ?? NO_FILE;
+      const known = this.texts.get(`${host}:${path}`) ?? new Set();
+      this.texts.set(`${host}:${path}`, known);
+      if (this.learning) known.add(text);
+      else if (!known.has(text)) {
+        const shown = Buffer.from(text, "base64").toString();
+        this.addFinding({ kind: "half written", what: `${host}:${path} had an unintended text:\n${shown}` });
+      }
+    }
+  }
+
+  private checkForSplitBrain(): void {
+    const source = this.listClients("source");
+    const target = this.listClients("target");
+    const [onSource, onTarget] = [this.formatRepeatedSuspects(source), this.formatRepeatedSuspects(target)];
+    if (onSource !== "" && onTarget !== "") {
+      const what = `${onSource} served by the source while ${onTarget} by the target`;
+      this.addFinding({ kind: "split brain", what });
+    }
+    this.suspects =
+      source.length > 0 && target.length > 0 ? this.excludeForwarded([...source, ...target]) : [];
+  }
+
+  private listClients(side: Side): LabSocketAddress[] {
+    return listSideServers(this.subject.lab, side).flatMap((server) =>
+      listClientConnections(this.subject, server),
+    );
+  }
+
+  /** Lists the addresses of the connections that were already suspects at the previous poll. */
+  private formatRepeatedSuspects(ends: readonly LabSocketAddress[]): string {
+    const seen = ends.filter((end) => isAmong(this.suspects, end));
+    return [...new Set(seen.map(({ address }) => address))].sort().join(", ");
+  }
+
+  private excludeForwarded(ends: readonly LabSocketAddress[]): LabSocketAddress[] {
+    const { lab, clients } = this.subject;
+    const hosts = lab.specs.filter(({ address }) => clients.includes(address));
+    const forwarded = hosts.flatMap(({ name }) => lab.host(name).listSshdEndpoints());
+    return ends.filter((end) => !isAmong(forwarded, end));
+  }
+
+  private addFinding(observation: ChaosFinding): void {
+    this.findings.set(`${observation.kind} ${observation.what}`, observation);
+  }
+}
+
+function isAmong(ends: readonly LabSocketAddress[], { address, port }: LabSocketAddress): boolean {
+  return ends.some((end) => end.address === address && end.port === port);
+}

@@ -1,0 +1,88 @@
+/**
+ * The fixture of the stand-in's tests: a real ZooKeeper, two metas, three replica servers, and three healthy tables,
+ * named as in the recordings (`stat`, `temp`, `t1`).
+ */
+import { type App, readApps } from "../../core/consumers/pegasus/read/apps";
+import { readHttp } from "../../core/consumers/pegasus/read/http";
+import { findUnhealthyTables } from "../../core/consumers/pegasus/read/findings";
+import { type ReplicaServer, readNodes } from "../../core/consumers/pegasus/read/nodes";
+import { readShell, type Reader } from "../../core/consumers/pegasus/read/shell";
+import { MetaSession } from "../lab/pegasus/meta/zookeeper";
+import { PegasusCluster, type StandIn, httpGet, waitForValue } from "./pegasus-cluster";
+import { startZooKeeper } from "./zookeeper";
+
+export interface PegasusFixture {
+  readonly cluster: PegasusCluster;
+  readonly session: MetaSession;
+  /** Connect string of the ZooKeeper. */
+  readonly hosts: string;
+  readonly primary: StandIn;
+  readonly backup: StandIn;
+  readonly replicas: readonly StandIn[];
+  close(): Promise<void>;
+}
+
+export async function openPegasusFixture(): Promise<PegasusFixture> {
+  const zookeeper = await startZooKeeper("3.7.1", { settings: ["minSessionTimeout=400"] });
+  const hosts = `127.0.0.1:${zookeeper.port}`;
+  const session = await MetaSession.open(hosts, 5000, () => undefined);
+  if (session === undefined) throw new Error(`no session with ${hosts}`);
+  const cluster = await PegasusCluster.create();
+  const close = async () => {
+    await cluster.remove();
+    session.close();
+    await zookeeper.stop();
+  };
+  try {
+    const primary = cluster.startMeta(0, { hosts });
+    await waitForValue("a leader", () => isLeading(cluster, primary));
+    const backup = cluster.startMeta(1, { hosts });
+    const replicas = [0, 1, 2].map((index) => cluster.startReplica(index));
+    await waitForValue("a follower", () => cluster.readLog(backup).includes("my_sequence_id"));
+    await runShellCommand(cluster, "create t1 -p 4", (body) => body);
+    await waitUntilHealthy(primary);
+    const [first, second, third] = cluster.replicas;
+    cluster.readOrWriteFile("good.txt", `${first}\n${second}\n${third}\n`);
+    cluster.readOrWriteFile("badport.txt", `${first}\n${second}\nlocalhost:1\n`);
+    cluster.readOrWriteFile("badhost.txt", `${first}\n${second}\npg-rep9:34809\n`);
+    return { cluster, session, hosts, primary, backup, replicas, close };
+  } catch (error) {
+    await close();
+    throw error;
+  }
+}
+
+/** Reads the log, because a request for `/meta/*` crashes a meta server that has no ZooKeeper yet. */
+export function isLeading(cluster: PegasusCluster, meta: StandIn): boolean {
+  return /start meta_service succeed/.test(cluster.readLog(meta));
+}
+
+/** The answer to a shell command that must not fail. */
+export async function runShellCommand<T>(
+  cluster: PegasusCluster,
+  command: string,
+  read: Reader<T>,
+): Promise<T> {
+  const answer = readShell(await cluster.runShell(command), read);
+  if (!answer.ok) throw new Error(`${command}: ${JSON.stringify(answer.failure)}`);
+  return answer.value;
+}
+
+export async function fetchApps(meta: StandIn): Promise<readonly App[] | undefined> {
+  const reply = await httpGet(meta.address, "/meta/apps?detail");
+  const answer = reply && readHttp(reply, readApps);
+  return answer?.kind === "ok" ? answer.value : undefined;
+}
+
+export async function fetchNodes(meta: StandIn): Promise<readonly ReplicaServer[] | undefined> {
+  const reply = await httpGet(meta.address, "/meta/nodes");
+  const answer = reply && readHttp(reply, readNodes);
+  return answer?.kind === "ok" ? answer.value : undefined;
+}
+
+export function waitUntilHealthy(meta: StandIn): Promise<unknown> {
+  return waitForValue("three healthy tables", async () => {
+    const apps = await fetchApps(meta);
+    return apps?.length === 3 && findUnhealthyTables(apps).length === 0 && apps;
+  });
+}

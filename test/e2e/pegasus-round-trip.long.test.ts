@@ -1,0 +1,137 @@
+/**
+ * With both methods, a Pegasus cluster migrates, rolls back with `active: source`, migrates again, and rolls back with
+ * `destroy`.
+ *
+ * After each move, every meta server must have loaded the right `hosts_list`, and one must lead. The meta level, the
+ * nodes, and the tables with their partitions and envs must be unchanged. Every partition must have all its replicas,
+ * and no replica server may have restarted. A table that was created on the target must survive the rollback.
+ *
+ * Clients read and write every partition throughout. With `copy` they notice nothing. With `recover` they wait for the
+ * leases and the replica servers, but lose nothing. `npm run bench -- pegasus` measures that wait.
+ *
+ * The user's original `hosts_list` uses host names and omits a server, and each rollback must restore it. The tests
+ * share one lab.
+ */
+import type { MigrationArgs } from "../../core/migration/state/args";
+import { PegasusClients } from "../lab/pegasus/clients";
+import { PEGASUS_CONFIG } from "../lab/pegasus-hosts";
+import { pollUntil } from "../lab/wait";
+import { fetchFromMeta, PegasusScene, parseOutageMs, type PegasusClusterState } from "./direct/pegasus";
+
+const ORIGINAL_HOSTS_LIST = "zk-old2:2181, zk-old1:2181";
+
+let pegasus: PegasusScene;
+beforeAll(async () => {
+  pegasus = await PegasusScene.open();
+  for (const { name } of pegasus.metas) await setHostsList(name, ORIGINAL_HOSTS_LIST);
+  expect(await pegasus.observe()).toMatchObject({
+    tables: [
+      "1 stat AVAILABLE 4/3 {}",
+      "2 temp AVAILABLE 8/3 {}",
+      '3 t1 AVAILABLE 4/3 {"rocksdb.usage_scenario":"normal"}',
+    ],
+    nodes: ["pg-rep1:34801 ALIVE", "pg-rep2:34801 ALIVE", "pg-rep3:34801 ALIVE"],
+    level: "steady",
+  });
+});
+afterAll(() => pegasus?.close());
+
+// With a lease of 16 s, the fake replica servers keep serving for 12 s without a meta server, as real servers with the
+// default leases were seen to do. `recover` uses a short lease, because it has to wait for the lease to expire.
+test.each([
+  ["copy", 16, expectNothingFailed],
+  ["recover", 3, expectNothingLost],
+] as const)(
+  "method %s migrates and rolls back twice, and corrects a hosts_list that has drifted",
+  async (method, lease, expectClientImpact) => {
+    await pegasus.setLease(lease);
+    const args = pegasus.buildArgs(method);
+    const before = await pegasus.observe();
+    const originals = await pegasus.hashConfigs();
+    await expectRolledBack(before, originals);
+
+    await expectClientImpact(() => expectUpSucceeds(args));
+    await pegasus.expectHealthyOnEnsemble("new", before);
+
+    const table = `made_after_${method}`;
+    expect(await pegasus.runShell(`create ${table} -p 4 -e region=eu`)).toContain(
+      `create app "${table}" succeed`,
+    );
+    const withMore = await pegasus.observe();
+    expect(withMore.tables).toEqual([
+      ...before.tables,
+      `${before.tables.length + 1} ${table} AVAILABLE 4/3 {"region":"eu"}`,
+    ]);
+
+    await expectClientImpact(() => expectUpSucceeds({ ...args, active: "source" }));
+    await expectRolledBack(withMore, originals);
+
+    await expectUpSucceeds(args);
+    await pegasus.expectHealthyOnEnsemble("new", withMore);
+
+    const moved = await pegasus.hashConfigs();
+    await setHostsList("pg-meta1", "10.9.9.9:2181");
+    expect(await expectUpSucceeds(args)).toContain(`pg-meta1:${PEGASUS_CONFIG} was changed`);
+    expect(await pegasus.hashConfigs()).toEqual(moved);
+    await pegasus.expectHealthyOnEnsemble("new", withMore);
+
+    expect((await pegasus.scene.destroy(args)).failed).toBe("");
+    await expectRolledBack(withMore, originals);
+  },
+);
+
+test("a copy succeeds after a rollback by recovery has advanced the sequence counter of the metas' lock", async () => {
+  const before = await pegasus.observe();
+  const originals = await pegasus.hashConfigs();
+  await expectUpSucceeds(pegasus.buildArgs("copy"));
+  await expectUpSucceeds({ ...pegasus.buildArgs("recover"), active: "source" });
+  await expectRolledBack(before, originals);
+  await expectUpSucceeds(pegasus.buildArgs("copy"));
+  await pegasus.expectHealthyOnEnsemble("new", before);
+});
+
+test("no move has requested /meta/* from a meta server that was starting, which would have crashed it", async () => {
+  expect(await pegasus.readMetaOutput()).not.toContain(CRASH_MESSAGE);
+  const { backup } = await pegasus.findMetaRoles();
+  await pegasus.controlService(backup, "stop");
+  await pegasus.controlService(backup, "start");
+  const address = pegasus.metas.find(({ name }) => name === backup)?.address ?? "";
+  await pollUntil("the meta that was asked too early to end", async () => {
+    await fetchFromMeta(address, "/meta/cluster").catch(() => "nobody listens yet, or it has ended");
+    return (await pegasus.readMetaOutput()).includes(CRASH_MESSAGE) ? undefined : "it has not";
+  });
+});
+
+/** Expects the given cluster state on the source, with the user's original `hosts_list` and files. */
+async function expectRolledBack(
+  expectedState: PegasusClusterState,
+  originals: readonly string[],
+): Promise<void> {
+  expect(await pegasus.observe()).toEqual(expectedState);
+  expect(await pegasus.readHostsLists()).toEqual([ORIGINAL_HOSTS_LIST, ORIGINAL_HOSTS_LIST]);
+  expect(await pegasus.hashConfigs()).toEqual(originals);
+}
+
+const CRASH_MESSAGE = "got signal id: 11";
+
+function setHostsList(meta: string, list: string): Promise<string> {
+  return pegasus.scene.runOnHost(meta, `sed -i "s/^\\( *hosts_list *=\\).*/\\1 $1/" ${PEGASUS_CONFIG}`, list);
+}
+
+async function expectUpSucceeds(args: MigrationArgs): Promise<string> {
+  const { output: said, failed } = await pegasus.scene.up(args);
+  expect(failed).toBe("");
+  return said;
+}
+
+async function expectNothingFailed(move: () => Promise<string>): Promise<void> {
+  const { failed, lost } = await PegasusClients.measureDuring(pegasus.metas, move);
+  expect({ failed, lost }).toEqual({ failed: [], lost: [] });
+}
+
+async function expectNothingLost(move: () => Promise<string>): Promise<void> {
+  const { lost, stoppedMs, value: said } = await PegasusClients.measureDuring(pegasus.metas, move);
+  expect(lost).toEqual([]);
+  expect(stoppedMs).toBeGreaterThan(0);
+  expect(parseOutageMs(said)).toBeGreaterThan(0);
+}

@@ -1,0 +1,43 @@
+/** Fixtures for testing a consumer's plans and steps, with one server in each ensemble. */
+import type { ConsumerEndpoints, ConsumerArgs, ConsumerHistory } from "../../../core/consumers/driver";
+import type { ActiveSide } from "../../../core/engine/operation";
+import type { Route } from "../../../core/engine/route";
+import type { Ensemble } from "../../../core/zookeeper/server/ensemble";
+import { fakeEnsemble, FakeRuntime } from "../runtime";
+
+export function fakeSingleServerEnsemble(side: ActiveSide, address: string): Ensemble {
+  const name = side === "source" ? "zk-old1" : "zk-new1";
+  return fakeEnsemble(side, [], { hosts: { [name]: { connection: { host: address } } } });
+}
+
+const [SOURCE, TARGET] = [
+  fakeSingleServerEnsemble("source", "10.0.0.11"),
+  fakeSingleServerEnsemble("target", "10.0.0.21"),
+];
+
+/** The move defaults to a migration of the whole ensemble by snapshot. `route` overrides any part of that. */
+export function fakeConsumerMove<Args>(
+  consumer: Args,
+  route: Partial<Route> = {},
+): ConsumerEndpoints<Args> & { route: Route } {
+  const { to = "target" } = route;
+  return {
+    consumer,
+    ...(to === "target" ? { from: SOURCE, to: TARGET } : { from: TARGET, to: SOURCE }),
+    route: { to, strategy: "snapshot", fromKeepsServing: false, toServesOthers: false, ...route },
+  };
+}
+
+export const NEVER_MOVED: ConsumerHistory = { worked: { on: "source" }, findLastResult: () => undefined };
+
+/** Returns a runtime with fake hosts that resolves the consumer and the ensembles of the given move. */
+export function fakeConsumerRuntime(
+  { consumer, from, to }: ConsumerEndpoints<ConsumerArgs>,
+  hosts: readonly string[],
+): FakeRuntime {
+  return new FakeRuntime(hosts).withArguments({
+    consumer: () => consumer,
+    ensemble: (side) => (side === to.side ? to : from),
+    verifyCommands: () => [],
+  });
+}

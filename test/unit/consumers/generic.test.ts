@@ -1,0 +1,197 @@
+/** Tests the generic consumer on a fake host: what it refuses, the order of its steps, and what counts as a restart. */
+import { diffConfigFiles, loadConfigFiles } from "../../../core/consumers/config-files";
+import type { ConsumerMove } from "../../../core/consumers/driver";
+import { consumerHandlers, getConsumerDeclaration } from "../../../core/consumers/drivers";
+import { genericSchema } from "../../../core/consumers/generic/args";
+import { generic } from "../../../core/consumers/generic/driver";
+import { CommandFailed } from "../../../core/engine/errors";
+import type { Route } from "../../../core/engine/route";
+import { listSteps, type Stage } from "../../../core/engine/step";
+import { fakeConsumerMove, NEVER_MOVED, fakeConsumerRuntime } from "./fake-move";
+import { fakeNames, fakeSockets } from "../sockets";
+import { createTestContext } from "../runtime";
+
+const PATH = "/etc/hbase/hbase-site.xml";
+const [OLD, NEW] = ["10.0.0.11:2181", "10.0.0.21:2181"];
+const buildSiteXml = (quorum: string) => `<configuration>
+  <property><name>ssl.keystore.pin</name><value>hunter2</value></property>
+  <property><name>quorum</name><value>${quorum}</value></property>
+</configuration>
+`;
+
+function buildConsumer(names: readonly string[], more: object = {}) {
+  return genericSchema.parse({
+    kind: "generic",
+    name: "app",
+    hosts: Object.fromEntries(names.map((host) => [host, { connection: { host } }])),
+    files: [{ path: PATH, key: "quorum" }],
+    ...{ restart: "restart it", stop: "stop it", health: "ask it", healthTimeoutSeconds: 0.01 },
+    ...more,
+  });
+}
+
+function createScene(quorum: string, { peers = [OLD], args = {}, route = {} } = {}) {
+  const move = fakeConsumerMove(buildConsumer(["app1"], args), route);
+  const runtime = fakeConsumerRuntime(move, ["app1", "zk-old1"]);
+  const host = runtime.host("app1");
+  const commands = host.userCommands;
+  /** The side effect of each user command, keyed by the command's text. */
+  const effects: Record<string, () => void> = {};
+  host.files.set(PATH, Buffer.from(buildSiteXml(quorum)));
+  fakeSockets(host, { peers });
+  fakeNames(host, { "old.example": "10.0.0.11" });
+  host.onUserCommand = (command) => {
+    effects[command]?.();
+    return "";
+  };
+  const findStep = (kind: string, to = move) =>
+    listSteps({ stages: [...generic.planFence(to), ...generic.planRepoint(to)] }).find(
+      (step) => step.kind === kind,
+    )!;
+  return {
+    ...{ move, runtime, host, peers, commands, effects, stepOf: findStep },
+    read: () => host.files.get(PATH)?.toString(),
+    observe: (kind: string) => consumerHandlers[kind]!.observe(createTestContext(findStep(kind), runtime)),
+    apply: (kind: string, to = move) =>
+      consumerHandlers[kind]!.apply(createTestContext(findStep(kind, to), runtime)),
+    async codes(healthMatters = true) {
+      const facts = await generic.observe({ ...move, runtime, past: NEVER_MOVED, operation: "move" });
+      return generic.check({ ...move, facts }, healthMatters).map(({ code }) => code);
+    },
+  };
+}
+
+describe("the preview", () => {
+  test.each([OLD, `${OLD}/hbase`, "old.example"])("accepts %s", async (quorum) => {
+    expect(await createScene(quorum).codes()).toEqual([]);
+  });
+
+  test.each([NEW, "10.9.9.9:2181", `${OLD},10.9.9.9:2181`, "10.0.0.11:2182"])(
+    "refuses %s",
+    async (quorum) => {
+      expect(await createScene(quorum).codes()).toEqual(["config-names-other-servers"]);
+    },
+  );
+
+  test.each([[[]], [[OLD, NEW]]])(
+    "refuses a host that is connected to %j, unless it is rescued",
+    async (peers) => {
+      const { codes } = createScene(OLD, { peers });
+      expect([await codes(), await codes(false)]).toEqual([["generic-not-connected"], []]);
+    },
+  );
+
+  test("refuses a missing file, and a part of the tree", async () => {
+    const { host, codes } = createScene(OLD, { route: { strategy: "tree" } });
+    host.files.delete(PATH);
+    expect(await codes(false)).toEqual(["config-file-missing", "generic-needs-whole-ensemble"]);
+  });
+
+  test("shows the setting and nothing else", async () => {
+    const { move, runtime, host } = createScene(`${OLD}/hbase`);
+    const files = await loadConfigFiles(
+      { runtime, host },
+      await generic.configFiles({ ...move, runtime, host }),
+    );
+    expect(diffConfigFiles(files, move.to)[`app1:${PATH}`]?.slice(3)).toEqual([
+      `-  ******<value>${OLD}/hbase</value>******`,
+      `+  ******<value>${NEW}/hbase</value>******`,
+    ]);
+  });
+
+  test("tries every command that the schema marks", () => {
+    const writers = { pause: ["pause"] };
+    expect(getConsumerDeclaration(buildConsumer(["app1"], { writers })).commands).toEqual({
+      restart: [{ run: "restart it", on: "app1" }],
+      stop: [{ run: "stop it", on: "app1" }],
+      health: [{ run: "ask it", on: "app1" }],
+      "writers.pause": [{ run: "pause" }],
+      "writers.resume": [],
+    });
+  });
+});
+
+describe("the order of the steps", () => {
+  const formatStageIds = (stages: readonly Stage[]) =>
+    stages.map(({ steps }) => steps.map(({ id }) => id.replace(" app ", " ")).join(", "));
+  function planStageIds(args: object, route: Partial<Route>, more: Pick<ConsumerMove, "past"> = {}) {
+    const move = {
+      ...fakeConsumerMove(buildConsumer(["a", "b"], args), route),
+      facts: { obstacles: [], doubts: [] },
+      ...more,
+    };
+    return formatStageIds([...generic.planFence(move), ...generic.planRepoint(move)]);
+  }
+  const AT_ONCE = ["edit a, edit b", "restart a, restart b", "healthy a, healthy b"];
+
+  test("restarts the hosts one by one only while the old ensemble is stopped", () => {
+    expect(planStageIds({}, {})).toEqual([
+      "edit a, edit b",
+      "restart a",
+      "healthy a",
+      "restart b",
+      "healthy b",
+    ]);
+    expect(planStageIds({ rollout: "allAtOnce" }, {})).toEqual(AT_ONCE);
+    expect(planStageIds({}, { fromKeepsServing: true })).toEqual([
+      "stop a, stop b",
+      "stayed stopped a, stayed stopped b",
+      ...AT_ONCE,
+    ]);
+  });
+
+  test("stops all hosts if the user asks for it, or if a host might join an unverified ensemble", () => {
+    expect(planStageIds({ fence: "stopped" }, {})).toEqual(["stop a, stop b", ...AT_ONCE]);
+    const past = { ...NEVER_MOVED, fencedBy: "run-1" };
+    expect(planStageIds({}, { to: "source" }, { past })).toEqual(["stop a, stop b", ...AT_ONCE]);
+  });
+});
+
+describe("the steps", () => {
+  test("a rollback restores the servers as the user wrote them", async () => {
+    const { move, apply, read } = createScene("old.example/hbase");
+    await apply("generic.edit");
+    expect(read()).toBe(buildSiteXml(`${NEW}/hbase`));
+    await apply("generic.edit", fakeConsumerMove(move.consumer, { to: "source" }));
+    expect(read()).toBe(buildSiteXml("old.example/hbase"));
+  });
+
+  test("another program's connection to the target does not count as a restart", async () => {
+    const { observe, apply } = createScene(NEW, { peers: [NEW] });
+    expect(await observe("generic.restart")).toMatchObject({ done: false });
+    await expect(apply("generic.restart")).rejects.toMatchObject({ code: "service-not-reconnected" });
+  });
+
+  test("restarts the service only if the reload fails", async () => {
+    for (const works of [true, false]) {
+      const { apply, commands, effects, peers } = createScene(NEW, {
+        peers: [],
+        args: { reload: "reload it" },
+      });
+      effects["restart it"] = () => peers.push(NEW);
+      effects["reload it"] = () => {
+        if (!works) throw new CommandFailed("app1", "reload it", { code: 1, output: "" });
+        peers.push(NEW);
+      };
+      await apply("generic.restart");
+      expect(commands).toEqual(works ? ["reload it"] : ["reload it", "restart it"]);
+    }
+  });
+
+  test("a host that works with the old ensemble again stops the repointing", async () => {
+    const { observe, apply } = createScene(OLD, { route: { fromKeepsServing: true } });
+    expect(await observe("generic.stayedStopped")).toMatchObject({ done: false });
+    await expect(apply("generic.stayedStopped")).rejects.toMatchObject({
+      code: "service-started-while-fenced",
+    });
+  });
+
+  test("a forged journal cannot run the consumer's command on another host", async () => {
+    const { stepOf: findStep, runtime } = createScene(OLD, { args: { fence: "stopped" } });
+    const forged = { ...findStep("generic.stop"), host: "zk-old1" };
+    await expect(consumerHandlers[forged.kind]!.apply(createTestContext(forged, runtime))).rejects.toThrow(
+      "expected one of app1",
+    );
+    expect(runtime.host("zk-old1")).toMatchObject({ calls: [], userCommands: [] });
+  });
+});

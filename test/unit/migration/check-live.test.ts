@@ -1,0 +1,79 @@
+/** The preflight refuses a live move between ensembles that cannot replicate, before anything is changed. */
+import type { Sample, TreeSummary } from "../../../core/zookeeper/protocol/files/tree-summary";
+import {
+  checkQuorumPort,
+  checkQuotas,
+  checkSchemes,
+  findReplicationBlocker,
+} from "../../../core/migration/preflight/check-live";
+import type { EnsembleInput } from "../inputs";
+import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
+import {
+  buildRunningConfig,
+  buildEnsembleArgs,
+  EXISTING_ENSEMBLE,
+  buildHostArgs,
+  buildServingFacts,
+} from "../zookeeper/samples";
+import { parseExisting } from "../inputs";
+
+const source = toEnsemble("source", parseExisting(EXISTING_ENSEMBLE));
+
+function makeSourceFacts(config: Record<string, string> = {}) {
+  const leader = buildServingFacts(source, "zk-old1", "leader", { config: buildRunningConfig(config) });
+  return { servers: [leader], leader: leader.server };
+}
+
+const makeSample = (...paths: string[]): Sample => ({ count: paths.length, paths });
+const plain: TreeSummary = {
+  ...{ znodes: 4, dataBytes: 0, digest: "0", aclDigest: "0", maxZxid: 1n, sessions: 0 },
+  ...{ largest: { path: "/", bytes: 0 }, ephemerals: makeSample("/held"), missingAcls: makeSample() },
+  ...{ containers: makeSample(), ttls: makeSample(), ttls353: makeSample(), aclSchemes: new Map() },
+};
+const makeSummaryWithScheme = (scheme: string) => ({
+  ...plain,
+  aclSchemes: new Map([[scheme, makeSample("/secret")]]),
+});
+
+test("two ordinary ensembles can replicate each other", () => {
+  expect(checkQuorumPort(buildEnsembleArgs())).toEqual([]);
+  expect(checkQuotas(makeSourceFacts(), buildEnsembleArgs())).toEqual([]);
+  expect(checkSchemes("zk-old1", plain, buildEnsembleArgs())).toEqual([]);
+});
+
+test("a target with one server is refused", () => {
+  expect(checkQuorumPort(buildEnsembleArgs({ hosts: buildHostArgs(["zk-new1"], "10.0.0.21") }))).toEqual([
+    expect.objectContaining({ where: "target", found: "one host", fix: "Use strategy snapshot." }),
+  ]);
+});
+
+test("a standalone source cannot replicate in a rollback", () => {
+  expect(findReplicationBlocker(source)).toBeUndefined();
+  expect(findReplicationBlocker(source.only(["zk-old1"]))).toContain("single server");
+});
+
+test("quotas that the target alone enforces are refused", () => {
+  const target = buildEnsembleArgs({ zooCfg: { enforceQuota: "true" } });
+  expect(checkQuotas(makeSourceFacts(), target)).toHaveLength(1);
+  expect(checkQuotas(makeSourceFacts({ enforceQuota: "true" }), target)).toEqual([]);
+});
+
+test.each<[string, Partial<EnsembleInput>, number]>([
+  ["sasl", {}, 1],
+  ["x509", {}, 1],
+  [
+    "sasl",
+    { zooCfg: { "authProvider.1": "org.apache.zookeeper.server.auth.SASLAuthenticationProvider" } },
+    0,
+  ],
+  [
+    "sasl",
+    { zooCfg: { "authProvider.1": "org.apache.zookeeper.server.auth.X509AuthenticationProvider" } },
+    1,
+  ],
+  ["x509", { zooCfg: { secureClientPort: "2281" } }, 0],
+])("ACLs of the scheme %s need a provider on the target: %j", (scheme, target, problems) => {
+  expect(checkSchemes("zk-old1", makeSummaryWithScheme(scheme), buildEnsembleArgs(target))).toHaveLength(
+    problems,
+  );
+});

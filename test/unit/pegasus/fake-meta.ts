@@ -1,0 +1,37 @@
+/** Fake hosts of meta servers. */
+import { compareFileAge } from "../../../core/consumers/pegasus/loaded-config";
+import { findMissingTools } from "../../../core/consumers/pegasus/meta-service";
+import { readHostNames } from "../../../core/consumers/pegasus/observe";
+import { signalRestart } from "../../../core/consumers/pegasus/restart-command";
+import { runShell } from "../../../core/consumers/pegasus/shell";
+import { fakeSockets } from "../sockets";
+import type { FakeHost } from "../runtime";
+
+export const CONFIG_PATH = "/pegasus/config.ini";
+
+/** Returns what Pegasus's shell prints for its input. */
+export type FakeShell = (input: string, shellCommand: string) => string;
+
+/** Without `shell`, running Pegasus's shell on this host fails the test. */
+export function fakeMeta(
+  host: FakeHost,
+  { isRunning = true, shell = refuseShell }: { isRunning?: boolean; shell?: FakeShell } = {},
+): void {
+  fakeSockets(host, { listener: isRunning ? 7 : undefined });
+  host
+    .on(findMissingTools, () => [])
+    .on(readHostNames, () => [host.name])
+    .on(signalRestart, () => "none")
+    .on(compareFileAge, () => "older" as const)
+    .on(runShell, ({ input, shellCommand }) => ({ code: 0, stdout: shell(input, shellCommand), stderr: "" }));
+}
+
+/** A running meta server that has loaded a file with that `hosts_list`. */
+export function fakeRunningMeta(host: FakeHost, hostsList: string, shell: FakeShell): void {
+  host.files.set(CONFIG_PATH, Buffer.from(`[zookeeper]\nhosts_list = ${hostsList}\n`));
+  fakeMeta(host, { shell });
+}
+
+function refuseShell(input: string): never {
+  throw new Error(`asked: ${input}`);
+}

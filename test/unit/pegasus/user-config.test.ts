@@ -1,0 +1,72 @@
+/** Tests when a config.ini without a saved original is accepted as the user's file for the source. */
+import { getMigrationDirectory } from "../../../core/journal/state-directory";
+import { isHostsListOfEnsemble } from "../../../core/consumers/pegasus/destination-ensemble";
+import { readUserConfig } from "../../../core/consumers/pegasus/user-config";
+import { FakeRuntime } from "../runtime";
+import { fakeNames } from "../sockets";
+
+const PATH = "/pegasus/bin/config.ini";
+const ARGS = {
+  path: PATH,
+  servers: "10.0.0.1:2181,10.0.0.2:2181",
+  left: "10.0.1.1:2181,10.0.1.2:2181",
+  restore: true,
+};
+const RESOLVES: Readonly<Record<string, string>> = {
+  "zk-old1": "10.0.0.1",
+  "zk-old2": "10.0.0.2",
+  "zk-new1": "10.0.1.1",
+  "zk-new2": "10.0.1.2",
+};
+
+function fakeMetaHost(config: string) {
+  const runtime = new FakeRuntime(["pg-meta1"]);
+  const host = runtime.host("pg-meta1");
+  host.files.set(PATH, Buffer.from(config));
+  fakeNames(host, RESOLVES);
+  return { runtime, host };
+}
+
+const buildConfig = (servers: string) => `[zookeeper]\nhosts_list = ${servers}\n`;
+
+test.each([
+  ["by the source's addresses", "10.0.0.2:2181,10.0.0.1:2181", true],
+  ["by one of the source's addresses, under a chroot", "10.0.0.2:2181/chroot", true],
+  ["by names that resolve to the source", "zk-old2:2181, zk-old1:2181", true],
+  ["by one name of the source and one that does not resolve", "zk-old2:2181,zk-older:2181", true],
+  ["by names that resolve to the target", "zk-new1:2181,zk-new2:2181", false],
+  ["by some of the target's addresses", "10.0.1.2:2181", false],
+  ["by some of the target's names", "zk-new2:2181", false],
+  ["by servers of both", "zk-old1:2181,10.0.1.1:2181", false],
+  ["by a name that does not resolve", "zk-older:2181", false],
+  ["by another port of the source's hosts", "zk-old1:2182", false],
+  ["by none", "", false],
+])("classifies a list that names its ensemble %s", async (_, servers, isUserConfig) => {
+  const { runtime, host } = fakeMetaHost(buildConfig(servers));
+  const userConfig = await readUserConfig(host, runtime.migration, ARGS);
+  expect(userConfig?.toString()).toBe(isUserConfig ? buildConfig(servers) : undefined);
+  expect(await isHostsListOfEnsemble(servers, ARGS, { runtime, host })).toBe(isUserConfig);
+});
+
+test("resolves ensembles that are themselves given by host names", async () => {
+  const { runtime, host } = fakeMetaHost(buildConfig("10.0.0.1:2181"));
+  const args = { ...ARGS, servers: "zk-old1:2181", left: "zk-new1:2181" };
+  expect(await readUserConfig(host, runtime.migration, args)).toBeDefined();
+  expect(
+    await readUserConfig(host, runtime.migration, { ...args, servers: args.left, left: args.servers }),
+  ).toBeUndefined();
+});
+
+test("a saved original is always the user's file, and a file with the recovery flag on never is", async () => {
+  const { runtime, host } = fakeMetaHost(
+    `${buildConfig("10.0.0.1:2181")}[meta_server]\nrecover_from_replica_server = true\n`,
+  );
+  expect(await readUserConfig(host, runtime.migration, ARGS)).toBeUndefined();
+  host.files.set(
+    `${getMigrationDirectory(runtime.migration)}/originals${PATH}`,
+    Buffer.from(buildConfig("zk-older:2181")),
+  );
+  expect((await readUserConfig(host, runtime.migration, ARGS))?.toString()).toBe(
+    buildConfig("zk-older:2181"),
+  );
+});

@@ -1,0 +1,169 @@
+/** Tests which settings a new ensemble inherits, and the warnings and problems for the other settings. */
+import { ensembleSchema } from "../../../../core/zookeeper/config/args";
+import { compareSettings } from "../../../../core/migration/preflight/compare-settings";
+import { completeEnsemble } from "../../../../core/zookeeper/discovery/complete";
+import { withTlsProtocol } from "../../../../core/zookeeper/security/credentials";
+import { selectInheritedSettings } from "../../../../core/zookeeper/config/settings";
+import type { EnsembleInput } from "../../inputs";
+import { buildEnsembleArgs, buildEnsembleInput } from "../samples";
+
+type Settings = Record<string, string>;
+
+/** @param servers the settings of each old server */
+function inheritSettings(servers: Settings[], written: Partial<EnsembleInput> = {}, version = "3.7.1") {
+  const source = {
+    version,
+    servers: new Map(servers.map((settings, index) => [`zk${index}`, new Map(Object.entries(settings))])),
+  };
+  const target = completeEnsemble(
+    ensembleSchema.parse(buildEnsembleInput(written)),
+    selectInheritedSettings(source),
+  );
+  return { target, ...compareSettings(source, target) };
+}
+
+test("what clients depend on is carried over, and what belongs to the old hosts is not", () => {
+  const old = {
+    tickTime: "3000",
+    skipACL: "yes",
+    "-Djute.maxbuffer": "4194304",
+    dataDir: "/old",
+    snapCount: "5",
+  };
+  expect(inheritSettings([old, old])).toMatchObject({
+    target: { tickTime: 3000, zooCfg: { skipACL: "yes" }, jvm: { flags: ["-Djute.maxbuffer=4194304"] } },
+    inherited: ["-Djute.maxbuffer=4194304", "skipACL=yes", "tickTime=3000"],
+    problems: [],
+    warnings: [],
+    unknown: [],
+  });
+});
+
+test("the user's own value wins, with a warning if the value is worse for clients", () => {
+  const old = [{ tickTime: "2000", maxClientCnxns: "0" }];
+  const { target, warnings } = inheritSettings(old, { zooCfg: { maxClientCnxns: 100 } });
+  expect([target.zooCfg, warnings]).toEqual([
+    { maxClientCnxns: "100" },
+    [expect.stringContaining("is 0 on the old servers, and 100")],
+  ]);
+  expect(inheritSettings(old, { tickTime: 1000 }).warnings).toEqual([
+    expect.stringContaining("maxSessionTimeout is 40000"),
+  ]);
+  expect(
+    inheritSettings([{ tickTime: "2000", maxClientCnxns: "10" }], { zooCfg: { maxClientCnxns: 100 } })
+      .warnings,
+  ).toEqual([]);
+});
+
+describe("the default protocol of a TLS port", () => {
+  const tls = { secureClientPort: "2281" };
+  const getEffectiveSettings = (settings: Settings, version = "3.7.1") =>
+    Object.fromEntries(withTlsProtocol(new Map(Object.entries(settings)), version));
+
+  test("is inherited from the releases that have TLS 1.2", () => {
+    expect(inheritSettings([getEffectiveSettings(tls, "3.9.1")]).target.zooCfg).toEqual({
+      ...tls,
+      "ssl.enabledProtocols": "TLSv1.2",
+    });
+    expect(getEffectiveSettings(tls, "3.9.2")).toEqual(tls);
+    expect(getEffectiveSettings({})).toEqual({});
+    expect(getEffectiveSettings({ ...tls, "ssl.protocol": "TLSv1.3" })).toEqual({
+      ...tls,
+      "ssl.protocol": "TLSv1.3",
+    });
+  });
+
+  test.each([
+    ["3.7.1", []],
+    ["3.9.4", ["setting-not-on-target"]],
+  ])("is compared with that of a %s that inherits nothing", (version, codes) => {
+    const source = {
+      version: "3.7.1",
+      servers: new Map([["zk1", new Map(Object.entries(getEffectiveSettings(tls)))]]),
+    };
+    const { problems } = compareSettings(source, { ...buildEnsembleArgs({ zooCfg: tls }), version });
+    expect(problems.map(({ code }) => code)).toEqual(codes);
+  });
+});
+
+test("our own four-letter words are added to the old ones", () => {
+  const { zooCfg } = inheritSettings([{ "4lw.commands.whitelist": "stat, wchs" }]).target;
+  expect(zooCfg["4lw.commands.whitelist"]?.split(",")).toEqual(
+    expect.arrayContaining(["srvr", "stat", "wchs"]),
+  );
+});
+
+test("unknown keys, and keys that the old version ignores, are listed without their values", () => {
+  const compared = inheritSettings([{ "my.token": "hunter2", enforceQuota: "true" }], {}, "3.4.14");
+  expect(compared.unknown).toEqual(["enforceQuota", "my.token"]);
+  expect(JSON.stringify(compared)).not.toContain("hunter2");
+});
+
+test.each<Settings>([
+  { "DigestAuthenticationProvider.superDigest": "super:hunter2" },
+  { "-Djava.security.auth.login.config": "http://example.com/hunter2.conf" },
+  { serverCnxnFactory: "com.example.Own" },
+  { "authProvider.1": "com.example.Own" },
+])("%j is refused, unless the user lists it in notInherited", (old) => {
+  const { problems, target } = inheritSettings([old]);
+  expect(problems).toMatchObject([{ code: "setting-not-on-target" }]);
+  expect(JSON.stringify([problems, target])).not.toContain("hunter2");
+  expect(inheritSettings([old], { notInherited: Object.keys(old) }).problems).toEqual([]);
+});
+
+test("logins and TLS are inherited with their paths, and without the passwords of the old stores", () => {
+  const zooCfg = { secureClientPort: "2281", "ssl.keyStore.location": "/etc/zk.jks", sslQuorum: "true" };
+  const jaas = "-Djava.security.auth.login.config";
+  const compared = inheritSettings([
+    { ...zooCfg, [jaas]: "/etc/jaas.conf", "ssl.keyStore.password": "hunter2" },
+  ]);
+  expect(compared).toMatchObject({
+    target: { zooCfg, jvm: { flags: [`${jaas}=/etc/jaas.conf`] } },
+    problems: [],
+    unknown: [],
+  });
+  expect(JSON.stringify(compared)).not.toContain("hunter2");
+});
+
+test("a path that differs between the old servers must be given, and may have any value", () => {
+  const old = ["/run/1/zk.jks", "/run/2/zk.jks"].map((path) => ({
+    tickTime: "2000",
+    "ssl.keyStore.location": path,
+  }));
+  expect(inheritSettings(old).problems).toMatchObject([{ code: "setting-not-on-target" }]);
+  expect(inheritSettings(old, { zooCfg: { "ssl.keyStore.location": "/etc/zk.jks" } })).toMatchObject({
+    problems: [],
+    warnings: [],
+  });
+});
+
+test("a target gets a plain port that the source lacks only if the user says so", () => {
+  const old = [{ tickTime: "2000", secureClientPort: "2281", clientPort: "none" }];
+  expect(inheritSettings(old).target.zooCfg).toEqual({ secureClientPort: "2281", clientPort: "none" });
+  expect(
+    inheritSettings(old, { inheritFrom: false, zooCfg: { secureClientPort: 2281 } }).problems,
+  ).toHaveLength(1);
+  expect(inheritSettings(old, { notInherited: ["clientPort"] })).toMatchObject({
+    problems: [],
+    warnings: [expect.stringContaining("clientPort")],
+  });
+});
+
+test("an access setting that only one server has is neither inherited nor silently dropped", () => {
+  const { target, problems } = inheritSettings([{ skipACL: "yes" }, {}]);
+  expect([target.zooCfg, problems.length]).toEqual([{}, 1]);
+});
+
+test("a value that a shell would read is never written", () => {
+  expect(inheritSettings([{ "-Djute.maxbuffer": "1 -javaagent:/tmp/x.jar" }]).target.jvm.flags).toEqual([]);
+});
+
+test("spellings that ZooKeeper reads as the same value do not count as differences", () => {
+  const servers = [{ extendedTypesEnabled: "True" }, { extendedTypesEnabled: "true" }];
+  expect(inheritSettings(servers).target.zooCfg).toEqual({ extendedTypesEnabled: "true" });
+  expect(
+    inheritSettings([{ tickTime: "2000", enforceQuota: "True" }], { zooCfg: { enforceQuota: "true" } })
+      .warnings,
+  ).toEqual([]);
+  expect(inheritSettings([{ sslQuorum: "False" }]).inherited).toEqual([]);
+});

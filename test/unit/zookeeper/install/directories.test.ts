@@ -1,0 +1,160 @@
+/**
+ * An installation claims no directory that holds unrelated files, and a removal deletes no unrelated file. The scripts
+ * run in a real shell.
+ */
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { listSteps } from "../../../../core/engine/step";
+import { ensembleSchema } from "../../../../core/zookeeper/config/args";
+import { checkInstallDirectories } from "../../../../core/zookeeper/steps/install/check-directories";
+import { planRemoval } from "../../../../core/zookeeper/steps/install/plan-removal";
+import { remove, removeStep } from "../../../../core/zookeeper/steps/install/remove";
+import { toEnsemble } from "../../../../core/zookeeper/server/build-ensemble";
+import { createShellHost } from "../../shell";
+import { createTestContext, FakeRuntime } from "../../runtime";
+import { buildEnsembleArgs, buildEnsembleInput } from "../samples";
+import { RENAMED_MYID } from "../../../../core/zookeeper/server/disable";
+
+const HOME = "opt/apache-zookeeper-3.7.1-bin";
+let top: string;
+beforeEach(() => (top = realpathSync(mkdtempSync(join(tmpdir(), "folders-")))));
+afterEach(() => rmSync(top, { recursive: true }));
+
+function createFiles(...paths: readonly string[]): void {
+  for (const path of paths) {
+    mkdirSync(dirname(join(top, path)), { recursive: true });
+    writeFileSync(join(top, path), "");
+  }
+}
+
+function buildArgs(change: Record<string, string> = {}) {
+  const directories = { installDir: "opt", dataDir: "data", dataLogDir: "txn", logDir: "logs", ...change };
+  return buildEnsembleArgs(
+    Object.fromEntries(Object.entries(directories).map(([name, path]) => [name, join(top, path)])),
+  );
+}
+
+async function findProblems(change?: Record<string, string>): Promise<string[]> {
+  const problems = await checkInstallDirectories(createShellHost("zk1"), buildArgs(change));
+  return problems.map((problem) => problem.found.replaceAll(`${top}/`, ""));
+}
+
+const ENSEMBLE_FILES = [
+  ...[
+    "data/myid.stopped",
+    "data/version-2/snapshot.1",
+    "data/version-2.aside-1/log.1",
+    "data/zookeeper_server.pid",
+  ],
+  ...[
+    "data/.pulumi-zookeeper-staging/fold.cfg",
+    "txn/version-2/log.1",
+    "logs/zookeeper.log.3",
+    "logs/gc.log.0",
+  ],
+  "logs/zookeeper-zookeeper-server-zk1.out",
+];
+
+test("refuses a system directory as an ensemble's directory", () => {
+  const parsed = ensembleSchema.safeParse(
+    buildEnsembleInput({ dataDir: "/", logDir: "/var/log", removeData: true }),
+  );
+  expect(parsed.success).toBe(false);
+});
+
+test.each([
+  ["/var//log/.", false],
+  ["/var/lib/pulumi-zookeeper/logs", false],
+  ["/var/log/zookeeper", true],
+  ["/data", true],
+])("%s is accepted: %s", (logDir, isAccepted) => {
+  expect(ensembleSchema.safeParse(buildEnsembleInput({ logDir })).success).toBe(isAccepted);
+});
+
+test("accepts directories that are new or hold only an ensemble's leftovers", async () => {
+  expect(await findProblems()).toEqual([]);
+  createFiles(...ENSEMBLE_FILES, "data/lost+found/1");
+  expect(await findProblems()).toEqual([]);
+});
+
+test("reports unrelated files, even behind a symbolic link", async () => {
+  createFiles("shared/mysql/ibdata1", "logs/syslog");
+  symlinkSync(join(top, "shared"), join(top, "data"));
+  expect(await findProblems()).toEqual([
+    "unrelated files, such as shared/mysql, shared/mysql/ibdata1",
+    "unrelated files, such as logs/syslog",
+  ]);
+});
+
+test("lets directories coincide or contain each other and the release, but nothing else", async () => {
+  const nested = { dataDir: "opt", dataLogDir: "opt", logDir: "opt/var/logs" };
+  createFiles("opt/myid", `${HOME}/bin/zkServer.sh`, "opt/var/logs/gc.log");
+  expect(await findProblems(nested)).toEqual([]);
+  createFiles("opt/var/mail");
+  expect(new Set(await findProblems(nested))).toEqual(new Set(["unrelated files, such as opt/var/mail"]));
+});
+
+test("refuses a directory that resolves to a system directory, into the release or into the data", async () => {
+  createFiles(`${HOME}/data/myid`);
+  symlinkSync("/var/tmp", join(top, "txn"));
+  symlinkSync(join(top, HOME, "data"), join(top, "data"));
+  expect(await findProblems()).toEqual([
+    expect.stringContaining("inside the release"),
+    "the system directory /var/tmp",
+  ]);
+  const inData = { dataDir: "a", dataLogDir: "a", logDir: "a/version-2/logs" };
+  expect(await findProblems(inData)).toEqual([
+    expect.stringContaining("inside ZooKeeper's own files in dataDir"),
+  ]);
+});
+
+test("does not refuse an installed ensemble's directory because of files that were added later", async () => {
+  createFiles("data/notes", "logs/notes", `${HOME}/conf/zoo.cfg`);
+  writeFileSync(join(top, HOME, "conf/zoo.cfg"), `dataDir=${top}/data\n`);
+  writeFileSync(join(top, HOME, "conf/java.env"), `export ZOO_LOG_DIR='${top}/logs'\n`);
+  expect(await findProblems()).toEqual([]);
+});
+
+test("removeData removes the ensemble's own files, and a directory only if it is then empty", async () => {
+  mkdirSync(join(top, "disk"));
+  symlinkSync(join(top, "disk"), join(top, "data"));
+  createFiles(...ENSEMBLE_FILES, `${HOME}/bin/zkServer.sh`, "data/mysql/version-2", "logs/syslog");
+  const args = { ...buildArgs(), removeData: true };
+  const step = listSteps(planRemoval(args, toEnsemble("target", args), { servers: [] })).at(-1)!;
+  const runtime = new FakeRuntime([]).withArguments({ installed: () => args });
+  runtime.hosts.set(step.host, createShellHost(step.host));
+  const context = createTestContext(step, runtime);
+  expect(await remove.handler.observe(context)).toMatchObject({ done: false });
+  await remove.handler.apply(context);
+  expect(await remove.handler.observe(context)).toMatchObject({ done: true });
+  const left = readdirSync(top, { recursive: true, encoding: "utf8" }).filter(
+    (path) => !path.startsWith("data"),
+  );
+  expect(left.sort()).toEqual(["disk", "disk/mysql", "disk/mysql/version-2", "logs", "logs/syslog", "opt"]);
+});
+
+test("removeData leaves the operator's copies of ZooKeeper's files", async () => {
+  const copies = [
+    "data/myid.orig",
+    "data/version-2.tar.gz",
+    "logs/zookeeper.log.incident",
+    "txn/version-2.bak/log.1",
+  ];
+  createFiles(...ENSEMBLE_FILES, `data/${RENAMED_MYID}`, ...copies);
+  const args = { ...buildArgs(), removeData: true };
+  const step = removeStep(args, "zk-new1");
+  const runtime = new FakeRuntime([]).withArguments({ installed: () => args });
+  runtime.hosts.set(step.host, createShellHost(step.host));
+  await remove.handler.apply(createTestContext(step, runtime));
+  const left = readdirSync(top, { recursive: true, encoding: "utf8" });
+  expect(left.sort()).toEqual([...copies, "data", "logs", "txn", "txn/version-2.bak"].sort());
+});

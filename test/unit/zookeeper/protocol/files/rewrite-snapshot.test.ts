@@ -1,0 +1,72 @@
+import {
+  rewriteSnapshot,
+  describeSnapshot,
+} from "../../../../../core/zookeeper/protocol/files/rewrite-snapshot";
+import { dumpSnapshot, type DumpedZnode } from "../dump-snapshot";
+import { BrokenFileError } from "../../../../../core/zookeeper/protocol/files/broken-file";
+import { readSnapshot, readSessionIds } from "../../../../../core/zookeeper/protocol/files/snapshot";
+import { collectBytes, streamInChunks, readRecordedFile } from "../recorded";
+
+async function dumpZnodes(bytes: Buffer): Promise<DumpedZnode[]> {
+  const nodes: DumpedZnode[] = [];
+  for await (const node of dumpSnapshot("s", streamInChunks(bytes))) nodes.push(node);
+  return nodes;
+}
+
+describe("a rewritten snapshot", () => {
+  it.each([500, 65536])("holds every znode and session, unchanged (chunks of %d)", async (size) => {
+    const bytes = readRecordedFile("3.7.1", "snapshot.51");
+    const rewrite = rewriteSnapshot("s", streamInChunks(bytes, size));
+    const written = await collectBytes(rewrite.bytes);
+    const result = rewrite.result();
+
+    expect(await dumpZnodes(written)).toEqual(await dumpZnodes(bytes));
+    const { summary, seal } = await describeSnapshot("refit", streamInChunks(written));
+    expect(summary).toEqual(result.written);
+    // This is the format of 3.4, which every version reads.
+    expect(seal).toEqual({ treeBytes: written.length, treeDigest: undefined });
+    expect(result).toMatchObject({ written: { sessions: 1, ephemerals: { count: 5 } } });
+    expect(await readSessionIds("refit", streamInChunks(written, size))).toEqual(
+      await readSessionIds("s", streamInChunks(bytes)),
+    );
+    // A real 3.7.1 server logged this digest when it loaded the same snapshot.
+    expect(summary.digest).toBe("144500511864");
+  });
+});
+
+it("replaces the membership, and returns the previous membership", async () => {
+  const rewrite = rewriteSnapshot("s", streamInChunks(readRecordedFile("3.7.1", "snapshot.51")), {
+    membership: "server.1=new",
+  });
+  const nodes = await dumpZnodes(await collectBytes(rewrite.bytes));
+  const config = nodes.find(({ path }) => path === "/zookeeper/config");
+  expect(config).toMatchObject({ dataBytes: "server.1=new".length, kind: "persistent" });
+  expect(rewrite.result().membershipBefore).toBe("");
+  expect(rewrite.result().written.digest).toBe("144500511864");
+});
+
+it("applies mapSessionTimeout to each session", async () => {
+  const readSessionTimeouts = async (bytes: AsyncIterable<Buffer>) => {
+    const timeouts: number[] = [];
+    await readSnapshot("s", bytes, { onSession: (_, timeoutMs) => void timeouts.push(timeoutMs) });
+    return timeouts;
+  };
+  const bytes = () => streamInChunks(readRecordedFile("3.7.1", "snapshot.51"));
+  const [before = 0] = await readSessionTimeouts(bytes());
+  const doubled = rewriteSnapshot("s", bytes(), { mapSessionTimeout: (timeoutMs) => 2 * timeoutMs });
+  expect(await readSessionTimeouts(doubled.bytes)).toEqual([2 * before]);
+});
+
+it("rewriting a 3.4.14 snapshot a second time changes nothing", async () => {
+  const once = rewriteSnapshot("s", streamInChunks(readRecordedFile("3.4.14", "snapshot.4a")));
+  const first = await collectBytes(once.bytes);
+  const twice = rewriteSnapshot("s", streamInChunks(first));
+  expect((await collectBytes(twice.bytes)).equals(first)).toBe(true);
+});
+
+it("the output is never sealed when the input was cut short", async () => {
+  const bytes = readRecordedFile("3.7.1", "snapshot.51");
+  const rewrite = rewriteSnapshot("s", streamInChunks(bytes.subarray(0, bytes.length - 1)));
+  await expect(collectBytes(rewrite.bytes)).rejects.toThrow(BrokenFileError);
+  expect(() => rewrite.result()).toThrow("not read to its end");
+});

@@ -1,0 +1,88 @@
+import fc from "fast-check";
+import {
+  isForeignWrite,
+  encodeMark,
+  createMilestone,
+  CheckpointReader,
+  decodeMark,
+} from "../../../../core/zookeeper/protocol/mark";
+import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
+
+const makeZxid = (epoch: number, counter: number) => (BigInt(epoch) << 32n) | BigInt(counter);
+
+test("a mark decodes to the next zxid that has this mark", () => {
+  const near = fc.record({
+    epoch: fc.nat(9999),
+    counter: fc.nat(2 ** 31),
+    epochs: fc.nat(100),
+    more: fc.nat(2 ** 24 - 1),
+  });
+  fc.assert(
+    fc.property(near, ({ epoch, counter, epochs, more }) => {
+      const after = makeZxid(epoch, counter);
+      const next = epochs === 0 ? makeZxid(epoch, counter + more) : makeZxid(epoch + epochs, more);
+      expect(encodeMark(next)).toBeLessThan(0);
+      expect(encodeMark(next)).toBeGreaterThanOrEqual(-(2 ** 31));
+      expect(decodeMark(encodeMark(next), after)).toBe(next);
+    }),
+  );
+});
+
+function encodeHeader(clientId: bigint, cxid: number, type: number): Buffer {
+  const bytes = Buffer.alloc(32);
+  bytes.writeBigInt64BE(clientId);
+  bytes.writeInt32BE(cxid, 8);
+  bytes.writeInt32BE(type, 28);
+  return bytes;
+}
+
+const encodeRelayedTxn = (originalZxid: bigint, type: number = OpCode.create) =>
+  encodeHeader(77n, encodeMark(originalZxid), type);
+const encodeMilestone = (position: bigint) =>
+  encodeHeader(createMilestone(position).session, createMilestone(position).cxid, OpCode.error);
+
+function readCheckpoints(...payloads: readonly Buffer[]): CheckpointReader {
+  const trail = new CheckpointReader();
+  for (const transaction of payloads) trail.add(transaction);
+  return trail;
+}
+
+describe("the relay's position in the destination's log", () => {
+  const [a, b, c] = [makeZxid(3, 0xfffffe), makeZxid(3, 0x1000001), makeZxid(4, 1)];
+
+  it.each([
+    ["is unknown in an empty log", [], undefined],
+    [
+      "is unknown if the log has marks but no milestone",
+      [encodeRelayedTxn(a), encodeRelayedTxn(b)],
+      undefined,
+    ],
+    ["is set by a milestone", [encodeRelayedTxn(a), encodeMilestone(b)], b],
+    ["advances with the marks after a milestone", [encodeMilestone(a), encodeRelayedTxn(b)], b],
+    [
+      "ignores failed requests",
+      [encodeMilestone(a), encodeRelayedTxn(b), encodeRelayedTxn(c, OpCode.error)],
+      b,
+    ],
+    ["advances into a new epoch", [encodeMilestone(a), encodeRelayedTxn(b), encodeRelayedTxn(c)], c],
+    [
+      "continues after the milestone of a restarted relay",
+      [encodeMilestone(a), encodeRelayedTxn(b), encodeMilestone(b), encodeRelayedTxn(c)],
+      c,
+    ],
+  ])("%s", (_, payloads, position) => {
+    expect(readCheckpoints(...payloads)).toMatchObject({ position, foreign: [] });
+  });
+
+  it("is reported together with the transactions of other writers", () => {
+    const [write, expiry] = [encodeHeader(5n, 3, OpCode.setData), encodeHeader(77n, 0, OpCode.closeSession)];
+    const harmless = [encodeHeader(5n, 0, OpCode.createSession), encodeHeader(5n, 4, OpCode.error)];
+    expect(
+      readCheckpoints(encodeMilestone(a), write, ...harmless, encodeRelayedTxn(b), expiry),
+    ).toMatchObject({
+      position: b,
+      foreign: [write, expiry],
+    });
+    expect(isForeignWrite({ clientId: 5n, cxid: 9, type: OpCode.multi })).toBe(true);
+  });
+});

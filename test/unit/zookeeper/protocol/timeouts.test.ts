@@ -1,0 +1,41 @@
+import fc from "fast-check";
+import { END_AT_CUTOVER_TIMEOUT_MS } from "../../../../core/zookeeper/relay/sessions";
+import {
+  decodeOwnTimeout,
+  extendTimeout,
+  SEEDED_SESSION_EXTENSION_MS,
+  RELAYED_SESSION_EXTENSION_MS,
+} from "../../../../core/zookeeper/protocol/timeouts";
+
+const EXTENSIONS = fc.constantFrom<
+  (typeof RELAYED_SESSION_EXTENSION_MS | typeof SEEDED_SESSION_EXTENSION_MS)[]
+>(RELAYED_SESSION_EXTENSION_MS, SEEDED_SESSION_EXTENSION_MS);
+const ROUND_TIMEOUTS = fc.integer({ min: 1, max: 150_000 }).map((tens) => 10 * tens);
+
+test("a client's own timeout can be read back from the extended timeout", () => {
+  fc.assert(
+    fc.property(ROUND_TIMEOUTS, EXTENSIONS, (ownMs, extensionMs) => {
+      const storedMs = extendTimeout(ownMs, extensionMs);
+      expect(storedMs).toBeGreaterThanOrEqual(extensionMs);
+      expect(storedMs).not.toBe(END_AT_CUTOVER_TIMEOUT_MS);
+      expect(decodeOwnTimeout(storedMs) ?? storedMs).toBe(ownMs);
+      expect(decodeOwnTimeout(ownMs)).toBeUndefined();
+    }),
+  );
+});
+
+test("extending twice equals extending once, so a replayed transaction equals its original", () => {
+  fc.assert(
+    fc.property(fc.integer({ min: 1, max: 1_500_000 }), (ms) => {
+      const once = extendTimeout(ms, RELAYED_SESSION_EXTENSION_MS);
+      expect(extendTimeout(once, RELAYED_SESSION_EXTENSION_MS)).toBe(once);
+    }),
+  );
+});
+
+test.each([
+  [6_667, 6_660],
+  [119_999, 119_990],
+])("%i ms are restored as %i ms", (ownMs, restoredMs) => {
+  expect(decodeOwnTimeout(extendTimeout(ownMs, RELAYED_SESSION_EXTENSION_MS))).toBe(restoredMs);
+});

@@ -1,0 +1,72 @@
+/** Backs up and restores `version-2` in real directories. */
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { disableServer } from "../../../../core/zookeeper/server/disable";
+import {
+  backUpVersionDirs,
+  hasBackup,
+  observeBackup,
+  restoreVersionDirs,
+} from "../../../../core/zookeeper/server/data/backup";
+import { createShellHost } from "../../shell";
+import { listServerFiles } from "../../../../core/zookeeper/server/data/data-directory";
+
+const host = createShellHost("zk1");
+let root: string;
+beforeEach(() => (root = mkdtempSync(join(tmpdir(), "backup-"))));
+afterEach(() => rmSync(root, { recursive: true }));
+
+describe.each(["data", "logs"])("with the logs in %s", (logs) => {
+  const buildBackup = () => ({ dataDir: join(root, "data"), dataLogDir: join(root, logs), run: "r" });
+  const listFileNames = () =>
+    readdirSync(root, { recursive: true, encoding: "utf8" })
+      .filter((path) => /\/(snapshot|log)\./.test(path))
+      .map((path) => path.slice(path.indexOf("/") + 1))
+      .sort();
+  const createFiles = (...names: string[]) => {
+    for (const name of names) {
+      const folder = join(root, name.startsWith("log") ? logs : "data", "version-2");
+      mkdirSync(folder, { recursive: true });
+      writeFileSync(join(folder, name), "");
+    }
+  };
+
+  test("restores the original files, and deletes a copy that no server has written to", async () => {
+    createFiles("snapshot.1", "log.1");
+    await backUpVersionDirs(host, buildBackup());
+    await disableServer(host, { ...buildBackup(), alone: true });
+    expect([await observeBackup(host, buildBackup()), await hasBackup(host, buildBackup())]).toEqual([
+      "empty",
+      true,
+    ]);
+    createFiles("snapshot.2");
+    await restoreVersionDirs(host, buildBackup());
+    await restoreVersionDirs(host, buildBackup());
+    expect(listFileNames()).toEqual(["version-2/log.1", "version-2/snapshot.1"]);
+    expect(await hasBackup(host, buildBackup())).toBe(false);
+  });
+
+  test("keeps directories with logs when the run starts over and when it is undone", async () => {
+    for (const dir of ["data", logs]) mkdirSync(join(root, dir), { recursive: true });
+    await backUpVersionDirs(host, buildBackup());
+    createFiles("snapshot.2", "log.2");
+    await backUpVersionDirs(host, buildBackup());
+    createFiles("snapshot.3", "log.3");
+    await restoreVersionDirs(host, buildBackup());
+    expect(listFileNames()).toEqual([
+      "version-2.aside-r.1/log.2",
+      "version-2.aside-r.1/snapshot.2",
+      "version-2.aside-r.2/log.3",
+      "version-2.aside-r.2/snapshot.3",
+    ]);
+  });
+});
+
+test("lists the files of a version-2 that is a symbolic link", async () => {
+  mkdirSync(join(root, "disk"));
+  writeFileSync(join(root, "disk/log.1"), "");
+  symlinkSync(join(root, "disk"), join(root, "version-2"));
+  const { logs } = await listServerFiles(host, { dataDir: root, dataLogDir: root });
+  expect(logs).toEqual([{ name: "log.1", bytes: 0 }]);
+});

@@ -1,0 +1,36 @@
+/** Undoing a move reopens the client port, except on a server that is still running with the copied data. */
+import type { Step } from "../../../../core/engine/step";
+import { removeRulesScript } from "../../../../core/host/firewall";
+import { closePort, closePortStep, holdClientsStep } from "../../../../core/zookeeper/steps/fence/close-port";
+import { fakeSockets } from "../../sockets";
+import { fakeEmptyFirewall } from "../../firewall";
+import { createTestContext, FakeRuntime } from "../../runtime";
+import { buildEnsembleArgs } from "../samples";
+import { toEnsemble } from "../../../../core/zookeeper/server/build-ensemble";
+import { fakeDataDirectory } from "../../data-files";
+
+const side = toEnsemble("target", buildEnsembleArgs());
+const server = side.servers[0]!;
+
+/** Undoes the step, and returns whether the firewall rules were removed. */
+async function doesUndoOpenPort(step: Step, listener?: number): Promise<boolean> {
+  const runtime = new FakeRuntime([server.name]).withArguments({ ensemble: () => side });
+  const host = fakeDataDirectory(fakeEmptyFirewall(runtime.host(server.name)));
+  fakeSockets(host, { listener });
+  await closePort.handler.undo?.(createTestContext(step, runtime));
+  return host.getCalls(removeRulesScript).length > 0;
+}
+
+test("the port is reopened once the server has stopped", async () => {
+  await expect(doesUndoOpenPort(closePortStep(server))).resolves.toBe(true);
+});
+
+test("the port stays closed if the server could not be stopped", async () => {
+  await expect(doesUndoOpenPort(closePortStep(server), 7)).rejects.toThrow(
+    `${server.name}: ZooKeeper still runs there, so its port stays closed. Stop it.`,
+  );
+});
+
+test("held clients are released even though their server is still running", async () => {
+  await expect(doesUndoOpenPort(holdClientsStep(server), 7)).resolves.toBe(true);
+});

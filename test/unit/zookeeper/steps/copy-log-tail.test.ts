@@ -1,0 +1,155 @@
+/** Tests which transactions are copied after the fence, and when the copy is refused. */
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { disableServer, isDisabled } from "../../../../core/zookeeper/server/disable";
+import { NO_LOG, NO_LOG_DIR } from "../../../../core/zookeeper/protocol/files/file-name";
+import { validateLog } from "../../../../core/zookeeper/protocol/files/log";
+import { copyLogTail, type TailSource } from "../../../../core/zookeeper/steps/tail/copy-log-tail";
+import { createShellHost } from "../../shell";
+import { streamInChunks, encodeLog, readRecordedFile } from "../protocol/recorded";
+import { FakeDiskHost, LOG_DIRECTORY } from "./fake-disk-host";
+
+const AFTER = 0x39n;
+const limits = {
+  juteMaxBuffer: 1 << 20,
+  extendedTypes: false,
+  containers: true,
+  acceptDataLoss: false,
+} as const;
+
+const older = readRecordedFile("3.7.1", "log.1");
+const newer = readRecordedFile("3.7.1", "log.3a");
+
+/** Returns the position of the last staged transaction, which is the last in the older log. */
+async function findStagedEnd(): Promise<NonNullable<TailSource["last"]>> {
+  return { log: "log.1", offset: (await validateLog("log.1", streamInChunks(older))).lastOffset ?? 0 };
+}
+
+async function copyTail(
+  files: Readonly<Record<string, Buffer>>,
+  change: Partial<TailSource> & { readonly sessions?: readonly bigint[] } = {},
+) {
+  const { sessions = [], ...source } = change;
+  const targets = [new FakeDiskHost("zk-new1"), new FakeDiskHost("zk-new2")];
+  const folders = { dataDir: "/data", dataLogDir: "/logs" };
+  const tail = await copyLogTail(
+    {
+      from: new FakeDiskHost("zk-old2", files),
+      directories: folders,
+      last: await findStagedEnd(),
+      atLeast: undefined,
+      ...source,
+    },
+    { hosts: targets, dataLogDir: "/logs", limits },
+    { after: AFTER, sessions, unknown: new Set(), now: 0 },
+  );
+  return {
+    tail,
+    written: targets.map((target) =>
+      [...target.files.keys()].map((path) => path.slice(LOG_DIRECTORY.length + 1)),
+    ),
+    targets,
+  };
+}
+
+test("copies every transaction after the last staged one to every server, as one consecutive log", async () => {
+  const { tail, written, targets } = await copyTail({ "log.1": older, "log.3a": newer }, { atLeast: 0x51n });
+  expect(written).toEqual([["log.3a"], ["log.3a"]]);
+  expect(tail).toMatchObject({ log: "log.3a", records: 24, originZxid: 0x51n });
+  const verdicts = await Promise.all(
+    targets.map(({ files }) => validateLog("t", streamInChunks(files.get(`${LOG_DIRECTORY}/log.3a`)!))),
+  );
+  for (const verdict of verdicts) {
+    expect(verdict).toMatchObject({
+      firstZxid: 0x3an,
+      lastZxid: tail.lastZxid,
+      end: { kind: "clean" },
+      steps: [],
+    });
+  }
+});
+
+test("writes no log if there are no new transactions and no open sessions", async () => {
+  const { tail, written } = await copyTail({ "log.1": older });
+  expect(written).toEqual([[], []]);
+  expect(tail).toMatchObject({ log: undefined, records: 0, lastZxid: AFTER });
+});
+
+test("writes a log that closes the open sessions even if there are no new transactions", async () => {
+  const { tail, written } = await copyTail({ "log.1": older }, { sessions: [7n, 9n] });
+  expect(written).toEqual([["log.3a"], ["log.3a"]]);
+  expect(tail).toMatchObject({ originZxid: AFTER, lastZxid: AFTER + 2n, closedSessions: 2 });
+});
+
+test("reads the logs from their start and skips known transactions if no log was staged", async () => {
+  const { tail } = await copyTail({ "log.1": older, "log.3a": newer }, { last: undefined });
+  expect(tail).toMatchObject({ log: "log.3a", records: 24 });
+});
+
+const expectRefusal = async (copying: Promise<unknown>, message: RegExp) => {
+  await expect(copying).rejects.toThrow(message);
+};
+
+test("refuses a log that was truncated or purged, because the staged files may hold unacknowledged writes", async () => {
+  const { offset } = await findStagedEnd();
+  const cut = older.subarray(0, offset);
+  await expectRefusal(
+    copyTail({ "log.1": cut, "log.3a": newer }),
+    /log\.1: found no transaction where staging ended/,
+  );
+  await expectRefusal(
+    copyTail({ "log.3a": newer }),
+    /log\.1: found no transaction where staging ended; expected 0x39/,
+  );
+  const other = Buffer.concat([cut, encodeLog(0x1_0000_0001n).subarray(16)]);
+  await expectRefusal(
+    copyTail({ "log.1": other }),
+    /log\.1: found 0x100000001 where staging ended; expected 0x39/,
+  );
+});
+
+test("refuses a gap between logs, and logs that end before the server's last zxid", async () => {
+  await expectRefusal(
+    copyTail({ "log.1": older, "log.3b": encodeLog(0x3bn) }),
+    /0x3b as the next transaction after 0x39/,
+  );
+  await expectRefusal(
+    copyTail({ "log.1": older }, { atLeast: 0x40n }),
+    /transactions up to 0x39; expected 0x40/,
+  );
+});
+
+test("refuses znodes that the destination would delete at start, and leaves no file behind", async () => {
+  const target = new FakeDiskHost("zk-old1");
+  const from = new FakeDiskHost("zk-new2", { "log.1": older });
+  const copying = copyLogTail(
+    { from, directories: { dataDir: "/data", dataLogDir: "/logs" }, last: undefined, atLeast: undefined },
+    { hosts: [target], dataLogDir: "/logs", limits: { ...limits, containers: false } },
+    { after: 0n, sessions: [], unknown: new Set(), now: 0 },
+  );
+  await expectRefusal(copying, /zk-old1: found 1 container znode to load/);
+  expect([...target.files.keys()]).toEqual([]);
+});
+
+test("keeps a server disabled and removes an earlier attempt's tail if the new tail cannot be read", async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), "bring-tail-"));
+  try {
+    mkdirSync(join(dataDir, "version-2"));
+    writeFileSync(join(dataDir, "version-2/log.2"), encodeLog(2n));
+    const [host, server] = [createShellHost("zk1"), { dataDir, dataLogDir: dataDir, alone: true }];
+    await disableServer(host, server);
+    const from = new FakeDiskHost("zk-new1", { "log.1": encodeLog(1n, 2n, 3n) });
+    from.down = "connection lost";
+    const copying = copyLogTail(
+      { from, directories: { dataDir: "/data", dataLogDir: "/logs" }, last: undefined, atLeast: 3n },
+      { hosts: [host], dataLogDir: dataDir, limits },
+      { after: 1n, sessions: [], unknown: new Set(), now: 0 },
+    );
+    await expectRefusal(copying, /connection lost/);
+    expect(await isDisabled(host, server)).toBe(true);
+    expect(readdirSync(join(dataDir, "version-2"))).toEqual([NO_LOG_DIR, NO_LOG]);
+  } finally {
+    rmSync(dataDir, { recursive: true });
+  }
+});

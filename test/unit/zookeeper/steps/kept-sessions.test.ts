@@ -1,0 +1,212 @@
+/** Which sessions survive the cutover, from fake answers to `cons` and fake lists of processes. */
+import type { ActiveSide } from "../../../../core/engine/operation";
+import { listSteps, type JsonObject } from "../../../../core/engine/step";
+import { toStepArguments } from "../../../../core/migration/state/args";
+import { planRepointStages } from "../../../../core/migration/plan/consumer-stages";
+import {
+  keepSessions,
+  keepSessionsStep,
+  buildKeptSessionFilter,
+} from "../../../../core/zookeeper/steps/cutover/keep-sessions";
+import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/definition/move";
+import { parseMigration } from "../../inputs";
+import { createTestContext, FakeHost, FakeRuntime } from "../../runtime";
+import { fakeIdleHost, fakeSockets, type FakeProcess } from "../../sockets";
+import { createFakeServerSocket } from "../fake-client-port";
+import { CONS_DENIED, formatCons } from "../fake-cons";
+import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs, NEW_HOSTS, OLD_HOSTS } from "../samples";
+
+const CLICKHOUSE = { kind: "clickhouse", name: "ck", hosts: buildHostArgs(["ck1"], "10.0.0.31") };
+const APP = {
+  kind: "generic",
+  name: "app",
+  hosts: buildHostArgs(["app1"], "10.0.0.61"),
+  files: [{ path: "/etc/app.properties", key: "zk" }],
+  ...{ restart: "restart", stop: "stop", health: "health" },
+};
+
+const makeClickHouseProcess = (own: string, peer: string): FakeProcess => ({
+  pid: 70,
+  command: "/usr/bin/clickhouse-server",
+  sockets: [[own, peer]],
+});
+
+/** Sets up a live move whose session-listing steps can be run individually. */
+function setUpMove(options: object, side: ActiveSide = "target", sourceVersion = "3.4.14") {
+  const args = parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), ...options });
+  const runtime = new FakeRuntime([]).withArguments(toStepArguments(args));
+  const all = { ...OLD_HOSTS, ...NEW_HOSTS, ...CLICKHOUSE.hosts, ...APP.hosts };
+  for (const [name, { connection }] of Object.entries(all))
+    runtime.hosts.set(name, fakeIdleHost(new FakeHost(name, connection.host)));
+  const source = runtime.ensemble("source").with({ version: sourceVersion });
+  const [from, to] =
+    side === "target" ? [source, runtime.ensemble("target")] : [runtime.ensemble("target"), source];
+  const move = { from, to, consumerAddresses: ["10.0.0.31", "10.0.0.61"], writerAddresses: ["10.0.0.40"] };
+  const results = new Map<string, JsonObject>();
+  const lines: string[] = [];
+  const setCons = (name: string, cons: string) =>
+    (runtime.host(name).dial = async () =>
+      createFakeServerSocket("follower", undefined, { cons, "cons\n": cons }));
+  for (const { name } of from.servers) setCons(name, formatCons({}));
+  return {
+    args,
+    runtime,
+    results,
+    lines,
+    setCons,
+    setProcesses(name: string, ...processes: FakeProcess[]) {
+      fakeSockets(runtime.host(name), { processes });
+    },
+    async ask(asked: Parameters<typeof keepSessionsStep>[2] = "before it follows") {
+      const facts = { donor: from.servers[0]?.name } as MoveFacts;
+      const step = keepSessionsStep(move as unknown as MoveArgs, facts, asked);
+      const result = await keepSessions.handler.apply({
+        ...createTestContext(step, runtime),
+        has: (id) => results.has(id),
+        result: (id) => results.get(id)!,
+        log: (line) => lines.push(line),
+      });
+      results.set(step.id, JSON.parse(JSON.stringify(result)) as JsonObject);
+    },
+    selectKept(...sessions: number[]) {
+      const isKept = buildKeptSessionFilter({ resultIfAny: (kind, id) => kind.findResult({ results }, id) });
+      return sessions.filter((session) => isKept(BigInt(session)));
+    },
+  };
+}
+
+describe("without forwarding", () => {
+  const OPTIONS = { consumers: [CLICKHOUSE], acceptForeignClients: true };
+
+  test("keeps the sessions of other clients, and ends those of consumers, of writers and without a client", async () => {
+    const move = setUpMove(OPTIONS);
+    move.setCons("zk-old1", formatCons({ 1: "10.0.0.31:40001", 2: "10.0.0.99:40002", 3: "10.0.0.40:40003" }));
+    move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"));
+    await move.ask();
+    expect(move.selectKept(1, 2, 3, 4)).toEqual([2]);
+  });
+
+  test("keeps the sessions of other clients on a consumer's host, whether or not their process is known", async () => {
+    const move = setUpMove(OPTIONS);
+    move.setCons("zk-old1", formatCons({ 1: "10.0.0.31:40001", 2: "10.0.0.31:40002", 3: "10.0.0.31:40003" }));
+    move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"), {
+      pid: 80,
+      command: "python3",
+      sockets: [["10.0.0.31:40002", "10.0.0.11:2181"]],
+    });
+    await move.ask();
+    expect(move.selectKept(1, 2, 3)).toEqual([2, 3]);
+  });
+
+  test("names a server that denies cons, whose clients lose their sessions", async () => {
+    const move = setUpMove(OPTIONS);
+    move.setCons("zk-old1", CONS_DENIED);
+    move.setCons("zk-old2", formatCons({ 2: "10.0.0.99:40002" }));
+    await move.ask();
+    expect(move.selectKept(1, 2)).toEqual([2]);
+    expect(move.lines).toEqual([expect.stringMatching(/^zk-old1: no answer to cons/)]);
+  });
+
+  test("lists processes in the pause only if a consumer's host has opened a session since", async () => {
+    const move = setUpMove(OPTIONS);
+    const { calls } = move.runtime.host("ck1");
+    move.setCons("zk-old1", formatCons({ 1: "10.0.0.31:40001" }));
+    move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"));
+    await move.ask();
+
+    move.setCons("zk-old1", formatCons({ 1: "10.0.0.31:40001", 2: "10.0.0.99:40002" }));
+    await move.ask("before it stops");
+    expect([calls.length, move.selectKept(1, 2)]).toEqual([1, [2]]);
+
+    move.setCons("zk-old1", formatCons({ 3: "10.0.0.31:40003" }));
+    move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40003", "10.0.0.11:2181"));
+    await move.ask("before it stops");
+    expect([calls.length, move.selectKept(1, 3)]).toEqual([2, []]);
+  });
+
+  test("does not take the only remaining client of a host for the consumer that was stopped there", async () => {
+    const move = setUpMove({ consumers: [{ ...APP, fence: "stopped" }], acceptForeignClients: true });
+    move.setCons("zk-old1", formatCons({ 1: "10.0.0.61:40001" }));
+    move.setProcesses("app1", { pid: 70, command: "app", sockets: [["10.0.0.61:40001", "10.0.0.11:2181"]] });
+    await move.ask();
+    move.setCons("zk-old1", formatCons({ 2: "10.0.0.61:40002" }));
+    move.setProcesses("app1", { pid: 80, command: "job", sockets: [["10.0.0.61:40002", "10.0.0.11:2181"]] });
+    for (const asked of ["before it stops", "before the pause"] as const) {
+      move.results.delete("sessions before it stops");
+      await move.ask(asked);
+      expect(move.selectKept(1, 2)).toEqual([2]);
+    }
+  });
+});
+
+describe("with forwarding", () => {
+  const ON_OLD_HOST = { ...CLICKHOUSE, hosts: { "zk-old1": OLD_HOSTS["zk-old1"] } };
+
+  test("a rollback keeps the forwarded clients of an old host on which ClickHouse runs", async () => {
+    const move = setUpMove({ consumers: [ON_OLD_HOST], forwardClientPort: true }, "source");
+    // Session 2 is forwarded, and happens to have the same source port as ClickHouse's connection to another server.
+    move.setCons("zk-new1", formatCons({ 2: "10.0.0.11:40001", 3: "10.0.0.11:40003" }));
+    move.setCons("zk-new2", formatCons({ 1: "10.0.0.11:40001" }));
+    move.setProcesses("zk-old1", makeClickHouseProcess("10.0.0.11:40001", "10.0.0.22:2181"));
+    await move.ask();
+    expect(move.selectKept(1, 2, 3, 4)).toEqual([2, 3, 4]);
+  });
+
+  test("ends the session of a consumer that dials its own host's server over loopback", async () => {
+    const move = setUpMove({ consumers: [ON_OLD_HOST], forwardClientPort: true });
+    move.setCons("zk-old1", formatCons({ 1: "127.0.0.1:40001" }));
+    move.setCons("zk-old2", formatCons({ 2: "127.0.0.1:40001" }));
+    move.setProcesses("zk-old1", makeClickHouseProcess("127.0.0.1:40001", "127.0.0.1:2181"));
+    await move.ask();
+    expect(move.selectKept(1, 2)).toEqual([2]);
+  });
+
+  test("ends the session of a consumer that is itself still forwarded", async () => {
+    const move = setUpMove({ consumers: [CLICKHOUSE], forwardClientPort: true }, "source");
+    move.setCons("zk-new1", formatCons({ 1: "10.0.0.11:40001", 2: "10.0.0.11:40002" }));
+    move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"));
+    await move.ask();
+    expect(move.selectKept(1, 2)).toEqual([2]);
+  });
+
+  test("keeps every session of a consumer's host that is unreachable, and logs a warning", async () => {
+    const move = setUpMove({ consumers: [CLICKHOUSE], forwardClientPort: true }, "source");
+    move.setCons("zk-new1", formatCons({ 1: "10.0.0.31:40001" }));
+    move.runtime.host("ck1").down = "no route";
+    await move.ask();
+    expect(move.selectKept(1)).toEqual([1]);
+    expect(move.lines).toEqual([expect.stringMatching(/^ck1: .*old sessions are left to expire/)]);
+  });
+
+  test.each([
+    ["3.4.14", [{ session: "1", pid: 70 }]],
+    ["3.6.4", undefined],
+  ])(
+    "a generic consumer keeps its session on %s, and its restart closes %j",
+    async (version, oldSessions) => {
+      const move = setUpMove({ consumers: [APP], forwardClientPort: true }, "source", version);
+      move.setCons("zk-new1", formatCons({ 1: "10.0.0.61:40001", 2: "10.0.0.61:40002" }));
+      move.setProcesses("app1", {
+        pid: 70,
+        command: "app",
+        sockets: [["10.0.0.61:40001", "10.0.0.21:2181"]],
+      });
+      await move.ask();
+      await move.ask("before the pause");
+      expect(move.selectKept(1, 2)).toEqual([1, 2]);
+
+      const lastDone = (id: string) =>
+        move.results.get(id) && { result: move.results.get(id)!, stands: true };
+      const stages = planRepointStages(
+        move.args,
+        {
+          consumer: move.args.consumers[0]!,
+          past: { worked: { on: "target" }, fencedBy: "run-2", findLastResult: lastDone },
+        },
+        { to: "source", strategy: "live", fromKeepsServing: false, toServesOthers: false, forwards: true },
+      );
+      const restart = listSteps({ stages }).find(({ kind }) => kind === "generic.restart");
+      expect(restart?.params["oldSessions"]).toEqual(oldSessions);
+    },
+  );
+});

@@ -1,0 +1,195 @@
+/** Tests the steps that start and stop servers and wait for them to form a quorum. */
+import { CommandFailed } from "../../../../core/engine/errors";
+import type { Step } from "../../../../core/engine/step";
+import { listFilesScript } from "../../../../core/zookeeper/server/data/data-directory";
+import { checkPidFileScript, startScript } from "../../../../core/zookeeper/server/start-server";
+import { awaitStopScript, stopScript } from "../../../../core/zookeeper/server/stop-server";
+import { awaitQuorum, awaitQuorumStep } from "../../../../core/zookeeper/steps/service/await-quorum";
+import { sessionIds, sessionIdsSteps } from "../../../../core/zookeeper/steps/service/session-ids";
+import { start, startStep } from "../../../../core/zookeeper/steps/service/start";
+import { stop, stopStep } from "../../../../core/zookeeper/steps/service/stop";
+import { toDataFiles } from "../../data-files";
+import { fakeSockets } from "../../sockets";
+import { createTestContext, fakeEnsemble, FakeRuntime } from "../../runtime";
+import { createFakeServerSocket, type FakeServerState } from "../fake-client-port";
+import { isDisabledScript } from "../../../../core/zookeeper/server/disable";
+import { fakeDataDirectory } from "../../data-files";
+
+/** @param synced the number of synced followers in the leader's `mntr`. If absent, the leader denies `mntr` */
+function observeQuorum(modes: readonly FakeServerState[], synced?: number) {
+  const { runtime } = setUpServers(modes, synced);
+  const ensemble = runtime.ensemble("source");
+  const step = awaitQuorumStep(ensemble, ensemble.server("zk1"), 1);
+  return awaitQuorum.handler.observe(createTestContext(step, runtime));
+}
+
+function setUpServers(modes: readonly FakeServerState[], synced?: number) {
+  const names = modes.map((_, index) => `zk${index + 1}`);
+  const runtime = new FakeRuntime(names).withArguments({ ensemble: (side) => fakeEnsemble(side, names) });
+  modes.forEach(
+    (mode, index) => (runtime.host(names[index]!).dial = async () => createFakeServerSocket(mode, synced)),
+  );
+  for (const host of runtime.hosts.values())
+    fakeDataDirectory(host)
+      .on(stopScript, () => undefined)
+      .on(awaitStopScript, () => ({ isStillRunning: false }))
+      .on(listFilesScript, () => toDataFiles())
+      .on(startScript, () => "");
+  return { runtime };
+}
+
+test.each<[boolean, string, readonly FakeServerState[]]>([
+  [true, "the others serve", ["unreachable", "leader", "follower"]],
+  [true, "it is stopped, and the others serve", ["stopped", "leader", "follower"]],
+  [false, "only one of the others serves", ["unreachable", "leader", "stopped"]],
+  [false, "the others have no leader", ["unreachable", "read-only", "read-only"]],
+])("an undo may leave a server stopped (%s) if %s", async (canSkip, _, modes) => {
+  const { runtime } = setUpServers(modes);
+  let seconds = 0;
+  const clock = jest.spyOn(performance, "now").mockImplementation(() => (seconds += 5) * 1000);
+  const answered = await canStayStopped(runtime).finally(() => clock.mockRestore());
+  expect(answered).toBe(canSkip);
+});
+
+test("waits for a follower to sync before it decides that a server may stay stopped", async () => {
+  const { runtime } = setUpServers(["unreachable", "leader", "no quorum"]);
+  let asked = 0;
+  runtime.host("zk3").dial = async () => createFakeServerSocket(++asked < 3 ? "no quorum" : "follower");
+  expect(await canStayStopped(runtime)).toBe(true);
+});
+
+test("the undo of a stop waits until a quorum serves", async () => {
+  const { runtime } = setUpServers(["leader", "no quorum", "stopped"]);
+  let asked = 0;
+  runtime.host("zk2").dial = async () => createFakeServerSocket(++asked < 3 ? "no quorum" : "follower");
+  await stop.handler.undo!(createTestContext(buildStopStep(runtime), runtime));
+  expect(asked).toBe(3);
+});
+
+test("the undo of a stop does not wait for servers that are not known to be running", async () => {
+  const { runtime } = setUpServers(["no quorum", "late", "late"]);
+  await expect(
+    stop.handler.undo!(createTestContext(buildStopStep(runtime), runtime)),
+  ).resolves.toBeUndefined();
+});
+
+test.each([
+  ["a supervisor was faster", 7, false],
+  ["a supervisor is about to start it", undefined, true],
+  ["nothing else has started the server", undefined, false],
+])("the start command fails: %s", async (_, listener, isStarting) => {
+  const { runtime } = setUpServers(["stopped"]);
+  const host = runtime.host("zk1");
+  let begun = false;
+  const comesUp = listener !== undefined || isStarting;
+  host.dial = async () => createFakeServerSocket(begun && comesUp ? "standalone" : "stopped");
+  fakeSockets(host, { listener });
+  host.on(checkPidFileScript, () => ({ isRunning: isStarting }));
+  host.on(startScript, () => {
+    begun = true;
+    throw new CommandFailed("zk1", "zkServer.sh start", { code: 1, output: "already running" });
+  });
+  const ensemble = runtime.ensemble("source");
+  const context = createTestContext(startStep(ensemble, ensemble.server("zk1")), runtime);
+  const started = start.handler.apply(context);
+  if (comesUp) await expect(started).resolves.toBeUndefined();
+  else
+    await expect(started).rejects.toThrow(
+      /^zk1: "zkServer.sh start" ended with exit code 1, and no server runs.*already running/,
+    );
+});
+
+test.each<[readonly FakeServerState[], readonly string[], RegExp]>([
+  [["follower", "leader", "follower"], ["zk1", "zk3"], /^$/],
+  [["follower", "leader", "stopped"], [], /^zk3 nobody listens: session ids not checked/],
+])("session ids before a live move: of %j, only %j are restarted", async (modes, restarted, warning) => {
+  const { runtime } = setUpServers(modes);
+  const ensemble = runtime.ensemble("source").with({ version: "3.4.5" });
+  const [step] = sessionIdsSteps(ensemble, true) as [Step];
+  const logged: string[] = [];
+  await sessionIds.handler.apply({ ...createTestContext(step, runtime), log: (line) => logged.push(line) });
+  const stopped = [...runtime.hosts.values()].filter((host) =>
+    host.getCalls(stopScript).some(({ stopCommand }) => stopCommand === ensemble.getCommands("").stop),
+  );
+  expect(stopped.map(({ name }) => name)).toEqual(restarted);
+  expect(logged.join("\n")).toMatch(warning);
+});
+
+function canStayStopped(runtime: FakeRuntime): Promise<boolean> {
+  return stop.handler.canSkipUndo!(createTestContext(buildStopStep(runtime), runtime), new Error("no route"));
+}
+
+function buildStopStep(runtime: FakeRuntime, options: Parameters<typeof stopStep>[2] = {}): Step {
+  return stopStep(runtime.ensemble("source"), { name: "zk1" }, options);
+}
+
+test.each<[string, boolean, readonly FakeServerState[], boolean]>([
+  ["the tail is copied, and no other host is unreachable", true, ["unreachable", "stopped", "stopped"], true],
+  ["the tail is copied, and a quorum is unreachable", true, ["unreachable", "unreachable", "stopped"], false],
+  ["the tail is not copied yet", false, ["unreachable", "stopped", "stopped"], false],
+])(
+  "decides whether a run can resume without a stopped server's unreachable host: %s",
+  async (_, hasTail, modes, holds) => {
+    const { runtime } = setUpServers(modes);
+    runtime.host("zk1").down = "no route";
+    const step = buildStopStep(runtime, { mayBeLostAfter: "tail" });
+    const context = { ...createTestContext(step, runtime), has: (id: string) => hasTail && id === "tail" };
+    await expect(stop.handler.observe(context)).rejects.toThrow("zk1: no route");
+    expect(await stop.handler.canResumeWithoutHost?.(context)).toBe(holds);
+  },
+);
+
+describe("the stop step of an abandoned server", () => {
+  const buildFenceContext = (runtime: FakeRuntime) =>
+    createTestContext(buildStopStep(runtime, { disable: true }), runtime);
+
+  /** @param isDisabled whether the server is prevented from starting */
+  function observeFence(isDisabled: boolean, applied: boolean) {
+    const { runtime } = setUpServers(["stopped", "stopped", "stopped"]);
+    runtime.host("zk1").on(isDisabledScript, () => isDisabled);
+    return stop.handler.observe({ ...buildFenceContext(runtime), applied });
+  }
+
+  test("is done if the server is stopped and disabled", async () => {
+    expect(await observeFence(true, false)).toMatchObject({ done: true });
+  });
+
+  test("is not done if the server was enabled again, because it may have run since", async () => {
+    expect(await observeFence(false, false)).toMatchObject({
+      done: false,
+      found: expect.stringContaining("not disabled"),
+    });
+  });
+
+  test("is done right after the stop even if a read-only disk prevents disabling", async () => {
+    expect(await observeFence(false, true)).toMatchObject({ done: true });
+  });
+
+  test("prints the manual start command if the host is unreachable during the undo", async () => {
+    const { runtime } = setUpServers(["stopped", "stopped", "stopped"]);
+    runtime.host("zk1").down = "no route";
+    const undone = stop.handler.undo!(buildFenceContext(runtime));
+    await expect(undone).rejects.toThrow(
+      /^zk1: no route\. .*\n .* mv \/data\/myid\.stopped\S* \/data\/myid && zkServer\.sh start\n\[undo-start-host-unreachable\]$/,
+    );
+  });
+});
+
+test.each<[string, Parameters<typeof observeQuorum>]>([
+  ["followers, all of them synced", [["follower", "leader", "follower"], 2]],
+  ["followers, and a leader that does not allow mntr", [["follower", "leader", "follower"]]],
+  ["an observer, which the leader does not count", [["follower", "leader", "follower", "observer"], 2]],
+  ["one server", [["standalone"]]],
+])("%s: joined", async (_, given) => {
+  expect(await observeQuorum(...given)).toMatchObject({ done: true });
+});
+
+test.each<[string, Parameters<typeof observeQuorum>]>([
+  ["a follower that is not synced yet", [["follower", "leader", "follower"], 1]],
+  ["an observer, and a follower that is not synced yet", [["follower", "leader", "follower", "observer"], 1]],
+  ["a server that is down", [["follower", "leader", "stopped", "observer"], 1]],
+  ["a server that lost its leader and serves reads", [["follower", "leader", "read-only"], 1]],
+  ["two leaders", [["leader", "leader", "observer"], 0]],
+])("%s: not joined", async (_, given) => {
+  expect(await observeQuorum(...given)).toMatchObject({ done: false });
+});
