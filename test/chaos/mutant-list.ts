@@ -82,15 +82,15 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "the bodies of a transaction and its echo are not compared",
     file: "core/zookeeper/relay/txn-applier.ts",
-    text: " || !echo.body.equals(txn.body)",
+    text: " || !replayed.body.equals(txn.body)",
     instead: "",
     caughtBy: "test/unit/zookeeper/steps/cutover.test.ts",
   },
   {
     name: "the rest of the stopped leader's log is not relayed",
     file: "core/zookeeper/relay/relay.ts",
-    text: "this.committed.rest(leader)) await this.submission.submit(transactions);",
-    instead: "this.committed.rest(leader)) void transactions;",
+    text: "this.tailer.readRemaining(leader))",
+    instead: "this.tailer.readRemaining(leader)) if (transactions.length < 0)",
     caughtBy: "test/unit/zookeeper/steps/cutover.test.ts",
   },
   {
@@ -117,8 +117,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a move is undone although a quorum may still run",
     file: "core/zookeeper/steps/undo/undo-guard.ts",
-    text: "mayRun.length >= quorum",
-    instead: "mayRun.length > quorum",
+    text: "possiblyRunning.length >= quorum",
+    instead: "possiblyRunning.length > quorum",
     caughtBy: "test/unit/zookeeper/steps/undo-guard.test.ts",
   },
   {

@@ -28,9 +28,9 @@ import type { RunResult, Script } from "../../core/host/contract";
 import type { RuntimeContext } from "../../core/zookeeper/steps/definition/runtime";
 import { STDIN_SHELL_ARGV, renderUserCommand } from "../../core/host/user-command";
 import { createShellHost } from "../unit/shell";
-import { FakeHost } from "../unit/runtime";
 import { allocatePort } from "./free-port";
 import { waitForValue } from "./pegasus-cluster";
+import { FakeHost } from "../unit/fake-host";
 
 jest.setTimeout(60_000);
 

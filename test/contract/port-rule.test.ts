@@ -16,7 +16,8 @@ import {
   openClientPort,
 } from "../../core/zookeeper/server/port-rule";
 import { findAssets } from "../lab/assets";
-import { fakeEnsemble, FakeHost } from "../unit/runtime";
+import { fakeEnsemble } from "../unit/runtime";
+import { FakeHost } from "../unit/fake-host";
 
 const FIREWALL = join(findAssets().labPackages, "firewall/usr");
 const LIBRARIES = join(FIREWALL, "lib/x86_64-linux-gnu");

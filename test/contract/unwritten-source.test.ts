@@ -2,9 +2,10 @@
 import { mkdtempSync, readdirSync } from "node:fs";
 import { stage } from "../../core/zookeeper/steps/seed/stage";
 import { getServerLimits } from "../../core/zookeeper/steps/seed/server-limits";
-import { createTestContext, fakeEnsemble, FakeRuntime, type FakeHost } from "../unit/runtime";
+import { createTestContext, fakeEnsemble, FakeRuntime } from "../unit/runtime";
 import { setUpSshFixture } from "./ssh-fixture";
 import { startZooKeeper } from "./zookeeper";
+import type { FakeHost } from "../unit/fake-host";
 
 const scene = setUpSshFixture();
 

@@ -7,7 +7,7 @@ import {
   isDisabledScript,
   unmarkClosedScript,
 } from "../../core/zookeeper/server/disable";
-import type { FakeHost } from "./runtime";
+import type { FakeHost } from "./fake-host";
 
 /** The listing of a server that has these files, given with their sizes in bytes. The real parser selects and sorts them. */
 export function toDataFiles(sizes: Readonly<Record<string, number>> = {}): DataFiles {

@@ -10,7 +10,7 @@ import {
   listForwardedClientsScript,
   readForwardingStateScript,
 } from "../../core/host/firewall/forwarding";
-import type { FakeHost } from "./runtime";
+import type { FakeHost } from "./fake-host";
 
 /** Gives the host a working firewall that has no rules and forwards nothing. */
 export function fakeEmptyFirewall(host: FakeHost): FakeHost {

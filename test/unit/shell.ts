@@ -1,7 +1,7 @@
 /** A fake host that runs the real scripts in this machine's shell. */
 import { spawnSync } from "node:child_process";
 import { CommandFailed } from "../../core/engine/errors";
-import { FakeHost } from "./runtime";
+import { FakeHost } from "./fake-host";
 
 /** @param prelude shell text at the start of each script, for example a function that replaces a program */
 export function createShellHost(name: string, prelude = ""): FakeHost {

@@ -13,7 +13,7 @@ import { findProcessOwnerScript } from "../../core/zookeeper/discovery/process-o
 import { inspectProcessScript, type ProcessView } from "../../core/zookeeper/discovery/running-config";
 import { findSupervisorScript } from "../../core/zookeeper/discovery/supervisor";
 import { listStoredFilesScript } from "../../core/zookeeper/observation/observe";
-import type { FakeHost } from "./runtime";
+import type { FakeHost } from "./fake-host";
 
 /** The host's own end and the peer's, such as `["10.0.0.31:40000", "[fe80::1]:2181"]`. */
 type Connection = readonly [own: string, peer: string];

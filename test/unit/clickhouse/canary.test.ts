@@ -1,7 +1,7 @@
 /** Tests the SQL statements that the canary sends to fake servers. */
 import { runClickHouseCanary } from "../../../core/consumers/clickhouse/canary";
-import { FakeHost } from "../runtime";
 import { fakeClickHouse } from "./fake-server";
+import { FakeHost } from "../fake-host";
 
 const LEFT_OVER = "pulumi_zookeeper_canary_1_0badf00d";
 

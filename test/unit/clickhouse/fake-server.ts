@@ -10,7 +10,7 @@ import { findSupervisorScript } from "../../../core/zookeeper/discovery/supervis
 import { fakeEmptyFirewall } from "../firewall";
 import { fakeConsumerMove } from "../consumers/fake-move";
 import { fakeNames, fakeSockets } from "../sockets";
-import type { FakeHost } from "../runtime";
+import type { FakeHost } from "../fake-host";
 
 export const RESTART = "restart it";
 

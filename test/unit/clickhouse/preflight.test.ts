@@ -3,7 +3,7 @@ import { checkClickHouse } from "../../../core/consumers/clickhouse/check";
 import { observeClickHouse } from "../../../core/consumers/clickhouse/observe";
 import { formatProblem } from "../../../core/engine/errors";
 import { fakeConsumerMove, NEVER_MOVED } from "../consumers/fake-move";
-import { FakeRuntime, type FakeHost } from "../runtime";
+import { FakeRuntime } from "../runtime";
 import {
   buildClickHouseArgs as clickhouseArgs,
   buildEnsembleXml,
@@ -11,6 +11,7 @@ import {
   buildConfigXml,
   type FakeServer,
 } from "./fake-server";
+import type { FakeHost } from "../fake-host";
 
 const FILE = "/etc/clickhouse-server/config.d/zookeeper.xml";
 const OTHER = "/etc/clickhouse-server/config.d/other.xml";

@@ -1,11 +1,12 @@
 /** Tests how a Kafka broker is recognised on a fake host, and when the next broker may be restarted. */
 import { readBroker, explainUnhealthy } from "../../../core/consumers/kafka/cluster";
 import { recognizeConsumer } from "../../../core/consumers/drivers";
-import { FakeHost, FakeRuntime } from "../runtime";
+import { FakeRuntime } from "../runtime";
 import { kafka } from "../../../core/consumers/kafka/driver";
 import { fakeConsumerMove, NEVER_MOVED } from "./fake-move";
 import { buildHostArgs } from "../zookeeper/samples";
 import { findSupervisorScript } from "../../../core/zookeeper/discovery/supervisor";
+import { FakeHost } from "../fake-host";
 
 test("reads a broker's id from its file, or else from its data directory", async () => {
   const host = new FakeHost("kafka1");

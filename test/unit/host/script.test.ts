@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { defineScript } from "../../../core/host/script";
-import { FakeHost } from "../runtime";
 import { createShellHost } from "../shell";
+import { FakeHost } from "../fake-host";
 
 const directory = mkdtempSync(join(tmpdir(), "scripts-"));
 afterAll(() => rmSync(directory, { recursive: true }));

@@ -1,7 +1,7 @@
 /** Reading the stored results of discovery while some hosts are down or hold a forged file. */
 import { z } from "zod";
 import { readDiscovered, writeDiscovered } from "../../../core/journal/discovered";
-import { FakeHost } from "../runtime";
+import { FakeHost } from "../fake-host";
 
 const schema = z.object({ dataDir: z.string().startsWith("/") });
 const createHosts = (name: string) => [1, 2, 3].map((id) => new FakeHost(`${name}${id}`));

@@ -5,7 +5,8 @@ import { lockHosts } from "../../../core/journal/lock";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
 import { withSession } from "../../../core/migration/session/session";
 import { buildTestPlan } from "../engine/fake-execution";
-import { FakeHost, FakeRuntime } from "../runtime";
+import { FakeRuntime } from "../runtime";
+import { FakeHost } from "../fake-host";
 
 const PATH = "/var/lib/pulumi-zookeeper/migration-1/journal.jsonl";
 

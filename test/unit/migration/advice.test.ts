@@ -12,11 +12,11 @@ import { migrationLifecycle } from "../../../core/resources/migration";
 import { repointLifecycle } from "../../../core/resources/repoint";
 import { handlers } from "../../../core/migration/session/handlers";
 import { setProgressSink } from "../../../core/migration/session/progress";
-import { FakeHost } from "../runtime";
 import { createFakeServerSocket } from "../zookeeper/fake-client-port";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { play, buildToyStage, toy } from "./toy-consumer";
 import { fakeIdleHost } from "../sockets";
+import { FakeHost } from "../fake-host";
 
 // The toy consumer replaces Pegasus in the list of consumer kinds.
 jest.mock("../../../core/consumers/pegasus/driver", () => ({

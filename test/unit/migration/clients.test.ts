@@ -6,8 +6,8 @@ import { toStepArguments } from "../../../core/migration/state/args";
 import { checkForeignClients, classifyClients } from "../../../core/migration/preflight/clients";
 import { formatClient } from "../../../core/zookeeper/observation/clients";
 import { observeEnsemble } from "../../../core/zookeeper/observation/observe";
-import { FakeHost } from "../runtime";
 import { createServerSockets, fakeSockets, formatOwnAddress, type FakeProcess } from "../sockets";
+import { FakeHost } from "../fake-host";
 
 const CLICKHOUSE_PROCESS: FakeProcess = {
   pid: 70,

@@ -23,7 +23,7 @@ import { inspectHostScript } from "../../../core/zookeeper/steps/install/preflig
 import { buildFakeRun } from "../engine/fake-execution";
 import { fakeEmptyFirewall } from "../firewall";
 import { createShellHost } from "../shell";
-import { createTestContext, FakeRuntime, type FakeHost } from "../runtime";
+import { createTestContext, FakeRuntime } from "../runtime";
 import { createFakeServerSocket, type FakeServerState } from "../zookeeper/fake-client-port";
 import {
   buildEnsembleArgs,
@@ -34,6 +34,7 @@ import {
 import { parseMigration } from "../inputs";
 import { createServerSockets, fakeServerProcess, fakeSockets, formatOwnAddress } from "../sockets";
 import { fakeDataDirectory } from "../data-files";
+import type { FakeHost } from "../fake-host";
 
 export const OLD = ["zk-old1", "zk-old2", "zk-old3"];
 export const NEW = ["zk-new1", "zk-new2", "zk-new3"];

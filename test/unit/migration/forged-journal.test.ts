@@ -21,8 +21,8 @@ import {
 import { withMigrationSession } from "../../../core/migration/session/open";
 import { stage } from "../../../core/zookeeper/steps/seed/stage";
 import { buildFakeRun } from "../engine/fake-execution";
-import { FakeHost } from "../runtime";
 import { buildEnsembleInput } from "../zookeeper/samples";
+import { FakeHost } from "../fake-host";
 
 const getJournalPath = (args: MigrationArgs) =>
   `${getMigrationDirectory(getMigrationId(args))}/journal.jsonl`;

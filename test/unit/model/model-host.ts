@@ -13,7 +13,6 @@ import type {
   Script,
   WrittenFile,
 } from "../../../core/host/contract";
-import { stripProcessRoot } from "../runtime";
 import { formatOwnAddress } from "../sockets";
 import { collectBytes } from "../zookeeper/protocol/recorded";
 import { findMachine, routeToClientPort } from "./clients";
@@ -30,6 +29,7 @@ import "./scripts/host";
 import "./scripts/processes";
 import "./scripts/server";
 import "./scripts/tail";
+import { stripProcessRoot } from "../fake-host";
 
 const DIAL_TIMEOUT_MS = 10_000;
 

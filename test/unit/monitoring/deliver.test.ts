@@ -2,7 +2,7 @@ import { CommandFailed, Refusal } from "../../../core/engine/errors";
 import { deliverMonitoring } from "../../../core/monitoring/deliver";
 import type { Host, RunResult } from "../../../core/host/contract";
 import { makeDirectoriesScript, removePathScript } from "../../../core/host/safe-paths";
-import { FakeHost } from "../runtime";
+import { FakeHost } from "../fake-host";
 
 const CONFIG = "/etc/prometheus/prometheus.yml";
 const RULES = "/etc/prometheus/zookeeper/rules/zookeeper.yml";

@@ -19,13 +19,14 @@ import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { planRollback } from "../../../core/migration/plan/rollback";
 import { verifyCopy } from "../../../core/zookeeper/steps/tree/verify-copy";
 import { buildFakeRun } from "../engine/fake-execution";
-import { createTestContext, FakeHost } from "../runtime";
+import { createTestContext } from "../runtime";
 import { buildHostArgs } from "../zookeeper/samples";
 import { readRecordedRun } from "./recorded";
 import { fakeMeta } from "./fake-meta";
 import { getRequestedRoute } from "../../../core/migration/state/route";
 import { handlers, RECORD } from "./step-context";
 import { fakeIdleHost } from "../sockets";
+import { FakeHost } from "../fake-host";
 
 const PEGASUS = {
   kind: "pegasus",

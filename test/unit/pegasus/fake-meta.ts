@@ -5,7 +5,7 @@ import { readHostNames } from "../../../core/consumers/pegasus/observe";
 import { signalRestart } from "../../../core/consumers/pegasus/restart-command";
 import { runShell } from "../../../core/consumers/pegasus/shell";
 import { fakeSockets } from "../sockets";
-import type { FakeHost } from "../runtime";
+import type { FakeHost } from "../fake-host";
 
 export const CONFIG_PATH = "/pegasus/config.ini";
 

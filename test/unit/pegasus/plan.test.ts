@@ -17,7 +17,7 @@ import type { Route } from "../../../core/engine/route";
 import { createFixedHttpStream } from "../clickhouse/fake-server";
 import { fakeConsumerMove } from "../consumers/fake-move";
 import { buildFakeRun } from "../engine/fake-execution";
-import { FakeHost } from "../runtime";
+import { FakeHost } from "../fake-host";
 
 const connection = { host: "10.0.0.1", insecureIgnoreHostKey: true };
 

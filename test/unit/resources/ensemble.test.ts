@@ -1,8 +1,8 @@
 /** The ensemble's resource logs in only as the current operator, and does not stand in the way of a rollback. */
 import { ensembleLifecycle } from "../../../core/resources/ensemble";
 import type { HostArgs } from "../../../core/host/contract";
-import { FakeHost } from "../runtime";
 import { buildEnsembleInput, NEW_HOSTS } from "../zookeeper/samples";
+import { FakeHost } from "../fake-host";
 
 const keysUsed = new Set<string | undefined>();
 

@@ -35,7 +35,7 @@ export const NO_LOG = `log.${LARGEST_ZXID.toString(16)}`;
 /** A directory with the same effect as {@link NO_LOG}. It survives jobs that delete log files. */
 export const NO_LOG_DIR = `log.${(LARGEST_ZXID - 1n).toString(16)}`;
 /** Shell pattern that matches {@link NO_LOG} and {@link NO_LOG_DIR}. */
-export const NO_LOG_PATTERN = `${NO_LOG.slice(0, -1)}[ef]`;
+export const NO_LOG_PATTERN = `${NO_LOG.slice(0, -1)}[${NO_LOG_DIR.at(-1)}${NO_LOG.at(-1)}]`;
 
 /** @returns undefined for every name that no server writes: temporary files, backups, currentEpoch, … */
 export function parseFileName(name: string): FileName | undefined {

@@ -78,7 +78,7 @@ async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: st
     const { runAs, installDir, dataDir, dataLogDir, logDir } = args;
     const server = runtime.ensemble("target").server(name);
     const { host } = server;
-    const askedAt = Date.now();
+    const askedAt = new Date().getTime();
     const { clockMs, hasData, obstacles, ...seen } = await host.query(
       inspectHostScript,
       {
@@ -92,7 +92,7 @@ async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: st
       },
       { timeoutMs: 20_000 },
     );
-    const clockOffsetMs = measureClockOffset(clockMs, askedAt, Date.now());
+    const clockOffsetMs = measureClockOffset(clockMs, askedAt, new Date().getTime());
     const [listeners, java, unfit, dataUsers] = await Promise.all([
       // Only root can see which process uses a port, and a login without root is refused first anyway.
       seen.isRoot ? findTakenPorts(host, args) : new Map<number, Listener>(),

@@ -4,9 +4,9 @@ import {
   readRunningConfig,
   type ProcessView,
 } from "../../../../core/zookeeper/discovery/running-config";
-import { FakeHost } from "../../runtime";
 import { getKnownValue, getUnknownReason } from "../../../../core/engine/fact";
 import { fakeServerProcess } from "../../sockets";
+import { FakeHost } from "../../fake-host";
 
 function readFakeServerConfig(
   args: readonly string[],

@@ -3,7 +3,7 @@ import { Duplex } from "node:stream";
 import { setTimeout as pause } from "node:timers/promises";
 import { querySrvr, querySrvrQuickly } from "../../../../core/zookeeper/server/query-server";
 import { SRVR_3_4_14 } from "../../host/fourlw-recorded";
-import { FakeHost } from "../../runtime";
+import { FakeHost } from "../../fake-host";
 
 /** @param delaysMs the reply delay of each connection, in order. The last delay applies to all further connections. */
 function createSlowHost(...delaysMs: number[]): { host: FakeHost; open: Duplex[] } {

@@ -1,11 +1,11 @@
 import { Readable } from "node:stream";
 import type { Host, ReadOptions } from "../../../../core/host/contract";
-import { FakeHost } from "../../runtime";
 import { collectBytes, streamInChunks } from "../protocol/recorded";
 import { listFilesScript, type DataFiles } from "../../../../core/zookeeper/server/data/data-directory";
 import { removeEarlierTailScript } from "../../../../core/zookeeper/steps/tail/copy-log-tail";
 import { toDataFiles, fakeDataDirectory } from "../../data-files";
 import { fakeIdleHost } from "../../sockets";
+import { FakeHost } from "../../fake-host";
 
 /** The log directory of a server whose dataLogDir is `/logs`. */
 export const LOG_DIRECTORY = "/logs/version-2";

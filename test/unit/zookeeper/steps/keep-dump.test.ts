@@ -1,6 +1,7 @@
 /** A dump is the only copy of what is overwritten, so no later dump replaces it. */
-import { FakeRuntime, type FakeHost } from "../../runtime";
+import { FakeRuntime } from "../../runtime";
 import { saveDump } from "../../../../core/zookeeper/steps/tree/save-dump";
+import type { FakeHost } from "../../fake-host";
 
 /** Extends a fake host with file existence checks and streamed writes. */
 function addStreamWrites(host: FakeHost): FakeHost {

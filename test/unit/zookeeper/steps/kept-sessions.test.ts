@@ -10,11 +10,12 @@ import {
 } from "../../../../core/zookeeper/steps/cutover/keep-sessions";
 import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/definition/move";
 import { parseMigration } from "../../inputs";
-import { createTestContext, FakeHost, FakeRuntime } from "../../runtime";
+import { createTestContext, FakeRuntime } from "../../runtime";
 import { fakeIdleHost, fakeSockets, type FakeProcess } from "../../sockets";
 import { createFakeServerSocket } from "../fake-client-port";
 import { CONS_DENIED, formatCons } from "../fake-cons";
 import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs, NEW_HOSTS, OLD_HOSTS } from "../samples";
+import { FakeHost } from "../../fake-host";
 
 const CLICKHOUSE = { kind: "clickhouse", name: "ck", hosts: buildHostArgs(["ck1"], "10.0.0.31") };
 const APP = {
