@@ -10,7 +10,7 @@ import { isBusy } from "../core/migration/session/session";
 import { formatStatus, WRITES_NOT_PAUSED } from "../core/migration/session/status";
 import type { EngineLog } from "./engine-log";
 
-/** The engine kills this process after five seconds. */
+/** How long to wait for the last log line. Must be below the five seconds after which the engine kills this process. */
 const LOG_FLUSH_TIMEOUT_MS = 2_000;
 
 /** Called when the engine ends this process. */

@@ -23,7 +23,7 @@ export function getTypeToken(name: string): string {
   return isPlugin ? `zookeeper:index:${name}` : `pulumi-nodejs:dynamic/${getModuleName(name)}:${name}`;
 }
 
-/** If the module has the same name as the type, Pulumi does not show it. That leaves more room for the current step. */
+/** Names the module after the type, because Pulumi then hides the module, which leaves more room for progress lines. */
 export function getModuleName(type: string): string {
   return type.charAt(0).toLowerCase() + type.slice(1);
 }

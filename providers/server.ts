@@ -62,7 +62,7 @@ function withLogFlush(lifecycle: Lifecycle): Lifecycle {
   };
 }
 
-/** Pulumi indents its diagnostics by four columns. */
+/** Wraps to five columns less than the terminal's width, because Pulumi indents its diagnostics by four. */
 function wrapToTerminal(text: string): string {
   return columns === undefined ? text : wrapLines(text, columns - 5);
 }

@@ -21,7 +21,7 @@ export function withCurrentSettings(kind: ResourceKind, lifecycle: Lifecycle): L
     ...lifecycle,
     async read(id, stored) {
       const { props } = await lifecycle.read(id, await applySettings(stored));
-      // Pulumi encrypts only what it knows as secret, so no current password may reach the state this way.
+      // Return the stored arguments, not the current ones: Pulumi would save a current password unencrypted.
       return { id, props: { ...props, ...extractArguments(stored) } };
     },
     delete: async (id, stored) => lifecycle.delete(id, await applySettings(stored)),

@@ -18,7 +18,10 @@ export function getTerminalColumns(): number | undefined {
   }
 }
 
-/** A shell is between the engine and this process. @throws if no ancestor is the engine */
+/**
+ * Walks up the process tree to the Pulumi CLI, which starts this process through a shell.
+ * @throws if no ancestor is the CLI
+ */
 function findEnginePid(pid = process.ppid): number {
   const status = readFileSync(`/proc/${pid}/status`, "utf8");
   return /^Name:\s+pulumi$/m.test(status) ? pid : findEnginePid(Number(/^PPid:\s+(\d+)/m.exec(status)?.[1]));
@@ -26,7 +29,10 @@ function findEnginePid(pid = process.ppid): number {
 
 const NONBLOCKING_WRITE_FLAGS = constants.O_WRONLY | constants.O_NOCTTY | constants.O_NONBLOCK;
 
-/** In a row of two columns, such as `Warning  …`, further lines begin below the second. A long word stays whole. */
+/**
+ * Wraps at spaces, without breaking long words. A two-column row such as `Warning  …` continues below its second
+ * column.
+ */
 export function wrapLines(text: string, width: number): string {
   return text.replace(/^.+$/gm, (line) => {
     const head = /^(?: +|\S+(?: \S+)? {2,})?/.exec(line)?.[0] ?? "";

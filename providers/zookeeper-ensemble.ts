@@ -36,7 +36,7 @@ export interface EnsembleServer {
  * });
  */
 export class ZooKeeperEnsemble extends OwnResource {
-  /** `192.0.2.21:2181,192.0.2.22:2181,192.0.2.23:2181` */
+  /** The connect string for clients, such as `192.0.2.21:2181,192.0.2.22:2181,192.0.2.23:2181`. */
   declare readonly connectString: pulumi.Output<string>;
   declare readonly servers: pulumi.Output<Record<string, EnsembleServer>>;
   /** What the preview showed. */

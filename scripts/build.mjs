@@ -33,7 +33,10 @@ await runMain(async () => {
 
 /** Copies the host scripts into dist/, because the compiled modules load them relative to their own location. */
 function copyHostScripts() {
-  const filter = (path) => statSync(path).isDirectory() || /\.(sh|awk|pl|py)$/.test(path);
+  const isDirectoryOrScript = (path) => statSync(path).isDirectory() || /\.(sh|awk|pl|py)$/.test(path);
   for (const directory of ["cli", "core", "stacks"])
-    cpSync(join(CHECKOUT, directory), join(CHECKOUT, "dist", directory), { recursive: true, filter });
+    cpSync(join(CHECKOUT, directory), join(CHECKOUT, "dist", directory), {
+      recursive: true,
+      filter: isDirectoryOrScript,
+    });
 }

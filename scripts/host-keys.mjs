@@ -17,7 +17,7 @@ await runMain(async () => {
   const { error, status, stdout } = spawnSync("pulumi", argv, {
     cwd: CHECKOUT,
     encoding: "utf8",
-    // npm puts its own launcher of Pulumi on PATH before the user's CLI.
+    // Use the user's own Pulumi CLI, not the launcher that npm puts first on PATH.
     env: { ...process.env, PATH: getUserPath() },
     stdio: ["inherit", "pipe", "inherit"],
   });

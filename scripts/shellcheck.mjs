@@ -8,7 +8,7 @@ import { withSetupLock } from "./setup/steps.mjs";
 
 await runMain(async () => {
   await setUp("unit");
-  // The lab's setup uses apt too.
+  // Take the lab's setup lock, because both use apt, which cannot run twice at once.
   const program = await withSetupLock("lab", ensureShellcheck);
 
   process.chdir(CHECKOUT);

@@ -24,7 +24,7 @@ import { createSshConfigLookup } from "./openssh";
 const { strategy, fence, onFailure, forwardClientPort, acceptForeignClients, acceptDataLoss, cleanUpSource } =
   migrationSchema.shape;
 
-/** Checked later with all other arguments, when the connections are complete. */
+/** Accepts any value for now. The value is validated with the other arguments once the connections are complete. */
 const checkedLaterSchema = z.unknown().optional();
 
 /** The keys of the stack's configuration. Keys without a description here are those of `ZooKeeperMigration`. */

@@ -47,7 +47,7 @@ export class ConnectionResolver {
 
   private completeWithLogin(login: Login, where: string, written: unknown): unknown {
     if (!isMap(written)) return written;
-    // The shared settings also apply to a jump host, except for the jump host itself.
+    // A jump host inherits the shared settings, except for `proxy`, which would make it its own jump host.
     const { proxy: sharedProxy, ...shared } = login.shared;
     const { proxy = sharedProxy, ...given } = { ...shared, ...written };
     const entry = this.lookUpSshEntry(given);
@@ -106,7 +106,10 @@ function toLoginSettings({ keyFiles, agent }: SshEntry): PlainObject {
   };
 }
 
-/** `ops@first:2222,second`: through the first jump host to the second one, and from there to the host. */
+/**
+ * Converts ProxyJump entries such as `ops@first:2222` into nested `proxy` connections, with the last jump host
+ * outermost.
+ */
 function toProxyChain(jumps: readonly string[], host: unknown): PlainObject | undefined {
   return jumps.reduce<PlainObject | undefined>((proxy, jump) => {
     const [, user, name, port] = /^(?:ssh:\/\/)?(?:(.+)@)?\[?([^\]]+?)\]?(?::(\d+))?$/.exec(jump) ?? [];

@@ -53,7 +53,8 @@ interface StackConfig {
 /** @returns undefined unless the configuration is that of this package's program */
 function readStackConfig(stack: string, project: string): StackConfig | undefined {
   const file = readStackFile(stack);
-  // Decrypting needs the CLI, which fails without a terminal if the passphrase was typed at a prompt.
+  // Ask the CLI only if secrets must be decrypted. It fails if it would have to prompt for the passphrase, and the file
+  // is then used.
   const decrypted = !file || file.lacksSecrets ? readConfigFromCli(stack) : undefined;
   const { texts: all = {}, lacksSecrets = false } = decrypted ?? file ?? {};
   const entries = Object.entries(all).flatMap(([key, text]) => {

@@ -24,19 +24,20 @@ export function installJava(hosts: Hosts): Record<string, Output<string>> {
   );
   return Object.fromEntries(
     entries.map(([name, { connection, sudo = false }]) => {
-      // `remote.Command` makes the whole connection a secret.
+      // The credentials need no marking, because `remote.Command` makes the whole connection a secret.
       const { stdout } = new remote.Command(`java-${name}`, {
         connection: {
           ...toRemoteConnection(connection),
           ...(connection.proxy && { proxy: toRemoteConnection(connection.proxy) }),
         },
-        // sudo need only allow sh, as for the migration. Errors quote the command, so the script is not in it.
+        // Run `sh`, the only program that sudo must allow, and send the script on stdin so that errors do not quote all
+        // of it.
         create: buildCommandLine(["sh", "-s"], sudo),
         stdin: `${readShellText(join(__dirname, "install-java.sh"))}\n`,
-        // sshd would refuse the variables, and each update would warn of that.
+        // Do not pass the previous output as environment variables: sshd refuses them, and every update would warn.
         addPreviousOutputInEnv: false,
       });
-      // The login shell may print its own output first.
+      // Take the version from the last line, because the login shell may print its own output first.
       return [name, stdout.apply((printed) => /java=(\S+)$/.exec(printed)?.[1] ?? "unknown")];
     }),
   );

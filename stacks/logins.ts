@@ -18,7 +18,7 @@ export interface CompletedConnection {
 /** @param shared the settings for all connections, from the stack's `ssh` and its secrets */
 export function checkLogins(all: readonly CompletedConnection[], shared: PlainObject): Problem[] {
   const problems = all.flatMap(({ where, written, connection }) => {
-    // The schema reports other mistakes.
+    // Skip a connection that does not fit the schema, because the schema check reports it.
     const { data } = connectionSchema.safeParse(connection);
     const found = data ? checkConnection(data, where) : [];
     return found
@@ -33,7 +33,8 @@ export function checkLogins(all: readonly CompletedConnection[], shared: PlainOb
  */
 function locateMistake(where: string, written: PlainObject, shared: PlainObject): string {
   const field = where.split(".").at(-1) ?? "";
-  // There is no login method at all.
+  // A problem with the connection as a whole means that it has no login method, which belongs in the shared `ssh`
+  // section.
   if (field === "connection" || field === "proxy") return "ssh";
   if (written[field] !== undefined || shared[field] === undefined) return where;
   return field === "privateKey" ? "sshPrivateKey" : `ssh.${field}`;

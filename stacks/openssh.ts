@@ -145,7 +145,10 @@ function parseJumpHosts(
   return host === undefined ? { jumps: [], proxyCommand: command } : { jumps: [host] };
 }
 
-/** A host may have several known keys. One is enough: when we connect, we ask the host for that type. */
+/**
+ * The order in which to choose among a host's known keys. One key is enough, because we then ask the host for that
+ * type.
+ */
 const PREFERRED_KEY_TYPES = ["ssh-ed25519 ", "ecdsa-", "ssh-rsa "];
 
 function findKnownHostKey(

@@ -2,7 +2,9 @@
 import { spawnSync, type SpawnSyncOptions } from "node:child_process";
 import { delimiter } from "node:path";
 
-/** npx puts node_modules/.bin first on the PATH. The `pulumi` there would download a CLI of its own. */
+/**
+ * Moves node_modules/.bin to the end of PATH, because npx puts it first and its `pulumi` would download a second CLI.
+ */
 export function runPulumi(args: readonly string[], options: SpawnSyncOptions) {
   const rankNpmBinLast = (directory: string) => Number(/node_modules[\\/]\.bin$/.test(directory));
   const PATH = (process.env.PATH ?? "")

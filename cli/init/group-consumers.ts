@@ -20,7 +20,10 @@ export function groupConsumers<Process extends RecognizedProcess>(
   );
 }
 
-/** Returns the connected components. A process without links gives no reason to split, so it joins the first one. */
+/**
+ * Splits the processes into groups that share cluster links, directly or indirectly. A process without links joins the
+ * first group.
+ */
 function splitByLinks<Process extends RecognizedProcess>(processes: readonly Process[]): Process[][] {
   const getLinks = (process: Process) => process.recognized.cluster?.links ?? [];
   let components: Set<string>[] = [];

@@ -63,7 +63,7 @@ export class MachineRegistry {
     return machine;
   }
 
-  /** Returns the machine with the address at which its peers and clients reach it. */
+  /** Adds `address`, which peers and clients dial, if the machine's SSH address is an IP that is not its own (NAT). */
   withDialAddress(machine: Machine, address: string): Machine {
     const { host } = machine.host.connection;
     if (isIP(host) === 0 || machine.addresses.has(host)) return machine;

@@ -8,7 +8,7 @@ export class OperatorPrompt {
   private readonly answers: Map<string, string>;
   private readonly asked = new Set<string>();
 
-  /** @param answers `key=value` */
+  /** @param answers the `--set` options of the command line, each as `key=value` */
   constructor(
     answers: readonly string[],
     private readonly acceptsKeys: boolean,

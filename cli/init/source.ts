@@ -34,10 +34,13 @@ export interface Source {
   readonly others: readonly string[];
 }
 
-/** Further clients are only listed, so that the operator is not asked to confirm a thousand host keys. */
+/**
+ * Limits the client hosts that `init` logs in to, so that the operator is not asked to confirm a thousand host keys.
+ * Further clients are only listed.
+ */
 const MAX_CLIENT_LOGINS = 50;
 
-/** @param where `HOST` or `HOST:CLIENT_PORT` */
+/** @param where the `--source` option, as `HOST` or `HOST:CLIENT_PORT` */
 export async function findSource(where: string, registry: MachineRegistry): Promise<Source> {
   const [, address = where, port] = /^([^:]+):(\d+)$/.exec(where) ?? [];
   const first = await registry.add(address);

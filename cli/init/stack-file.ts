@@ -24,7 +24,7 @@ export function openStackFile(stack: string): StackFile {
   return { path, project, kept };
 }
 
-/** @param comments the lines above each key */
+/** @param comments the YAML comment lines to write above each key of `values` */
 export function writeStackFile(
   { path, project, kept }: StackFile,
   values: PlainObject,

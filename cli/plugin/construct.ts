@@ -36,7 +36,7 @@ export async function construct(
  */
 async function toMapOfOutputs(key: string, value: unknown): Promise<unknown> {
   if (!pulumi.Output.isInstance<unknown>(value)) return value;
-  // Unlike `apply`, this also returns if the value is not known yet.
+  // Use the internal `promise()`, because `apply` never calls back for a value that is not known yet.
   const all = await (value as unknown as { promise(): Promise<unknown> }).promise();
   if (!isMap(all))
     throw new pulumi.RunError(

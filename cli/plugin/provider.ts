@@ -97,8 +97,8 @@ function unwrapProperties(properties: Properties): Properties {
 }
 
 /**
- * The component tells its resources whether this is a preview. A standalone resource cannot know, so it always shows
- * the review information.
+ * Unwraps the inputs, and marks a standalone resource (no `selfUrn`) as being previewed. Only the component can tell
+ * its resources whether this is a preview, so a standalone resource always shows its plan.
  */
 function withReviewFlag(news: Properties): Properties {
   return "selfUrn" in news

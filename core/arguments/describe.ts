@@ -30,7 +30,7 @@ export function formatExpected(schema: unknown, about: FieldMetadata, rule: stri
   return hasExample ? expected : `${expected}, for example ${example}`;
 }
 
-/** `a, b or c` */
+/** Joins the words as `a, b or c`. */
 export function formatAlternatives(words: readonly string[]): string {
   const last = words.at(-1) ?? "";
   return words.length < 2 ? last : `${words.slice(0, -1).join(", ")} or ${last}`;
@@ -46,7 +46,7 @@ function formatSchemaType(schema: unknown): string {
 }
 
 function formatNumberRange({ minValue, maxValue }: z.ZodNumber): string {
-  // For a whole number without limits, zod gives the largest safe numbers as its limits.
+  // Ignore the largest safe integers, which zod reports as the limits of an unbounded integer.
   const toLimit = (value: number | null) =>
     value !== null && Math.abs(value) < Number.MAX_SAFE_INTEGER ? value : undefined;
   const [min, max] = [toLimit(minValue), toLimit(maxValue)];

@@ -9,7 +9,9 @@ export const absolutePath = z
   .refine((path) => !path.split("/").includes(".."), "a path without ..")
   .meta({ examples: ["/opt/zookeeper/data"] });
 
-/** Used in file names and step ids. */
+/**
+ * The name of a host or a consumer. Its characters are restricted because it becomes part of file names and step ids.
+ */
 export const shortName = z
   .string()
   .regex(/^[A-Za-z0-9][A-Za-z0-9._-]*$/, "a short name of letters, digits and . _ -")

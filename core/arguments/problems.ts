@@ -77,7 +77,7 @@ function describeInvalidValue(location: ArgumentLocation, rule?: string): Proble
   };
 }
 
-/** An empty value in YAML is null. */
+/** Null counts as missing, because YAML parses an empty value as null. */
 function isMissing(value: unknown): boolean {
   return value === undefined || value === null;
 }
@@ -105,7 +105,7 @@ const unknownArgumentProblem = defineProblem(
   (location: ArgumentLocation, key: string) => {
     const resolved = resolveSchema(location.schema, location.value);
     const known = resolved instanceof z.ZodObject ? Object.keys(resolved.shape) : [];
-    // The most common mistake is a key that is one level too high: `host` belongs into `connection`.
+    // Also look for the key one level deeper, because it is often misplaced: `host` belongs inside `connection`.
     const deeper = known.find((parentKey) => {
       const inner =
         resolved instanceof z.ZodObject ? resolveSchema(resolved.shape[parentKey], undefined) : undefined;

@@ -59,7 +59,7 @@ export function getChildSchema(schema: unknown, value: unknown, key: PropertyKey
   return resolved instanceof z.ZodArray ? resolved.element : undefined;
 }
 
-/** Index of the option that the user most likely meant. */
+/** Returns the index of the union option that best matches the value. */
 export function findClosestOption(schema: unknown, value: unknown): number {
   const inner = unwrapSchema(schema);
   if (inner instanceof z.ZodUnion) return findClosestUnionOption(inner, value);
@@ -74,7 +74,7 @@ function findClosestUnionOption(union: z.ZodUnion, value: unknown): number {
 function unwrapSchema(schema: unknown): unknown {
   if (schema instanceof z.ZodDefault || schema instanceof z.ZodOptional || schema instanceof z.ZodPrefault)
     return schema.unwrap();
-  // When a value is converted before it is checked, the schema of the converted value counts.
+  // For a pipe, use the side that validates: the output if the input side only converts the value.
   if (schema instanceof z.ZodPipe) return schema.in instanceof z.ZodTransform ? schema.out : schema.in;
   return schema;
 }

@@ -89,7 +89,7 @@ export function formatUnifiedDiff(path: string, change: TextChange, findSecrets:
   return lines;
 }
 
-/** As in diff(1): for a side without lines, the number is that of the line before. */
+/** Formats a hunk's `start,length`. As in diff(1), an empty range starts at the preceding line. */
 function formatHunkRange(start: number, lines: number): string {
   return `${lines === 0 ? start - 1 : start},${lines}`;
 }
@@ -105,7 +105,7 @@ export function maskSecrets(text: string, findSecrets: FindSecrets): string[] {
     done = end;
   }
   parts.push(text.slice(done));
-  // On a terminal, a \r at the end of a line would move the cursor back to its start.
+  // Strip trailing carriage returns, which would move a terminal's cursor back to the start of the line.
   return parts
     .join("")
     .split("\n")

@@ -9,15 +9,15 @@ import type { TextSpan } from "./edit";
 const SECRET_NAME_PATTERN =
   /identity|passw(?:or)?d|passphrase|pwd|secret|token|credential|digest|private_?key|access_?key|api_?key/i;
 
-/** The name in `name = value`, and what separates it from the value. */
+/** Matches a secret's name and the separator before its value, such as `password = `. */
 const SECRET_PREFIX_PATTERN = new RegExp(
   `(?:${SECRET_NAME_PATTERN.source})[\\w.-]{0,64}["']?[ \\t]{0,64}[=: \\t][ \\t]{0,64}`,
   "i",
 );
 
 /**
- * Content of elements such as `<identity>`, `<password>`, `<password_sha256_hex>` and `<secret_access_key>`, and of
- * attributes with such names. Also in comments.
+ * Finds the content of elements such as `<identity>`, `<password>`, `<password_sha256_hex>` and `<secret_access_key>`,
+ * and of attributes with such names. XML comments are searched too.
  */
 export function findXmlSecrets(text: string): TextSpan[] {
   const spans: TextSpan[] = findUrlSecrets(text);
@@ -37,8 +37,8 @@ export function findXmlSecrets(text: string): TextSpan[] {
 }
 
 /**
- * Everything after `password = `, `ssl.keyStore.password=` or `-Djavax.net.ssl.trustStorePassword=`, up to the end of
- * the line and of its continuation lines. For ini, properties and java.env. Also in comments.
+ * Finds secrets in ini, properties and java.env files, including their comments: everything after a prefix such as
+ * `password = ` or `-Djavax.net.ssl.trustStorePassword=`, up to the end of the line and of its continuation lines.
  */
 export function findLineSecrets(text: string): TextSpan[] {
   const spans: TextSpan[] = findUrlSecrets(text);
@@ -54,7 +54,7 @@ export function findLineSecrets(text: string): TextSpan[] {
   return spans;
 }
 
-/** The password in `scheme://user:password@host`, whatever the name before it is. */
+/** Finds the password in every URL of the form `scheme://user:password@host`. */
 function findUrlSecrets(text: string): TextSpan[] {
   return Array.from(
     text.matchAll(/(:\/\/[^/\s:@<>]{0,64}:)([^/\s@<>]{1,256})@/g),

@@ -35,7 +35,7 @@ export function defineProblem<Args extends unknown[]>(
   return (...args) => ({ ...describe(...args), code });
 }
 
-// Not `ErrorOptions`, because programs that are compiled for ES2020 do not know it.
+// Does not extend the built-in `ErrorOptions`, which is missing in users' programs that compile for ES2020.
 interface ErrorDetails {
   readonly cause?: unknown;
   readonly problems?: readonly Problem[];

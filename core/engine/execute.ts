@@ -135,7 +135,10 @@ async function findResumePoint<Runtime>(
   return { from, startedOver: earlier.restarted };
 }
 
-/** Starting over would delete the copied data, and the steps could then not be repeated on the unreachable host. */
+/**
+ * Refuses to start over while a host is unreachable: the copied data would be deleted, and could not be copied to that
+ * host again.
+ */
 function createCannotStartOverError(because: string, unreachable: readonly CheckedStep[]): MigrationError {
   const hosts = unreachable.map(({ step }) => step.host).join(", ");
   return new MigrationError(
@@ -187,7 +190,7 @@ async function runStage<Runtime>(pass: PlanPass<Runtime>, { steps, phase, quorum
       return;
     }
     const done = await runStep(pass, step).finally(() => running--);
-    // While clients wait, the steps of a stage share one journal write.
+    // Journal each finished step at once, except during the write pause, when a stage shares one write to save time.
     if (running > 0 && phase !== "fence" && phase !== "cutover") await journal.write([done]);
     else journal.buffer([done]);
   };

@@ -109,7 +109,7 @@ export function getOperatorName(owner: string): string {
   return owner.split(",")[0] ?? owner;
 }
 
-/** `move to the target, begun 2026-12-22T02:01:02Z by ops@laptop` */
+/** Describes a run, as in `move to the target, begun 2026-12-22T02:01:02Z by ops@laptop`. */
 export function formatRun({ plan, begun, owner }: Pick<Run, "plan" | "begun" | "owner">): string {
   return `${formatOperation(plan.operation)}, begun ${begun.replace(/\.\d+/, "")} by ${getOperatorName(owner)}`;
 }

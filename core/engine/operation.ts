@@ -29,7 +29,7 @@ export function createMoveOperation(to: ActiveSide): Move {
   return { kind: "move", to };
 }
 
-/** `move to the target` */
+/** Describes an operation in words, such as `move to the target`. */
 export function formatOperation(operation: Operation): string {
   switch (operation.kind) {
     case "move":

@@ -34,7 +34,7 @@ export function hasSharedEnsemble({ fromKeepsServing, toServesOthers }: Route): 
   return fromKeepsServing || toServesOthers;
 }
 
-/** `live`, `tree /pegasus/onebox` */
+/** Formats the strategy and any subtree roots, such as `live` or `tree /pegasus/onebox`. */
 export function formatStrategy({ strategy, roots = [] }: Route): string {
   return [strategy, ...roots].join(" ");
 }

@@ -53,7 +53,7 @@ export function isConsumerForwarded({ plan }: Pick<Run, "plan">, consumer: strin
   return plan.route?.forwards === true && !fence.some(({ params }) => params["consumer"] === consumer);
 }
 
-/** `prepare 3.1 s, fence 1.4 s, copy 0.6 s`. */
+/** Lists the phases with their durations, as in `prepare 3.1 s, fence 1.4 s, copy 0.6 s`. */
 export function formatTimeline(spans: readonly PhaseSpan[]): string {
   return spans.map((span) => `${span.phase} ${span.seconds.toFixed(1)} s`).join(", ");
 }

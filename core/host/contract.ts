@@ -162,7 +162,10 @@ export interface Host {
   readonly name: string;
   /** The address that other servers and clients use. */
   readonly address: string;
-  /** The IP address of its SSH server. Absent for a name or another port than 22, which may mean another machine. */
+  /**
+   * The IP address of its SSH server. Absent if SSH dials a host name or a port other than 22, which may be forwarded
+   * to another machine.
+   */
   readonly sshAddress?: string;
   /** Runs a program. Its arguments are not read by a shell. */
   run(argv: readonly string[], options?: RunOptions): Promise<RunResult>;

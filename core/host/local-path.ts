@@ -27,8 +27,8 @@ export function toPortablePath(userPath: string): string {
 }
 
 /**
- * The working directory cannot serve as the base: Pulumi runs the program and the provider in the build output, which
- * every build empties.
+ * Finds the nearest ancestor with a Pulumi.yaml. Relative paths cannot start in the working directory, because Pulumi
+ * runs the program in the build output, which every build empties.
  */
 function findProjectDirectory(from: string): string | undefined {
   if (existsSync(join(from, "Pulumi.yaml"))) return from;

@@ -20,7 +20,7 @@ export function runLocally(text: string, seconds: number, args: readonly string[
     child.on("error", reject);
     child.on("exit", (exit) => {
       code = exit ?? 1;
-      // A shell that was killed prints no end mark.
+      // A shell that was killed by a signal prints no end mark, so do not wait for one.
       if (exit === null) finish();
       else finishIfEnded();
     });

@@ -40,7 +40,7 @@ export async function findConnectedPrograms(host: Host, ports: readonly number[]
 const JVM_OPTION_WITH_VALUE = /^(-cp|-classpath|-p|--[a-z-]+)$/;
 
 function getProgramName([program = "", ...args]: readonly string[]): string {
-  // sshd and others overwrite their arguments with a process title.
+  // Keep only the first word, because sshd and others replace their arguments with a title such as `sshd: root@pts/0`.
   const name = posix.basename(program.split(/:? /)[0] ?? "");
   const isMain = (arg: string, index: number) =>
     !/^[-@]/.test(arg) && !JVM_OPTION_WITH_VALUE.test(args[index - 1] ?? "");

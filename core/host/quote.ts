@@ -9,8 +9,8 @@
 /** `argv` as one command line. `exec` runs the program itself, not a built-in, function or alias of that name. */
 export function buildCommandLine(argv: readonly string[], sudo: boolean): string {
   const words = argv.map(quote).join(" ");
-  // Our errors quote what programs print. SSH does not pass on a character set, so other languages than English would
-  // show as "????". LANGUAGE only changes messages.
+  // Ask for English messages, because our errors quote them and SSH passes no character set: other languages would show
+  // as "????". Unlike LC_ALL, LANGUAGE affects nothing else.
   return `LANGUAGE=en exec ${sudo ? "sudo -n -- " : ""}${words}`;
 }
 

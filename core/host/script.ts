@@ -94,7 +94,7 @@ const texts = new Map<string, string>();
 
 const INCLUDE = /^\. (\.{1,2}\/\S+\.sh)$/;
 const COMMENT = /^\s*#( |!|$)/;
-/** `: "${port?}" "${data_dir?}"`, which also tells shellcheck that these variables are assigned. */
+/** Matches the line on which a script declares its parameters, such as `: "${port?}" "${data_dir?}"`. */
 const DECLARATION = /^: (?:"\$\{\w+\?\}" ?)+$/gm;
 
 function inlineIncludes(path: string, included: Set<string>): string {

@@ -181,7 +181,7 @@ function parseSocketTable(output: ScriptOutput): SocketTable {
   return { sockets: [...sockets.values()], processes };
 }
 
-/** `0100007F:0885` → 127.0.0.1, 2181. The kernel prints every four bytes of an address as one number. */
+/** Parses an address in /proc/net/tcp, such as `0100007F:0885` (127.0.0.1:2181). Each four bytes are little-endian. */
 function parseSocketAddress(end: string): SocketAddress {
   const colon = end.indexOf(":");
   const words = end.slice(0, colon).match(/.{8}/g) ?? [];
@@ -189,14 +189,14 @@ function parseSocketAddress(end: string): SocketAddress {
   return { address: formatIpAddress(bytes), port: parseInt(end.slice(colon + 1), 16) };
 }
 
-/** An IPv4 client of a server that listens on IPv6 is shown as `::ffff:10.0.0.1`. */
+/** Formats IPv4 or IPv6 bytes. An IPv4-mapped address such as `::ffff:10.0.0.1` is printed as plain IPv4. */
 function formatIpAddress(bytes: readonly number[]): string {
   if (bytes.length === 4 || bytes.slice(0, 12).join() === IPV4_MAPPED_PREFIX)
     return bytes.slice(-4).join(".");
   const groups = bytes.flatMap((byte, index) =>
     index % 2 === 0 ? [(byte * 256 + (bytes[index + 1] ?? 0)).toString(16)] : [],
   );
-  // The URL parser shortens an address in the same way as getent.
+  // Let the URL parser compress the IPv6 address, so that it equals the form that getent prints.
   return new URL(`http://[${groups.join(":")}]`).hostname.slice(1, -1);
 }
 

@@ -12,8 +12,8 @@ export interface JournalLine {
 }
 
 /**
- * Whether the entry fits the current arguments. @param begins the `begin` entries of the entry's run; more than one
- * indicates forgery
+ * Whether the entry fits the current arguments.
+ * @param begins the `begin` entries of the entry's run; more than one indicates forgery
  */
 export type IsTrusted = (entry: Entry, begins: readonly BeginEntry[]) => boolean;
 
@@ -21,9 +21,9 @@ export type IsTrusted = (entry: Entry, begins: readonly BeginEntry[]) => boolean
 export const TRUSTS_NO_PLAN: IsTrusted = ({ event }) => event !== "begin";
 
 /**
- * An untrusted plan may still be genuine, for example from before a consumer was removed from the stack. A quorum then
- * has the plan, because no step starts until that is so. The other lines of such a run are copied at once, and the plan
- * is copied once the run has ended.
+ * Decides whether a line may be copied to hosts that lack it. An untrusted plan that a quorum has may be genuine, for
+ * example from before a consumer was removed from the stack. The other lines of its run are therefore copied at once,
+ * and the plan itself once the run has ended.
  * @param all the lines of all hosts
  */
 export function canCopyLine(

@@ -13,7 +13,7 @@ export function cacheJournal(store: JournalStore): JournalStore {
     append: (entries) =>
       queue(async () => {
         const before = cached;
-        // If this fails, some hosts may have the entries. Then the next read asks the hosts.
+        // Invalidate the cache first, because a failed append may still have reached some hosts.
         cached = undefined;
         await store.append(entries);
         cached = before && [...before, ...normalizeEntries(entries)];

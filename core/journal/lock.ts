@@ -65,7 +65,8 @@ export async function lockHosts(
     result.status === "rejected" ? [result.reason as Error] : [],
   );
   const refused = failures.find((failure) => failure instanceof LockHeld);
-  // Another run may still hold the lock on a few hosts, if it got no majority either or has lost its network.
+  // A quorum suffices even if another run holds the lock on some hosts: that run has no quorum, or has lost its
+  // network.
   if (
     isQuorum(
       holders.map((holder) => holder !== undefined),

@@ -81,7 +81,7 @@ export class RemoteJournal implements JournalStore {
           "journal-host-silent",
           `${host.name}: did not answer when the journal was read`,
         );
-      // A host that has all lines only has to answer.
+      // Ping a host that lacks no lines, so that it counts towards the quorum only if it still answers.
       if (lines.length > 0) await this.appendLines(host, lines);
       else await host.exec(pingScript, {});
     });
@@ -129,8 +129,8 @@ export function parseJournals(texts: readonly (string | undefined)[], folder: st
 }
 
 /**
- * Two entries are the same only if the whole line is the same. Their number is not enough: a killed writer may have
- * left an entry on a few hosts, and the next writer has used the same number on the others.
+ * Merges the hosts' journals by comparing whole lines. Sequence numbers are not unique: a killed writer may have left
+ * an entry on a few hosts, and the next writer may have used the same number on the others.
  */
 function listUniqueLines(texts: readonly (string | undefined)[]): string[] {
   return [...new Set(texts.flatMap((text) => text?.split("\n") ?? []))];

@@ -13,9 +13,9 @@ import { getMigrationDirectory, createMigrationDirectory } from "./state-directo
 const unexpectedStartsSchema = z.object({
   /** The move that first stopped the server. A record from an earlier move is no longer valid. */
   since: z.string(),
-  /** The ensembles that it ran on, in words or as addresses, oldest first. */
+  /** The ensembles that the server connected to, in words or as addresses, oldest first. */
   on: z.array(z.string()),
-  /** Whether the data that it wrote there was copied or discarded. */
+  /** Whether the server's writes to those ensembles have been dealt with, by copying or discarding them. */
   settled: z.boolean(),
 });
 
@@ -40,7 +40,10 @@ export async function readUnexpectedStarts(
   return starts?.since === getStoppingMoveId(server) ? starts : undefined;
 }
 
-/** Call this before you stop the server. @param on the ensemble that it runs on */
+/**
+ * Records the start on the server's host. Call this before stopping the server.
+ * @param on the ensemble that the server is connected to
+ */
 export async function recordUnexpectedStart(
   connections: Connections,
   server: StoppedConsumerServer,
@@ -55,7 +58,10 @@ export async function recordUnexpectedStart(
   });
 }
 
-/** Call this after what the server wrote to those ensembles was copied or discarded. Other ensembles stay recorded. */
+/**
+ * Marks the ensembles that `isSettled` selects as dealt with. Call this once the server's writes to them are copied or
+ * discarded.
+ */
 export async function settleUnexpectedStarts(
   connections: Connections,
   server: StoppedConsumerServer,

@@ -208,7 +208,7 @@ function checkSides(args: MonitoringArgs): Problem[] {
   return problems;
 }
 
-/** Prometheus reads `{{` in a label as a template, so the alert would not show the contact. */
+/** Refuses empty names, line breaks and `{{`, which Prometheus would read as a template in the alert's label. */
 function checkContacts(onCall: readonly OnCall[]): Problem[] {
   return onCall.flatMap(({ name, contact = "" }, index) =>
     name.trim() === "" || /\{\{|[\r\n]/.test(name + contact)

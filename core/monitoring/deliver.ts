@@ -134,7 +134,7 @@ function refuseIfConfigInvalid(where: string, { code, stdout, stderr }: RunResul
   ]);
 }
 
-/** promtool names every rule file that it finds through the configuration. */
+/** Verifies that the main configuration includes our rules, using the list of rule files that promtool prints. */
 function refuseIfRulesNotLoaded(
   host: Host,
   { config, directory }: Required<PrometheusHost>,

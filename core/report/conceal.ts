@@ -19,7 +19,9 @@ export function collectSecrets(schema: unknown, value: unknown): string[] {
   return Object.entries(value).flatMap(([key, inner]) => collectSecrets(getSchema(key), inner));
 }
 
-/** An error may quote a single line of a private key. Errors quote as JSON, and `set -x` quotes as a shell does. */
+/**
+ * Lists the forms in which a secret may be printed: whole, as single lines, escaped as JSON, and quoted as by `set -x`.
+ */
 export function listPrintedForms(secret: string): string[] {
   const lines = secret.split("\n").map((line) => line.trim());
   const quoted = [JSON.stringify(secret).slice(1, -1), secret.replaceAll("'", "'\\''")];

@@ -30,7 +30,10 @@ export function getMonitoringId({ migration }: MonitoringArguments): string {
   return `${getMigrationId(migration)}-monitoring`;
 }
 
-/** The files, and what the alerts cannot see. @throws Refusal if a rule would not work with these arguments */
+/**
+ * Returns the files to deliver, and what the alerts cannot see.
+ * @throws Refusal if a rule would not work with these arguments
+ */
 export function reviewMonitoring(args: MonitoringArguments): {
   readonly files: readonly MonitoringFile[];
   readonly unwatched: readonly string[];
@@ -44,7 +47,7 @@ export async function ensureMonitoring(
   args: MonitoringArguments,
   caller: Caller,
 ): Promise<{ readonly changed: readonly string[] }> {
-  // Monitoring must also work while the hosts of the migration cannot be reached.
+  // Ignore a failed discovery, because monitoring must be deliverable while the ZooKeeper hosts are unreachable.
   const migration = args.migration.finalized
     ? undefined
     : await discoverMigration(args.migration).catch(ignoreUserError);
@@ -61,8 +64,8 @@ export async function ensureMonitoring(
 }
 
 /**
- * The files are not deleted, because Prometheus' main configuration names them. They are written for the source
- * instead.
+ * Rewrites the files as if the source were active. Deleting them would break Prometheus' main configuration, which
+ * names them.
  */
 export async function removeMonitoring(args: MonitoringArguments, caller: Caller): Promise<void> {
   if (args.migration.finalized)

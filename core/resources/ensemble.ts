@@ -48,7 +48,7 @@ export const ensembleLifecycle: Lifecycle = withSchemaCheck({
       Object.keys(olds).length > 0 ? readArguments(ensembleSchema, extractArguments(olds)) : undefined;
     const old = before && "args" in before ? before.args : undefined;
     const same = old !== undefined && isSameOnHosts(olds, news);
-    // After a removal that was killed, Pulumi's state is not up to date. The journal is.
+    // Even with unchanged arguments, ask the journal for pending work: Pulumi's state is stale after a killed removal.
     if (same && !(await hasPendingEnsembleWork(read.args, createCaller(getSelfUrn(news), getSelfUrn(olds)))))
       return acceptInputs(news, { plan: olds["plan"] });
     const args = await discoverEnsemble(read.args).catch(rethrowWithoutStack);
@@ -60,7 +60,7 @@ export const ensembleLifecycle: Lifecycle = withSchemaCheck({
     if (fixed.length > 0) return refuseInputs(news, fixed);
     const review = await reviewEnsemble(args, readInstallation(olds));
     if (review.problems.length > 0) {
-      // A rollback must be possible with a broken ensemble.
+      // With unchanged arguments, accept despite the problems, so that a broken ensemble does not block a rollback.
       return same ? acceptInputs(news, { plan: olds["plan"] }) : refuseInputs(news, review.problems);
     }
     if (!review.plan) return acceptInputs(news, { unsettled: same || undefined });
@@ -159,7 +159,10 @@ async function hasWorkOnHosts(olds: Properties, news: Properties): Promise<boole
   return hasDrifted(olds) && reviewRepair(olds, news);
 }
 
-/** Completes the stored arguments through the current login, since the stored one may be another operator's. */
+/**
+ * Discovers what the stored arguments omit, using the current SSH login, since the stored login may be another
+ * operator's.
+ */
 async function completeInstalledArgs(old: WrittenEnsemble, wanted: WrittenEnsemble): Promise<EnsembleArgs> {
   return completeEnsemble(old, await discoverEnsemble({ ...wanted, service: undefined }));
 }

@@ -35,7 +35,7 @@ export interface Lifecycle {
   delete(id: string, props: Properties): Promise<void>;
 }
 
-/** The program sets this in a preview. Every `check` removes it, so no state and no saved plan has it. */
+/** The input that marks a preview. `check` removes it again, so that it never reaches the state or a saved plan. */
 export const REVIEWING_PROPERTY = "reviewing";
 
 /** Properties that the engine or we keep beside the user's arguments. */

@@ -90,7 +90,7 @@ export const migrationLifecycle: Lifecycle = withSchemaCheck({
     if (!areArgumentsEqual(extractArguments(olds), extractArguments(news))) return { changes: true };
     const args = parseResourceArgs(migrationSchema, news);
     if (args.finalized) return { changes: false };
-    // After a rollback that was killed, Pulumi's state is not up to date. The journal is.
+    // Even with unchanged arguments, ask the journal: Pulumi's state is stale after a killed rollback.
     try {
       return {
         changes: !(await isMigrationUpToDate(
@@ -172,7 +172,7 @@ async function runMove(written: WrittenMigration, inputs: Properties, by: Caller
     const { value: moved, report } = await withReport(
       { args, progress: caller },
       async () => moveData(await withReviewedStrategy(args), args.active, caller),
-      // Fenced consumers are still waiting to be repointed, and the repointing writes the report.
+      // Skip the report while fenced consumers wait to be repointed, because the repointing writes it.
       ({ timeline }) => timeline.length > 0 && args.consumers.length > 0,
     );
     await writeReviewedStrategy(args, undefined);
@@ -213,7 +213,10 @@ function isFinalizedInState(olds: Properties, args: WrittenMigration): boolean {
   );
 }
 
-/** Finalizing cannot be reversed. Without `finalized`, later commands would dial the old hosts again. */
+/**
+ * Refuses to roll back or to unset `finalized` after finalizing, which would make later commands dial the old hosts
+ * again.
+ */
 function checkStaysFinalized({ active, finalized }: WrittenMigration): Problem[] {
   if (active === "source") return [ROLLBACK_CLOSED];
   return finalized ? [] : [finalizedRemovedProblem()];
@@ -236,7 +239,7 @@ async function applyMigration(
     const finalizedId = args.finalized ? await findFinalizedId(args) : undefined;
     if (finalizedId !== undefined) {
       await restoreFinalizedMarks(args, finalizedId);
-      // The run that finalized it may have failed in its verification.
+      // Check the verification again, because the run that finalized the migration may have failed in it.
       const finalized = await discoverFinalized(args);
       await withMigrationSession(finalized, caller, (session) => requireVerified(session, finalized));
       return { id: finalizedId, outs: toFinalizedOutputs(inputs) };

@@ -61,7 +61,7 @@ export const repointLifecycle: Lifecycle = withSchemaCheck({
     if (!same || olds["incomplete"] === true) return { changes: true };
     const args = parseResourceArgs(repointSchema, news);
     if (args.migration.finalized) return { changes: false };
-    // Pulumi's state may be out of date: after a repointing in the other direction that was killed, or an edit by hand.
+    // Ask the hosts, because Pulumi's state is stale after a manual edit or a killed repointing in the other direction.
     try {
       const { awaits, drift } = await readRepointStatus(await discoverRepointArgs(args));
       for (const line of drift.unseen) createCaller(getSelfUrn(news)).log(line);
@@ -158,7 +158,7 @@ async function applyRepoint(id: string, inputs: Properties, olds: Properties = {
       rollbackPlan: "the migration's rollback fences the consumer, restores its configuration and resumes it",
     });
   } catch (error) {
-    // The consumer may have been changed. So the resource must exist, and destroy can undo it.
+    // The consumer may be partly changed, so record the resource as incomplete, which lets destroy undo the changes.
     throw error instanceof MigrationError ? toPartialFailure(appendWriteStatus(error), id, inputs) : error;
   }
 }

@@ -55,7 +55,7 @@ const TYPE_NAMES: readonly (readonly [unknown, string])[] = [
   [existingEnsembleSchema, "ExistingEnsemble"],
   [migrationSchema, "Migration"],
   [monitoringOptionsSchema, "Monitoring"],
-  // These come last, because the types above give names to their parts.
+  // These come last, so that the nested types that they share are named after the types above.
   [repointSchema, "ConsumerRepoint"],
   [monitoringSchema, "ZooKeeperMonitoring"],
   [componentSchema, "ZooKeeperMigration"],
@@ -115,7 +115,7 @@ export class Model {
     const name = known ?? getFieldMetadata(schema).title ?? wanted;
     if (known !== undefined && this.types.has(known)) return known;
     this.names.set(schema.def.shape, name);
-    // Added before its fields are read, because a connection contains a connection: its jump host.
+    // Register a placeholder first to stop the recursion, because a connection contains a connection (its jump host).
     this.types.set(name, { name, text: "", fields: [] });
     const fields = Object.entries(schema.shape).map(([key, field]) => this.toField(key, field, name));
     this.types.delete(name);

@@ -46,7 +46,7 @@ function toObjectSchema(fields: readonly Field[]): Json {
 function toPropertySchema(field: Field): Json {
   const schema = toJsonSchema(field.shape);
   const about = { description: formatField(field), default: field.standard };
-  // JSON Schema ignores everything beside a `$ref`.
+  // Wrap a `$ref` in `allOf`, because JSON Schema would ignore the description and default beside it.
   if ("$ref" in schema) return { ...about, allOf: [schema] };
   return field.isSecret ? { ...about, anyOf: [schema, ENCRYPTED] } : { ...about, ...schema };
 }

@@ -73,7 +73,7 @@ async function buildFromChdb(directory, version) {
     title: `unpacking ClickHouse ${version}`,
     remedy: `It needs 1.1 GB in ${paths.getCacheDir()}.`,
   });
-  await linkLauncher(directory, work);
+  await linkChdbExecutable(directory, work);
   rmSync(work, { recursive: true });
 }
 
@@ -100,7 +100,7 @@ async function downloadWheel(work, chdb) {
  * references but a server never uses. `-nodefaultlibs` keeps libgcc_s out: with its unwinder, a thread of 25.8 crashes
  * at its first exception.
  */
-async function linkLauncher(directory, work) {
+async function linkChdbExecutable(directory, work) {
   const objects = readdirSync(directory, { recursive: true, encoding: "utf8" }).filter((name) =>
     name.endsWith(".so"),
   );

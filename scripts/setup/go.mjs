@@ -39,15 +39,15 @@ export async function buildGoPrograms(go, directory, { name, version, packages, 
   if (main) copyFileSync(main, join(module, "main.go"));
   const options = {
     cwd: module,
-    // The compiler collects garbage less often, as long as it needs less than 2 GiB.
+    // Speeds up the compiler by collecting garbage less often while it uses less than 2 GiB.
     env: { GOGC: "400", GOMEMLIMIT: "2GiB", ...process.env, GOFLAGS: "-mod=mod -buildvcs=false" },
     remedy: "It needs a Go module proxy (see GOPROXY) and Go 1.25 or newer.",
   };
   const wanted = Object.entries(packages).map(([path, packageVersion]) => `${path}@v${packageVersion}`);
   await runLogged(go, ["get", ...wanted], { ...options, title: `fetching the modules of ${name}` });
   const stamp = `-X github.com/pulumi/pulumi/sdk/v3/go/common/version.Version=v${version}`;
-  // Without debugging data and inlined functions, compiling is a quarter cheaper. Go's own library keeps its inlined
-  // functions, because the CLI reads large lists of words at each start.
+  // Disabling debug data and inlining cuts the compile time by a quarter. Go's standard library keeps inlining, which
+  // the CLI needs to start quickly.
   const flags = ["-trimpath", "-gcflags=all=-l -dwarf=false", "-gcflags=std=-dwarf=false"];
   const ldflags = ["-ldflags", `-s -w ${stamp}`];
   await runLogged(

@@ -20,7 +20,7 @@ import { createDirectoryAtomically, SetupError } from "./steps.mjs";
 
 const SDK = "github.com/pulumi/pulumi/sdk/v3";
 const HOSTS = {
-  // The last release that every module proxy has.
+  // Pinned, because not every Go module proxy has later releases.
   go: { parent: `${SDK}/go`, version: "3.60.0" },
   python: {
     parent: `${SDK}/python/cmd`,
@@ -57,14 +57,14 @@ async function ensureLanguageHost(language) {
         libraries,
         packages: { [`${parent}/${name}`]: version },
       });
-      if (language === "python") copyPythonStarter(directory, name);
+      if (language === "python") copyPythonExecScript(directory, name);
     });
   }
   return join(built, "bin");
 }
 
-/** The Python language host starts this script, which is next to the host's source. */
-function copyPythonStarter(directory, host) {
+/** Copies the `-exec` script that the Python language host needs from the Go module's source into `bin`. */
+function copyPythonExecScript(directory, host) {
   const name = `${host}-exec`;
   const list = ["list", "-mod=mod", "-m", "-f", "{{.Dir}}", SDK];
   const sdk = execFileSync(requireGo(), list, { cwd: join(directory, `module-${host}`), encoding: "utf8" });

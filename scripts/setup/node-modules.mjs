@@ -51,7 +51,7 @@ function removeCachedModules() {
     rmSync(join(getCacheDir(), name), { recursive: true });
 }
 
-/** `cp` is ten times as fast as Node, and leaves the relative links in `.bin` as they are. */
+/** Uses `cp`, which is ten times as fast as Node's copy and preserves the relative links in `.bin`. */
 function copyDirectory(from, to) {
   return createDirectoryAtomically(to, async (directory) => {
     execFileSync("cp", ["-a", `${from}/.`, directory]);

@@ -104,7 +104,7 @@ async function buildCliFromSource() {
       name: "pulumi",
       version: paths.PULUMI_VERSION,
       packages: { "github.com/pulumi/pulumi/pkg/v3/cmd/pulumi": paths.PULUMI_VERSION },
-      // Not compiled here. It only chooses the versions of libraries, so that the YAML host can use them again.
+      // Requiring the YAML host pins shared library versions, so that building it later reuses the compiled packages.
       libraries: [`github.com/pulumi/pulumi-yaml v${paths.YAML_HOST_VERSION}`],
     });
     const version = paths.LANGUAGE_HOST_VERSION;

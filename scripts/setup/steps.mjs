@@ -105,17 +105,17 @@ export async function withSetupLock(part, work) {
       if (error.code !== "EEXIST") throw error;
     }
     const holder = existsSync(lock) ? Number(readFileSync(lock, "utf8")) : 0;
-    if (holder && !isAlive(holder)) rmSync(lock, { force: true });
+    if (holder && !isProcessAlive(holder)) rmSync(lock, { force: true });
     else if (!hasLoggedWait) console.log(`  waiting for the set-up of process ${holder} to end`);
     await new Promise((resolve) => setTimeout(resolve, 200));
   }
-  const release = () => rmSync(lock, { force: true });
-  process.once("exit", release);
+  const releaseLock = () => rmSync(lock, { force: true });
+  process.once("exit", releaseLock);
   try {
     return await work();
   } finally {
-    process.off("exit", release);
-    release();
+    process.off("exit", releaseLock);
+    releaseLock();
   }
 }
 
@@ -124,7 +124,7 @@ export function formatDuration(ms) {
   return `${Math.floor(ms / 60_000)} min ${Math.round((ms % 60_000) / 1000)} s`;
 }
 
-function isAlive(pid) {
+function isProcessAlive(pid) {
   try {
     process.kill(pid, 0);
     return true;

@@ -46,7 +46,7 @@ async function fetchJars(project, pom, title) {
   await runLogged("mvn", ["--batch-mode", "--no-transfer-progress", "--strict-checksums", ...goal, without], {
     title: `fetching the jars of ${title}`,
     cwd: project,
-    // Maven ends before Java's optimizing compiler pays off.
+    // Disable Java's optimizing compiler, which only slows down a process as short-lived as Maven.
     env: { ...process.env, MAVEN_OPTS: `-XX:TieredStopAtLevel=1 ${process.env.MAVEN_OPTS ?? ""}` },
     remedy: "Is there such a version? It needs a Maven repository: see ~/.m2/settings.xml.",
   });

@@ -55,7 +55,12 @@ async function buildRelease({ side, version }) {
     mkdirSync(work);
     const release = join(side === "source" ? directory : work, basename(releasePaths.home));
     await assembleRelease(release, version, work);
-    await archiveClasses(release, releasePaths.home, work, join(directory, basename(releasePaths.classes)));
+    await writeClassDataArchive(
+      release,
+      releasePaths.home,
+      work,
+      join(directory, basename(releasePaths.classes)),
+    );
     if (side === "target") packTarball(release, join(directory, basename(releasePaths.release)));
     rmSync(work, { recursive: true });
   });
@@ -85,7 +90,7 @@ async function assembleRelease(release, version, work) {
     join(release, "README.md"),
     `ZooKeeper ${version}, assembled from its published jars and Debian's scripts for the lab of pulumi-zookeeper.\n`,
   );
-  // Java ignores an archive of classes if the jars have other dates than when it was written.
+  // Fix the modification times, because Java ignores the class data archive if the jars' times have changed.
   execFileSync("find", [release, "-exec", "touch", "--date=@0", "{}", "+"]);
 }
 
@@ -93,7 +98,7 @@ async function assembleRelease(release, version, work) {
  * Writes the archive of the classes for this machine's Java. A different JVM ignores the archive, and the servers still
  * start.
  */
-async function archiveClasses(release, home, scratch, archive) {
+async function writeClassDataArchive(release, home, scratch, archive) {
   const script = join(OWN_FILES_DIR, "archive-classes.sh");
   const namespaces = "--net --mount-proc --pid --fork --kill-child".split(" ");
   await runLogged("unshare", [...namespaces, script, release, home, scratch, archive], {

@@ -49,7 +49,7 @@ export class Ledger {
     this.#file = join(checkout, LEDGER_FILE);
     refuseUnknownParts(rerun, parts);
     this.#head = this.#readCleanHead();
-    const earlier = fresh ? {} : this.#load();
+    const earlier = fresh ? {} : this.#loadEntries();
     for (const part of parts) {
       const entry = earlier[part.name];
       if (entry?.command !== part.command || (rerun.includes(part.name) && !entry.fault)) continue;
@@ -60,7 +60,7 @@ export class Ledger {
       if (isAssumed) entry.assumedUpTo = this.#head;
       if (isAssumed || effect === "none") this.#reused.add(part.name);
     }
-    this.#save();
+    this.#saveEntries();
   }
 
   /** @returns {Entry | undefined} the earlier result of that part, if it need not run again */
@@ -70,7 +70,7 @@ export class Ledger {
 
   /** Whether a commit or an edit has changed what is being tested. Running parts may create untracked files. */
   hasCheckoutChanged() {
-    return this.#git("rev-parse", "HEAD") !== this.#head || this.#listUncommitted("no") !== "";
+    return this.#runGit("rev-parse", "HEAD") !== this.#head || this.#listUncommitted("no") !== "";
   }
 
   /** @param {{ ms: number, fault?: string }} result */
@@ -79,7 +79,7 @@ export class Ledger {
     const hasFailedBefore = !result.fault && last?.fault !== undefined && last.commit === this.#head;
     const endedAt = new Date().toISOString();
     this.#entries.set(name, { command, commit: this.#head, endedAt, ...result, hasFailedBefore });
-    this.#save();
+    this.#saveEntries();
   }
 
   /** @returns `at 1a2b3c4d, 2026-01-31 01:10 UTC`, followed by any caveats about the part's result */
@@ -107,7 +107,7 @@ export class Ledger {
   #findEffectOfChanges(part, { commit, assumedUpTo = commit }) {
     let changed;
     try {
-      changed = this.#git("diff", "--name-only", "--no-renames", "-z", assumedUpTo, this.#head, "--");
+      changed = this.#runGit("diff", "--name-only", "--no-renames", "-z", assumedUpTo, this.#head, "--");
     } catch {
       // The commit has been rewritten and pruned, so the changes since then are unknown.
       return "certain";
@@ -117,7 +117,7 @@ export class Ledger {
 
   #readCleanHead() {
     const uncommitted = this.#listUncommitted("normal");
-    if (uncommitted === "") return this.#git("rev-parse", "HEAD");
+    if (uncommitted === "") return this.#runGit("rev-parse", "HEAD");
     throw new SetupError(
       `the release tier records its results by commit, and found uncommitted changes:\n${uncommitted}\n` +
         "Commit or remove them. To try a change first, run the command of a single part.",
@@ -126,14 +126,14 @@ export class Ledger {
 
   /** @param {"no" | "normal"} untracked whether to list untracked files */
   #listUncommitted(untracked) {
-    return this.#git("--no-optional-locks", "status", "--porcelain", `--untracked-files=${untracked}`);
+    return this.#runGit("--no-optional-locks", "status", "--porcelain", `--untracked-files=${untracked}`);
   }
 
-  #git(...args) {
+  #runGit(...args) {
     return execFileSync("git", args, { cwd: this.#checkout, encoding: "utf8", stdio: "pipe" }).trimEnd();
   }
 
-  #load() {
+  #loadEntries() {
     if (!existsSync(this.#file)) return {};
     try {
       return JSON.parse(readFileSync(this.#file, "utf8"));
@@ -143,7 +143,7 @@ export class Ledger {
   }
 
   /** Writes atomically, so that a kill or a power cut leaves either the old file or the new file. */
-  #save() {
+  #saveEntries() {
     const temporary = `${this.#file}.new`;
     mkdirSync(dirname(this.#file), { recursive: true });
     writeFileSync(temporary, `${JSON.stringify(Object.fromEntries(this.#entries), undefined, 2)}\n`, {

@@ -37,7 +37,8 @@ const QUICK_CHECKS = {
 };
 const TEST_TIER_E2E = ["up-and-destroy"];
 /**
- * The list is fixed, because imports cannot select the tests that a change affects: each test file imports all of core.
+ * The end-to-end files that CI runs. They cannot be selected by what a change affects, because each imports all of
+ * core.
  */
 const CI_TIER_E2E = [
   "forward-back-forward",
@@ -213,8 +214,10 @@ const PARTS_ADDED_BY_TIER = {
 };
 
 function toSortedE2eParts(e2eFiles) {
-  const rank = ({ name }) => E2E_LONGEST_FIRST.indexOf(name);
-  return e2eFiles.toSorted((first, second) => rank(first) - rank(second)).map(toE2ePart);
+  const getSortPosition = ({ name }) => E2E_LONGEST_FIRST.indexOf(name);
+  return e2eFiles
+    .toSorted((first, second) => getSortPosition(first) - getSortPosition(second))
+    .map(toE2ePart);
 }
 
 function toE2ePart({ name, file, usesPulumi }) {

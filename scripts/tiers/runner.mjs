@@ -67,7 +67,7 @@ export class Runner {
     // A terminated part had no chance to take its lab down, so do that here.
     if (ended && lab !== undefined) await once(spawnPart("npm run lab -- down", log, env), "exit");
     if (ended?.stopped) return appendFileSync(log, `\nstopped: ${this.stoppedBecause}\n`);
-    // The part has tested a mixture of two states, so its result belongs to no commit.
+    // If the checkout changed while the part ran, its result belongs to no commit, so discard it and stop.
     if (this.#ledger?.hasCheckoutChanged()) return this.stop("the checkout was changed during the run");
     const fault =
       ended?.fault ?? (code === 0 ? undefined : signal ? `ended by ${signal}` : `exit code ${code}`);

@@ -67,7 +67,7 @@ function findYamlSetting(text: string, key: string): Setting[] {
   const lineCounter = new LineCounter();
   const document = parseDocument(text, { lineCounter, prettyErrors: false });
   const [error] = document.errors;
-  // The library's message may quote the file.
+  // Report only the error's code, because the library's message may quote a secret from the file.
   if (error) throw malformedYamlError(lineCounter.linePos(error.pos[0]).line, error.code);
   const found: Setting[] = [];
   visit(document, {
@@ -88,7 +88,7 @@ function findYamlSetting(text: string, key: string): Setting[] {
   return found;
 }
 
-/** `KEY=value`, perhaps after `export` and in quotes. Also `-DKEY=value` or `--KEY=value` within another value. */
+/** Finds `KEY=value`, optionally exported or quoted, and also `-DKEY=value` or `--KEY=value` inside another value. */
 function findEnvSetting(text: string, key: string): Setting[] {
   const name = key.replace(/\W/g, "\\$&");
   const assignment = new RegExp(`(?<=^|[\\s"'=;])((?:export +|-D|--)?${name}=)(["']?)([^\\s"';]*)`, "gm");

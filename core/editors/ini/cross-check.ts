@@ -21,7 +21,8 @@ export function crossCheckWithIni(before: string, after: string, changes: readon
   const oldValues = flattenValues(decode(before));
   const newValues = flattenValues(decode(after));
   const changesByPath = new Map(changes.map((change) => [`${change.section}.${change.key}`, change]));
-  // `ini` does not recognize some headers, such as `[a] ; comment`. It then adds their keys to the section before.
+  // Tolerate edited keys that `ini` puts in the wrong section: it misses headers such as `[a] ; comment`, and adds
+  // their keys to the preceding section.
   const unseen = changes
     .filter(({ section, key }) => !newValues.has(`${section}.${key}`))
     .map(({ key }) => key);

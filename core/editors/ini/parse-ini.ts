@@ -16,7 +16,7 @@ export interface IniEntry {
   /** The value as Pegasus reads it, trimmed and unescaped. */
   readonly value: string;
   readonly line: number;
-  /** An earlier line of the section has the same key, so the server skips this one. */
+  /** Whether an earlier line of the section has the same key, in which case Pegasus ignores this entry. */
   readonly shadowed: boolean;
   readonly keyStart: number;
   readonly keyEnd: number;

@@ -14,7 +14,7 @@ import { getLineNumber } from "../text";
  * @throws `properties-malformed` for a `\u` without four hexadecimal digits, which `load` refuses.
  */
 export function readProperties(text: string): Map<string, string> {
-  // The library continues a key only after a line feed.
+  // Normalize line endings, because `dot-properties` recognizes a continuation line only after a line feed.
   const lines = text.replace(/\r\n?/g, "\n");
   const entries = new Map<string, string>();
   for (const node of parseLines(lines, true)) {
@@ -29,7 +29,10 @@ export function readProperties(text: string): Map<string, string> {
   return entries;
 }
 
-/** Lines with only a backslash, before a comment or nothing. The library reads them as the beginning of a key. */
+/**
+ * Matches lone backslash lines before a comment or the end of the file. Java ignores them, but `dot-properties` reads
+ * them as a key.
+ */
 const EMPTY_CONTINUATION_PATTERN = /^(?:\\(?:\n[ \t\f]*|$))+(?:[#!]|$)/;
 
 /** Detects a malformed `\u` escape, which Java rejects but `dot-properties` accepts. */

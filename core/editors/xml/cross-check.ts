@@ -61,8 +61,8 @@ function parseWithXml2js(text: string): ParsedXml {
   const parser = new Parser({ explicitArray: true, explicitCharkey: true, trim: true, normalize: true });
   let failed = false;
   let result: unknown;
-  // Without the `async` option, xml2js calls back before it returns.
-  // It does not recognize a byte order mark that was read as Latin-1, where it is three characters.
+  // Without the `async` option, xml2js calls back before it returns. A byte order mark that was decoded as Latin-1 is
+  // stripped first, because xml2js does not recognize it.
   parser.parseString(text.replace(/^\u00ef\u00bb\u00bf/, ""), (error: Error | null, parsed: unknown) => {
     failed ||= error !== null;
     result = parsed;
@@ -81,7 +81,7 @@ function extractNodes(
   path: readonly PathPart[],
   keepShape: boolean,
 ): [rest: unknown, nodes: string[]] {
-  // The root is the only element that is not in an array.
+  // Wrap the root in an array, as xml2js does for every other element, so that the loop treats all levels alike.
   let ensemble: unknown = { ...parsedXml, [path[0]?.name ?? ""]: [parsedXml[path[0]?.name ?? ""]] };
   for (const { name, at } of path) {
     const siblings: unknown = isParsedXml(ensemble) ? ensemble[name] : undefined;

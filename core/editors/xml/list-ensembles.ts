@@ -35,7 +35,7 @@ export function listRoots(text: string): Map<string, string> {
   );
 }
 
-/** Other elements are called `node` too, for example in query rules. */
+/** Distinguishes ZooKeeper nodes from other `<node>` elements, such as those of query rules, which have no `<host>`. */
 function hasHostElement(element: Element): boolean {
   return listChildren(element).some(({ name }) => name === "host");
 }

@@ -20,7 +20,10 @@ export interface ZooKeeperEnsembleConfig {
   readonly sessionTimeoutMs?: number;
   /** Milliseconds, as written; ClickHouse's default is 10000. */
   readonly operationTimeoutMs?: number;
-  /** ClickHouse logs in to ZooKeeper, and sets ACLs for this identity alone. The identity itself is not read. */
+  /**
+   * Whether `<identity>` is set, so that ClickHouse authenticates and restricts its znodes to that identity. The secret
+   * is not read.
+   */
   readonly hasIdentity: boolean;
 }
 

@@ -83,7 +83,10 @@ function copyNode(text: string, node: FoundNode, changes: readonly Edit[]): stri
   return applyEdits(text.slice(element.start, element.end), shifted);
 }
 
-/** `index="3"` becomes `index="4"`, and `<node3>` becomes `<node4>`. A name without a number stays. */
+/**
+ * Returns the edits that set the number in a node's `index="3"` or `<node3>` to `serial`. An unnumbered node is
+ * unchanged.
+ */
 function renumberNode(text: string, { element }: FoundNode, serial: number): Edit[] {
   const edits: Edit[] = [];
   const index = findAttributeRange(text, element, "index");
@@ -124,7 +127,9 @@ function removeWithLeadingSpace(
   return { offset, length: end - offset, content: "" };
 }
 
-/** No host name has white space or control characters. All other characters are escaped. */
+/**
+ * Rejects an invalid port, and a host with whitespace or control characters. Other characters are escaped when written.
+ */
 function assertValidNode({ host, port }: WantedNode): void {
   // \p{C}: control, format and unassigned characters, and halves of surrogate pairs.
   if (host === "" || /[\s\p{C}]/u.test(host))

@@ -50,7 +50,7 @@ const LATIN1_BOM = "\u00ef\u00bb\u00bf";
 /** @throws `xml-malformed` with the line of the first mistake. */
 export function parseXml(text: string): Element {
   const skipped = text.startsWith(LATIN1_BOM) ? LATIN1_BOM.length : 0;
-  // In a text with characters beyond U+FFFF, the library gives Infinity for its end.
+  // Clamp the end offset, because the parser reports Infinity in a text with characters beyond U+FFFF.
   const getRange = ({ start, end }: XmlNode): TextRange => ({
     start: start + skipped,
     end: Math.min(end + skipped, text.length),
@@ -114,7 +114,8 @@ function parseRoot(text: string): XmlElement {
   const nul = text.indexOf("\0");
   if (nul >= 0) throw malformedXmlError(getLineNumber(text, nul), "a NUL (is the file UTF-16?)");
   try {
-    // The library copies a text once for each carriage return in it. A line feed in its place keeps the offsets.
+    // Replace carriage returns with line feeds, which keeps the offsets: the parser would copy the whole text for each
+    // one.
     const { root } = parse(text.replaceAll("\r", "\n"), {
       includeOffsets: true,
       preserveCdata: true,
@@ -149,7 +150,8 @@ const PARSE_ERROR_TEXTS: readonly (readonly [RegExp, string])[] = [
 ];
 
 function toEditError(text: string, { message, pos }: XmlError): EditError {
-  // `pos` counts code points. The library's own `line` takes it for an offset, and is too low after an emoji.
+  // Convert `pos` from code points to a string offset. The parser's own `line` confuses the two, and is too low after
+  // an emoji.
   const offset = Array.from(text).slice(0, pos).join("").length;
   const found = PARSE_ERROR_TEXTS.find(([beginning]) => beginning.test(message))?.[1];
   return malformedXmlError(getLineNumber(text, offset), found ?? "markup that XML does not allow");

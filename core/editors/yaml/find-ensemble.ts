@@ -73,7 +73,7 @@ export function listYamlEnsembles(text: string): Map<string, { host: string; por
       );
     for (const { key, value } of map.items) if (isMap(value)) visit(value, [...path, getKeyName(key)]);
   };
-  // ClickHouse accepts a file that has only comments.
+  // Skip a file that has only comments: ClickHouse accepts it, but `readYaml` would throw.
   if (/^\s*[^\s#-]/m.test(text)) visit(readYaml(text), []);
   return found;
 }

@@ -70,7 +70,7 @@ function removeNode(text: string, before: FoundYamlNode | undefined, node: Found
   return { offset, length: findNodeEnd(text, node) - offset, content: "" };
 }
 
-/** A separator and the text of the last node, with another host and port. */
+/** Returns the text to append for a new node: a list separator, then a copy of `last` with the wanted host and port. */
 function copyNode(text: string, last: FoundYamlNode, wanted: Node): string {
   const [start] = getRange(last.map);
   // In a block list, each item is on its own line. In [a, b], a comma separates them.

@@ -1,7 +1,7 @@
 /** Renders a ruleset for nftables, as a table of its own that no other tool touches. */
 import { isIpv6, type Rule, type Ruleset } from "./ruleset";
 
-/** Ahead of the host's own filter chains, which usually have priority 0. */
+/** Runs our chains before the host's own filter chains, which usually have priority 0. */
 const PRIORITY = -10;
 
 /** @returns input for `nft` that creates the table, or replaces it, in one transaction */
@@ -35,6 +35,6 @@ function renderRule(rule: Rule): string[] {
     .filter(Boolean)
     .join(" ");
   const statement = `${conditions} ${rule.verdict === "reject" ? "reject with tcp reset" : "drop"}`;
-  // `ip daddr != …` would also exempt every IPv6 packet.
+  // Accept the exempt address in a separate rule, because `ip daddr != …` would also exempt every IPv6 packet.
   return exceptAddress ? [`ip daddr ${exceptAddress} ${conditions} accept`, statement] : [statement];
 }

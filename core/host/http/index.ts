@@ -107,7 +107,8 @@ function sendRequest(
 ): Promise<HttpResponse<string>> {
   return new Promise((resolve, reject) => {
     const outgoing = request({
-      // With any agent (also with `agent: false`), Node would open its own connection from this machine.
+      // Use the tunnelled socket and set no `agent`: with one, even `agent: false`, Node would connect from this
+      // machine.
       createConnection: () => socket,
       ...to,
       method: method ?? (body === undefined ? "GET" : "POST"),

@@ -12,14 +12,14 @@ import { resolveLocalPath } from "../local-path";
 export interface AuthMethod {
   /** The method's name in messages. */
   readonly description: string;
-  /** For ssh2: a name (the details are in its configuration), or an object. */
+  /** The method as ssh2 takes it: a name, whose credentials are in ssh2's configuration, or an object with a key. */
   readonly method: AuthenticationType | PublicKeyAuthMethod;
 }
 
 /** The keys that `ssh` tries by default. */
 const DEFAULT_KEY_FILES = ["~/.ssh/id_ed25519", "~/.ssh/id_ecdsa", "~/.ssh/id_rsa"];
 
-/** The method "none" is left out: it would cost a round trip. */
+/** Lists the methods in the order in which to try them. SSH's method "none" is omitted to save a round trip. */
 export function listAuthMethods(connection: Connection): AuthMethod[] {
   const agent = findAgentSocket(connection);
   return [
@@ -51,7 +51,8 @@ export function selectCredentials(
     password,
     privateKey,
     privateKeyPassword: isLocked ? privateKeyPassword : undefined,
-    // The path of the login agent's socket differs in each session, so the client has to read it from its environment.
+    // Omit the socket of the operator's default agent: its path differs in each session, so the client must read
+    // SSH_AUTH_SOCK.
     agentSocketPath:
       connection.agentSocketPath === "SSH_AUTH_SOCK"
         ? undefined

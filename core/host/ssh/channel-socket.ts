@@ -20,7 +20,7 @@ export class ChannelSocket extends Duplex {
       if (!this.push(chunk)) channel.pause();
     });
     channel.on("end", () => {
-      // When the SSH connection is lost, ssh2 reports an end first. The error follows.
+      // Ignore the "end" that ssh2 emits for a lost SSH connection, so that readers get the error that follows.
       if (!lost.aborted) this.push(null);
     });
     channel.on("close", () => {
@@ -46,13 +46,13 @@ export class ChannelSocket extends Duplex {
 
   override _destroy(error: Error | null, callback: (error: Error | null) => void): void {
     this.lost.removeEventListener("abort", this.onLost);
-    // If data is left unread, the channel never reports its end.
+    // Drain the channel, because it never reports its end while data is unread.
     this.channel.removeAllListeners("data").resume();
     this.channel.close();
     callback(error);
   }
 
-  // Node's http client calls these two. A channel has nothing to set.
+  // No-ops, which exist only because Node's HTTP client calls both methods on its socket.
   setKeepAlive(): this {
     return this;
   }

@@ -16,7 +16,7 @@ export type ResponseParser<Answer> = (chunk: Buffer) => Answer | undefined;
 export class Coprocess {
   private program: Promise<RemoteProgram> | undefined;
   private last: Promise<unknown> = Promise.resolve();
-  /** If our network is cut, the program on the host does not notice. So it ends by itself after this time. */
+  /** The program on the host exits after this time, because it would not notice a cut network and would run forever. */
   protected readonly lifeSeconds: number = 60;
   private startedAt = 0;
 

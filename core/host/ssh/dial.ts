@@ -98,7 +98,7 @@ function login(connection: Connection, context: DialContext, socket: Duplex | un
     const stop = () => fail(new ConnectFailed("the host was closed in the meantime"));
     context.signal.addEventListener("abort", stop);
     client
-      // A handshake has a dozen small packets. Nagle's algorithm would delay some of them by 40 ms.
+      // Disable Nagle's algorithm, which would delay some of the handshake's small packets by 40 ms.
       .on("connect", () => client.setNoDelay(true))
       .on("ready", () => {
         client.removeAllListeners("error").removeAllListeners("close");
@@ -109,7 +109,7 @@ function login(connection: Connection, context: DialContext, socket: Duplex | un
         if (presentedKey)
           fail(new Refusal([hostKeyMismatchProblem(connection, context.where, presentedKey)]));
         else if (error.level === "handshake") fail(createAlgorithmError(connection, context, error));
-        // ssh2 tries the next login method by itself.
+        // Only remember an agent's error, because ssh2 continues with the next login method.
         else if (error.level === "agent") agentError = error;
         else if (error.level !== "client-authentication") fail(new ConnectFailed(error.message));
         else

@@ -16,9 +16,9 @@ import { defineScript, toArgv } from "../script";
 import type { ExecContext, HostLock } from "./program";
 import { runProgram } from "./run";
 
-/** Long enough to stop a server. */
+/** How long to wait for an earlier run's commands. The slowest of them stops a server. */
 const LOCK_TIMEOUT_SECONDS = 120;
-/** Most commands of a run that was just killed end within this time. */
+/** How long to wait silently before reporting the wait. Most commands of a killed run end within this time. */
 const QUICK_LOCK_TIMEOUT_SECONDS = 2;
 
 const acquireHostLockScript = defineScript<{ file: string; owner: string; timeoutSeconds: number }>(

@@ -143,10 +143,12 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
 }
 
 const END_LINE = "end-of-query\n";
-/** Not joined with `&&`, which would turn `set -e` off inside the script. */
+/**
+ * Appended to a query to print {@link END_LINE} and keep its exit code. `&&` would disable `set -e` inside the script.
+ */
 const PRINT_END = `\nset -- $?; echo ${END_LINE}exit "$1"`;
 
-/** The name of a script tells the user more than the beginning of its text. */
+/** Makes a {@link CommandFailed} show the script's name, which is more helpful than the beginning of its text. */
 async function withScriptName<Result>(scriptName: string, running: Promise<Result>): Promise<Result> {
   try {
     return await running;
@@ -156,7 +158,7 @@ async function withScriptName<Result>(scriptName: string, running: Promise<Resul
   }
 }
 
-/** A relative path would depend on the directory in which the login shell starts. */
+/** Refuses a relative path, which would depend on the directory in which the login shell starts. */
 function requireAbsolutePath(name: string, path: string): string {
   if (path.startsWith("/") && !path.endsWith("/")) return path;
   const fix = "Give the full path of a file.";

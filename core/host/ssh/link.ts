@@ -159,7 +159,7 @@ export class SshLink {
   private openChannel<T>(start: (done: (error: Error | undefined, channel: T) => void) => void): Promise<T> {
     return new Promise((resolve, reject) => {
       this.lost.throwIfAborted();
-      // ssh2 throws here when the socket is already half closed.
+      // Called inside the promise, so that it rejects if ssh2 throws because the socket is half closed.
       start((error, channel) => (error ? reject(error) : resolve(channel)));
     });
   }
@@ -224,7 +224,7 @@ function isSessionRefused(error: unknown): boolean {
   );
 }
 
-/** SSH's reason codes (RFC 4254, 5.1): 1 prohibited, 2 connect failed. */
+/** Classifies a failed forwarding by its message and its SSH reason code, where 1 means prohibited (RFC 4254, 5.1). */
 function classifyDialFailure(error: Error): DialFailure {
   const reason = "reason" in error ? error.reason : undefined;
   if (reason === 1) return "forbidden";

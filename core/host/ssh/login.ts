@@ -31,7 +31,7 @@ export function buildLoginConfig(connection: Connection, deadAfterMs: number): C
     username: connection.user ?? "root",
     password: connection.password,
     agent: findAgentSocket(connection),
-    // ssh2 accepts names and objects in one list, but its types do not.
+    // The cast is needed because ssh2 accepts names and objects in one list, but its types do not.
     authHandler: listAuthMethods(connection).map(({ method }) => method) as AuthenticationType[],
     tryKeyboard: connection.password !== undefined,
     readyTimeout: (connection.perDialTimeout ?? 15) * 1000,
@@ -83,7 +83,7 @@ function checkKeyFile(file: string, connection: Connection, where: string): Prob
     key === undefined
       ? `no file ${resolveLocalPath(file)} that can be read`
       : checkKey(key, connection.privateKeyPassword);
-  // A key with a passphrase may also be in the agent.
+  // Accept a key that cannot be opened without its passphrase if there is an agent, which may hold it unlocked.
   const isForAgent = key !== undefined && connection.privateKeyPassword === undefined;
   if (found === undefined || (isForAgent && findAgentSocket(connection) !== undefined)) return [];
   return [

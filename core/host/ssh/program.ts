@@ -117,7 +117,7 @@ export async function startFramedProgram(
       }
     },
     abandon: () => {
-      // If data is left unread, the channel never reports its end.
+      // Drain the channel, because it never reports its end while data is unread.
       channel.removeAllListeners("data").resume();
       channel.signal("TERM");
       channel.close();
@@ -159,8 +159,8 @@ function waitForExit({
       const code = started.exitCode();
       if (code === undefined || !out.ended || !err.ended) return;
       channel.close();
-      // We do not wait until the channel is closed, because that takes a round trip. Only a connection without programs
-      // can be kept open for the next operation.
+      // Free the slot now, without waiting a round trip for the channel to close, because only an idle connection can
+      // return to the pool.
       started.free();
       resolve(code);
     };

@@ -35,8 +35,8 @@ export async function readFile(
   path: string,
   { stallMs, checkLinks = false }: { readonly stallMs: number; readonly checkLinks?: boolean },
 ): Promise<Buffer | undefined> {
-  // We ask for one byte more than allowed, to notice a file that is too large. LC_ALL is set because we check the
-  // message below.
+  // We ask for one byte more than allowed, to notice a file that is too large. LC_ALL=C keeps "No such file" in
+  // English.
   const reader = checkLinks
     ? toArgv(readCheckingLinksScript.render({ path, maxBytes: MAX_FILE_BYTES + 1 }))
     : ["head", "-c", String(MAX_FILE_BYTES + 1), "--", path];

@@ -40,7 +40,7 @@ interface SudoFailure {
 const formatSudoersFix = (user: string) =>
   `Allow it in sudoers (\`visudo\`): \`${user} ALL=(root) NOPASSWD: /usr/bin/sh, /bin/sh\`, or log in as root.`;
 
-/** These messages are in English, because `buildCommandLine` sets LANGUAGE. */
+/** The failures of sudo that are recognized. English patterns suffice, because `buildCommandLine` sets LANGUAGE. */
 const SUDO_FAILURES: readonly SudoFailure[] = [
   {
     code: "sudo-needs-terminal",

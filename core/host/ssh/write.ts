@@ -59,7 +59,7 @@ export async function writeFileAtomically(
     if (code !== 0) throw explainFailure(program, code);
     return written;
   } catch (error) {
-    // The script then removes its temporary file.
+    // Closing the channel makes the script on the host remove its temporary file.
     program.abandon();
     throw error;
   }
@@ -93,7 +93,7 @@ async function sendContent(
       stalled.refresh();
       await new Promise<void>((resolve, reject) => {
         pending = reject;
-        // When a write fails, the program has ended, and its end gives the reason.
+        // Ignore a write error: it means that the program has ended, and `stop` rejects with the real reason.
         program.channel.write(chunk, (error) => {
           if (!error) resolve();
         });

@@ -42,7 +42,8 @@ export function buildAvailabilityAlerts(): Alert[] {
       announced: true,
     },
     {
-      // Longer than a scrape interval: just after an election, the old leader may still be shown next to the new one.
+      // `for` exceeds a scrape interval, because just after an election the old leader may still be shown beside the
+      // new one.
       name: "ZooKeeperTwoLeaders",
       severity: "critical",
       expr: "zookeeper:leaders:count > 1",

@@ -39,9 +39,8 @@ export function buildHostAlerts({ thresholds }: Monitoring): Alert[] {
       summary: "{{ $labels.host }}: {{ $value | humanizePercentage }} left on {{ $labels.mountpoint }}",
     },
     {
-      // - The trend of six hours, so that one new log file does not count.
-      // - Only disks that are half full already, so that a fresh disk does not count.
-      // - Only after three hours in one role, so that the files that a migration copies do not count.
+      // To avoid false alarms, this uses a six-hour trend (one new log file does not count), only disks that are half
+      // full, and only hosts that have had their role for three hours (the files that a migration copies do not count).
       name: "HostDiskFullWithinADay",
       severity: "warning",
       expr:

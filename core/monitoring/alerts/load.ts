@@ -94,7 +94,8 @@ export function buildJvmAlerts({ thresholds }: Monitoring): Alert[] {
         "{{ $labels.host }}: {{ $value | humanizePercentage }} of the time goes into garbage collection",
     },
     {
-      // The lowest value of ten minutes is what remains after a garbage collection. The peaks before it mean nothing.
+      // Uses the ten-minute minimum, which is the heap that remains after garbage collection. Peaks before a collection
+      // are normal.
       name: "ZooKeeperHeapNearlyFull",
       severity: "warning",
       expr:
@@ -125,7 +126,10 @@ function buildGrowthAlert(
   };
 }
 
-/** maxClientCnxns limits the connections of one client address to one server. The metrics do not name the addresses. */
+/**
+ * The limit is estimated as maxClientCnxns times `clientHosts`, because ZooKeeper limits each client address, but its
+ * metrics give only the total.
+ */
 function buildConnectionAlerts({ maxClientCnxns, clientHosts, thresholds }: Monitoring): Alert[] {
   const rejected: Alert = {
     name: "ZooKeeperConnectionsRejected",

@@ -94,7 +94,7 @@ function getDiffLineClass(line: string): string {
   return line.startsWith("@@") ? "at" : "";
 }
 
-/** `1.4 s`, `2 min 5 s`, `1 h 3 min`. */
+/** Formats a duration as `1.4 s`, `2 min 5 s` or `1 h 3 min`. */
 export function formatDuration(seconds: number): string {
   if (seconds < 60) return `${seconds.toFixed(1)} s`;
   const whole = Math.round(seconds);
@@ -102,7 +102,7 @@ export function formatDuration(seconds: number): string {
   return `${Math.floor(whole / 3600)} h ${Math.floor((whole % 3600) / 60)} min`;
 }
 
-/** `2026-11-28 01:10:22 UTC`. */
+/** Formats an ISO 8601 time as `2026-11-28 01:10:22 UTC`. */
 export function formatTime(iso: string): string {
   return iso.replace("T", " ").replace(/(\.\d+)?Z$/, " UTC");
 }

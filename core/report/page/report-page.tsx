@@ -119,7 +119,7 @@ function Verifications({ report }: { report: Report }) {
   );
 }
 
-/** `aclDigest` is called "acl digest", and a zxid is written as in ZooKeeper's own logs. */
+/** Formats a compared value for display: the key as words (`aclDigest` becomes "acl digest"), and a zxid in hex. */
 function formatCompared([key, value]: readonly [string, string]): readonly [string, string] {
   const name = key.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
   return [name, name === "zxid" && /^\d+$/.test(value) ? `0x${BigInt(value).toString(16)}` : value];

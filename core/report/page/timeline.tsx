@@ -111,7 +111,7 @@ function Tick({ seconds, whole, height }: { seconds: number; whole: number; heig
   );
 }
 
-/** At most six round numbers, from 0. */
+/** Chooses at most six round positions for the time axis, in seconds from 0. */
 function chooseTicks(whole: number): number[] {
   const steps = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1800, 3600, 7200, 14_400, 28_800, 86_400];
   const step = steps.find((candidate) => whole / candidate <= 5) ?? Math.ceil(whole / 5 / 86_400) * 86_400;

@@ -23,7 +23,7 @@ export type ForwardingParams = typeof CLIENT_TTLS & {
 
 export type DestinationParams = ForwardingParams & {
   readonly toAddress: string;
-  /** For example `2181:2181 2281:2281`. */
+  /** The forwarded ports as `local:destination` pairs, such as `2181:2181 2281:2281`. */
   readonly portPairs: string;
 };
 
