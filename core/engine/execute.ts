@@ -238,7 +238,7 @@ function checkQuorum(
     `${missing.join(", ")}: unreachable, so the step succeeded on ${succeeded} of ${hosts.length} hosts; ` +
     `expected at least ${needs}. Bring the hosts back.`;
   return new MigrationError(
-    "stage-without-quorum",
+    "stage-quorum-missed",
     firstFailure ? `${firstFailure.text}\n${shortfall}` : shortfall,
     {
       cause: firstFailure,

@@ -156,7 +156,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a fence is skipped: the source's servers count as stopped, but keep serving",
     file: "core/zookeeper/steps/service/stop.ts",
-    text: "  if (kill && isAhead(context)) return NOT_APPLIED_YET;",
+    text: "  if (kill && isAboutToApply(context)) return NOT_APPLIED_YET;",
     instead: '  if (disable) return { done: true, found: "stopped" };',
     caughtBy: MODEL_TESTS,
     foundByExplorer: true,

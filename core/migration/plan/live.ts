@@ -3,18 +3,23 @@
  * `from`, which serves now, and `to`, the destination.
  *
  * The destination is seeded from a snapshot and started behind a firewall rule. A relay in this process then reads the
- * transaction log of `from`'s leader (the donor) and replays it on the destination, sessions included. Writes pause only
- * for the cutover: kill `from`, replay the last transactions, and open the destination. The pause therefore does not
- * grow with the data, and the two ensembles never accept clients at the same time.
+ * transaction log of `from`'s leader (the donor) and replays it on the destination, sessions included. ZooKeeper is
+ * unavailable only for the cutover: kill `from`, replay the last transactions, and open the destination. That time does
+ * not grow with the data, and the two ensembles never accept clients at the same time.
  *
- * Stages run in order, and the steps of a stage run concurrently (`engine/execute.ts`). If a step fails before the point
- * of no return, the steps that ran are undone in reverse order, and `from` serves again from its own files. After that
- * point, the run can only be resumed, and going back is a rollback that copies the data.
+ * Clients are of two kinds:
+ * - *Consumers* are declared in the stack. Their pause lasts until their own resources repoint them, after this plan.
+ * - *Other clients* are allowed only with `forwardClientPort` or `acceptForeignClients`. They keep their sessions, and
+ *   their pause ends within this plan.
  *
- * Clients are of two kinds. *Consumers* are declared in the stack, and their own resources repoint them after this plan.
- * *Other clients* are allowed only with `forwardClientPort` or `acceptForeignClients`, and keep their sessions.
+ * Stages run in order, and the steps of a stage run concurrently (`engine/execute.ts`). A stage without `quorum` needs
+ * every one of its steps to succeed. If a stage fails before the point of no return (see 7), the steps that ran are
+ * undone in reverse order, and `from` serves again from its own files. After that point, the run can only be resumed,
+ * and going back is a rollback that copies the data. If this process dies, the next run resumes from the journal.
+ *
+ * A live move is planned only if every host is reachable, because the relay must be able to follow any new leader.
  */
-import { BEST_EFFORT, type Plan, type Stage } from "../../engine/step";
+import { BEST_EFFORT, type Plan, type Stage, type Step } from "../../engine/step";
 import { cutoverStep } from "../../zookeeper/steps/cutover/cutover";
 import { replicateStep, checkReplicationStep } from "../../zookeeper/steps/cutover/replicate";
 import { keepSessionsStep } from "../../zookeeper/steps/cutover/keep-sessions";
@@ -35,7 +40,6 @@ import {
   buildPlan,
   planElection,
   planFence,
-  planFenceOfUnreachable,
   planSeeding,
   planStopForwarding,
   requireQuorum,
@@ -44,12 +48,12 @@ import {
 export function planLiveMove(move: MoveArgs, facts: MoveFacts): Plan {
   if (move.route.fromKeepsServing)
     throw new Error("a live move from an ensemble that keeps serving should have been refused");
-  const destination = move.to.only(facts.reachableTo);
-  const keepsSessions = move.consumerAddresses !== undefined;
+  const destination = move.to;
+  const hasOtherClients = move.consumerAddresses !== undefined;
   // Without other clients, nobody has to be held during the cutover or told to reconnect after it.
-  const heldServers = keepsSessions ? move.from.only(facts.reachableFrom).servers : [];
+  const heldServers = hasOtherClients ? move.from.servers : [];
   const forwardingServers = move.route.forwards ? heldServers : [];
-  const ifKeepingSessions = <Item>(item: Item) => (keepsSessions ? [item] : []);
+  const ifOtherClients = (step: Step) => (hasOtherClients ? [step] : []);
 
   const stages: Stage[] = [
     // 1. Seed. `from` serves as usual. Every destination server gets the same compacted snapshot of the donor.
@@ -61,7 +65,7 @@ export function planLiveMove(move: MoveArgs, facts: MoveFacts): Plan {
     {
       phase: "start",
       steps: [
-        ...destination.servers.map((server) => startStep(move.to, server, { isReplicating: true })),
+        ...destination.servers.map((server) => startStep(destination, server, { isReplicating: true })),
         computeExpectedTreeStep(move, facts),
       ],
     },
@@ -76,13 +80,14 @@ export function planLiveMove(move: MoveArgs, facts: MoveFacts): Plan {
       steps: [
         // Deleting a large staging directory is slow, so it is not left for the pause.
         cleanStagingStep(move, facts),
-        ...ifKeepingSessions(keepSessionsStep(move, facts, "before it follows")),
+        ...ifOtherClients(keepSessionsStep(move, facts, "before replication")),
       ],
     },
     { phase: "replicate", steps: [replicateStep(move, facts)] },
-    { phase: "replicate", steps: ifKeepingSessions(keepSessionsStep(move, facts, "before the pause")) },
-    // Replicated sessions have extended timeouts, because their clients cannot ping the destination yet.
-    { phase: "replicate", steps: ifKeepingSessions(restoreTimeoutsStep(move)) },
+    { phase: "replicate", steps: ifOtherClients(keepSessionsStep(move, facts, "before the pause")) },
+    // The relay replicates sessions with extended timeouts, because their clients cannot ping the destination yet.
+    // Restoring the timeouts takes seconds, so it happens before the pause; the relay keeps the sessions alive.
+    { phase: "replicate", steps: ifOtherClients(restoreTimeoutsStep(move)) },
 
     // 4. The write pause begins, first for the consumers that have to stop writing by themselves.
     ...move.consumerFence,
@@ -97,7 +102,7 @@ export function planLiveMove(move: MoveArgs, facts: MoveFacts): Plan {
     {
       phase: "fence",
       steps: [
-        ...ifKeepingSessions(keepSessionsStep(move, facts, "before it stops")),
+        ...ifOtherClients(keepSessionsStep(move, facts, "before the fence")),
         ...heldServers.map(holdClientsStep),
       ],
     },
@@ -111,16 +116,17 @@ export function planLiveMove(move: MoveArgs, facts: MoveFacts): Plan {
     { phase: "cutover", steps: [cutoverStep(move, facts)] },
 
     // 7. Open the destination. A majority of its voters must succeed; unreachable hosts are deferred to the next `up`.
-    // With other clients, this is the point of no return, because they may write at once. Without them, the move can
-    // still be undone, provided that the undo guard finds no client's write in the destination's logs.
+    // With other clients, the start of this stage is the point of no return, because they may write at once. Without
+    // them, the move can be undone until a consumer is repointed or the undo guard finds a client's write in the logs.
     {
       phase: "cutover",
       steps: [
         ...destination.servers.map((server) => openPortStep(move, server)),
+        // In a rollback, the destination's hosts may still forward their client port to `from`.
         ...planStopForwarding(move, facts),
-        ...(keepsSessions ? [] : [undoGuardStep(move, facts)]),
+        ...(hasOtherClients ? [] : [undoGuardStep(move, facts)]),
       ],
-      quorum: requireQuorum(move.to, facts),
+      quorum: requireQuorum(destination, facts),
     },
 
     // 8. Send the waiting clients to the destination: forward the old addresses if asked to, lift the hold on every
@@ -136,9 +142,8 @@ export function planLiveMove(move: MoveArgs, facts: MoveFacts): Plan {
 
     // 9. Clean up. The relay stops keeping the sessions alive, which cannot be deferred because it ends with this
     // process. The forwarding is made to survive firewall reloads and reboots.
-    { phase: "clean up", steps: ifKeepingSessions(detachSessionsStep(move)) },
+    { phase: "clean up", steps: ifOtherClients(detachSessionsStep(move)) },
     { phase: "clean up", steps: forwardingServers.map(keepForwardingStep), quorum: BEST_EFFORT },
-    ...planFenceOfUnreachable(move, facts),
   ];
   return buildPlan(move, stages);
 }

@@ -46,7 +46,7 @@ test("a stage that misses its quorum fails, names the hosts, and defers nothing"
   const { store, execution } = await prepareRun(buildPlan(["open", MAJORITY]), ["zk2", "zk3"]);
 
   await expect(execute(execution)).rejects.toThrow(
-    /zk2, zk3: unreachable, so the step succeeded on 1 of 3 hosts; expected at least 2.*stage-without-quorum/,
+    /zk2, zk3: unreachable, so the step succeeded on 1 of 3 hosts; expected at least 2.*stage-quorum-missed/,
   );
 
   expect(store.runs[0]).toMatchObject({ outcome: undefined, deferred: new Set() });
@@ -68,7 +68,7 @@ test("a host outside the quorum, such as an observer, does not make up for a mis
     "zk2",
     "zk3",
   ]);
-  await expect(execute(execution)).rejects.toThrow("stage-without-quorum");
+  await expect(execute(execution)).rejects.toThrow("stage-quorum-missed");
 });
 
 test("a host's later steps are deferred too, even in a resumed run, so that they keep their order", async () => {

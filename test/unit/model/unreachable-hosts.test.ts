@@ -52,7 +52,7 @@ describe("hosts of the target are cut off when their client ports are to be open
 
   test("without all of them, the command does not succeed, and status is critical", async () => {
     const run = await runWithFault("migration (live)", "open zk-new1", ALL);
-    expect(run.failure).toContain("[stage-without-quorum]");
+    expect(run.failure).toContain("[stage-quorum-missed]");
     heal(run.cluster);
     expect(run.checkServing("target")).toEqual(["no client can write on the target"]);
     expect(await run.status("target")).toMatchObject({ level: "critical" });

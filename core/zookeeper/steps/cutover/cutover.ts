@@ -3,7 +3,7 @@
  * tail step, and returns the same result.
  *
  * Consumers are restarted afterwards, so their old sessions are closed, or each consumer would wait for its own
- * ephemerals. Other clients keep their sessions (`keep-sessions.ts`) with their original timeouts (`timeouts.ts`).
+ * ephemerals. Other clients keep their sessions (`keep-sessions.ts`) with their original timeouts (`protocol/timeouts.ts`).
  */
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";

@@ -38,14 +38,14 @@ import { isLoopback } from "../../../host/addresses";
 import type { RuntimeContext } from "../definition/runtime";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 
-const queryTimeParam = z.enum(["before it follows", "before the pause", "before it stops"]);
+const queryTimeParam = z.enum(["before replication", "before the pause", "before the fence"]);
 
 type QueryTime = z.output<typeof queryTimeParam>;
 
 const ACTIONS: Readonly<Record<QueryTime, string>> = {
-  "before it follows": "list the sessions to keep: all clients that are not consumers",
+  "before replication": "list the sessions to keep: all clients that are not consumers",
   "before the pause": "list the sessions opened during replication",
-  "before it stops": "list newly opened sessions",
+  "before the fence": "list newly opened sessions",
 };
 
 const consumerSessionSchema = z.object({
@@ -120,7 +120,7 @@ export const keepSessions = defineServerStep({
     const keepers = runtime.consumerHosts().filter(({ keepsSession }) => keepsSession);
     const needsAnswer =
       !ensemble.mayForward || params.lingers || keepers.length < runtime.consumerHosts().length;
-    if (params.asked === "before it stops" && !needsAnswer) return { sessions: [], allBut: [] };
+    if (params.asked === "before the fence" && !needsAnswer) return { sessions: [], allBut: [] };
 
     const { clients, silent } = await listSessions(ensemble);
     const earlier = collectSessionAnswers(context);
@@ -247,7 +247,7 @@ async function attributeSessions(
 ): Promise<ConsumerSession[]> {
   // Listing processes takes a round trip and a walk through /proc, so the write pause skips it unless a consumer may
   // have a new session.
-  const isPaused = params.asked === "before it stops";
+  const isPaused = params.asked === "before the fence";
   const isPossiblyNewConsumerSession = ({ session, peer: { address } }: SessionConnection) =>
     !earlier.some(({ connected }) => connected?.[session] !== undefined) &&
     (params.consumerAddresses.includes(address) || isLoopback(address));
@@ -277,7 +277,7 @@ async function attributeSessions(
   const known = earlier.flatMap(({ ofConsumers = [] }) => ofConsumers);
   const isKnownProgram = ({ consumer, program }: ConsumerSession) =>
     known.some((before) => before.consumer === consumer && before.program === program);
-  return params.asked === "before it follows" ? owned : owned.filter(isKnownProgram);
+  return params.asked === "before replication" ? owned : owned.filter(isKnownProgram);
 }
 
 /** A forwarded consumer connects to the ports of the other ensemble. */

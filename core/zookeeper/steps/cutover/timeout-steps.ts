@@ -1,5 +1,5 @@
 /**
- * The two steps around the cutover that restore the original timeouts of the kept sessions (`timeouts.ts`).
+ * The two steps around the cutover that restore the original timeouts of the kept sessions (`protocol/timeouts.ts`).
  *
  * Both only speed up or complete work that the cutover does anyway, so they do nothing without a running relay.
  */

@@ -58,7 +58,7 @@ function setUpMove(options: object, side: ActiveSide = "target", sourceVersion =
     setProcesses(name: string, ...processes: FakeProcess[]) {
       fakeSockets(runtime.host(name), { processes });
     },
-    async ask(asked: Parameters<typeof keepSessionsStep>[2] = "before it follows") {
+    async ask(asked: Parameters<typeof keepSessionsStep>[2] = "before replication") {
       const facts = { donor: from.servers[0]?.name } as MoveFacts;
       const step = keepSessionsStep(move as unknown as MoveArgs, facts, asked);
       const result = await keepSessions.handler.apply({
@@ -116,12 +116,12 @@ describe("without forwarding", () => {
     await move.ask();
 
     move.setCons("zk-old1", formatCons({ 1: "10.0.0.31:40001", 2: "10.0.0.99:40002" }));
-    await move.ask("before it stops");
+    await move.ask("before the fence");
     expect([calls.length, move.selectKept(1, 2)]).toEqual([1, [2]]);
 
     move.setCons("zk-old1", formatCons({ 3: "10.0.0.31:40003" }));
     move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40003", "10.0.0.11:2181"));
-    await move.ask("before it stops");
+    await move.ask("before the fence");
     expect([calls.length, move.selectKept(1, 3)]).toEqual([2, []]);
   });
 
@@ -132,8 +132,8 @@ describe("without forwarding", () => {
     await move.ask();
     move.setCons("zk-old1", formatCons({ 2: "10.0.0.61:40002" }));
     move.setProcesses("app1", { pid: 80, command: "job", sockets: [["10.0.0.61:40002", "10.0.0.11:2181"]] });
-    for (const asked of ["before it stops", "before the pause"] as const) {
-      move.results.delete("sessions before it stops");
+    for (const asked of ["before the fence", "before the pause"] as const) {
+      move.results.delete("sessions before the fence");
       await move.ask(asked);
       expect(move.selectKept(1, 2)).toEqual([2]);
     }
