@@ -35,7 +35,7 @@ const NONBLOCKING_WRITE_FLAGS = constants.O_WRONLY | constants.O_NOCTTY | consta
  */
 export function wrapLines(text: string, width: number): string {
   return text.replace(/^.+$/gm, (line) => {
-    const head = /^(?: +|\S+(?: \S+)? {2,})?/.exec(line)?.[0] ?? "";
+    const head = /^(?: +|\S+(?: \S+){0,2} {2,})?/.exec(line)?.[0] ?? "";
     const indent = " ".repeat(head.length < width / 2 ? head.length : 0);
     const lines: string[] = [];
     for (const word of line.slice(head.length).split(" ")) {

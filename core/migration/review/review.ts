@@ -173,5 +173,6 @@ function formatOtherClients(facts: ForwardFacts, args: MigrationArgs, route: Rou
   const uncounted = [...unnamed].flatMap(([name, more]) =>
     more.state === "absent" ? [] : `whoever else uses ${name}`,
   );
-  return [...[...countByClient(foreign).keys()].sort(), ...uncounted].map((client) => `${client}: ${fate}`);
+  // Hosts that could not be checked come first, because the terminal shows only the first entries.
+  return [...uncounted, ...[...countByClient(foreign).keys()].sort()].map((client) => `${client}: ${fate}`);
 }

@@ -13,6 +13,13 @@ test("lines break between words, and stay in their column", () => {
   ]);
 });
 
+test("a label may have three words", () => {
+  expect(wrapLines("Left to up  loading the copied data", 30).split("\n")).toEqual([
+    "Left to up  loading the copied",
+    "            data",
+  ]);
+});
+
 test("a path stays whole", () => {
   expect(wrapLines("Page  /a/very/long/path/to/the/plan.html", 20)).toBe(
     "Page  /a/very/long/path/to/the/plan.html",
