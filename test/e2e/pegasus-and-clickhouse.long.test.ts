@@ -38,7 +38,7 @@ test("one up moves both, one destroy brings both back, and no secret is left or 
   await load.sendCommand("resume");
   const text = expectSuccess(await up.done);
   // Pulumi prints each line at once, and again at the end.
-  expect(new Set(text.match(/fence [\d.]+ s, switch.*/g)).size).toBe(1);
+  expect(new Set(text.match(/fence [\d.]+ s, cutover.*/g)).size).toBe(1);
   expect(text).toMatch(/WRITES RESUMED: clickhouse, after [\d.]+ s/);
   expect(text).toMatch(/WRITES RESUMED: pegasus, after [\d.]+ s/);
   await pegasus.expectHealthyOnEnsemble("new", before);

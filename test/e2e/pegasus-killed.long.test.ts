@@ -55,7 +55,7 @@ test.each(["target", "source"] as const)(
       process.stdout.write(`${points.join(", ")}: a meta leads on the ${side} ensemble after ${seconds} s\n`);
       // Creates one table per operation and ensemble, before the final copy of the move and of the repointing.
       const place = `${points[0]?.split(":")[0]}_${side}`;
-      if (madeOn.has(place) || !/after intent (prove the copy|copy again|start meta)/.test(points.join()))
+      if (madeOn.has(place) || !/after intent (verify copy|copy again|start meta)/.test(points.join()))
         continue;
       madeOn.add(place);
       await createTable(`to_${active}_${place}`);

@@ -109,7 +109,14 @@ test("the review fits on a screen, and its lines break between words", async () 
       .replace(/( Page .*)\n\S+/, "$1")
       .trim(),
   );
-  expect(reviews.filter((review) => review.split("\n").length > 25)).toEqual([]);
+  for (const review of reviews) {
+    // The lists of the checks that only `up` can run have their own limit, so that they cannot hide growth elsewhere.
+    const leftToUp =
+      review.match(/^ +Left to up .*(?:\n {8,}\S.*)*/gm)?.flatMap((row) => row.split("\n")) ?? [];
+    expect(leftToUp.join(" ")).toMatch(/canary/);
+    expect(leftToUp.length).toBeLessThanOrEqual(4);
+    expect(review.split("\n").length - leftToUp.length).toBeLessThanOrEqual(25);
+  }
   // A line that the terminal itself wraps would continue without indentation.
   for (const review of reviews) expect(review).not.toMatch(/\n\S/);
 });

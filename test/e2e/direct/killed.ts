@@ -12,7 +12,7 @@ import { moveData, repointOrRollBack } from "../../../core/migration/operations/
 
 const [argsFile = "", pointsFile = ""] = process.argv.slice(2);
 const tried = new Set(readFileSync(pointsFile, "utf8").split("\n"));
-const FENCED_STEP_IDS = /^(stop meta|unlock backups|prove the copy)/;
+const FENCED_STEP_IDS = /^(stop meta|unlock backups|verify copy)/;
 let operation = "move";
 
 function killSelfAtUntriedPoint(when: "before" | "after", entries: readonly Entry[]): void {
