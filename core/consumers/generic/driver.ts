@@ -130,7 +130,7 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
         keepsWorking(move) && past?.fencedBy ? findSessionsClosedOnRestart(past.findLastResult) : [];
       const repoint = buildStages(
         "repoint",
-        route.fromKeepsServing ? planPerHost(move, service.stayedStopped) : [],
+        route.fromKeepsServing ? planPerHost(move, service.checkStopped) : [],
         hosts.map((host) =>
           edit.step(move, { id: `edit ${consumer.name} ${host}`, host, params: { loads }, ...flags }),
         ),

@@ -103,7 +103,7 @@ export async function runServiceCommand(host: Host, command: string): Promise<vo
   await host.userCommand(command, { timeoutMs: SERVICE_TIMEOUT_MS });
 }
 
-/** Defines the kinds `KIND.stop`, `KIND.stayedStopped`, `KIND.restart` and `KIND.healthy` for that kind of consumer. */
+/** Defines the kinds `KIND.stop`, `KIND.checkStopped`, `KIND.restart` and `KIND.verifyHealthy` for that kind of consumer. */
 export function defineServiceSteps<Args extends ServiceArgs>(
   schema: ConsumerSchema<Args>,
   health: Health<Args>,
@@ -119,8 +119,8 @@ export function defineServiceSteps<Args extends ServiceArgs>(
       waitFor(() => observeDisconnected(context), { timeoutMs: DISCONNECT_TIMEOUT_MS }),
   });
 
-  const stayedStopped = define({
-    kind: `${prefix}.stayedStopped`,
+  const checkStopped = define({
+    kind: `${prefix}.checkStopped`,
     role: "check",
     params: z.object({}),
     describe: ({ from }) => ({ action: `no connection to the ${from.side}` }),
@@ -188,7 +188,7 @@ export function defineServiceSteps<Args extends ServiceArgs>(
   });
 
   const healthy = define({
-    kind: `${prefix}.healthy`,
+    kind: `${prefix}.verifyHealthy`,
     role: "verify",
     preview: { name: "the consumer's health", runs: "always" },
     params: z.object({ beforeMove: z.literal(true).optional() }),
@@ -240,7 +240,7 @@ export function defineServiceSteps<Args extends ServiceArgs>(
     });
   };
   return {
-    kinds: [stop.definition, stayedStopped, restart, healthy],
+    kinds: [stop.definition, checkStopped, restart, healthy],
     healthyBefore: ((subject, host) =>
       healthy.step(subject, {
         ...toStepOptions("healthy", subject, host),
@@ -251,8 +251,8 @@ export function defineServiceSteps<Args extends ServiceArgs>(
       healthy.step(subject, toStepOptions("still healthy", subject, host))) satisfies StepFactory,
     stop: stop.plan,
     /** Detects a service that a host reboot has reconnected to `from`, if that ensemble keeps serving. */
-    stayedStopped: ((subject, host) =>
-      stayedStopped.step(subject, {
+    checkStopped: ((subject, host) =>
+      checkStopped.step(subject, {
         ...toStepOptions("stayed stopped", subject, host),
         holdsUntil: getStepId("restart", subject, host),
       })) satisfies StepFactory,

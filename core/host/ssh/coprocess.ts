@@ -82,12 +82,14 @@ async function writeAndAwaitResponse<Answer>(
     });
   });
   const earlyExit = program.ended.then((code) => {
-    throw program.failure(code);
+    throw program.createExitError(code);
   });
   earlyExit.catch(() => undefined);
   program.channel.write(request);
   try {
-    return await deadline.race(Promise.race([answered, earlyExit]), () => program.late(deadline));
+    return await deadline.race(Promise.race([answered, earlyExit]), () =>
+      program.createTimeoutError(deadline),
+    );
   } catch (error) {
     program.abandon();
     throw error;

@@ -32,13 +32,13 @@ export interface RemoteProgram {
   /** The program's standard error so far, at most the last 64 KiB. */
   stderr(): string;
   /** The error for this exit code, with what the program has printed. */
-  failure(code: number, stdout?: Buffer): CommandFailed;
+  createExitError(code: number, stdout?: Buffer): CommandFailed;
   /** Closes the program's input and waits for it to end. Throws after 10 s. */
   finish(): Promise<void>;
   /** Sends SIGTERM and closes the channel without waiting, so the program may still be running. */
   abandon(): void;
   /** The error for a program that took too long. */
-  late(deadline: Deadline): HostUnreachable;
+  createTimeoutError(deadline: Deadline): HostUnreachable;
 }
 
 /** A run's exclusive right to change a host. See host-lock.ts. */
@@ -101,7 +101,7 @@ export async function startFramedProgram(
       if (!channel.listeners("data").includes(onStdout)) channel.on("data", onStdout);
     },
     stderr: () => stderr,
-    failure: (code, stdout) =>
+    createExitError: (code, stdout) =>
       new CommandFailed(connection.name, said, {
         code,
         output: stderr.trim() || stdout?.toString("utf8") || "",
@@ -110,7 +110,7 @@ export async function startFramedProgram(
       channel.end();
       const finishDeadline = new Deadline(FINISH_TIMEOUT_MS);
       try {
-        await finishDeadline.race(ended, () => program.late(finishDeadline));
+        await finishDeadline.race(ended, () => program.createTimeoutError(finishDeadline));
       } catch (error) {
         program.abandon();
         throw error;
@@ -123,7 +123,7 @@ export async function startFramedProgram(
       channel.close();
       started.free();
     },
-    late: ({ ms }) =>
+    createTimeoutError: ({ ms }) =>
       new HostUnreachable(connection.name, {
         code: "command-timeout",
         reason: `\`${said}\` did not end within ${formatMs(ms)}`,

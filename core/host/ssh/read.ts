@@ -41,7 +41,7 @@ export async function readFile(
     ? toArgv(readCheckingLinksScript.render({ path, maxBytes: MAX_FILE_BYTES + 1 }))
     : ["head", "-c", String(MAX_FILE_BYTES + 1), "--", path];
   const argv = ["env", "LC_ALL=C", ...reader];
-  const { code, stdout, stderr, failure } = await collectOutput(
+  const { code, stdout, stderr, createExitError } = await collectOutput(
     host,
     frameCommand(argv, host.hostLock?.args),
     {
@@ -52,7 +52,7 @@ export async function readFile(
   );
   if (code === UNSAFE_LINK_EXIT_CODE) throw new Refusal([unsafeLinkProblem(host.connection.name, stderr)]);
   if (code === 1 && /: No such file or directory\s*$/.test(stderr)) return undefined;
-  if (code !== 0) throw failure(code);
+  if (code !== 0) throw createExitError(code);
   if (stdout.length <= MAX_FILE_BYTES) return stdout;
   const where = `${host.connection.name}:${path}`;
   const fix = "Check the path.";
@@ -89,7 +89,7 @@ export async function readStream(
   });
   try {
     const failed = once(stream, "error").then(([error]: unknown[]) => Promise.reject(error));
-    await deadline.race(Promise.race([announced, failed]), () => program.late(deadline));
+    await deadline.race(Promise.race([announced, failed]), () => program.createTimeoutError(deadline));
     return stream;
   } catch (error) {
     stream.destroy();
@@ -121,7 +121,7 @@ class RemoteReadable extends Readable {
     program.ended.then(
       async (code) => {
         clearTimeout(this.stalled);
-        const error = code === 0 ? await check(this.received) : program.failure(code);
+        const error = code === 0 ? await check(this.received) : program.createExitError(code);
         if (error) this.destroy(error);
         else this.push(null);
       },
@@ -132,7 +132,7 @@ class RemoteReadable extends Readable {
   override _read(): void {
     clearTimeout(this.stalled);
     this.stalled = setTimeout(
-      () => this.destroy(this.program.late(new Deadline(this.stallMs))),
+      () => this.destroy(this.program.createTimeoutError(new Deadline(this.stallMs))),
       this.stallMs,
     );
     this.program.channel.resume();

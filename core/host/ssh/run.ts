@@ -48,7 +48,7 @@ export interface CollectedOutput {
   readonly code: number;
   readonly stdout: Buffer;
   readonly stderr: string;
-  readonly failure: RemoteProgram["failure"];
+  readonly createExitError: RemoteProgram["createExitError"];
 }
 
 /**
@@ -76,12 +76,14 @@ export async function collectOutput(
   });
   program.channel.end(options.stdin);
   try {
-    const code = await deadline.race(Promise.race([program.ended, overflow]), () => program.late(deadline));
+    const code = await deadline.race(Promise.race([program.ended, overflow]), () =>
+      program.createTimeoutError(deadline),
+    );
     const { accept = [0] } = options;
     const stdout = Buffer.concat(chunks);
     const accepted = accept === "any" || accept.includes(code);
-    if (!accepted) throw program.failure(code, stdout);
-    return { code, stdout, stderr: program.stderr(), failure: program.failure };
+    if (!accepted) throw program.createExitError(code, stdout);
+    return { code, stdout, stderr: program.stderr(), createExitError: program.createExitError };
   } catch (error) {
     program.abandon();
     throw error;
@@ -108,7 +110,7 @@ export async function spawnHeldProcess(
   const losing = new AbortController();
   let released = false;
   const earlyExit = program.ended.then((code) => {
-    throw program.failure(code);
+    throw program.createExitError(code);
   });
   earlyExit.catch((error: unknown) => {
     if (!released) losing.abort(error);
@@ -118,7 +120,7 @@ export async function spawnHeldProcess(
   void program.ended.catch(() => undefined).then(() => clearInterval(heartbeat));
   try {
     const firstLine = await deadline.race(Promise.race([readFirstLine(program), earlyExit]), () =>
-      program.late(deadline),
+      program.createTimeoutError(deadline),
     );
     return { firstLine, lost: losing.signal, release };
   } catch (error) {

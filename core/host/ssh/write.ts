@@ -54,7 +54,7 @@ export async function writeFileAtomically(
     const written = await sendContent(program, content, stallMs);
     program.channel.end(written.sha256);
     const deadline = new Deadline(stallMs);
-    const code = await deadline.race(program.ended, () => program.late(deadline));
+    const code = await deadline.race(program.ended, () => program.createTimeoutError(deadline));
     if (code === 22) throw createChecksumRefusal(`${host.connection.name}:${path}`, written, printed.trim());
     if (code !== 0) throw explainFailure(program, code);
     return written;
@@ -82,7 +82,7 @@ async function sendContent(
   };
   program.ended.then((code) => stop(explainFailure(program, code)), stop);
   const stalled = setTimeout(() => {
-    if (pending) stop(program.late(new Deadline(stallMs)));
+    if (pending) stop(program.createTimeoutError(new Deadline(stallMs)));
     else stalled.refresh();
   }, stallMs);
   try {
@@ -107,7 +107,7 @@ async function sendContent(
 }
 
 function explainFailure(program: RemoteProgram, code: number): Error {
-  const failure = program.failure(code);
+  const failure = program.createExitError(code);
   return code === UNSAFE_LINK_EXIT_CODE
     ? new Refusal([unsafeLinkProblem(failure.host, program.stderr())])
     : failure;

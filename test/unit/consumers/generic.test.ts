@@ -180,8 +180,8 @@ describe("the steps", () => {
 
   test("a host that works with the old ensemble again stops the repointing", async () => {
     const { observe, apply } = createScene(OLD, { route: { fromKeepsServing: true } });
-    expect(await observe("generic.stayedStopped")).toMatchObject({ done: false });
-    await expect(apply("generic.stayedStopped")).rejects.toMatchObject({
+    expect(await observe("generic.checkStopped")).toMatchObject({ done: false });
+    await expect(apply("generic.checkStopped")).rejects.toMatchObject({
       code: "service-started-while-fenced",
     });
   });
