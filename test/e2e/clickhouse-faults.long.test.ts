@@ -9,6 +9,7 @@
 import type { MigrationArgs } from "../../core/migration/state/args";
 import { previewMigration } from "../../core/migration/operations/preview";
 import type { ActiveSide } from "../../core/engine/operation";
+import { NO_LOG_DIR } from "../../core/zookeeper/protocol/files/file-name";
 import { CLICKHOUSE_SERVICE, METRIKA_XML, waitForWritableTables } from "../lab/clickhouse";
 import type { Arguments } from "../lab/arguments";
 import { waitForLabQuorum } from "../lab/old-zookeeper";
@@ -81,7 +82,7 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
           await scene.lab.host(name).kill();
           await scene.lab.host(name).start();
           await pollUntil(`${name}: its server has tried to start`, async () =>
-            /invalid magic number/.test(await scene.runOnHost(name, "cat /var/log/zookeeper/*"))
+            (await scene.runOnHost(name, "cat /var/log/zookeeper/*")).includes(NO_LOG_DIR)
               ? undefined
               : "not yet",
           );
@@ -93,7 +94,8 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
         }
         await waitForLabQuorum(scene.lab.oldEnsemble);
       });
-      expect(failed).toContain("zk-old1: found the ensemble serving");
+      // The move itself has finished, so its verification refuses before any consumer is repointed.
+      expect(failed).toMatch(/zk-old1: found the old ensemble serving again.*\[source-serves-again\]/);
     });
   });
 

@@ -141,7 +141,7 @@ test("servers in containers migrate and roll back live", async () => {
     await scene.installTarget(args.target);
     expect(await scene.migrate(args)).toMatchObject({
       failed: "",
-      output: expect.stringContaining("follow"),
+      output: expect.stringMatching(/replicate from \S+ until caught up/),
     });
     expect(await Promise.all(oldEnsemble.map(queryServerMode))).toEqual(
       Array(3).fill(expect.stringContaining("ECONNREFUSED")),
@@ -150,7 +150,7 @@ test("servers in containers migrate and roll back live", async () => {
     const tree = await readTree(inventory.new);
     expect(await scene.destroy(args)).toMatchObject({
       failed: "",
-      output: expect.stringContaining("follow"),
+      output: expect.stringMatching(/replicate from \S+ until caught up/),
     });
     expect(await readTree(inventory.old)).toEqual(tree);
   } finally {
