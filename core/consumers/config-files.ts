@@ -67,7 +67,7 @@ export function loadConfigFiles(
   );
 }
 
-/** For example, `ck1:/etc/metrika.xml`. */
+/** Formats a file's location as `host:path`. */
 export function formatFileLocation({ host, path }: Pick<LoadedConfigFile, "host" | "path">): string {
   return `${host}:${path}`;
 }

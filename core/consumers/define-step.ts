@@ -43,7 +43,7 @@ export function createConsumerStepDefiner<Args extends ConsumerArgs>(schema: Con
         ...selectDialledEnsembles(consumer, { from, to: args.ensemble(to) }),
       };
     },
-    // A forged journal must not be able to run a consumer's command on an unrelated host.
+    // Reject hosts that are not the consumer's, so that a forged journal cannot run its commands on an unrelated host.
     checkHost({ consumer }, host) {
       const names = Object.keys(readDeclared(schema, consumer).hosts);
       if (!names.includes(host)) throw new UnknownHost(host, names);

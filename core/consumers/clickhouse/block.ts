@@ -37,7 +37,8 @@ export async function observeBlockable(server: Endpoint<Host>): Promise<Blockabl
       probeRules(server.host, [sample], { requiresDryRun: true }),
     ]);
     const isClickHouse = listeners.every(({ args: [program = ""] }) => /^clickhouse/.test(basename(program)));
-    // Packets from a container's own network do not pass these rules.
+    // Require that ClickHouse itself listens. Another listener may be a container's proxy, and a container's packets
+    // bypass these rules.
     if (listeners.length === 0 || !isClickHouse)
       return { whyNot: `ClickHouse itself does not listen on port ${server.port}` };
     if (uid === 0 || others.length > 0) return { whyNot: "ClickHouse has no user of its own" };
@@ -68,7 +69,7 @@ export function isBlocked(block: FirewallBlock): Promise<boolean> {
   return hasRules(block.host, [toRuleset(block)]);
 }
 
-/** Does nothing if there are no rules. */
+/** Removes the block's firewall rules. Does nothing if there are none. */
 export async function removeBlock(block: FirewallBlock): Promise<void> {
   await removeRules(block.host, [toRuleset(block)]);
 }

@@ -52,8 +52,8 @@ export async function runClickHouseCanary(
   await dropAll();
   const table = { database, name: `${prefix}${randomBytes(4).toString("hex")}` };
   const found = await exerciseTable(replicas, table, options).catch(async (error: unknown) => {
-    // A statement times out if a replica is unreachable, so report the unreachable host if there is one. Otherwise the
-    // original error is the cause.
+    // An unreachable replica makes statements time out, so probe every server. Report an unreachable host if the probe
+    // finds one, and the original error otherwise.
     const [answers] = await Promise.allSettled([
       Promise.all(servers.map((server) => query(server, "SELECT 1"))),
       // If this cleanup fails, the next attempt drops the remaining tables.
@@ -65,7 +65,7 @@ export async function runClickHouseCanary(
   return found;
 }
 
-/** Returns undefined if the database does not exist. */
+/** Returns the name of the database's engine, or undefined if the database does not exist. */
 export async function readDatabaseEngine(
   server: ClickHouseServer,
   database: string,
@@ -83,7 +83,7 @@ async function exerciseTable(
   const name = `${table.database}.${table.name}`;
   await runOnReplicas(replicas, ({ server, engine }) => {
     const path = `${ensemble === MAIN_ENSEMBLE ? "" : `${ensemble}:`}/clickhouse/${table.name}`;
-    // A Replicated database rejects an explicit ZooKeeper path.
+    // Omit the ZooKeeper path in a Replicated database, which rejects an explicit path.
     const where =
       engine === REPLICATED_ENGINE ? "" : `(${quoteSqlString(path)}, ${quoteSqlString(server.host.name)})`;
     const sql = `(day Date, id UInt64, spare UInt8) ENGINE = ReplicatedMergeTree${where} PARTITION BY toYYYYMM(day) ORDER BY id`;
@@ -144,8 +144,9 @@ async function dropTables({ server, engine }: Replica, { database, name }: Table
 }
 
 /**
- * Without SYNC, a dropped table's znodes remain for 8 minutes (`database_atomic_delay_before_drop_table_sec`). Versions
- * that only have the Ordinary engine do not support the keyword.
+ * Returns ` SYNC` for DROP TABLE, without which the table's znodes remain for 8 minutes
+ * (`database_atomic_delay_before_drop_table_sec`). Omits it for the Ordinary engine, because old versions lack the
+ * keyword.
  */
 function getSyncClause(engine: string): string {
   return engine === "Ordinary" ? "" : " SYNC";
@@ -183,7 +184,7 @@ async function findShards(servers: readonly ClickHouseServer[], { database, name
   );
 }
 
-/** Every host of the cluster must run the statement. ClickHouse's own error names any host that does not. */
+/** Creates and drops a table ON CLUSTER, and checks that the table appears on every replica. */
 async function testDistributedDdl(
   replicas: readonly Replica[],
   table: string,
@@ -195,7 +196,8 @@ async function testDistributedDdl(
     query(first.server, `${verb} ${table} ON CLUSTER '${cluster}'${rest}`, STATEMENT_TIMEOUT_MS);
   const drop = () => runOnCluster("DROP TABLE IF EXISTS", getSyncClause(first.engine));
   await drop();
-  // A Replicated database rejects CREATE TABLE … ON CLUSTER, but the DROP above has already exercised the queue.
+  // Stop here for a Replicated database, which rejects CREATE TABLE … ON CLUSTER. The DROP above has already exercised
+  // the DDL queue.
   if (first.engine === REPLICATED_ENGINE) return;
   try {
     await runOnCluster("CREATE TABLE", " (id UInt8) ENGINE = Memory");

@@ -91,8 +91,8 @@ export function checkUsesSource(server: ConfiguredServer, preflight: Preflight):
   const { loaded, unread, classifyNodes } = configuration;
   if (!loaded) return unread instanceof Refusal ? [...unread.problems] : [];
   const { sessions, unconnected, aliased } = preflight;
-  // `hide_in_preprocessed` removes an ensemble from the loaded configuration, but the server's sessions still reveal
-  // it.
+  // Also take ensembles from the server's sessions, because `hide_in_preprocessed` can remove an ensemble from the
+  // loaded configuration.
   const hidden = sessions.filter(({ ensemble, isOnFrom }) => isOnFrom && !loaded.ensembles.has(ensemble));
   const moving = new Map([
     ...[...loaded.ensembles].filter(([, nodes]) => classifyNodes(nodes).isFrom),
@@ -130,7 +130,7 @@ function checkAllNodesEditable(
 ): Problem[] {
   const { files, edited } = configuration;
   const element = toElementPath(ensemble);
-  // An element of another name may be included with `incl`.
+  // Also consider elements that are not named like an ensemble, because ClickHouse may include them with `incl`.
   const places = files.flatMap(({ path, content, elements }) =>
     [...elements].flatMap(([candidate, nodes]) =>
       content && (candidate === element || toEnsembleName(candidate) === undefined)

@@ -27,7 +27,10 @@ export function checkClickHouse(
   return [...problems, ...(isRollback(move) ? [] : checkSingleCluster(move)), ...checkUndeclared(move.facts)];
 }
 
-/** Servers with different roots cannot replicate to each other, which the canary and the rolling restart rely on. */
+/**
+ * Refuses servers with different root znodes. They cannot replicate to each other, which the canary and the rolling
+ * restart rely on.
+ */
 function checkSingleCluster({
   consumer,
   facts,
@@ -75,7 +78,7 @@ function checkServer(
   const files = [
     ...checkEditable(configured),
     ...listPathsToChange(configuration, move).flatMap((path) => server.obstacles?.get(path) ?? []),
-    // A rollback is attempted even if the server is unhealthy.
+    // In a rollback, skip this check for an unhealthy server, so that the server cannot block the rollback.
     ...(preflight && (healthMatters || isServerHealthy(server))
       ? checkFilesLoadable(configured, preflight)
       : []),

@@ -56,7 +56,10 @@ const DEFAULT_LOCATION: ConfigLocation = {
   element: "zookeeper-servers",
 };
 
-/** The arguments `configPath` and `element` are trusted only if the server is down and no locations were recorded. */
+/**
+ * Reads a server's configuration files, and finds the elements to edit. Falls back to the arguments `configPath` and
+ * `element` only if the server is down and no locations were recorded.
+ */
 export async function readConfiguration(context: ConfigContext): Promise<Configuration> {
   const { host } = context;
   const { migration } = context.runtime;
@@ -153,7 +156,10 @@ export async function saveConfigLocations(
   await host.writeFile(getRecordPath(context), `${JSON.stringify(places)}\n`, { mode: "0600" });
 }
 
-/** A damaged record is treated as missing, and the next preflight rewrites it. */
+/**
+ * Reads the file locations that the preflight recorded on the host. A damaged record counts as missing, and the next
+ * preflight rewrites it.
+ */
 async function loadConfigLocations(context: ConfigContext): Promise<ConfigLocation[] | undefined> {
   const file = await context.host.readFile(getRecordPath(context));
   try {

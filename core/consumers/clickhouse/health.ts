@@ -92,7 +92,7 @@ function findReplicaProblem({
   if (isReadonly) return { code: "clickhouse-table-read-only", found: "is read-only", fix: repair };
   if (isExpired)
     return { code: "clickhouse-session-lost", found: "has lost its ZooKeeper session", fix: repair };
-  // A freshly started server reports zero replicas until it has queried ZooKeeper.
+  // 0 of 0 is not healthy: a freshly started server reports that until it has queried ZooKeeper.
   if (active === total && total > 0) return undefined;
   return {
     code: "clickhouse-replica-inactive",

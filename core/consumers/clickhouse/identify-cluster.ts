@@ -35,7 +35,7 @@ async function readLinks(server: ClickHouseServer): Promise<string[]> {
     query(server, "SELECT DISTINCT zookeeper_path FROM system.replicas"),
     query(server, "SELECT cluster, host_name, host_address, is_local FROM system.clusters"),
   ]);
-  // The test clusters of the stock configuration name loopback addresses, and are the same on unrelated servers.
+  // Ignore loopback members: they belong to the stock configuration's test clusters, which unrelated servers also have.
   const remote = members.filter(([, , address = ""]) => !isLoopback(address));
   const ownClusters = new Set(remote.flatMap(([cluster, , , isLocal]) => (isLocal === "1" ? [cluster] : [])));
   return [

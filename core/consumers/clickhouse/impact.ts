@@ -29,7 +29,7 @@ const NO_TABLE = "there is none";
 const AT_RISK_CONDITIONS: Readonly<Record<string, string>> = {
   "quorum inserts": "query_kind = 'Insert' AND Settings['insert_quorum'] NOT IN ('', '0', '1')",
   "inserts without retries": `query_kind = 'Insert' AND Settings['${RETRIES}'] = '0'`,
-  // Each host prefixes a distributed DDL statement with this comment, also in a Replicated database.
+  // Match the SQL comment that ClickHouse puts before every distributed DDL statement, also in a Replicated database.
   "ON CLUSTER": "startsWith(query, '/* ddl_entry=')",
   "ALTER of replicated tables":
     "query_kind = 'Alter' AND hasAny(tables, (SELECT groupArray(concat(database, '.', table)) FROM system.replicas))",
@@ -38,7 +38,9 @@ const AT_RISK_CONDITIONS: Readonly<Record<string, string>> = {
     "AND (SELECT count() FROM system.user_directories WHERE type = 'replicated') > 0",
 };
 
-/** Requires a ClickHouse version that retries inserts. */
+/**
+ * Reads a server's retry settings and its recent at-risk statements. Call this only for a version that retries inserts.
+ */
 export async function observeImpact(server: ClickHouseServer): Promise<Impact> {
   const names = [RETRIES, FIRST_BACKOFF, MAX_BACKOFF, ASYNC_TIMEOUT].map((name) => `'${name}'`).join(", ");
   const [settings, profiles, atRisk] = await Promise.all([

@@ -45,7 +45,10 @@ export function toEnsembleName(element: string): string | undefined {
   return element.startsWith(AUXILIARY_PREFIX) ? element.slice(AUXILIARY_PREFIX.length) : undefined;
 }
 
-/** ClickHouse rewrites the file in place whenever it reloads (ConfigProcessor::savePreprocessedConfig). */
+/**
+ * How long to retry reading an incomplete merged configuration. ClickHouse rewrites that file in place whenever it
+ * reloads (ConfigProcessor::savePreprocessedConfig).
+ */
 const REWRITE_TIMEOUT_MS = 2_000;
 
 /**
@@ -110,7 +113,10 @@ const UNREADABLE_CONFIG_ADVICE = {
   fix: "Set sudo: true for this host. If ClickHouse runs in a container, its data and configuration need the same paths on the host.",
 };
 
-/** Returns the path with a trailing slash. Versions before 19.15 lack `system.disks`. */
+/**
+ * Returns the server's data directory, with a trailing slash. Falls back to `system.databases`, because versions before
+ * 19.15 lack `system.disks`.
+ */
 async function readDataDirectory(server: ClickHouseServer): Promise<string> {
   const disks = await query(server, "SELECT path FROM system.disks WHERE name = 'default'").catch(
     ignoreUnknownIdentifier,
@@ -125,7 +131,7 @@ export const findMergedConfig = defineScript<{ directory: string }>(
   "scripts/find-merged-config.sh",
 ).returning(({ stdout }) => stdout.trim() || undefined);
 
-/** The first comment of the loaded configuration lists the merged files, one per line. */
+/** Returns the paths of the merged files, which ClickHouse lists one per line in the first XML comment. */
 function parseMergedPaths(text: string): string[] {
   const comment = /<!--.*?-->/s.exec(text)?.[0] ?? "";
   return [...comment.matchAll(/^\s*(\/\S.*?)\s*(?:-->)?$/gm)].flatMap(([, path]) => path ?? []);
@@ -151,7 +157,7 @@ export async function readSessions(server: ClickHouseServer): Promise<Session[] 
   );
   return rows?.map(([ensemble = "", host = "", port]) => ({
     ensemble,
-    // A node with `<secure>` has this scheme before its host (seen with 25.8).
+    // Strip the prefix `secure://`, which ClickHouse reports for a node with `<secure>` (seen with 25.8).
     node: { host: host.replace(/^secure:\/\//, ""), port: Number(port) },
   }));
 }

@@ -40,11 +40,14 @@ export interface ReplicaServerFacts {
   readonly replicas?: readonly ReplicaFacts[];
   /** Set if the server could not be queried. */
   readonly queryProblem?: QueryProblem;
-  /** Observed only before a move, and only for versions that can reload their ZooKeeper configuration. */
+  /**
+   * Whether the firewall can block the server. Observed only before a move, for versions that can reload their
+   * ZooKeeper configuration.
+   */
   readonly blockable?: Blockable;
-  /** Observed only before a move, and only if the server answers and is not fenced. */
+  /** The facts for the preflight checks. Observed only before a move, if the server answers and is not fenced. */
   readonly preflight?: Preflight;
-  /** Observed together with `preflight`, but only for versions that retry inserts. */
+  /** How the pause will affect clients. Observed together with `preflight`, for versions that retry inserts. */
   readonly impact?: Impact;
 }
 
@@ -170,7 +173,7 @@ async function observePreflight(
   const [merged, claimed, connection, aliased, engine, clusters] = await Promise.all([
     listMergeableFiles(host, files[0]),
     findSameFile(host, consumer.configPath, files),
-    // A rollback must not wait for a target that is gone.
+    // Skip these two queries in a rollback, because they would wait for a target that may be gone.
     isRollback(context) ? { sessions: [] } : observeConnection(server, known, context),
     isRollback(context) ? [] : findAliasedEnsembles(host, known, context),
     readDatabaseEngine(server, consumer.query.database),

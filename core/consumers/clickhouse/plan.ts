@@ -31,7 +31,8 @@ import { canReloadZooKeeper } from "./version";
 export type Move = ConsumerMove<ClickHouseArgs, ClickHouseFacts>;
 
 /**
- * Falls back to earlier facts, or to host names alone, for an offline plan. The state of the tables is then unknown.
+ * Returns the facts of each server. An offline plan gets earlier facts without the tables' state, or only the host
+ * names.
  */
 export function listServerFacts({ consumer, facts, earlierFacts }: Move): readonly ReplicaServerFacts[] {
   const earlier = earlierFacts?.servers.map((server) => ({ ...server, replicas: undefined }));

@@ -7,7 +7,10 @@ import { buildSupervisorCommands, findSupervisor } from "../../zookeeper/discove
 import type { RecognizedConsumer } from "../driver";
 import { identifyCluster } from "./identify-cluster";
 
-/** `clickhouse-server`, or `clickhouse server`. `clickhouse-keeper-client` and `clickhouse-backup` are other clients. */
+/**
+ * Matches `clickhouse-server` and `clickhouse server`, but not tools such as `clickhouse-keeper-client` or
+ * `clickhouse-backup`.
+ */
 export function isClickHouse({ name, args }: Program): boolean {
   return name === "clickhouse-server" || (name === "clickhouse" && args[1]?.replace(/^--/, "") === "server");
 }

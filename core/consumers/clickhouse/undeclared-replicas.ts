@@ -30,7 +30,7 @@ export async function findUndeclaredReplicas(
     const declared = new Set(
       all.filter((entry) => entry.replica.path === path).map((entry) => entry.replica.name),
     );
-    // Inactive replicas are reported as a separate problem.
+    // Skip tables with inactive replicas, because the health check reports those.
     return active === total && total > declared.size;
   });
   if (!found) return [];
@@ -46,7 +46,7 @@ export async function findUndeclaredReplicas(
   try {
     const names = await query(server, buildChildrenQuery(`${replica.path}/replicas`));
     const others = names.flatMap(([name = ""]) => (declared.includes(name) ? [] : [name]));
-    // `system.zookeeper` reads the main ensemble, so it finds nothing for a table on an auxiliary ensemble.
+    // Fall back to a count if no names were found: `system.zookeeper` does not show tables on an auxiliary ensemble.
     if (others.length === 0) return [unknown];
     return await Promise.all(
       others.map(async (name) => ({
@@ -61,7 +61,7 @@ export async function findUndeclaredReplicas(
   }
 }
 
-/** The replica's znode `host` has lines such as `host: ck3`. */
+/** Reads a replica's host name from its znode `host`, which has a line such as `host: ck3`. */
 async function readReplicaHost(server: ClickHouseServer, path: string): Promise<string> {
   const sql = `SELECT value FROM system.zookeeper WHERE path = ${quoteSqlString(path)} AND name = 'host'`;
   const [[value = ""] = []] = await query(server, sql);

@@ -85,7 +85,8 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
     configFiles: files.configFiles,
     selectOwn(programs, { runAs }) {
       if (runAs !== undefined) return programs.filter(({ user }) => user === runAs);
-      // Without `runAs`, there is no way to tell which of several programs is the consumer.
+      // Without `runAs`, claim the processes only if they are all the same program. Otherwise the consumer is
+      // ambiguous.
       return new Set(programs.map(({ name, user }) => `${name} ${user}`)).size === 1 ? programs : [];
     },
     async observe(context) {
@@ -122,7 +123,7 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
       const hosts = listHostNames(consumer.hosts).sort((a, b) => isLast(a) - isLast(b));
       const mayRun = !isStopped(move) && !(move.past?.fencedBy !== undefined && isFenced(move));
       const groups = mayRun && consumer.rollout !== "allAtOnce" ? hosts.map((host) => [host]) : [hosts];
-      // A program that can reload may also watch its files.
+      // A program with a reload command may also watch its files, so treat its edit as the point of no return.
       const loads = consumer.reload === undefined ? "atStart" : "unknown";
       const flags = loads === "atStart" ? {} : ({ pointOfNoReturn: true } as const);
       const { past } = move;

@@ -25,7 +25,7 @@ export interface Cluster {
 }
 
 /**
- * Falls back to the data directory, because Kafka stores a generated broker id only there.
+ * Reads a broker's id and chroot from its configuration. A generated id is read from the data directory instead.
  * @throws MigrationError if no id is found
  */
 export async function readBroker(host: Host, configPath: string): Promise<Broker> {

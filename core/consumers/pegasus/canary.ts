@@ -22,7 +22,7 @@ import { queryShell, type ShellLocation } from "./shell";
  * crashed every replica server of 2.6.0-SNAPSHOT.
  */
 const CANARY_ENV = { key: "manual_compact.disabled", value: "false" };
-/** `create` waits until every partition has its replicas. */
+/** Generous, because the shell's `create` returns only once every partition has its replicas. */
 const CREATE_TIMEOUT_SECONDS = 120;
 const HEALTH_TIMEOUT_MS = 60_000;
 const ALREADY_APPLIED_CODES = ["ERR_APP_EXIST", "ERR_APP_NOT_EXIST", "ERR_APP_DROPPED"];
@@ -104,7 +104,7 @@ class CanaryClient {
       read: () => undefined,
       timeoutSeconds: CREATE_TIMEOUT_SECONDS,
     });
-    // Only the canary uses this table, so these errors mean that an earlier attempt succeeded and its reply was lost.
+    // Treat "already exists" and "already dropped" as success: an earlier attempt worked, and only its reply was lost.
     if (
       answer.ok ||
       (answer.failure.kind === "server-error" && ALREADY_APPLIED_CODES.includes(answer.failure.code))

@@ -11,7 +11,8 @@ import { AUTO_RESTART_TIMEOUT_SECONDS } from "./restart-command";
 export function checkPegasus({ consumer, facts, route }: PegasusMove, healthMatters: boolean): Problem[] {
   return [
     ...facts.metas.flatMap((meta) => checkMeta(consumer, meta)),
-    // A rollback ignores these obstacles, because the file may not need to change.
+    // Report problems with replacing config.ini or restarting a meta only for a migration. A rollback may not need to
+    // change the file.
     ...(healthMatters ? facts.metas.flatMap(({ obstacles = [] }) => obstacles) : []),
     ...checkRoot(consumer, facts),
     ...checkStrategy(consumer, facts, route),
@@ -20,7 +21,10 @@ export function checkPegasus({ consumer, facts, route }: PegasusMove, healthMatt
   ];
 }
 
-/** A recovery clears the root on the destination, so a wrong root would delete another application's znodes. */
+/**
+ * Refuses a `clusterRoot` that differs from the root that Pegasus reports. A recovery clears that root, so a wrong
+ * value would delete another application's znodes.
+ */
 function checkRoot({ name, clusterRoot }: PegasusArgs, { cluster }: PegasusFacts): Problem[] {
   const [given, real] = [clusterRoot, cluster?.info.zookeeperRoot].map((root) => root?.replace(/\/+$/, ""));
   if (given === undefined || real === undefined || given === real) return [];
@@ -159,7 +163,10 @@ function checkStrategy(consumer: PegasusArgs, facts: PegasusFacts, route: Route)
   ];
 }
 
-/** The destination's root is empty until the recovery finishes, so a meta started there would create default tables. */
+/**
+ * Refuses to change the method to `copy` during a recovery. The destination's root is still empty, so a meta started
+ * there would create default tables.
+ */
 const halfRecoveredProblem = defineProblem("pegasus-recovery-half-done", (where: string) => ({
   where,
   found: "copy, while a recovery is half done",

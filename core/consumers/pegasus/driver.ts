@@ -103,7 +103,8 @@ export const pegasus = {
   excludedPaths: (state) => listLockQueuePaths(state.consumer, resolveFacts(state)),
   async hasPossibleWrites(context) {
     const { runtime, consumer, past } = context;
-    // A meta that was started for a recovery writes nothing until it receives `recover`.
+    // Only the method `copy` can have such writes: a meta started for a recovery writes nothing until it receives
+    // `recover`.
     if (consumer.method !== "copy") return false;
     const ensemble = { ...toDestinationEnsemble(context), consumer: consumer.name, since: past.fencedBy };
     return (
@@ -121,7 +122,10 @@ export const pegasus = {
   selectRepair: (stages) => buildStages("repoint", findLastEdits(stages)),
 } satisfies ConsumerDriver<PegasusArgs, PegasusFacts>;
 
-/** The record is marked `older` if its move was undone, because the restarted metas may have created tables since. */
+/**
+ * Returns the cluster's last record from the journal. If that move was undone, marks the record `older`, because the
+ * restarted metas may have created tables since.
+ */
 function findLastRecord(
   { name }: PegasusArgs,
   { findLastResult: lastDone }: ConsumerHistory,

@@ -41,7 +41,8 @@ export async function computeEditedConfig(edit: ConfigEdit, current: Buffer): Pr
 
 /** Whether the current file must be saved as the original before it is edited. */
 export async function isOriginal(edit: ConfigEdit, current: Buffer): Promise<boolean> {
-  // A rollback may be the first to edit a file, in order to enable the recovery.
+  // In a rollback, save the file only if it is still the user's own. That happens if enabling the recovery is its first
+  // edit.
   if (edit.restore) return (await readUserConfig(edit.host, edit.migration, edit))?.equals(current) === true;
   if (
     !(await shouldSaveOriginal(

@@ -41,7 +41,9 @@ export const leaseSchema = z.record(z.enum(KEYS), z.number());
 /** How long a replica server waits before it tries the next meta. */
 const META_RETRY_DELAY_SECONDS = 1;
 
-/** A busy server may run its lease check late, and then stops its replicas one by one. */
+/**
+ * Extra waiting time, because a busy replica server may check its lease late, and then stops its replicas one by one.
+ */
 const CHECK_MARGIN_SECONDS = 1;
 
 /** The deadlines that follow from the leases, in seconds after the last meta stops. */
@@ -68,8 +70,7 @@ export function computeLeaseWindow(leases: readonly Lease[], metas: number): Lea
     const search = metas * ((2 * beacon) / 3 + META_RETRY_DELAY_SECONDS);
     return lease.fd_lease_seconds - lease.fd_check_interval_seconds - beacon - search;
   });
-  // Pegasus requires a server's lease to be shorter than the metas' grace period, which therefore bounds an unknown
-  // lease.
+  // If a server's lease is unknown, use the metas' grace period as its upper bound: Pegasus requires a shorter lease.
   const longest = known.map(
     (lease) =>
       Math.max(lease.fd_lease_seconds, lease.isAssumed ? lease.fd_grace_seconds : 0) +

@@ -41,7 +41,8 @@ export async function setMetaLevel(
   shell: ShellLocation,
   level: MetaLevel,
 ): Promise<void> {
-  // The level may come from a forged journal, and a line break in it would inject a shell command.
+  // Validate the level: it may come from a forged journal, and a line break would inject a command into Pegasus's
+  // shell.
   if (!META_LEVELS.includes(level)) {
     throw new MigrationError(
       "pegasus-level-forged",

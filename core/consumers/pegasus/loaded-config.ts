@@ -37,7 +37,10 @@ export interface LoadedMetaConfig {
   readonly recover?: boolean;
 }
 
-/** Undefined if no meta runs. @throws HostUnreachable */
+/**
+ * Returns the configuration that the meta on this host has loaded, or undefined if no meta runs.
+ * @throws HostUnreachable
+ */
 export async function observeLoadedConfig(
   host: Host,
   meta: MetaEndpoints,

@@ -129,8 +129,8 @@ async function keepHolding(meta: Meta): Promise<void> {
     do await pause(HOLD_INTERVAL_MS, undefined, { ref: false });
     while (!meta.runtime.ending.aborted && (await sendRestartSignal(meta, "hold again")) === "waits");
   } catch {
-    // Without `hold` signals, the host restarts the meta. The next observation detects that, or reports the host as
-    // unreachable.
+    // Ignore the error and stop holding. The host then restarts the meta, and the next observation detects that or
+    // reports the host as unreachable.
   }
 }
 

@@ -114,7 +114,7 @@ export async function observePegasus(
     silent: typeof cluster === "string" ? cluster : undefined,
     envsUnread: typeof settings === "string" ? settings : undefined,
     leaseWindow: computeLeaseWindow(leases, metas.length),
-    // Every cluster has tables, so a root without tables has lost its metadata or is the wrong root.
+    // Leave the losses unknown if the root has no tables: such a root has lost its metadata, or is the wrong root.
     recoveryLosses: left?.holdsTables ? left.lost : undefined,
     returning: findResurrectedTables(
       seen?.apps.map((app) => ({ ...app, isDropped: isDropped(app) })) ?? left?.tables ?? [],

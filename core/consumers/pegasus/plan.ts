@@ -115,7 +115,8 @@ export function planRepoint(pegasus: PegasusMove): Stage[] {
  */
 function planCutover(pegasus: PegasusMove, primary: MetaFacts): Step[][] {
   const edits = editConfigSteps(pegasus, { recover: false });
-  // Shares a stage with the first edits, because every further stage uses up some of the replica servers' lease.
+  // Record the tables in the same stage as the first edits, because each extra stage uses up the replica servers'
+  // lease.
   const record = pegasus.consumer.method === "copy" ? [recordTablesAgainStep(pegasus)] : [];
   if (!canCopyBeOutdated(pegasus)) return [[...record, ...edits]];
   return [
@@ -128,7 +129,7 @@ function planCutover(pegasus: PegasusMove, primary: MetaFacts): Step[][] {
   ];
 }
 
-/** Returns one list of concurrent steps per stage. */
+/** Plans the rebuilding of the metadata from the replica servers, as one list of concurrent steps per stage. */
 function planRecovery(pegasus: PegasusMove, primary: MetaFacts): Step[][] {
   return [
     [
@@ -159,7 +160,7 @@ function canCopyBeOutdated({ consumer, route }: PegasusMove): boolean {
   return consumer.method === "copy" && route.fromKeepsServing;
 }
 
-/** The primary is the current leader or, if no meta runs, the meta that led last. */
+/** Returns the metas with the primary first. The primary is the current leader or, if no meta runs, the last leader. */
 function sortPrimaryFirst(facts: PegasusFacts): MetaFacts[] {
   const primary =
     facts.cluster?.primary ?? facts.metas.find((meta) => meta.isComingBack)?.name ?? facts.record?.primary;

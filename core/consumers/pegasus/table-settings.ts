@@ -147,7 +147,7 @@ export function findChangedSettings(
     const changes = keys
       .filter((key) => was.envs[key] !== now.envs[key])
       .map((key) => `the env ${key} ${formatChange(was.envs[key], now.envs[key])}`);
-    // A server that does not support the setting omits it, and behaves as if it were off.
+    // Treat a missing value as false, because a server that does not support the setting omits it.
     if (was.atomicIdempotent !== undefined && was.atomicIdempotent !== (now.atomicIdempotent ?? false))
       changes.push(`atomic_idempotent was ${was.atomicIdempotent}, is ${now.atomicIdempotent}`);
     return changes.map((change) => `table ${now.name} (${now.id}): ${change}`);

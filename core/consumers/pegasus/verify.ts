@@ -90,7 +90,8 @@ export async function verifyCluster(
   if (stopped.length > 0) return toFailure(stopped);
   const cluster = await observeCluster(runtime, expected.shell, []);
   if (typeof cluster === "string") return toFailure([cluster]);
-  // The leading meta reports the list from its own file, and each meta's file may name the servers differently.
+  // Compare the reported `hosts_list` on every meta's host: any meta may lead, and their files may name the servers
+  // differently.
   const matchesPerMeta = await Promise.all(
     expected.metas.map(({ name }) =>
       isHostsListOfEnsemble(cluster.info.zookeeperHosts, expected, { runtime, host: runtime.host(name) }),
@@ -109,24 +110,24 @@ export async function verifyCluster(
     ...(matchesPerMeta.includes(true) ? [] : [`zookeeper_hosts is ${cluster.info.zookeeperHosts}`]),
   ];
   if (wrongEnsemble.length > 0) return toPermanentFailure(wrongEnsemble);
-  // Pegasus keeps the znode of a dropped table, so a table that appears only in the first record was lost and is still
-  // expected.
+  // Expect the tables of both records. Pegasus keeps even a dropped table's znode, so a table missing from the second
+  // record was lost.
   const tables = new Map([...before.apps, ...recordedAgain].map((table) => [table.id, table]));
-  // A recovery restores dropped tables, which the user has accepted.
+  // Ignore dropped tables that the recovery has restored, if the user has accepted that.
   const hasReturned = ({ id }: App) => expected.mayReturn && tables.get(id)?.status === "DROPPED";
   const allowsNewTables = before.older === true || workedSince;
   const apps = cluster.apps.filter((app) => !hasReturned(app) && (!allowsNewTables || tables.has(app.id)));
   const settings = expected.mayChange === true ? undefined : await loadSettings(runtime, expected);
   const saved = settings?.isCurrent ? settings.tables : undefined;
-  // A recovery restores the names that the tables had when the metas stopped, which was after the record.
+  // Prefer the names in the saved settings, which are newer than the record and are what a recovery restores.
   const names = new Map(saved?.map(({ id, name }) => [id, name]));
   const recorded = [...tables.values()].map((table) => ({
     ...table,
     name: names.get(table.id) ?? table.name,
   }));
   const changedTables = expected.mayChange === true ? [] : findChangedApps(recorded, apps);
-  // A meta that has just started lists its tables as CREATING or DROPPING for a moment (Pegasus:
-  // `server_state::sync_apps_from_remote_storage`).
+  // Treat changes as permanent only once all tables are loaded. A freshly started meta briefly lists them as CREATING
+  // or DROPPING (Pegasus: `server_state::sync_apps_from_remote_storage`).
   const hasLoadedTables = apps.every(({ status }) => status === "AVAILABLE" || status === "DROPPED");
   if (hasLoadedTables && changedTables.length > 0) return toPermanentFailure(changedTables);
   const live = cluster.apps.filter((app) => app.status !== "DROPPED" && !isCanary(app));

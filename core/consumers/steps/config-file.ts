@@ -67,7 +67,8 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: F
       };
     },
     async observe(context) {
-      // Skip the first observation, because clients are waiting and `apply` leaves correct files untouched.
+      // Before the first attempt, report "not done" without reading the files: clients are waiting, and `apply` leaves
+      // correct files untouched.
       if (context.params.loads === "atOnce" && !context.applied && !context.has(context.step.id))
         return { done: false, found: "not edited yet" };
       const all = await Promise.all((await planChanges(context)).map(observeChange));

@@ -197,7 +197,7 @@ export function defineServiceSteps<Args extends ServiceArgs>(
       brief: health.describe(consumer),
       verifies: `${consumer.name} is healthy`,
     }),
-    // Trust the check in `apply`, because a second check could fail intermittently.
+    // Do not repeat the health check that `apply` has just passed, because a second check could fail intermittently.
     observe: async ({ applied }) => (applied ? { done: true, found: "healthy" } : NOT_APPLIED_YET),
     async apply(context) {
       const { consumer, params, from, to, maxWaitMs = Infinity } = context;

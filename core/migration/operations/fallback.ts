@@ -19,7 +19,10 @@ export function isReplicationRefusal(error: unknown): boolean {
   );
 }
 
-/** Includes `start`, which is refused if the server would delete container and TTL znodes while replicating. */
+/**
+ * The kinds of steps that set up live replication. `start` is included because it is refused if the server would delete
+ * container and TTL znodes while replicating.
+ */
 const REPLICATION_STEP_KINDS = [closePort, keepSessions, replicate, restoreTimeouts, start].map(
   ({ kind }) => kind,
 );

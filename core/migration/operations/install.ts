@@ -90,7 +90,10 @@ export async function hasPendingEnsembleWork(args: WrittenEnsemble, caller: Call
   );
 }
 
-/** Also true after a completed removal, because Pulumi may have been killed before saving its state. */
+/**
+ * Whether the last run is unfinished. A completed removal also counts, because Pulumi may have been killed before
+ * saving its state.
+ */
 function isLastRunUnfinished(runs: readonly Run[]): boolean {
   const last = runs[runs.length - 1];
   return last !== undefined && (last.outcome === undefined || last.plan.operation.kind === "remove");
@@ -200,8 +203,9 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
 }
 
 /**
- * If `pulumi up` was killed, Pulumi's state may have the ensemble but not the migration. `pulumi destroy` would then
- * remove the ensemble while the source is still fenced, or while the ensemble holds the only complete copy of the data.
+ * Refuses to remove an ensemble that a migration still needs. After a killed `pulumi up`, Pulumi's state may have the
+ * ensemble but not the migration, and `pulumi destroy` would otherwise remove the only complete copy of the data, or
+ * leave the source fenced.
  */
 function refuseActiveMigrations(migrations: readonly FoundMigration[]): void {
   const unsettled = migrations.filter((migration) => !isMigrationOver(migration));

@@ -65,14 +65,17 @@ async function hasHeldData(
   const migrations =
     sinceRemoval.length > 0 ? await findMigrationsOnHosts(runtime, listHostNames(args.hosts)) : [];
   if (migrations.some((migration) => hasMovedDataTo(args, migration))) return true;
-  // A quorum still has the snapshots of its first start, and no client has connected since.
+  // No member has transactions. If a quorum still has its initial snapshots, the ensemble was never used and lost
+  // nothing.
   const withFiles = members.filter(({ fileZxid }) => fileZxid !== undefined);
   if (withFiles.length >= runtime.ensemble("target").quorum) return false;
   if (runs.length === 0) return wasInstalled;
   return sinceRemoval.some(({ plan, outcome }) => outcome === "done" && start.isIn(plan));
 }
 
-/** The hosts may also have the journal of a migration whose source they were. */
+/**
+ * Whether the migration moved data to these hosts. The hosts may also hold the journal of a migration away from them.
+ */
 function hasMovedDataTo({ hosts }: EnsembleArgs, { history }: FoundMigration): boolean {
   const move = history.active === "target" ? history.findLastMoveTo("target") : undefined;
   return (

@@ -104,8 +104,9 @@ export async function repointOrRollBack(args: RepointArgs, caller: Caller): Prom
       const chosen = migration.onFailure === "rollBack" && migration.active === "target";
       if (!(error instanceof StaysFenced) || !chosen) throw error;
       session.progress.log(`${error.message}\nonFailure: rollBack: rolling back to the source`);
-      // Other clients may use the target by now, and must not keep the consumers fenced. The operator has not, however,
-      // accepted any loss for the clients of a shared source.
+      // Accept disconnecting the target's other clients, so that they cannot block the rollback. Do not apply
+      // `acceptDataLoss` if the source kept serving, because the operator has accepted no loss for the source's other
+      // clients.
       const isShared = !hasStoppedSource(readHistory(await session.runs()));
       const accepted = { acceptForeignClients: true, acceptDataLoss: migration.acceptDataLoss && !isShared };
       await returnToSource(session, { ...migration, ...accepted }).catch((second: Error) => {
@@ -160,8 +161,8 @@ async function activateSide(session: Session, args: MigrationArgs): Promise<Move
   } catch (error) {
     dropCachedDiscovery(session.runtime.migration);
     if (!(error instanceof CannotUndo)) throw error;
-    // The journal now shows the move as past its point of no return, so the retry finishes it and then copies the data
-    // back.
+    // The undo was refused, and the journal now shows the move as past its point of no return. Decide again: the new
+    // actions finish that move and then copy the data back.
     session.progress.log(error.message);
     return activateSide(session, args);
   }
@@ -239,7 +240,7 @@ async function finishLastMove(
   to: ActiveSide,
 ): Promise<MigrationContext> {
   const { args, history } = context;
-  // After a whole-ensemble move, the abandoned side does not serve.
+  // Nothing to finish after a whole-ensemble move: the abandoned side does not serve, so no consumer can write there.
   if (movesWholeEnsemble(getRequestedRoute(args, to))) return context;
   const migration = { ...args, active: history.active };
   let repointed = false;
@@ -275,7 +276,8 @@ async function undoPending(session: Session, args: MigrationArgs, run: Operation
   try {
     await undoIgnoringDestination(session, run, listSideHosts(args, to));
   } catch (error) {
-    // A replanned rollback does not need a serving target, because it works from the target's remaining files.
+    // Tolerate the failed undo if the target is down and another rollback follows, which can work from the target's
+    // files.
     const isAnother = to === "source" && args.active === "source";
     if (!isAnother || !(error instanceof UndoFailed) || (await isTargetServing(session.runtime))) throw error;
     session.progress.log(

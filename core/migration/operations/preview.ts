@@ -127,7 +127,7 @@ async function findReachableLeftOver(
   return (await findReachable(hosts)).size > 0 ? first.run : undefined;
 }
 
-/** Deferred steps run before everything else that `up` does. */
+/** Puts the deferred steps at the start of the preview, because `up` runs them first. */
 function prependDeferred(deferred: Plan, preview: Exclude<Preview, { problems: unknown }>): Preview {
   const steps = describeSteps(deferred);
   if ("isSettled" in preview) return buildStepsPreview([["Plan", deferred.title]], steps);
@@ -180,7 +180,8 @@ async function previewRollback(context: PreviewContext, progress: Caller): Promi
 }
 
 /**
- * A failing check is only a warning here. A refusal would block `up`, which must run to undo the move and replan it.
+ * Previews the resumption of an unfinished run. A failing check is only a warning, because a refusal would block `up`,
+ * which must run to undo the move and replan it.
  */
 async function previewResumption(context: PreviewContext, run: Run): Promise<Preview> {
   const { problems, leftToUp } = await runCheckSteps(context, run.plan, { earlier: run });

@@ -214,7 +214,7 @@ export function findWritePause(
   consumer: string,
   repointing: Run,
 ): { until: Date; seconds: number } | undefined {
-  // A standby or an undone rollback has not paused this consumer.
+  // Use the last finished move, because a standby or an undone rollback has not paused this consumer.
   const move = runs.findLast(({ plan, outcome }) => plan.operation.kind === "move" && outcome === "done");
   const fence = move && buildTimeline(move).find((span) => span.phase === "fence");
   if (!fence) return undefined;

@@ -70,7 +70,8 @@ async function prepareRollback(session: Session, args: MigrationArgs, history: H
   const { plan, route } = await planRollback({ runtime, args, history });
   if (route.strategy !== "live") throw new Refusal([CANNOT_REPLICATE_PROBLEM]);
   const operation: Move = { ...createMoveOperation("source"), standby: true };
-  // Sessions need their extended timeouts for as long as the standby lasts, so only the cutover restores them.
+  // Drop the stage that restores the session timeouts. Sessions need the extended timeouts for as long as the standby
+  // lasts, so only the cutover restores them.
   const stages = plan.stages.filter((stage) => !restoreTimeouts.isIn({ stages: [stage] }));
   await withMoveRecovery(session, guarded, () =>
     session.run(attachChoices({ ...plan, operation, stages }, args), UNTIL_FENCE),

@@ -155,7 +155,10 @@ function reportFindings(
   for (const { level, text } of findings) progress.log(`${level}: ${text}`);
 }
 
-/** The destination of a move takes over at the point of no return, before the journal calls it active. */
+/**
+ * Returns the side that should accept writes. A move's destination takes over at the point of no return, before the
+ * journal calls it active.
+ */
 function findServingSide({ pendingMove, active }: History): ActiveSide {
   return pendingMove && isPastPointOfNoReturn(pendingMove) ? pendingMove.plan.operation.to : active;
 }
@@ -173,8 +176,8 @@ async function verifyInactiveSide(context: MigrationContext, side: ActiveSide) {
 }
 
 /**
- * Takes the zxid from the latest move that recorded it: a finished move to that side, or an undone move that had fenced
- * that side.
+ * Returns the last zxid that the side is known to have acknowledged. It comes from the latest finished move to that
+ * side, or from an undone move that had fenced that side.
  */
 function findAcknowledgedZxid({ runtime, history }: MigrationContext, side: ActiveSide): bigint | undefined {
   for (const run of history.runs.toReversed()) {

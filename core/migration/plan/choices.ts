@@ -45,11 +45,11 @@ function fingerprintChoices(args: MigrationArgs, operation: Operation): string {
     ]),
     places: collectPlaces(args, operation),
     roots: typeof strategy !== "string" && strategy.kind === "tree" ? strategy.roots : [],
-    // The copied data is converted for these properties of the target.
+    // Include these properties of the target, because the copied data is converted to suit them.
     target: isMove ? [version, membership, juteMaxBuffer, extendedTypes] : [],
     consumers: args.consumers
       .filter(({ name }) => operation.kind !== "repoint" || name === operation.consumer)
-      // If a pause command failed to stop the writers, the corrected command must run.
+      // Include the pause commands, so that correcting one replans the move and the corrected command runs.
       .map((consumer: ConsumerArgs) => [
         getConsumerDeclaration(consumer).choices,
         isMove ? [consumer.writers?.pause, consumer.writers?.addresses] : [],

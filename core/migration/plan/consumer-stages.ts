@@ -36,7 +36,7 @@ export function addConsumerFence(
   };
 }
 
-/** The writers pause before the driver stops anything. */
+/** Plans a consumer's fence: first the commands that pause its writers, then the driver's own stages. */
 function planConsumerFence(move: ConsumerMove): Stage[] {
   const { name, writers: { addresses = [] } = {} } = move.consumer;
   const gone =

@@ -26,7 +26,7 @@ export async function planDeferred(context: Sources): Promise<Plan | undefined> 
   const reachable = await findReachable([...hosts].map((name) => runtime.host(name)));
   if (reachable.size === 0) return undefined;
   const due = stages.map((steps) => steps.filter(({ host }) => reachable.has(host)));
-  // A replicating server does not start after a reboot until its port was opened, so it may be down by now.
+  // Start each server before opening its port. A replicating server does not start on boot, so it may be down by now.
   const starts = due
     .flat()
     .filter(opensServer)
@@ -43,7 +43,7 @@ export async function planDeferred(context: Sources): Promise<Plan | undefined> 
 /** All outstanding work, as the steps of consecutive stages. Contacts no host. */
 export function listDeferred({ runtime, history }: Sources): (readonly Step[])[] {
   const { active, finalized, standby, isSettledOn, findLastMoveTo: lastMoveTo } = history;
-  // While a move is under way, the move controls the hosts' state.
+  // Defer nothing during a move or a standby, which control the hosts' state, or after finalizing.
   if (finalized || standby || !isSettledOn(active)) return [];
   const observers = active === "source" ? readEarlierMove(lastMoveTo("target"))?.observers : [];
   const ensemble = runtime.ensemble(active).with({ observers });
@@ -55,7 +55,10 @@ export function listDeferred({ runtime, history }: Sources): (readonly Step[])[]
   ];
 }
 
-/** An undone move may have left a server of the active side fenced, or its clients held. */
+/**
+ * Returns the steps that restart the active side's servers and release their clients, on hosts that an undo could not
+ * reach.
+ */
 function listDeferredUndo(
   ensemble: Ensemble,
   { runs, active, findLastMoveTo: lastMoveTo }: History,
@@ -79,7 +82,7 @@ function listDeferredUndo(
   ];
 }
 
-/** An undone move may have left its staged copy of the data behind. */
+/** Returns the step that deletes the staged copy of the data, if an undo could not reach the staging host. */
 function listStagingToRemove({ runtime, history: { runs } }: Sources): Step[] {
   const move = runs.findLast(({ plan }) => stage.isIn(plan));
   const staging =
@@ -90,7 +93,7 @@ function listStagingToRemove({ runtime, history: { runs } }: Sources): Step[] {
   return isCompletedSince(runs, move, step.id) ? [] : [step];
 }
 
-/** A rollback is planned without the source's unreachable hosts, which later rejoin one at a time. */
+/** Returns the steps with which the source servers that missed a rollback rejoin their ensemble, one at a time. */
 function listRejoins(ensemble: Ensemble, { runs, active, findLastMoveTo: lastMoveTo }: History): Step[][] {
   const move = lastMoveTo(active);
   if (!move || !start.isIn(move.plan)) return [];

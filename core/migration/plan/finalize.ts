@@ -91,7 +91,8 @@ export function planFinalize(args: MigrationArgs, history?: History): Plan {
   const first = target.servers[0];
   const stages: Stage[] = [
     { phase: "clean up", steps: first ? [awaitQuorumStep(target, first, 60_000)] : [] },
-    // The fence has already disabled the source, and a host that was retired since must not keep the migration open.
+    // The next two stages are best effort, so that a retired old host cannot block finalizing. The fence has already
+    // disabled the source.
     {
       phase: "clean up",
       steps: args.forwardClientPort ? source.servers.map(removeForwardingStep) : [],

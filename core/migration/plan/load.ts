@@ -24,7 +24,7 @@ const LARGE_TREE_ZNODES = 100_000;
 /** The rate at which a server loads and writes znodes, which happens twice: to compact, and to start. */
 const ZNODES_PER_SECOND = 100_000;
 
-/** Returns undefined for a small, idle source. */
+/** Measures the source's write rate, snapshot size and link speed. Returns undefined for a small, idle source. */
 const measureLoad = memoizePerObservation(async (_: undefined, facts): Promise<Load | undefined> => {
   const { source, target, ensemble } = facts;
   const seen = ensemble.servers.find(({ server }) => server.name === ensemble.leader?.name)?.seen;

@@ -36,7 +36,10 @@ export async function planMaintenance(context: MigrationContext): Promise<Plan |
     : undefined;
 }
 
-/** The old hosts forward until the migration is finalized. The new hosts forward only during a rollback. */
+/**
+ * Plans the steps that add missing port forwarding and remove leftover forwarding. The old hosts should forward until
+ * the migration is finalized, and the new hosts only during a rollback.
+ */
 async function planForwardingRepair({ runtime, args, history }: MigrationContext): Promise<Step[][]> {
   if (!args.forwardClientPort || history.finalized || history.runs.length === 0) return [];
   const move = { from: runtime.ensemble("source"), to: runtime.ensemble("target") };
@@ -65,7 +68,7 @@ async function planExpiryRestarts({ runtime, history }: MigrationContext): Promi
   if (move?.plan.route?.strategy !== "live" || !hasContainerSupport(source)) return [];
   const earlier = runs.slice(runs.indexOf(move)).findLast(({ plan }) => resumeExpiry.isIn(plan));
   const ensemble = runtime.ensemble(active);
-  // An interrupted restart may have left a server stopped, and a stopped server no longer shows its flag.
+  // Include the servers of an interrupted restart: one may be stopped, and so cannot show that its expiry is suspended.
   const interrupted =
     earlier && !earlier.outcome ? (resumeExpiry.findParams(earlier.plan)?.servers ?? []) : [];
   const [reachable, suspended] = await Promise.all([

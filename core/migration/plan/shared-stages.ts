@@ -15,7 +15,10 @@ import { fenceStep, stopStep } from "../../zookeeper/steps/service/stop";
 import { tail } from "../../zookeeper/steps/tail/tail";
 import { backUpDataStep } from "../../zookeeper/steps/undo/back-up-data";
 
-/** Once the last transactions are copied, a resumed run needs nothing more from a stopped server. */
+/**
+ * Marks a step whose host may become unreachable after the last transactions are copied, without blocking a resumed
+ * run.
+ */
 const MAY_BE_LOST = { mayBeLostAfter: tail.id };
 
 /** Drops the stages that have no steps. */
@@ -44,7 +47,7 @@ export function planSeeding(move: MoveArgs, facts: MoveFacts): Stage[] {
       ...MAY_BE_LOST,
       servesOthers: servesOtherClients(move, facts, server.name),
     });
-  // A server that was running during planning may have accepted a write since its logs were checked.
+  // Have the backup check a running server's logs again, because the server may have accepted a write since planning.
   const backUp = (server: Server) =>
     backUpDataStep(move, server, facts.runningTo?.includes(server.name) ? facts.toUnchangedSince : undefined);
   return [
@@ -83,9 +86,9 @@ export function planFence({ from }: MoveArgs, facts: MoveFacts, { kill }: { kill
 }
 
 /**
- * A rollback is planned without the unreachable servers of `from`. Trying them after the pause either disables them or
- * records that as deferred work, so that they are not left running when their hosts return. An earlier run may also have
- * left a firewall rule there.
+ * Plans a best-effort fence, after the pause, of the servers of `from` that were unreachable during planning. Each
+ * server is either disabled now or recorded as deferred work, so that it does not keep running when its host returns.
+ * Also removes any firewall rule that an earlier run left on those hosts.
  */
 export function planFenceOfUnreachable(
   { from, route }: MoveArgs,
@@ -99,12 +102,15 @@ export function planFenceOfUnreachable(
   ].map((steps) => ({ phase: "clean up", steps, quorum: BEST_EFFORT }));
 }
 
-/** An earlier move may have left the destination's hosts forwarding their client port to `from`. */
+/** Plans removing the port forwarding to `from` that an earlier move may have left on the destination's hosts. */
 export function planStopForwarding({ to }: MoveArgs, { reachableTo }: ReachableHosts): Step[] {
   return to.mayForward ? to.only(reachableTo).servers.map(stopForwardingStep) : [];
 }
 
-/** A majority of the destination's voters. Servers that were unreachable during planning have no steps, and no vote. */
+/**
+ * Returns a stage quorum that requires a majority of the destination's voters. Servers that were unreachable during
+ * planning cannot count towards it.
+ */
 export function requireQuorum(to: Ensemble, { reachableTo }: ReachableHosts): StageQuorum {
   return { hosts: listServerNames(to.only(reachableTo).voters), needs: to.quorum };
 }

@@ -128,8 +128,8 @@ function checkDataLoss(
 }
 
 /**
- * The rollback stops the source, which disconnects its other clients. `acceptForeignClients` alone does not permit
- * that, because the flag is also needed for the target's clients.
+ * Refuses a rollback that would disconnect the source's other clients. Overriding this takes `acceptDataLoss` as well
+ * as `acceptForeignClients`, because the latter may have been set only for the target's clients.
  */
 async function checkSourceClients(
   context: MigrationContext,

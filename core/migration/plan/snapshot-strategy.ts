@@ -123,7 +123,10 @@ function formatData(znodes: number, tree: TreeSummary | undefined): string {
   return `under ${formatCount(znodes)} znodes; ${inSnapshot}`;
 }
 
-/** If TTL znodes were not refused, the user has accepted that they become persistent. */
+/**
+ * Notes for the preview that TTL znodes become persistent. The user has accepted that, or the move would have been
+ * refused.
+ */
 function formatTtls({ ttls }: TreeSummary): string[] {
   if (ttls.count === 0) return [];
   return [`the expiry of TTL znodes, for example ${ttls.paths[0]}: they become persistent, as accepted`];
@@ -158,7 +161,7 @@ async function readNewestSnapshot(
     const plain = decompressSnapshot(newest, stream as AsyncIterable<Buffer>);
     return (await describeSnapshot(newest, plain)).summary;
   } catch (error) {
-    // The snapshot is truncated or still being written. Staging will fall back to an older snapshot.
+    // Do without a summary if the snapshot is truncated or still being written. Staging will use an older snapshot.
     if (error instanceof BrokenFileError) return undefined;
     throw error;
   }

@@ -74,7 +74,7 @@ export function planPartialMove(
   };
 }
 
-/** Pegasus's replica servers hold newer data than the source's old metadata, and enough to rebuild it. */
+/** Adds the advice to rebuild the metadata from Pegasus's replica servers, whose data is newer than the source's. */
 function addRecoveryAdvice(problem: Problem): Problem {
   const recovery =
     "If it is lost for good, set strategy { kind: none }, method recover and active: source. That rebuilds the " +

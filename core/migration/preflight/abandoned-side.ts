@@ -16,7 +16,7 @@ import { formatStrayWrites, findLastCopiedZxid, readWritesSinceAbandoned } from 
 
 /** @returns the side that must not accept clients, or undefined if both may, as they do when only a subtree is moved */
 export function findAbandonedSide({ args, history }: MigrationContext): ActiveSide | undefined {
-  // The operator may have restarted the source for other clients, and declared that in the arguments.
+  // Go by the current arguments too: the operator may have restarted the source for other clients, and declared that.
   if (history.finalized || getRequestedRoute(args, "target").fromKeepsServing) return undefined;
   const { pendingMove, active, findLastMoveTo: lastMoveTo } = history;
   if (pendingMove && isUndoneExceptOnDestination(pendingMove))
@@ -71,7 +71,7 @@ export async function checkAbandonedSide(
   ];
 }
 
-/** A host that only the operator cannot reach may still serve clients, so it is probed from the other hosts. */
+/** Whether the server accepts clients. If the operator's machine cannot reach it, probes it from the other hosts. */
 async function acceptsClients({ runtime }: MigrationContext, status: ServerStatus): Promise<boolean> {
   const { endpoint } = status.server;
   if (!status.answer)

@@ -32,7 +32,7 @@ export function findLastCopiedZxid(history: History, side: ActiveSide): WriteBas
   const move = history.findLastMoveTo(side === "source" ? "target" : "source");
   const zxid = tail.findResult(move)?.lastZxid;
   if (!move || zxid === undefined) return undefined;
-  // The operator has accepted losing the rest of that epoch, which may be on unreadable disks.
+  // If the rollback accepted data loss, return the end of that epoch, so that the lost writes are not reported again.
   const isRestLost = side === "target" && readEarlierMove(move)?.acceptDataLoss === true;
   return { zxid: isRestLost ? String(((getEpoch(BigInt(zxid)) + 1n) << 32n) - 1n) : zxid };
 }
@@ -49,15 +49,20 @@ export async function readWritesSinceAbandoned(
   const own = findLastCopiedZxid(history, side);
   return collectWrites(ensemble, async (server) => {
     if (unfinished && (await hasBackup(server.host, { dataDir, dataLogDir, run: unfinished.id }))) {
-      // The data directory holds our copy. The server's own files were checked before they were backed up.
+      // The unfinished move has replaced this server's data, so check the copy. The original files were checked before
+      // their backup.
       return readWritesInCopy(server, unfinished);
     }
-    // A target that no rollback has copied was either never abandoned, or its loss was accepted.
+    // Report no writes for a target that no rollback has copied: it was either never abandoned, or its loss was
+    // accepted.
     return side === "target" && !own ? ABSENT : readServerWrites(server, own);
   });
 }
 
-/** Reports no writes from the cutover on, or for a snapshot move, because the move's undo checks those cases. */
+/**
+ * Reads client writes in the copy on a server that is still replicating. After the cutover, and for a snapshot move,
+ * reports none, because the move's undo checks those cases.
+ */
 async function readWritesInCopy(server: Server, { plan, found: results }: Run): Promise<Writes> {
   const isReplicating = replicate.isIn(plan) && !tail.findResult({ results });
   return isReplicating ? readReplicaWrites(server, stage.findResult({ results })?.lastZxid) : ABSENT;

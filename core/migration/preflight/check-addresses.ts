@@ -10,7 +10,7 @@ import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
 import { isLoopback, readOwnAddresses, resolveNames } from "../../host/addresses";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 
-/** Hosts that cannot be reached are reported elsewhere. */
+/** Refuses addresses that do not lead to their server. Skips unreachable hosts, which other checks report. */
 export async function checkAddresses(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
   const observations = facts.servers.map(async ({ server: { name, address }, seen }) => {
     const server = ensemble.server(name);
@@ -33,7 +33,7 @@ export async function checkAddresses(ensemble: Ensemble, facts: EnsembleFacts): 
   return (await Promise.all(problems)).flat();
 }
 
-/** A load balancer could pass a single attempt by chance. */
+/** Connect several times, because a load balancer could route a single connection to the right server by chance. */
 const CONNECTION_ATTEMPTS = 4;
 
 /** Whether every connection that we open to the server's address arrives at the server's process. */

@@ -140,7 +140,7 @@ async function checkCommandsOnHost(
   } catch (error) {
     if (error instanceof UnknownHost) return failAll("no host of the migration");
     if (error instanceof CommandFailed) return failAll(UNCHECKED);
-    // Problems of the host itself are reported where the host is checked.
+    // Ignore problems with the host itself, such as a failed login, because the host checks report them.
     if (error instanceof MigrationError) return [];
     throw error;
   }
@@ -160,7 +160,7 @@ function listChecks(words: CommandWords): string[] {
   const isInstalled = ["program", program];
   if (program !== "sudo") return [...isInstalled, ...listUnitChecks(words)];
   const [bySudo, ...itsArgs] = args.slice(args.findIndex((arg) => arg !== "-n"));
-  // Other options of sudo may not work together with `-l`.
+  // Test the permission with `sudo -l` only for a plain, literal command: sudo's other options may conflict with `-l`.
   if (bySudo === undefined || bySudo.startsWith("-") || !areLiteralArgs(args)) return isInstalled;
   const isAllowed = ["sudo", [bySudo, ...itsArgs].map(quote).join(" ")];
   return [...isInstalled, ...isAllowed, ...listUnitChecks([bySudo, ...itsArgs])];

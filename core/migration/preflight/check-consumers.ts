@@ -3,7 +3,9 @@ import { isDeepStrictEqual } from "node:util";
 import type { Problem } from "../../engine/errors";
 import type { MigrationArgs, RepointArgs } from "../state/args";
 
-/** The journal identifies a consumer by its name. If two had the same name, the second would count as repointed. */
+/**
+ * Refuses duplicate names. The journal identifies consumers by name, so repointing one would mark both as repointed.
+ */
 export function checkConsumerNames({ consumers }: Pick<MigrationArgs, "consumers">): Problem[] {
   const names = consumers.map(({ name }) => name);
   const repeated = new Set(names.filter((name, index) => names.indexOf(name) !== index));

@@ -19,7 +19,7 @@ type Target = Pick<EnsembleArgs, "hosts" | "zooCfg" | "jvm">;
 
 const USE_SNAPSHOT_ADVICE = "Use strategy snapshot.";
 
-/** The relay connects to the destination's leader on the quorum port, which a standalone server does not have. */
+/** Refuses a single-host target: the relay connects to the leader's quorum port, which a standalone server lacks. */
 export function checkQuorumPort(target: Target): Problem[] {
   if (Object.keys(target.hosts).length > 1) return [];
   return [
@@ -39,8 +39,9 @@ export function findReplicationBlocker({ servers }: Ensemble): string | undefine
 }
 
 /**
- * A containerised source replicates during a rollback. The host's firewall closes the published port, but cannot block
- * clients in the container's own network. The server must also see the marker file of the closed port (`disable.ts`).
+ * Refuses a source container that could not be closed to clients while it replicates in a rollback. The host's firewall
+ * cannot block clients in the container's own network, and the server must be able to see the marker file of the closed
+ * port (`disable.ts`).
  */
 export function checkContainers(source: EnsembleFacts, clients: readonly Client[]): Problem[] {
   return source.servers.flatMap(({ server, seen }): Problem[] => {
@@ -68,7 +69,10 @@ export function checkContainers(source: EnsembleFacts, clients: readonly Client[
   });
 }
 
-/** A target that enforces quotas would reject writes that the source has accepted. */
+/**
+ * Refuses a target that enforces quotas if the source does not, because it would reject writes that the source
+ * accepted.
+ */
 export function checkQuotas(source: EnsembleFacts, target: Target): Problem[] {
   const enforces = source.servers.every(({ seen }) => isEnabled(getConfigEntries(seen), "enforceQuota"));
   if (enforces || !isEnabled(getCustomSettings(target), "enforceQuota")) return [];
@@ -84,8 +88,9 @@ export function checkQuotas(source: EnsembleFacts, target: Target): Problem[] {
 }
 
 /**
- * Servers load any ACL, but set one only if they have a provider for its scheme (`PrepRequestProcessor.fixupACL`). The
- * class name of the provider contains the scheme: `SASLAuthenticationProvider`.
+ * Refuses ACL schemes for which the target has no provider. A server loads such ACLs but rejects setting them
+ * (`PrepRequestProcessor.fixupACL`). A provider is recognised by the scheme in its class name, as in
+ * `SASLAuthenticationProvider`.
  */
 export function checkSchemes(where: string, { aclSchemes }: TreeSummary, target: Target): Problem[] {
   const providers = listAuthProviders(target).join(" ").toLowerCase();

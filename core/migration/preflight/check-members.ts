@@ -59,7 +59,9 @@ export async function checkMembers(
   ];
 }
 
-/** A standalone server ignores a single `server.N` line. */
+/**
+ * Whether the server runs as a member of an ensemble. A standalone server does not, even if it has a `server.N` line.
+ */
 function isMember({ seen }: ServerFacts): boolean {
   const isAlone = seen?.answer.kind === "serving" && seen.answer.mode === "standalone";
   return seen?.config.state === "known" && !isAlone;
@@ -124,7 +126,7 @@ function checkUndeclared(
   const problems = views.flatMap((view) => {
     const isMeant = (member: Member, host: DeclaredHost) => refersToHost(member, host, views);
     const unknown = view.members.filter((member) => !hosts.some((host) => isMeant(member, host)));
-    // A host that cannot be reached may be a member under another address.
+    // Allow one unknown member for each unreachable host, which may be that member under another address.
     const unasked = hosts.filter(
       (host) => !host.seen && !view.members.some((member) => isMeant(member, host)),
     );
@@ -151,7 +153,10 @@ const undeclaredMemberProblem = defineProblem(
   }),
 );
 
-/** A voter must appear in every server's configuration. An observer only needs to appear in its own. */
+/**
+ * Refuses declared hosts that are not listed as members. A voter must appear in every server's configuration, and an
+ * observer at least in its own.
+ */
 function checkUnlisted(
   views: readonly MembershipView[],
   hosts: readonly DeclaredHost[],
@@ -189,12 +194,12 @@ async function checkLeader(leader: DeclaredHost, hosts: readonly DeclaredHost[])
   ]);
   const mntr = answer.kind === "answered" ? parseMntr(answer.text) : undefined;
   const toProblems = (found: string) => [undeclaredMemberProblem(server.name, found, side)];
-  // Our own relay joins from the leader's host.
+  // Ignore connections from the leader's own host, because the relay connects from there.
   const peers = [...new Set(connections.map(({ peer }) => peer.address))].filter(
     (ip) => !isLoopback(ip) && !addresses.has(ip),
   );
   const strangers = peers.filter((peer) => !hosts.some((candidate) => candidate.addresses.has(peer)));
-  // These hosts may be connected from an address that we do not know.
+  // Declared hosts without a matching connection may explain as many unknown peers, by connecting from another address.
   const unaccounted = hosts.filter(
     (candidate) =>
       candidate !== leader &&

@@ -43,7 +43,8 @@ async function checkServer(server: Server, seen: ObservedServer): Promise<Proble
     return [supervisorRestartsProblem(server.name, supervisor, commands.stop)];
   const results = (["start", "stop"] as const).map(async (verb) => {
     const [words, ...more] = parseShellCommands(commands[verb]);
-    // Environment variables may select a different configuration.
+    // Check only a single literal command. Skip one that sets environment variables, which may select another
+    // configuration.
     if (!words || more.length > 0 || !areLiteralArgs(words) || /\b[A-Z_]+=/.test(commands[verb])) return [];
     const why = await explainCommandMismatch(server, seen, words);
     return why === undefined ? [] : [wrongServerProblem({ server, verb, supervisor }, why)];
@@ -74,14 +75,18 @@ async function explainCommandMismatch(
     configSeenByServer: resolveProcessPath(pid, path),
     runningConfig: resolveProcessPath(pid, config.path),
   });
-  // If the command names no file, zkEnv.sh may choose a directory other than conf/.
+  // Report a missing file only if the command names its full path. Otherwise zkEnv.sh may look in a directory other
+  // than conf/.
   if (mismatch === "missing") return path === file ? `but ${path} does not exist` : undefined;
   return mismatch === undefined
     ? undefined
     : `which uses ${posix.normalize(path)}, while the server runs on ${config.path}`;
 }
 
-/** The supervisor would restart the server during the move, and race with our start command in a rollback. */
+/**
+ * Reports a stop command that bypasses the supervisor, which would restart the server during the move and race with the
+ * start command in a rollback.
+ */
 const supervisorRestartsProblem = defineProblem(
   "supervisor-restarts-server",
   (where: string, by: Supervisor, stop: string) => ({

@@ -37,7 +37,10 @@ export function checkNoClients(clients: readonly Client[]): Problem[] {
   });
 }
 
-/** An empty server counts the root twice, /zookeeper, and its children quota and config. */
+/**
+ * The znode count that an empty server reports: the root (counted twice), /zookeeper, and its children quota and
+ * config.
+ */
 const BUILT_IN_ZNODE_COUNT = 5;
 
 /** Parts of the tree that an earlier move has copied to the target. */
@@ -71,7 +74,8 @@ export async function checkNoZnodes(
   );
   const known = read.flatMap((result) => result ?? []);
   const holders = known.filter(({ paths, more }) => paths.length > 0 || more > 0);
-  // Every acknowledged write is on a quorum.
+  // No data was found. Trust that unless the unread servers form a quorum, which could hold an acknowledged write
+  // alone.
   if (holders.length === 0)
     return servers.length - known.length < target.quorum ? [] : [unknownDataProblem(target, known.length)];
   const paths = [...new Set(holders.flatMap((holder) => holder.paths))].sort();
@@ -152,7 +156,11 @@ async function readForeignZnodes(
   return owners.size > 0 || (hasBase && isIntact) ? [...owners.keys()] : undefined;
 }
 
-/** A copy creates the parents of its roots without data. @param writtenAtMs by the leader's clock */
+/**
+ * Whether the znode came from an earlier copy: it lies under a copied root or is an empty parent of one, and was not
+ * written later.
+ * @param writtenAtMs by the leader's clock
+ */
 function isCopied(
   copies: readonly CopiedTree[],
   { path, data }: { readonly path: string; readonly data: Buffer | null },

@@ -10,7 +10,7 @@ import type { EnsembleFacts, ServerFacts } from "../../zookeeper/observation/obs
 import { findServerProcesses } from "../../zookeeper/discovery/process";
 import { STOP_PROBE_TIMEOUT_MS } from "../../zookeeper/server/stopped";
 
-/** Hosts that cannot be reached are reported elsewhere. */
+/** Refuses servers whose process cannot be seen on their host. Skips unreachable hosts, which other checks report. */
 export async function checkVisible(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
   const reasons = await Promise.all(
     facts.servers.map((server) => ifReachable(explainInvisibility(ensemble, server))),
@@ -37,7 +37,7 @@ async function explainInvisibility(
   if (seen?.process.state !== "absent") return getUnknownReason(seen?.process);
   const server = ensemble.server(name);
   const { done, found } = await server.observeStopped(STOP_PROBE_TIMEOUT_MS.preview);
-  // If a process is listening now, the server has only just started.
+  // Look for the process once more: if one is listening now, the server is visible and has only just started.
   return done || (await findServerProcesses(server.endpoint)).length > 0 ? undefined : found;
 }
 

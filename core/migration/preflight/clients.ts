@@ -44,7 +44,7 @@ export async function classifyClients(
 ): Promise<ClassifiedClients> {
   const { runtime } = context;
   const { consumers } = context.args;
-  // A host that is declared by name, or reaches the ensemble over another network, appears under a different address.
+  // Add the addresses that the host really connects from, which may differ from its declared name or address.
   const observeAddresses = async ({ name, address }: { name: string; address: string }) => {
     const seen = await ifReachable(
       Promise.all(listClientPorts(ensemble).map((port) => listOutgoingAddresses(runtime.host(name), port))),
@@ -64,10 +64,11 @@ export async function classifyClients(
   }));
   const writers = consumers.flatMap((consumer: ConsumerArgs) => consumer.writers?.addresses ?? []);
   const known = new Set<Client>(owned.flatMap(({ own }) => own));
-  // A process on an old host that has dialled the new server itself does not depend on the forwarding.
+  // A connection from an old host is forwarded, unless a process on that host dialled the new server directly.
   const isForwarded = ({ own, peer, dialled }: Client) =>
     forwarders.includes(peer.address) && dialled !== own.address;
-  // These connections are reported in `unnamed` instead, so that a consumer's dead host does not block a rollback.
+  // Do not count connections from a consumer's unreachable host as foreign, so that the host cannot block a rollback.
+  // They are reported in `unnamed` instead.
   const isFromLostConsumerHost = ({ origin, program }: Client) =>
     !program && owned.some(({ host }) => host === origin && unreachable.includes(host));
   return {
@@ -152,8 +153,8 @@ export function checkDisconnectedClients(
 }
 
 /**
- * The fence waits until no connection from the writers' addresses remains, which never happens if a running consumer
- * shares an address.
+ * Refuses a writer address from which a consumer is also connected. The fence waits until no connection from the
+ * writers' addresses remains, and would wait forever.
  */
 export function checkWriterAddresses(
   { consumers }: MigrationArgs,

@@ -70,7 +70,10 @@ export function compareSecurity(move: SecurityComparison): Promise<Problem[]> {
   });
 }
 
-/** Every client port is closed while a server replicates, so all ports must be known. */
+/**
+ * Refuses old servers whose client ports differ from the discovered ports. Every port must be known, so that all can be
+ * closed while a server replicates.
+ */
 export function checkClientPorts(ensemble: Ensemble, { servers }: EnsembleFacts): Problem[] {
   return servers.flatMap(({ server, seen }) => {
     const config = getKnownValue(seen?.config);
@@ -86,7 +89,10 @@ export function checkClientPorts(ensemble: Ensemble, { servers }: EnsembleFacts)
   });
 }
 
-/** A setting that the target lacks altogether is reported by `compare-settings.ts`. */
+/**
+ * Checks that clients of the old servers can log in to a new server with SASL. A target without any JAAS file is
+ * reported by `compare-settings.ts` instead.
+ */
 async function compareLogins(
   olds: readonly Credentials[],
   { server, login }: Credentials,
@@ -195,7 +201,10 @@ function checkOwnCertificate(source: Ensemble, { server, tls: { ssl } }: Credent
   ];
 }
 
-/** A forwarded client believes that it talks to the old host. */
+/**
+ * Checks that a new server has the Kerberos principal and certificate names of the old server that forwards to it,
+ * because forwarded clients still expect the old host.
+ */
 function checkOldName(old: Credentials, partner: Credentials): Problem[] {
   const { host } = old.server;
   const isOtherPrincipal =

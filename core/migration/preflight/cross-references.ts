@@ -10,7 +10,7 @@ import { parseMembers } from "../../zookeeper/config/members";
 import { resolveNames } from "../../host/addresses";
 import { getConfigEntries, type EnsembleFacts, type ServerFacts } from "../../zookeeper/observation/observe";
 
-/** Host names are resolved on the host whose configuration contains them. */
+/** Reports each `server.N` line that names a server of `other`. Names are resolved on the host that has the line. */
 export async function findCrossReferences(
   runtime: RuntimeContext,
   { servers }: EnsembleFacts,

@@ -30,7 +30,10 @@ export interface FoundMigration {
   readonly history: History;
 }
 
-/** Hosts that do not answer are left out, since a rollback must work without them. */
+/**
+ * Returns every migration that has a journal on these hosts. Skips unreachable hosts, so that they cannot block a
+ * rollback.
+ */
 export async function findMigrationsOnHosts(
   runtime: RuntimeContext,
   names: readonly string[],

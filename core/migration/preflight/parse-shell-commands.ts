@@ -34,7 +34,7 @@ export function parseShellCommands(text: string): CommandWords[] {
     } else return takeKnownCommands(commands);
   }
   const all = takeKnownCommands([...commands, words]);
-  // The parser treats a newline as a space, so the end of the first command's arguments is unknown.
+  // For multi-line text, return only the first program: the parser treats a newline as a space, which merges commands.
   return text.trim().includes("\n") ? all.slice(0, 1).map(([program]) => [program]) : all;
 }
 

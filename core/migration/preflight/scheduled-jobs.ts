@@ -70,7 +70,11 @@ function commandTouches(command: string, dataPath: string): boolean {
   });
 }
 
-/** A line is `TYPE PATH MODE USER GROUP AGE`. `D`, `r` and `R` remove at boot; any type with an age, daily. @see tmpfiles.d(5) */
+/**
+ * Whether a tmpfiles.d rule (`TYPE PATH MODE USER GROUP AGE`) can delete the data. The types `D`, `r` and `R` delete at
+ * boot, and a directory rule with an age deletes daily.
+ * @see tmpfiles.d(5)
+ */
 function tmpfilesRuleTouches(rule: string, dataPath: string): boolean {
   const [type = "", path = "", , , , age = "-"] = rule.trim().split(/\s+/);
   const removes = /^[DrR]/.test(type) || (/^[devqQC]/.test(type) && age !== "-");

@@ -35,7 +35,10 @@ export async function checkStrayServers(
   return suspects.filter((_, index) => areUp[index]).map(({ name }) => strayServerProblem(name));
 }
 
-/** A refusal counts as an answer: our own firewall rule refuses the client port of a replicating server. */
+/**
+ * Whether any peer gets a response from the server's host. A refused connection counts, because the migration's
+ * firewall rule refuses the client port of a replicating server.
+ */
 async function mayAnswerPeers({ address, endpoint }: Server, peers: readonly Server[]): Promise<boolean> {
   const attempts = await Promise.all(
     peers.map(({ host }) => probePort({ host, port: endpoint.port, address })),

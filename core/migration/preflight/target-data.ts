@@ -42,9 +42,8 @@ export async function checkTargetReplaceable(
 }
 
 /**
- * For a move that needs a running target. The answer is the same before and after the installation, so that `up` finds
- * the plan that was reviewed.
- *
+ * Finds out whether a move has to start the target first, and which of its servers have outdated data. The answer is
+ * the same before and after the installation, so that `up` finds the reviewed plan.
  * @returns undefined unless the target waits for a move to start it
  */
 export async function findStoppedTarget({
@@ -55,7 +54,8 @@ export async function findStoppedTarget({
   const target = runtime.ensemble("target");
   const states = await Promise.all(target.servers.map((server) => ifReachable(server.isDisabled())));
   const disabled = listServerNames(target).filter((_, index) => states[index]);
-  // A server that missed the rollback is not disabled, but its data is just as outdated.
+  // If a quorum cannot form without disabled servers, a rollback has left this target. Every server is then outdated,
+  // even one that the rollback failed to disable.
   if (target.servers.length - disabled.length < target.quorum) return { outdated: listServerNames(target) };
   // Undoing a whole-ensemble move leaves the servers stopped, with their original files.
   const lastRoute = history.runs.findLast(isMoveToTarget)?.plan.route;
@@ -66,7 +66,7 @@ export async function findStoppedTarget({
   return isStopped ? { outdated: disabled } : undefined;
 }
 
-/** This migration, and the others that had these hosts as their target and are back on their source. */
+/** Returns the history of this migration, and of other migrations to these hosts that are back on their source. */
 async function findHistories({ runtime, args, history }: MigrationContext): Promise<History[]> {
   const { hosts } = args.target;
   const joinsTarget = (run: Run) =>

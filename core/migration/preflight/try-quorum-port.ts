@@ -8,7 +8,7 @@ import { parseMembers } from "../../zookeeper/config/members";
 import { getConfigEntries, type EnsembleFacts } from "../../zookeeper/observation/observe";
 import { findQuorumAddress } from "../../zookeeper/relay/served-tree";
 
-/** Sends nothing but a login. The leader logs the connection as a follower that has disconnected. */
+/** Connects to the leader's quorum port, logs in and disconnects. The leader logs this as a follower that has left. */
 export async function tryQuorumPort(
   ensemble: Ensemble,
   { servers, leader }: EnsembleFacts,

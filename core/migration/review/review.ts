@@ -100,7 +100,7 @@ export async function reviewForward(
   };
 }
 
-/** See `journal/quorum.ts`. */
+/** The journal is stored on a majority of all hosts (`journal/quorum.ts`), which a single old host cannot form. */
 const SINGLE_HOST_WARNING =
   "a rollback needs hosts of the target too: the single old host is no majority for the journal";
 

@@ -25,7 +25,8 @@ export function concealJournal(store: JournalStore, secrets: readonly string[]):
   const concealFields = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.map(concealFields);
     if (typeof value !== "object" || value === null) return value;
-    // A field of the same name may hold an object: a plan's `found` is a map.
+    // Mask a display field only if it holds text. Other fields of the same name, such as a plan's `found`, hold
+    // objects.
     const isText = (inner: unknown) => [inner].flat().every((item) => typeof item === "string");
     return Object.fromEntries(
       Object.entries(value).map(([name, inner]: [string, unknown]) => [

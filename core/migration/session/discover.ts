@@ -1,9 +1,9 @@
 /**
  * Completes the user's arguments with values discovered on the hosts. Every operation begins here.
  *
- * An ensemble is discovered once, at installation. A migration is rediscovered on every run while the source is active.
- * During a move, and while the target is active, the source's servers may be stopped, so the values saved on the hosts
- * before the move are used instead (`journal/discovered.ts`).
+ * A `ZooKeeperEnsemble` resource discovers its values once, at installation. A `ZkDataMigration` resource discovers
+ * them again on every run while the source is active. During and after a move the source's servers may be stopped, so
+ * it uses the values that were saved on the hosts before the move (`journal/discovered.ts`).
  */
 import { z } from "zod";
 import { listHostNames } from "../../arguments/hosts";
@@ -73,7 +73,8 @@ export async function discoverMigration(written: WrittenMigration): Promise<Migr
   try {
     return completeMigration(written, found);
   } catch (error) {
-    // A host that cannot be inspected explains the failure better than a missing argument does.
+    // Test the source's hosts first, and throw their error instead: a host that cannot be inspected is the likely
+    // reason for a missing argument.
     if (error instanceof Refusal)
       await withRuntime({ migration, hosts: [source.hosts] }, async (runtime) => {
         await gatherOrRefuse(getEnsembleHosts(runtime, source).map((host) => host.run(["true"])));
@@ -94,7 +95,7 @@ async function isBackOnSource(written: WrittenMigration): Promise<boolean> {
     const history = readHistory(reconstructRuns(entries));
     return history.isSettledOn("source") && history.unreleasedConsumers.length === 0;
   } catch (error) {
-    // The operation reads the journal again, and reports the error.
+    // Ignore the error here, because the operation reads the journal again and reports it then.
     if (error instanceof MigrationError) return false;
     throw error;
   }
@@ -157,7 +158,10 @@ export function deleteEnsembleDiscovery(
   );
 }
 
-/** An ensemble that is already installed keeps its service and inherits nothing, even if its `discovered.json` is lost. */
+/**
+ * Discovers how the ensemble's servers are run, and which settings they inherit. An installed ensemble keeps its
+ * current service and inherits nothing, even if its `discovered.json` is lost.
+ */
 async function inspectEnsemble(runtime: Connections, written: WrittenEnsemble): Promise<DiscoveredEnsemble> {
   const hosts = getEnsembleHosts(runtime, written);
   const earlier = await readDiscovered([hosts], getEnsembleId(written), discoveredEnsembleSchema);
@@ -173,7 +177,8 @@ async function inspectEnsemble(runtime: Connections, written: WrittenEnsemble): 
 }
 
 /**
- * Nothing is inherited from stopped servers. The migration later compares both ensembles and refuses missing settings.
+ * Reads the settings that a new ensemble inherits from running servers. Returns none if the servers are stopped; the
+ * migration later compares both ensembles and refuses missing settings.
  */
 function findInheritedSettings(from: { hosts: Hosts; clientPort?: number }): Promise<Record<string, string>> {
   return withRuntime({ migration: "", hosts: [from.hosts] }, async (runtime) => {

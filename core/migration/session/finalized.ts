@@ -74,7 +74,7 @@ function withTargetRuntime<T>(
   );
 }
 
-/** The id becomes part of a path, and the file is not trusted. */
+/** Validate the id strictly, because it comes from an untrusted file and becomes part of a path. */
 const markSchema = z.object({ migration: z.string().regex(/^migration-[0-9a-f]{12}$/) });
 
 async function readFinalizedMark(host: Host): Promise<{ readonly id?: string }> {

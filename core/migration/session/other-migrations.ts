@@ -33,8 +33,7 @@ export function listRemainingConsumers(
   { history }: FoundMigration,
 ): readonly string[] {
   const back = history.findLastMoveTo("source");
-  // Only a snapshot rollback starts the source and leaves the target stopped. With the other strategies, both keep
-  // running.
+  // Only a rollback that started the source has left the target stopped. After any other, both ensembles keep running.
   const started = back ? listSteps(back.plan).filter(({ kind }) => kind === start.kind) : [];
   return started.length > 0 && !started.some(({ host }) => host in ensemble.hosts)
     ? history.unreleasedConsumers
@@ -52,7 +51,7 @@ export async function refuseConflictingMigration(
   args: MigrationArgs,
   history: History,
 ): Promise<void> {
-  // This migration has moved data itself, so nothing may block its rollback.
+  // Skip the check once this migration has begun to move data, so that nothing blocks its rollback.
   if (!history.isSettledOn("source")) return;
   const others = (await findMigrationsOnHosts(runtime, listJournalHosts(args))).filter(
     (migration) =>

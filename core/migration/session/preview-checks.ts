@@ -83,11 +83,11 @@ function listChecks({ stages }: Pick<Plan, "stages">, earlier: CheckOptions["ear
 }
 
 function toPlannedCheck(step: Step, { phase }: Stage): PlannedCheck[] {
-  // A check that declares nothing may change a host, so it is only listed.
+  // A check without a `preview` declaration may change a host, so list it but never run it.
   const fallback =
     isCheck(step) && !step.guardsUndo ? ({ name: step.description, runs: "never" } as const) : undefined;
   const check = handlers[step.kind]?.preview ?? fallback;
-  // Checks inside the pause are not "before the pause", but one that can run at any time is worth running early.
+  // Omit the checks of the fence phase, except those that are safe to run at any time.
   return check && (phase !== "fence" || check.runs === "always") ? [{ step, ...check }] : [];
 }
 

@@ -26,7 +26,10 @@ export function collectEnsembleSecrets(args: WrittenEnsemble): string[] {
 /** The value of `password="…"` or `user_NAME="…"` in a JAAS file, which a command may print without its line. */
 const JAAS_PASSWORD = /\b(?:password|user_[^\s=]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s;]+))/g;
 
-/** A command on a host prints one of `files` as it is stored there, whether it was given as text, Base64 or a path. */
+/**
+ * Returns the text of each security file and the JAAS passwords in it. The decoded text is masked, because that is what
+ * a command on a host would print.
+ */
 function collectFileSecrets({ files, hosts }: WrittenEnsemble): string[] {
   const texts = new Set(
     listHostNames(hosts).flatMap((host) => listFilesForHost(files, host).flatMap(readText)),

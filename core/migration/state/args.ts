@@ -100,7 +100,7 @@ export const commonSchema = z.strictObject({
     .describe("the side that serves: target moves forward, source moves back"),
   strategy: strategySchema,
   /**
-   * A list, or a map by name. Pulumi hides only the password in a map, but hides a whole list that contains a password.
+   * The consumers, as a list or as a map by name. Prefer the map: Pulumi hides a whole list if it contains a password.
    */
   consumers: z
     .preprocess(toConsumerList, z.array(consumerSchema))

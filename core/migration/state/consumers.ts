@@ -82,7 +82,9 @@ export function listExcludedPaths(state: ConsumerState): readonly string[] {
   return getConsumerDriver(state.consumer).excludedPaths?.(state) ?? [];
 }
 
-/** See `ConsumerDriver.mayHaveWritten`. */
+/**
+ * Whether a server that was restarted while fenced may have written to `to`. See `ConsumerDriver.hasPossibleWrites`.
+ */
 export async function mayHaveWritten(
   context: MigrationContext,
   consumer: Consumer,

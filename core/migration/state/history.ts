@@ -78,7 +78,7 @@ export function readHistory(runs: readonly Run[]): History {
     repointedSince.some((run) => isDone(run) && getConsumerName(run) === consumer) ? undefined : moved?.id;
   const awaitsRepointing = (consumer: string) => findFencingMoveId(consumer) !== undefined;
   const awaitsRelease = (consumer: string) => active === "source" && awaitsRepointing(consumer);
-  // A rollback is only planned once clients have used the target, so even an undone rollback rules out a plain undo.
+  // The move must be the last one attempted: even an undone rollback shows that clients have used the target.
   const isUndoable =
     active === "target" &&
     moves.at(-1) === moved &&
@@ -118,7 +118,7 @@ export function readHistory(runs: readonly Run[]): History {
   };
 }
 
-/** A fully undone move does not hide an earlier move that still needs cleaning up on some hosts. */
+/** Returns the latest move, or an earlier move whose undo is still incomplete on the destination's hosts. */
 function findLastMove(moves: readonly OperationRun<Move>[]): OperationRun<Move> | undefined {
   const earlier = moves.findLast(({ outcome }) => outcome !== "undone");
   return earlier && isUndoneExceptOnDestination(earlier) ? earlier : moves.at(-1);
@@ -186,7 +186,8 @@ function findLastResult(runs: readonly Run[], step: string): LastStepResult | un
 
 /** Whether the step only prepares a destination host, which no client uses yet. */
 function isDestinationSetupStep({ kind, params }: Step): boolean {
-  // A silent rule holds the clients of `from`, so it is not a destination step.
+  // `closePort` with `silent` holds the clients of the serving side, so only the other form prepares a destination
+  // host.
   return kind === backUpData.kind || kind === start.kind || (kind === closePort.kind && !params["silent"]);
 }
 
@@ -202,7 +203,7 @@ function hasReleased({ plan, results }: Run): boolean {
 
 /** Whether the run has begun to pause writes, and the pause has not been undone. */
 export function hasFenced({ plan, begunSteps, isUndoing }: Run): boolean {
-  // A step without an undo remains in `begunSteps` after the other steps are undone.
+  // During an undo, ignore fence steps that have no undo, because they stay in `begunSteps` forever.
   const fence = listPhaseSteps(plan, "fence").filter(({ undo }) => !isUndoing || undo !== undefined);
   return begunSteps.some(({ id }) => fence.some((step) => step.id === id));
 }

@@ -104,11 +104,11 @@ export function chooseRollbackRoute(args: RouteArgs, forward: Route | undefined)
 }
 
 /**
- * After a partial move, the target lacks the rest of the source's tree, so copying more back would overwrite other
- * clients' data.
+ * Refuses a rollback that copies other znodes than a partial migration did. The target lacks the rest of the source's
+ * tree, so copying more back would overwrite other clients' data.
  */
 export function checkRollbackRoute(route: Route, forward: Route | undefined): Problem[] {
-  // What a consumer has rebuilt on the target may be copied back.
+  // Allow `tree` after `none`, because the data that a consumer has rebuilt on the target is safe to copy back.
   const isRebuilt = forward?.strategy === "none" && route.strategy === "tree";
   return isRebuilt ? [] : checkCopied(route, forward);
 }

@@ -13,7 +13,7 @@ export const migrationSchema = commonSchema
   .refine((args) => args.finalized || hasSource(args), {
     path: ["source"],
     error: "the ensemble that has the data",
-    // Reported together with mistakes in the other arguments.
+    // Run this check even if other arguments are invalid, so that all mistakes are reported together.
     when: ({ value }) => isMap(value),
   })
   .superRefine(({ verify, consumers }, context) => {
@@ -39,7 +39,7 @@ export const migrationSchema = commonSchema
     path: ["cleanUpSource"],
     error: "false unless the strategy is snapshot or live, since others still use the source",
   })
-  // Only together with finalized, so that a stack which already has both settings can still be rolled back.
+  // Refuse this combination only once `finalized` is set, so that a stack with both settings can still be rolled back.
   .refine(
     ({ cleanUpSource, finalized, fence }) => !(cleanUpSource && finalized && fence === "consumersOnly"),
     {

@@ -11,7 +11,7 @@ import { readEarlierMove } from "./earlier-move";
 import { toStepArguments, type MigrationArgs } from "./args";
 import { mergeSettings } from "../../zookeeper/config/settings";
 
-/** These ensembles are not connected to hosts. Use the runtime's ensembles to query servers. */
+/** Returns the `from` and `to` ensembles of a move, for planning only: they are not connected to hosts. */
 export function getMoveEnsembles(args: MigrationArgs, to: ActiveSide): EnsemblePair {
   const { ensemble } = toStepArguments(args);
   return { from: ensemble(getOppositeSide(to)), to: ensemble(to) };
@@ -47,6 +47,7 @@ export function applyRecordedTraits(
 ): Ensemble {
   const isRunning = facts.servers.some(({ seen }) => seen?.config.state === "known");
   const { traits, observers } = readEarlierMove(forward) ?? {};
-  // A server without a quorum does not report its version.
+  // Fall back to the recorded version even if servers run, because a server without a quorum does not report its
+  // version.
   return source.with({ ...(isRunning ? {} : traits), version: source.version ?? traits?.version, observers });
 }

@@ -16,7 +16,7 @@ export async function detectUseSinceMove(
   move: Run | undefined,
   ensemble: Ensemble,
 ): Promise<"untouched" | "touched" | "unknown"> {
-  // Clients that kept their sessions may write at any moment.
+  // If the move preserved sessions, assume that the ensemble is in use: those clients may write at any moment.
   if (move && keepSessions.isIn(move.plan)) return "touched";
   // A live destination is verified while the relay is still writing, so compare with its zxid at the cutover instead.
   const before = verifyTree.findResult(move)?.zxidAfterProof ?? findCutoverZxid(move);

@@ -22,7 +22,10 @@ export function blockServerStep(subject: Subject, { name }: ReplicaServerFacts, 
   return blockServer.step(subject, { id, host: name, params: block, lasting: true });
 }
 
-/** An idle session notices the block with its next ping, after a third of `operation_timeout_ms`. */
+/**
+ * How long to wait for the blocked connections to close. An idle session notices the block only with its next ping,
+ * after a third of `operation_timeout_ms`.
+ */
 const DISCONNECT_TIMEOUT_MS = 30_000;
 
 export const blockServer = defineClickHouseStep({
@@ -41,7 +44,8 @@ export const blockServer = defineClickHouseStep({
   async apply(context) {
     const { uid, side } = context.params;
     await addBlock(toBlock(context), uid, context.runtime.ensemble(side).addresses);
-    // Any ZooKeeper request makes the blocked connection fail immediately. The query's result is irrelevant.
+    // Send a ZooKeeper request, so that the blocked connection fails now rather than at the next ping. Ignore the
+    // result.
     await query(
       toClickHouseServer(context),
       "SELECT count() FROM system.zookeeper WHERE path = '/'",

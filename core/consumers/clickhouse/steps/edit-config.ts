@@ -22,7 +22,7 @@ export function editConfigStep(subject: Subject, server: ReplicaServerFacts): St
     host: name,
     params: { loads },
     pointOfNoReturn: loads === "atStart" ? undefined : true,
-    // A server that was down may report additional files once it is running.
+    // Repeat this step on resume, because a server that was down may report additional files once it is running.
     startsAgain: true,
   });
 }

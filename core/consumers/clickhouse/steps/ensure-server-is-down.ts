@@ -79,7 +79,7 @@ async function observeFenced(context: Context<Params>): Promise<Observation<neve
   const stopped = await observeServerStopped(context);
   if (stopped.done || !context.params.mayBeBlocked) return stopped;
   if (await isBlocked({ host, migration, consumer, side })) return { done: true, found: "blocked" };
-  // An earlier attempt may already have repointed the server and removed its rules.
+  // Accept an unblocked server that is connected only to the destination: an earlier attempt has repointed it.
   const { done, found } = await observeEnsembleConnections(host, context);
   return { done, found };
 }

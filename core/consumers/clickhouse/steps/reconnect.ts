@@ -32,7 +32,10 @@ export function getReconnectStepId(server: string): string {
 }
 
 const CONNECT_TIMEOUT_MS = 120_000;
-/** Inserts are retried for 143 s by default. Failing early leaves the operator time to fix the reported problem. */
+/**
+ * Much shorter than the 143 s for which ClickHouse retries inserts, so that the operator has time to fix a failed
+ * reload.
+ */
 const RELOAD_TIMEOUT_MS = 30_000;
 
 export const reconnect = defineClickHouseStep({
@@ -50,7 +53,8 @@ export const reconnect = defineClickHouseStep({
     };
   },
   async observe(context) {
-    // Skip the first observation, because inserts are waiting and an unnecessary reload is harmless.
+    // Before the first attempt, report "not done" without querying: inserts are waiting, and a needless reload is
+    // harmless.
     if (context.params.canReload && !context.applied && !context.has(context.step.id))
       return { done: false, found: "not reloaded yet" };
     const [observation, ...blocked] = await Promise.all([
@@ -105,7 +109,10 @@ async function restartServer(context: Context): Promise<void> {
   await waitFor(() => observeResponding(toClickHouseServer(context)), { timeoutMs: SERVICE_TIMEOUT_MS });
 }
 
-/** Reports a server that is down, because "connected to no ZooKeeper server" would suggest the wrong cause. */
+/**
+ * Throws if ClickHouse does not answer. Otherwise the step would fail with "connected to no ZooKeeper server", which
+ * suggests the wrong cause.
+ */
 async function assertResponding(context: Context): Promise<void> {
   const { done, found } = await observeResponding(toClickHouseServer(context));
   if (done) return;

@@ -60,7 +60,7 @@ export function readApps(body: string): readonly App[] {
   const apps = getSectionRows(sections, "general_info").map((row) => toApp(row, healthById));
   const total = readCount(getSectionPairs(sections, "summary"), "total_app_count");
   const dropped = apps.filter(({ status }) => status === "DROPPED").length;
-  // `ls -a` lists dropped tables, but 2.6 does not count them.
+  // Accept a total with or without the dropped tables: Pegasus 2.6 lists them in `ls -a` but does not count them.
   if (total !== apps.length && total !== apps.length - dropped)
     throw new UnreadableAnswer(
       `${total} tables, as its summary says`,

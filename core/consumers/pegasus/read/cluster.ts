@@ -14,7 +14,7 @@ export interface Cluster {
   readonly apps: readonly App[];
 }
 
-/** Each answer begins with a section that the others do not have. */
+/** Splits the output into the three answers, each at the section header that only that answer has. */
 const ANSWERS = /^(\[cluster_info\]\n.*?)^(\[details\]\n.*?)^(\[general_info\]\n.*)$/ms;
 
 export const CLUSTER_STATE_QUERY = { command: "cluster_info\nnodes -d\nls -a -d", read: readCluster };

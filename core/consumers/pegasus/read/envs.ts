@@ -8,7 +8,7 @@ import { UnreadableAnswer } from "./answer";
 export const envsSchema = z.record(z.string(), z.string());
 export type Envs = Readonly<z.infer<typeof envsSchema>>;
 
-/** A table without envs prints `{}`. */
+/** The output of `get_app_envs -j`. For a table without envs, the shell prints only `{}`. */
 const answerSchema = z.strictObject({ app_envs: envsSchema.default({}) });
 
 /** The query's result lists the envs of each table, in the order of `tables`. */
@@ -16,8 +16,9 @@ export function buildAppEnvsQuery(tables: readonly string[]) {
   return {
     command: tables.map((name) => `use ${name}\nget_app_envs -j`).join("\n"),
     read(body: string): Envs[] {
-      // `use` prints OK on standard error, so the body has that line only if the user's command merges the streams. Each
-      // answer starts with a brace in the first column: nested objects are indented, and line breaks in values escaped.
+      // Drop the `OK` lines of `use`, which appear if the user's command merges stderr into stdout. Then split at each
+      // brace in the first column, which can only start an answer: nested objects are indented, and line breaks are
+      // escaped.
       const answers = body.replace(/^OK$/gm, "").split(/^(?=\{)/m);
       const envs = answers
         .flatMap((text) => parseJson(answerSchema, text) ?? [])

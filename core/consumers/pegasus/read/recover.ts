@@ -60,8 +60,8 @@ function parseOutcome(lines: readonly string[]): RecoveryOutcome {
 }
 
 /**
- * Since 2.6, hints about nodes do not end with a line break: the next hint, or the closing rule, follows on
- * the same line.
+ * Splits the output into hints, also within a line: since Pegasus 2.6, a hint about a node is followed by the next hint
+ * or the closing `====` without a line break.
  */
 function parseHints(lines: readonly string[]): readonly RecoveryHint[] {
   return lines

@@ -119,7 +119,8 @@ const LOG_LINE = /^([DIWEF])\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d+ \(/;
 
 /** Removes colours and log lines. Fatal log lines are kept separately, since they say why the shell ended. */
 function stripNoise(text: string): { lines: readonly string[]; fatal: readonly string[] } {
-  // The shell prints errors in bold red even without a terminal. A string keeps control characters out of this file.
+  // Strip the colour codes, which the shell prints even without a terminal. The pattern is built from a string so that
+  // no regex literal contains a control character.
   const all = text.replace(new RegExp("\\u001b\\[[0-9;]*m", "g"), "").replace(/\r/g, "").split("\n");
   return {
     lines: all.filter((line) => !LOG_LINE.test(line)),

@@ -15,7 +15,7 @@ import { definePegasusStep, toRecordedParams, recordedParams, getMetadataRoot, t
 import { createDigestReader } from "../../../zookeeper/steps/tree/tree-args";
 import { saveDump } from "../../../zookeeper/steps/tree/save-dump";
 
-/** The lock node of a killed meta lives as long as its session. */
+/** How long to wait for ephemeral znodes to disappear. A killed meta's lock node remains until its session expires. */
 const SESSION_EXPIRY_TIMEOUT_MS = 120_000;
 
 type Recorded = Context<typeof recordedParams>;
@@ -77,7 +77,7 @@ function getMarkerPath(context: Recorded): string {
   return `${getMetadataRoot(context)}/${RECOVERY_MARKER}`;
 }
 
-/** Also creates the root and its parents, with the same open ACL that a meta would use. */
+/** Creates the recovery marker and any missing parents, with the same open ACL that a meta would use. */
 function createMarker(context: Recorded): Promise<void> {
   return withEnsemble(context.to, async (client) => {
     let path = "";

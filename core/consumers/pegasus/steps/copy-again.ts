@@ -59,7 +59,7 @@ export const copyAgain = definePegasusStep({
       params: { root, queue },
     } = context;
     const { elsewhere, joined } = findRestartedMetas(context);
-    // A run that has started over applies this step without calling `observe` first.
+    // Repeat the check from `observe`, because a run that has started over calls `apply` directly.
     if (elsewhere.length === 0) return {};
     if (joined.length === 0) {
       say(`${elsewhere.join(", ")} was started since the copy: copying what it may have written`);

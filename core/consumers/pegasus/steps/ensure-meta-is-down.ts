@@ -85,7 +85,7 @@ async function findUsedEnsembles(context: Context<typeof params>): Promise<strin
   const lists = [
     loaded?.hostsList ?? cameBack ?? (await readHostsListFromFile(context)),
     ...(cameBack === undefined ? [] : [cameBack]),
-    // The meta may have loaded its file before the edit.
+    // If the loaded list is uncertain, also count the abandoned ensemble: the meta may have started before the edit.
     ...(loaded?.isCertain === false ? [args.left] : []),
   ];
   return Promise.all(
@@ -93,7 +93,7 @@ async function findUsedEnsembles(context: Context<typeof params>): Promise<strin
   );
 }
 
-/** The fallback for a meta that has exited since it was observed running. */
+/** Reads `hosts_list` from config.ini, as a fallback for a meta that has exited and can no longer be inspected. */
 async function readHostsListFromFile({ host, consumer }: Context<typeof params>): Promise<string> {
   const config = await host.readFile(consumer.configPath);
   return config ? readSettings(config).hostsList : "unknown";

@@ -32,7 +32,9 @@ import {
   type Context,
 } from "./define";
 
-/** Allows for ten beacons. A running replica server is normally ALIVE one beacon (3 s) after a meta starts. */
+/**
+ * How long to wait for replica servers to report as ALIVE to a restarted meta. That normally takes one 3 s heartbeat.
+ */
 const BEACON_TIMEOUT_MS = 30_000;
 
 const params = clusterParams.extend({
@@ -132,7 +134,7 @@ async function recordSettings(context: Recording, cluster: ClusterState | undefi
     params: { since, earlier, strict },
   } = context;
   const place = getSettingsLocation(context);
-  // During an unfinished recovery, a meta reports the stale envs from the replicas' records.
+  // Keep the saved settings during an unfinished recovery, when a meta reports only stale envs from the replicas.
   if (since !== undefined && earlier?.recovers) return;
   const tables = cluster && (await observeSettings(runtime, getShellLocation(context), cluster.apps));
   if (typeof tables === "object") return saveSettings(runtime, place, { isCurrent: true, tables });
@@ -156,7 +158,7 @@ async function waitForNodeReports(context: Recording): Promise<ClusterState | st
     params: { earlier },
   } = context;
   const [shell, metas] = [getShellLocation(context), listDeclaredMetas(context)];
-  // A recovery uses only the replica servers that are ALIVE now.
+  // Wait only before a recovery, because it rebuilds the metadata from the replica servers that are recorded as ALIVE.
   const wanted = consumer.method === "recover" ? listAliveAddresses(earlier?.nodes ?? []) : [];
   const { cluster } = await waitFor(
     async () => {

@@ -55,7 +55,7 @@ export const recordTablesAgain = definePegasusStep({
   },
   async apply(context) {
     const { root } = context.params;
-    // A run that has started over applies every step without observing it first.
+    // Repeat the check from `observe`, because a run that has started over calls `apply` directly.
     if (root === undefined || !hasMetaRunSinceFence(context)) return {};
     const znodes = await withEnsemble(context.to, (client) => readTables(client, root));
     const settings = { isCurrent: true, tables: znodes.flatMap(toTableSettings) };

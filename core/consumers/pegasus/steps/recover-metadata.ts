@@ -41,7 +41,7 @@ export function recoverMetadataStep(pegasus: PegasusMove, meta: MetaFacts): Step
   });
 }
 
-/** Each flag has a leading space: ` -b -l`. */
+/** Formats the flags of the `recover` command, each with a leading space: ` -b -l`. */
 function formatRecoverFlags({ skipBadNodes, skipLostPartitions }: PegasusArgs): string {
   return `${skipBadNodes ? " -b" : ""}${skipLostPartitions ? " -l" : ""}`;
 }
@@ -66,7 +66,7 @@ export const recoverMetadata = definePegasusStep({
       if (formatRecoverFlags(consumer) === "" && !consumer.acceptLost) throw recoveredWithLossesError(hints);
       return { nodes, hints: hints.map(formatHint) };
     }
-    // An earlier run already recovered, but its result was not accepted. Its hints are no longer available.
+    // An earlier run has already recovered, and its report of losses is gone. Continue only if the user accepts losses.
     if (verdict.kind === "not-waiting" && consumer.acceptLost) return { already: true };
     const text = `recover: ${formatFailure(verdict)}`;
     if (verdict.kind === "not-waiting") throw new DecisionRequiredError("pegasus-recovered-already", text);
@@ -75,8 +75,8 @@ export const recoverMetadata = definePegasusStep({
 });
 
 /**
- * Hints about canary tables are expected: a dropped canary may have lost replicas, and both canaries of a run have the
- * same name.
+ * Whether the hint concerns a canary table and can be ignored. A dropped canary may have lost replicas, and both
+ * canaries of a run have the same name.
  */
 function isAboutCanary(hint: RecoveryHint, { apps }: ClusterRecord): boolean {
   if (hint.kind === "other") return hint.text.includes(`old name(${CANARY_PREFIX}`);

@@ -43,7 +43,7 @@ export const restoreTableSettings = definePegasusStep({
   },
   async apply(context) {
     const { consumer, runtime, log: say } = context;
-    // A leading meta would not notice these writes, and would overwrite them.
+    // Refuse to write while a meta leads, because that meta would not notice the changes and would overwrite them.
     if ((await queryShell(runtime, getShellLocation(context), CLUSTER_INFO)).ok)
       throw new MigrationError(
         "pegasus-meta-leads-too-early",

@@ -42,7 +42,7 @@ export const setBlind = definePegasusStep({
   },
   async apply(context) {
     const { runtime } = context;
-    // A run that has started over applies this step without calling `observe` first.
+    // Repeat the check from `observe`, because a run that has started over calls `apply` directly.
     if (await areAllMetasDown(runtime, listDeclaredMetas(context))) return;
     // Refuse before fencing if the copy would overwrite a meta's writes. The stop step repeats this check.
     await refuseOverwriting(context, listDeclaredMetas(context));
@@ -50,8 +50,8 @@ export const setBlind = definePegasusStep({
   },
   async undo(context) {
     const { runtime, result } = context;
-    // With every meta down there is nothing to undo, because a start resets the level. An unreachable meta may still be
-    // leading.
+    // Skip the undo only if every meta is known to be down, since a start resets the level. An unreachable meta may
+    // still be leading.
     if ((await ifReachable(areAllMetasDown(runtime, listDeclaredMetas(context)))) === true) return;
     await restoreMetaLevel(
       runtime,

@@ -95,7 +95,8 @@ export const startMeta = definePegasusStep({
   role: "restart",
   params,
   describe({ consumer: { start, stop }, params: { until, behind } }) {
-    // A meta that waits for `recover` has served no client, and must be stopped before its file is restored.
+    // Only the start for a recovery has an undo: that meta has served no client, and must stop before its file is
+    // restored.
     if (until === "waits")
       return { role: "prepare", action: `${start}, until it waits for recover`, undo: `stop: ${stop}` };
     return {
@@ -108,7 +109,8 @@ export const startMeta = definePegasusStep({
     const { host, to, log: say } = context;
     const meta = getStepMeta(context);
     const [loaded] = await Promise.all([observeMetaConfig(context), waitForPrimaryToListen(context)]);
-    // A reboot or an operator may have started the meta before its file was edited.
+    // Restart a meta that runs with an outdated configuration: a reboot or an operator may have started it before the
+    // edit.
     const isOutdated = loaded && (await findConfigMismatch(loaded, context, { isOurs: false })) !== undefined;
     await (isOutdated ? restartService(meta) : startService(meta));
     let last = "";
@@ -173,7 +175,8 @@ async function observeReady(context: Starting, origin: ProcessOrigin): Promise<O
   });
   if (answer.ok) {
     const primary = answer.value.primaryMetaServer;
-    // A backup may lead instead if its host boots meanwhile.
+    // Accept any declared meta as the leader, because a backup whose host boots meanwhile may lead instead of the
+    // primary.
     const leads = primary !== undefined && metas.some(({ names }) => names.includes(primary));
     return { done: until !== "waits" && leads, found: `${primary ?? "nobody"} leads` };
   }

@@ -41,8 +41,8 @@ export function stopMetaStep(
 }
 
 /**
- * The meta must be restarted after a recovery, because the recovering process never starts duplication or partition
- * split.
+ * Stops the meta that ran the recovery, so that it is started afresh: the recovering process never enables duplication
+ * or partition split.
  */
 export function stopRecoveredMetaStep(pegasus: PegasusMove, meta: MetaFacts): Step {
   return stopMeta.step(pegasus, {
@@ -73,7 +73,7 @@ export const stopMeta = definePegasusStep({
   observe: (context) => keepStopped(getStepMeta(context)),
   async apply(context) {
     const meta = getStepMeta(context);
-    // The host may have rebooted and started the meta since the cluster was recorded.
+    // Check again, because a reboot may have started the meta on the destination since the cluster was recorded.
     await refuseOverwriting(context, [{ name: meta.host.name, port: meta.args.port }]);
     await stopService(meta);
   },
@@ -97,7 +97,7 @@ export const stopMeta = definePegasusStep({
   },
 });
 
-/** A freshly started meta does not know the leader yet. */
+/** Waits until a meta leads, which takes a moment after a start. */
 async function waitForLeader(runtime: RuntimeContext, host: Host, shell: ShellLocation): Promise<void> {
   // Add this host as a fallback for the shell, because a failure of the shell's own host may have caused this undo.
   const place = shell.on === undefined ? shell : { ...shell, others: [...(shell.others ?? []), host.name] };
