@@ -305,7 +305,7 @@ export function getReleaseDirectory(args: Pick<WrittenEnsemble, "installDir" | "
   return `${args.installDir}/apache-zookeeper-${args.version}-bin`;
 }
 
-/** Previews print the configuration files and journals keep them, so they must not contain secrets. */
+/** Reports secrets in `zooCfg` and `jvm.flags`, which are printed in previews and stored in journals. */
 function findSecrets(args: Pick<WrittenEnsemble, "zooCfg" | "jvm">): ArgumentProblem[] {
   const isSecret = (key: string) => /passw|secret|passphrase|superDigest/i.test(key);
   const details: Omit<CustomProblem, "found"> = {
@@ -326,7 +326,7 @@ function findSecrets(args: Pick<WrittenEnsemble, "zooCfg" | "jvm">): ArgumentPro
 }
 
 function findSystemDirectories(args: Pick<WrittenEnsemble, DirectoryArgument>): ArgumentProblem[] {
-  // A malformed path is already reported by the schema.
+  // Skip malformed paths, which the schema already reports.
   const isRefused = (path: string) => installedPath.safeParse(path).success && isSystemDirectory(path);
   return DIRECTORY_ARGUMENTS.filter((argument) => isRefused(args[argument])).map((argument) => ({
     code: "system-folder",

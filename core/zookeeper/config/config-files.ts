@@ -71,7 +71,7 @@ export const UNIT_PATH = "/etc/systemd/system/zookeeper.service";
 /** The four-letter words that this provider sends. All are read-only. */
 export const REQUIRED_FOUR_LETTER_WORDS = ["srvr", "mntr", "ruok", "isro", "conf", "hash", "cons"];
 
-/** The user may override these through `zooCfg`. The rest of zoo.cfg follows from the other arguments. */
+/** Hardened zoo.cfg defaults, which the user may override through `zooCfg`. */
 const HARDENING: Readonly<Record<string, string>> = {
   "admin.enableServer": "false",
   "4lw.commands.whitelist": REQUIRED_FOUR_LETTER_WORDS.join(","),
@@ -134,16 +134,19 @@ function buildMetricsEntries(args: EnsembleArgs): Record<string, string> {
   };
 }
 
-/** zkEnv.sh sources this file. The variables are exported so that zkServer.sh passes them on to the JVM. */
+/**
+ * Renders java.env. zkEnv.sh sources this file. The variables are exported so that zkServer.sh passes them on to the
+ * JVM.
+ */
 function renderJavaEnv(args: EnsembleArgs, javaMajor: number): string {
   const flags = [
     `-Xms${args.jvm.initialHeap}`,
     `-Xmx${args.jvm.maxHeap}`,
     ...buildGcLogFlags(`${args.logDir}/gc.log`, javaMajor),
-    // By default, heap dumps go to the server's working directory, which its user may be unable to write to.
+    // Write heap dumps to `logDir`, because the default (the working directory) may not be writable.
     `-XX:HeapDumpPath=${args.logDir}`,
     EPOCH_TIMEOUT_FLAG,
-    // If a flag is given twice, the JVM uses the last one.
+    // The user's flags follow ours and so override them: the JVM uses the last occurrence of a flag.
     ...args.jvm.flags,
     UTF_8_FLAG,
   ];
@@ -165,18 +168,18 @@ const EPOCH_TIMEOUT_FLAG = "-Dzookeeper.leader.maxTimeToWaitForEpoch=2000";
 
 /**
  * The metrics provider of 3.8 and later looks up the name of 0.0.0.0 before the server starts. If DNS is configured but
- * does not answer, that adds 10 s to the write pause. With this line it adds 2 s. Options from the host's own
- * environment take precedence.
+ * does not answer, that adds 10 s to the write pause. A shorter resolver timeout cuts the delay to 2 s. Options from
+ * the host's own environment take precedence.
  */
 const DNS_TIMEOUT_EXPORT = 'export RES_OPTIONS="timeout:1 $RES_OPTIONS"';
 
 /**
- * ZooKeeper computes the digest of a path in the JVM's default charset. Before Java 18, that is the charset of the
- * locale, and a server that is started over SSH has no locale.
+ * Forces UTF-8, because ZooKeeper computes the digest of a path in the JVM's default charset. Before Java 18, that is
+ * the charset of the locale, and a server that is started over SSH has no locale.
  */
 const UTF_8_FLAG = "-Dfile.encoding=UTF-8";
 
-/** The procedure's flags are for Java 8. JDK 9 and later do not start with them (JEP 158, JEP 271). */
+/** Returns the GC logging flags for this Java version. JDK 9 and later reject Java 8's flags (JEP 158, JEP 271). */
 function buildGcLogFlags(path: string, javaMajor: number): string[] {
   if (javaMajor >= 9) return [`-Xlog:gc*:file=${path}:time,uptime:filecount=5,filesize=20M`];
   return [
@@ -189,7 +192,7 @@ function buildGcLogFlags(path: string, javaMajor: number): string[] {
   ];
 }
 
-/** Servers from 3.8 on use logback and do not read log4j's file. */
+/** Renders logback.xml for ZooKeeper 3.8 and later, which ignore log4j's file, and log4j.properties otherwise. */
 function renderLoggingConfig(
   args: EnsembleArgs,
   conf: string,
@@ -201,7 +204,8 @@ function renderLoggingConfig(
 }
 
 /**
- * The logger that reports at INFO which tree a server has loaded. A move is verified by that line, so it is always on.
+ * The logger that reports at INFO which tree a server has loaded. Verifying a migration needs that log line, so this
+ * logger stays at INFO whatever level is configured.
  */
 const SNAPSHOT_LOAD_LOGGER = "org.apache.zookeeper.server.ZKDatabase";
 

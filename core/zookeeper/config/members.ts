@@ -29,7 +29,7 @@ export function parseMembers(config: ReadonlyMap<string, string>): Member[] {
   });
 }
 
-/** ZooKeeper reads ids as numbers, so `01` is `1`. */
+/** Strips leading zeros, because ZooKeeper reads server ids as numbers: `01` is `1`. */
 export function normalizeServerId(id: string): string {
   return id.replace(/^0+(?=\d)/, "");
 }

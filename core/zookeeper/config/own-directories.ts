@@ -22,8 +22,8 @@ const DATA_NAME_PATTERNS = [
 ];
 
 /**
- * Shell patterns for the files that a directory may hold when the ensemble takes it over. They also match an operator's
- * copies.
+ * Shell patterns for the files that a directory may hold when the ensemble takes it over. The patterns also match an
+ * operator's copies, such as `version-2.bak`.
  */
 export const OWN_NAME_PATTERNS: Readonly<Record<DirectoryArgument, readonly string[]>> = {
   dataDir: DATA_NAME_PATTERNS,

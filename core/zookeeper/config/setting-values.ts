@@ -8,7 +8,7 @@
 /** The settings of one server, by zoo.cfg key or, for other JVM properties, by flag (`-Djute.maxbuffer`). */
 type SettingTexts = ReadonlyMap<string, string>;
 
-/** Bytes. @see org.apache.jute.BinaryInputArchive */
+/** ZooKeeper's default size limit for a request or znode, in bytes. @see org.apache.jute.BinaryInputArchive */
 export const DEFAULT_JUTE_MAX_BUFFER = 0xfffff;
 
 /** Returns whether the server has this switch on, applying ZooKeeper's default if it is not set. */
@@ -38,59 +38,65 @@ function isKeyOf<Table extends object>(table: Table, key: string): key is keyof 
   return Object.hasOwn(table, key);
 }
 
-/** `Boolean.parseBoolean` and `QuorumPeerConfig.parseBoolean`: only `true`, in any case, turns the switch on. */
+/**
+ * Parses like `Boolean.parseBoolean` and `QuorumPeerConfig.parseBoolean`: only `true`, in any case, turns the switch
+ * on.
+ */
 const parseOffByDefault = (text: string | undefined) => text?.toLowerCase() === "true";
 const parseOnByDefault = (text: string | undefined) => parseOffByDefault(text ?? "true");
 const requireExactWord = (word: string) => (text: string | undefined) => text === word;
 
 const SWITCHES = {
-  // QuorumPeerConfig
+  // Read by ZooKeeper's QuorumPeerConfig class.
   sslQuorum: parseOffByDefault,
   portUnification: parseOffByDefault,
   "quorum.auth.enableSasl": parseOffByDefault,
   "quorum.auth.serverRequireSasl": parseOffByDefault,
   "quorum.auth.learnerRequireSasl": parseOffByDefault,
-  // NettyServerCnxnFactory, EphemeralType, QuorumPeer
+  // Read by ZooKeeper's NettyServerCnxnFactory, EphemeralType and QuorumPeer.
   "client.portUnification": parseOffByDefault,
   extendedTypesEnabled: parseOffByDefault,
   emulate353TTLNodes: parseOffByDefault,
   "-Dreadonlymode.enabled": parseOffByDefault,
-  // ZooKeeperServer
+  // Read by ZooKeeper's ZooKeeperServer class.
   enforceQuota: parseOffByDefault,
   allowSaslFailedClients: parseOffByDefault,
   "digest.enabled": parseOnByDefault,
   skipACL: requireExactWord("yes"),
-  // Leader
+  // Read by ZooKeeper's Leader class.
   leaderServes: (text: string | undefined) => text !== "no",
-  // AuthenticationHelper, DigestAuthenticationProvider, SaslServerCallbackHandler
+  // Read by ZooKeeper's AuthenticationHelper, DigestAuthenticationProvider and SaslServerCallbackHandler.
   sessionRequireClientSASLAuth: parseOffByDefault,
   "enforce.auth.enabled": parseOffByDefault,
   "DigestAuthenticationProvider.enabled": parseOnByDefault,
   "kerberos.removeHostFromPrincipal": requireExactWord("true"),
   "kerberos.removeRealmFromPrincipal": requireExactWord("true"),
-  // X509Util. FIPS mode is on by default from 3.9, which callers that know the version must apply.
+  // Read by ZooKeeper's X509Util. From 3.9 on, FIPS mode defaults to on, so callers must check the version.
   "ssl.hostnameVerification": parseOnByDefault,
   "ssl.quorum.hostnameVerification": parseOnByDefault,
   "fips-mode": parseOffByDefault,
 };
 
 const INTEGERS = {
-  // QuorumPeerConfig. A session timeout of -1 is derived from tickTime.
+  // Read by ZooKeeper's QuorumPeerConfig. A session timeout of -1 means that it is derived from tickTime.
   tickTime: { parse: parseDecimal, fallback: 3000 },
   minSessionTimeout: { parse: parseDecimal, fallback: -1 },
   maxSessionTimeout: { parse: parseDecimal, fallback: -1 },
   maxClientCnxns: { parse: parseDecimal, fallback: 60 },
-  // ServerCnxnFactory, BinaryInputArchive
+  // Read by ZooKeeper's ServerCnxnFactory and BinaryInputArchive.
   maxCnxns: { parse: decodeInteger, fallback: 0 },
   "-Djute.maxbuffer": { parse: decodeInteger, fallback: DEFAULT_JUTE_MAX_BUFFER },
 };
 
-/** Java's `Integer.parseInt`. */
+/** Parses like Java's `Integer.parseInt`, but returns undefined for invalid text. */
 function parseDecimal(text: string): number | undefined {
   return /^[+-]?\d+$/.test(text) ? toInt32(Number(text)) : undefined;
 }
 
-/** Java's `Integer.decode`, which `Integer.getInteger` applies to system properties: `0x` and `#` are hex, `0` is octal. */
+/**
+ * Parses like Java's `Integer.decode`, which `Integer.getInteger` applies to system properties: `0x` and `#` are hex,
+ * `0` is octal.
+ */
 function decodeInteger(text: string): number | undefined {
   const [, sign, hex, octal, decimal] =
     /^([+-]?)(?:(?:0x|#)([\da-f]+)|(0[0-7]*)|([1-9]\d*))$/i.exec(text) ?? [];

@@ -23,7 +23,10 @@ export const WHITELIST_KEY = "4lw.commands.whitelist";
 export const JAAS = "-Djava.security.auth.login.config";
 export const KRB5_CONF = "-Djava.security.krb5.conf";
 
-/** The first matching rule applies. Servers older than `since` ignore the setting. */
+/**
+ * Rules that classify a setting by its key. The first matching rule applies. Servers older than `since` ignore the
+ * setting.
+ */
 const KINDS: readonly { readonly kind: SettingKind; readonly keys: RegExp; readonly since?: string }[] = [
   { kind: "behaviour", keys: /^(tickTime|(init|sync)Limit|m(in|ax)SessionTimeout|maxClientCnxns)$/ },
   { kind: "behaviour", keys: /^(globalOutstandingLimit|4lw\.commands\.whitelist)$/ },
@@ -46,7 +49,8 @@ const KINDS: readonly { readonly kind: SettingKind; readonly keys: RegExp; reado
     since: "3.6.0",
   },
   { kind: "site", keys: /^(DigestAuthenticationProvider\.superDigest|ssl\..*supplier\.class)$/ },
-  // The password belongs to a store on the old host. The preflight checks separately that the new host's store opens.
+  // Store passwords are not inherited, because they belong to the old host's key stores. The preflight checks
+  // separately that the new host's stores open.
   { kind: "own", keys: /^ssl\..*\.password$/ },
   {
     kind: "access",
@@ -73,7 +77,10 @@ const KINDS: readonly { readonly kind: SettingKind; readonly keys: RegExp; reado
 /** Values that can be written to zoo.cfg, or as a JVM flag, without escaping. */
 const SAFE_VALUE_PATTERNS = { entry: /^[\x20-\x5b\x5d-\x7e]{1,2000}$/, flag: /^[\w./:-]{1,200}$/ };
 
-/** @param version the version of the server that has the setting, if known */
+/**
+ * Classifies a setting, which decides whether a new ensemble inherits it.
+ * @param version the version of the server that has the setting, if known
+ */
 export function classifySetting(key: string, value: string, version?: string): SettingKind {
   if (key === "clientPort" ? value === NO_PORT : /lientPortAddress$/.test(key) && isLoopbackBinding(value))
     return "access";
@@ -154,7 +161,7 @@ export const CLIENT_LIMITS: Readonly<Record<string, (settings: Settings) => numb
   "-Djute.maxbuffer": (settings) => readInteger(settings, "-Djute.maxbuffer"),
 };
 
-/** ZooKeeper enforces a connection limit only if it is positive. */
+/** Maps zero and negative values to Infinity, because ZooKeeper enforces only a positive connection limit. */
 function toConnectionLimit(value: number): number {
   return value > 0 ? value : Infinity;
 }

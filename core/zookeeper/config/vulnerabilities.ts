@@ -13,7 +13,7 @@ const VULNERABILITIES = [
   { id: "CVE-2026-24281", affects: ">=3.8.0 <3.8.6 || >=3.9.0 <3.9.5" },
 ];
 
-/** These releases get no more fixes, and newer advisories do not say whether they are affected. */
+/** The end-of-life releases. They get no more fixes, and newer advisories do not say whether they are affected. */
 const END_OF_LIFE = "<3.8.0";
 
 /** The first releases that have none of the listed vulnerabilities. */

@@ -35,7 +35,8 @@ export interface Container {
   /** The networks that the container reaches without a router, such as `172.17.0.0/16`. */
   readonly subnets: readonly string[];
   /**
-   * Whether the container shares the host's /run/pulumi-zookeeper, which a replicating server needs (see `disable.ts`).
+   * Whether the container shares the host's /run/pulumi-zookeeper directory, which a replicating server needs (see
+   * `disable.ts`).
    */
   readonly sharesRun: boolean;
 }

@@ -13,7 +13,7 @@ interface SupervisorReport {
   readonly kind?: string;
   readonly unit?: string;
   readonly restarts?: boolean;
-  /** The supervisor's pid, if any user could be running it. */
+  /** The supervisor's pid. Set only for a kind of supervisor that an unprivileged user can run. */
   readonly parent?: number;
 }
 

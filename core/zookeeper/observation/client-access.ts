@@ -63,7 +63,7 @@ export async function observeClientAccess(
 
   const blockedFrom = attempts.filter((attempt) => attempt.answer).map(({ name }) => name);
   if (blockedFrom.length > 0) return { ...own, isOpen: false, blockedFrom };
-  // No other host can open connections for us, so the firewall rule is all that is left to check.
+  // No other host can probe the server, so fall back to checking our firewall rule on the server's own host.
   const isOpen = (await ifReachable(isPortClosed(server.endpoint))) === false;
   return { ...own, isOpen, blockedFrom: isOpen ? [] : [server.name] };
 }

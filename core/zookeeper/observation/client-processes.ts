@@ -96,7 +96,7 @@ export function selectConsumerClients<Client extends ClientIdentity>(
   { host, selectOwn }: ConsumerHost,
   clients: readonly Client[],
 ): (Client & { readonly program: ClientProcess })[] {
-  // One machine may be declared twice, as a server's host and as a consumer's.
+  // Compare hosts by address, because one machine may be declared under two names: a server's and a consumer's.
   const { address } = hosts.host(host);
   const programs = clients.flatMap(({ program }) =>
     program && hosts.host(program.host).address === address ? program : [],

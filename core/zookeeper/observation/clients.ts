@@ -118,16 +118,16 @@ async function countClients(
     const answer = await server.status();
     const after = await listConnections(server, seen);
     const named = [...after].flatMap(([key, { own, peer }]) =>
-      // Only this tool connects to the reserved address.
+      // Skip connections to the reserved loopback address, which only this tool uses.
       before.has(key) && own.address !== RESERVED_ADDRESS ? [{ server: server.name, own, peer }] : [],
     );
-    // Without a quorum, a server closes every connection.
+    // A server without a quorum closes every connection, so it has no unidentified clients.
     if (answer.kind === "notServing") return knownFact({ named, unnamed: ABSENT });
     if (answer.kind !== "serving" || answer.connections === undefined) {
       const reason = answer.kind === "serving" ? "does not count its connections" : formatAnswer(answer);
       return knownFact({ named, unnamed: unknownFact(`a server that ${reason}`) });
     }
-    // The server's count includes the connection of our own `srvr`.
+    // Subtract 1, because the server's count includes the connection of our own `srvr`.
     const surplus = answer.connections - 1 - new Set([...before.keys(), ...after.keys()]).size;
     if (surplus <= 0 || tries === MAX_COUNT_ATTEMPTS)
       return knownFact({ named, unnamed: surplus <= 0 ? ABSENT : knownFact(surplus) });

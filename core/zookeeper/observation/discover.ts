@@ -43,7 +43,7 @@ export async function findServer(host: Host, hints: DiscoveryHints): Promise<Run
 }
 
 async function listRunningServers(host: Host, port: number | undefined): Promise<RunningServer[]> {
-  // A program may wrap the server in a main class of its own.
+  // Search by port as well as by main class, because a program may wrap the server in a main class of its own.
   const [byClass, byPort] = await Promise.all([
     findAllServerProcesses(host),
     findListeners({ host, port: port ?? DEFAULT_CLIENT_PORT }),

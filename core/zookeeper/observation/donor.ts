@@ -66,7 +66,7 @@ function checkLeaderServes({ servers }: EnsembleFacts): Problem[] {
   const names = servers
     .filter(({ server, seen }) => !server.observer && !isEnabled(getConfigEntries(seen), "leaderServes"))
     .map(({ server }) => server.name);
-  // A standalone server ignores the setting.
+  // A standalone server ignores `leaderServes`, so it passes.
   if (names.length === 0 || servers.length === 1) return [];
   return [
     {
@@ -110,7 +110,7 @@ export async function chooseRollbackDonor(
     files: await checkFilesUsable(ensemble.server(server.name).host, ensemble, seen),
   });
   const leader = findLeaderWithQuorum(facts);
-  // A leader serves from its memory, so the files on its disk may still be missing or broken.
+  // Check even a serving leader's files: it serves from memory, so they may be missing or broken.
   if (leader && (await inspect(leader)).files.kind === "usable") {
     return { chosen: toLeaderDonor(leader), problems: [] };
   }
@@ -154,8 +154,8 @@ export async function chooseRollbackDonor(
 }
 
 /**
- * The fix is a restart, because every new leader writes a snapshot (`ZooKeeperServer.loadData`), and damage in a log no
- * longer matters once a snapshot covers it.
+ * Reports a server whose data files cannot be used. The suggested fix is a restart, because every new leader writes a
+ * snapshot (`ZooKeeperServer.loadData`), and damage in a log no longer matters once a snapshot covers it.
  * @param leader undefined if the ensemble does not serve
  */
 const unusableFilesProblem = defineProblem(

@@ -54,8 +54,8 @@ export async function listHostAddresses({ host, address }: Server, seenFrom: Ser
 }
 
 /**
- * Connections are matched by source port, which masquerading keeps unless the port is taken. In that case the client is
- * listed without a session.
+ * Lists the clients that one old host forwards. Connections are matched by source port, which masquerading keeps unless
+ * the port is taken. In that case the client is listed without a session.
  */
 async function observeClientsOfHost(old: Server, partner: Server): Promise<ForwardedClient[]> {
   const [seen, addresses, connections, cons] = await Promise.all([
@@ -90,7 +90,7 @@ async function observeClientsOfHost(old: Server, partner: Server): Promise<Forwa
   }));
 }
 
-/** `192.0.2.7 through zk-old1, session 0x1000a3f20000001, last seen 2026-01-31T01:10:22Z` */
+/** Formats a client as `192.0.2.7 through zk-old1, session 0x1000a3f20000001, last seen 2026-01-31T01:10:22Z`. */
 export function formatForwardedClient({
   through,
   address = "somebody",

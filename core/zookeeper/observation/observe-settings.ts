@@ -20,7 +20,10 @@ import {
   withTlsProtocol,
 } from "../security/credentials";
 
-/** Omits servers whose configuration is unknown. `check-visible.ts` refuses such a server if it is running. */
+/**
+ * Reads each server's settings, omitting servers whose configuration is unknown. `check-visible.ts` refuses such a
+ * server if it is running.
+ */
 export async function observeSettings(ensemble: Ensemble, facts: EnsembleFacts): Promise<EnsembleSettings> {
   const entries = await Promise.all(
     facts.servers.map(async ({ server: { name }, seen }) => {
@@ -45,7 +48,7 @@ async function readSettings(server: Server, seen: ObservedServer): Promise<Setti
     seen.answer.kind === "serving" ? server.ask("conf") : undefined,
     readJaas(toRunningServerConfig(server.host, seen.process.value.pid, config)).catch(ignoreRefusal),
   ]);
-  // The JAAS setting is dropped only if the file has no server section. A missing file may have had one.
+  // Drop the JAAS setting if its file has no server section. Keep it if the file is missing, since it may have had one.
   if (
     jaas &&
     !(["server", "quorumServer"] as const).some((use) => jaas.has(getJaasSectionName(settings, use)))

@@ -114,7 +114,10 @@ async function observeServer(server: Server): Promise<ServerFacts> {
   }
 }
 
-/** Unlike `listFiles`, this tolerates a concurrent purge, and includes names that a server would not write. */
+/**
+ * Lists a server's snapshots and logs. Unlike `listServerFiles`, this tolerates a concurrent purge, and includes names
+ * that a server would not write.
+ */
 export const listStoredFilesScript = defineScript<{ dataDir: string; dataLogDir: string }>(
   __dirname,
   "list-stored-files.sh",
@@ -151,7 +154,7 @@ async function inspectServer(server: Server): Promise<ObservedServer> {
  * engine.
  */
 function selectServerProcess(listeners: readonly Listener[], port: number): Fact<Listener> {
-  // A process that has exited since it was listed has no arguments.
+  // Skip processes without arguments: they have exited since they were listed.
   const [first, ...others] = listeners.filter(({ args }) => args.length > 0);
   if (!first) return ABSENT;
   const [server, second] = [first, ...others].filter(canBeZooKeeper);

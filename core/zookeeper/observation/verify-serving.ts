@@ -7,7 +7,7 @@ import { formatServers, getQuorumSize, type Ensemble, type ServerStatus } from "
 import { formatZxid } from "../protocol/files/file-name";
 import { formatAnswer, findHighestZxid, isLeaderMode, hasLeader, isProcessUp } from "../protocol/srvr";
 
-/** The levels of monitoring plugins, from best to worst. */
+/** Severity levels as in Nagios-style monitoring plugins, from best to worst. */
 export const LEVELS = ["ok", "unknown", "warning", "critical"] as const;
 export type Level = (typeof LEVELS)[number];
 
@@ -35,7 +35,10 @@ export interface ServingVerification {
   readonly findings: readonly Finding[];
 }
 
-/** Followers notice a dead leader after `syncLimit`, and an election of 3.4.14 has been seen to take 42 s. */
+/**
+ * How long to wait for an election. Followers notice a dead leader after `syncLimit`, and an election of 3.4.14 has
+ * been seen to take 42 s.
+ */
 const ELECTION_TIMEOUT_MS = 60_000;
 const ELECTION_POLL_MS = 250;
 

@@ -53,7 +53,7 @@ export function isForeignWrite(header: TxnHeader): boolean {
   return !isRelayed(header) && header.type !== OpCode.error && header.type !== OpCode.createSession;
 }
 
-/** A cxid that no real session reaches. */
+/** The cxid that marks a milestone request. No real session counts this high. */
 const MILESTONE_CXID = 2 ** 31 - 1;
 
 /** The cxid with which the cutover restores a session's timeout. From then on, that session may expire. */

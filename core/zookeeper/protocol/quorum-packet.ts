@@ -75,7 +75,7 @@ export async function readPacket(reader: JuteStream): Promise<QuorumPacket> {
   return packet;
 }
 
-/** Waits only if the bytes are not buffered yet. Most packets have already arrived. */
+/** Waits for `bytes` bytes, unless they are already buffered, as they are for most packets. */
 async function waitForBytes(reader: JuteStream, bytes: number): Promise<void> {
   if (!reader.hasBytes(bytes)) await reader.requireBytes(bytes, PACKET_DESCRIPTION);
 }

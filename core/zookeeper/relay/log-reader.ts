@@ -5,7 +5,7 @@
  * A log is not the history of its ensemble. Its end may not be committed yet, so the caller says how far to read. And a
  * server that was sent a snapshot when it joined a leader (`Learner.syncWithLeader`) has no log of the transactions
  * that it missed, and keeps uncommitted transactions in its old log. Within an epoch, the zxids reveal this. At the end
- * of an epoch, only the name of that snapshot does (`findGap`).
+ * of an epoch, only the name of that snapshot does (`findZxidGap`).
  *
  * Unlike `streamLogs`, this reads small ranges: each takes one round trip, and the host does not have to scan the
  * preallocated zeros behind the last record. Both matter when polling, and during the write pause.
@@ -30,7 +30,10 @@ import {
 import type { LogPosition } from "../server/data/walk-logs";
 import { MAX_FIELD_BYTES } from "../protocol/files/jute-stream";
 
-/** A leader may commit a transaction that its followers have synced, shortly before its own log contains it. */
+/**
+ * How long to wait for a committed transaction to appear in the log. A leader may commit a transaction that its
+ * followers have synced, shortly before its own log contains it.
+ */
 const LOG_WRITE_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 10;
 /**
@@ -103,7 +106,8 @@ export class LogReader {
       const from = this.position;
       const taken = from ? await this.readNextRecords(from, upTo) : EMPTY_READ;
       if (!taken) {
-        // The log was purged. If it had been read to its end, the next log continues the sequence.
+        // The log file was purged, so start over from a fresh listing: the next log may continue the sequence. On a
+        // stopped server, the missing file is a gap.
         if (this.finalFiles) throw this.gapError(`no ${from?.log} any more`);
         this.position = files = undefined;
         continue;
@@ -117,7 +121,7 @@ export class LogReader {
       }
       files ??= await this.listDataFiles();
       const next = files.logs.find(({ name }) => from && parseFileZxid(name) > parseFileZxid(from.log));
-      // The record that is being written may look damaged.
+      // Corruption is an error only in a finished log, because a record that is still being written may look damaged.
       if (end.kind === "corrupt" && (next ?? upTo === undefined)) throw end.broken;
       if (next) this.position = { log: next.name, bytes: 0 };
       else if (end.kind === "corrupt") return [];
@@ -135,7 +139,7 @@ export class LogReader {
     const transactions: Buffer[] = [];
     for (const { payload, bytes } of found.records) {
       const zxid = readTxnZxid(payload);
-      // A 3.7.1 follower may log transactions twice (`sequence-breaks.ts`).
+      // Skip transactions that were already read: a 3.7.1 follower may log them twice (`sequence-breaks.ts`).
       if (zxid > this.last) {
         const isNext = zxid === this.last + 1n && (upTo === undefined || zxid <= upTo);
         // Return the consecutive transactions first, because checking the jump may throw.

@@ -18,8 +18,8 @@ import { LeaderBehindError } from "./observer";
 /** 3.4 servers log every `srvr` command, so polling is fast only just before the cutover. */
 const POLL_INTERVAL_MS = { usually: 250, hurried: 25 };
 /**
- * A leader logs a transaction shortly before committing it, so what was read may be ahead of its `srvr` zxid for this
- * long.
+ * How long the leader's `srvr` zxid may stay behind what was read from its log before that is an error. A short delay
+ * is normal, because a leader logs a transaction before committing it.
  */
 const LEADER_BEHIND_TIMEOUT_MS = 10_000;
 
@@ -78,7 +78,10 @@ export class LogTailer {
     return this.reader?.last ?? this.after;
   }
 
-  /** Returns when the next poll is due, so that {@link newest} stays current even while the reader is far behind. */
+  /**
+   * Yields the server's committed transactions, but returns when the next poll is due, so that {@link newest} stays
+   * current even while the reader is far behind.
+   */
   private async *readCommitted(
     { server, zxid }: ServingServer,
     signal: AbortSignal,
@@ -107,7 +110,8 @@ export class LogTailer {
     const current = this.gaps.size === 0 ? this.reader?.server : undefined;
     const [same] = current ? await queryServingServers([current]) : [];
     const serving = same?.leads ? [same] : await queryServingServers(this.servers);
-    // A partitioned leader still reports itself as leader for a while. The current leader has the higher zxid.
+    // Pick the leader with the highest zxid. A partitioned leader still reports itself as leader for a while. The
+    // current leader has the higher zxid.
     const [leader] = serving.filter(({ leads }) => leads).sort((a, b) => (a.zxid > b.zxid ? -1 : 1));
     if (!leader || this.isAheadOf(leader)) return undefined;
     this.newest = leader.zxid;

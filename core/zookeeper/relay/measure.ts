@@ -30,7 +30,10 @@ export interface LinkSpeed {
 const BUSY_TXNS_PER_SECOND = 200;
 const SAMPLE_BYTES = 256 * 1024;
 
-/** @returns undefined if the source is idle */
+/**
+ * Samples the leader's write rate.
+ * @returns undefined if the source is idle
+ */
 export async function measureWrites(
   leader: Server,
   { logs }: ObservedServer,
@@ -72,7 +75,7 @@ export async function measureLink(from: Server, to: Host): Promise<LinkSpeed> {
   const slower = Math.max(down, up);
   return {
     bytesPerSecond: PROBE_BYTES / Math.max(slower - empty, slower / 2),
-    // Running a program takes two round trips.
+    // Halve the time of the empty command, because running a program takes two round trips.
     roundTripSeconds: empty / 2,
   };
 }
@@ -83,7 +86,10 @@ async function measureSeconds(action: () => Promise<unknown>): Promise<number> {
   return (performance.now() - began) / 1000;
 }
 
-/** The problem contains no measured figures, because a reviewed plan must have the same text when it is run. */
+/**
+ * Reports a problem if the source is written to faster than the link can carry. The problem contains no measured
+ * figures, because a reviewed plan must have the same text when it is run.
+ */
 export function checkRelayCanCatchUp(where: string, writes: WriteRate, link: LinkSpeed): Problem[] {
   if (
     writes.bytes < link.bytesPerSecond &&

@@ -18,7 +18,8 @@ export interface ObserveCommitsOptions extends ObserverOptions {
 const RECONNECT_DELAY_MS = 50;
 
 /**
- * Consume the transactions promptly, because unread transactions accumulate in the leader's memory.
+ * Yields the committed transactions in batches, and reconnects whenever the leader is lost. Consume the transactions
+ * promptly, because unread transactions accumulate in the leader's memory.
  * @throws Refusal if transactions are permanently lost
  */
 export async function* observeCommits(
@@ -50,8 +51,8 @@ async function* readLeaderCommits(
   try {
     yield* receiveTransactions(await Observer.join(leader.peer, options), options);
   } catch (error) {
-    // A 3.4 leader keeps only 500 transactions in memory. Nothing writes while the relay is away, so the log has the
-    // rest.
+    // If the leader no longer has the missing transactions in memory (3.4 keeps only 500), read them from its log.
+    // Nothing writes while the relay is disconnected, so the log has all of them.
     if (error instanceof TransactionGapError)
       yield* new LogReader(leader.peer.server, error.after).upTo(leader.zxid, signal);
     else if (!(error instanceof LeaderBehindError) || leader.zxid < after) throw error;
@@ -67,7 +68,7 @@ async function* receiveTransactions(
   try {
     if (!options.signal.aborted) yield* observer.streamTransactions();
   } catch (error) {
-    // The next connection fetches the missing transactions.
+    // Ignore a gap: the caller reconnects, and the next connection fetches the missing transactions.
     if (!(error instanceof TransactionGapError)) throw error;
   } finally {
     options.signal.removeEventListener("abort", close);

@@ -73,7 +73,7 @@ export class LeaderBehindError extends Refusal {
   }
 }
 
-/** A server id that no real server has. */
+/** The id under which we join as an observer. No real server has a negative id. */
 const OBSERVER_ID = -77n;
 const PROTOCOL_VERSION = 0x10000;
 /** A leader pings twice a tick, so silence for this long means that the leader or the connection is lost. */
@@ -105,7 +105,8 @@ export class Observer {
     const name = reader.file;
     try {
       if (how.type === PacketType.snap) throw new TransactionGapError(name, after, how.zxid);
-      // 3.4 also answers `trunc` if `after` is the start of an epoch, which is not a transaction.
+      // `trunc` means that we are ahead of the leader, unless `after` is the start of an epoch: 3.4 answers `trunc` to
+      // that too.
       if (how.type === PacketType.trunc && getZxidCounter(after) !== 0n)
         throw new LeaderBehindError(name, after, how.zxid);
       return new Observer(entered, options);
@@ -156,8 +157,8 @@ export class Observer {
     const { type, zxid, data } = packet;
     switch (type) {
       case PacketType.proposal:
-        // While we catch up, a commit follows. 3.4.5 keeps sending proposals after that, and then sends each
-        // transaction again with inform.
+        // Keep the proposal until its commit, which follows during catch-up. A 3.4.5 leader also sends proposals later,
+        // but repeats each in an `inform` packet.
         this.proposed.set(zxid, data);
         return undefined;
       case PacketType.commit:
@@ -213,7 +214,10 @@ export interface LeaderConnection {
   readonly how: QuorumPacket;
 }
 
-/** @param after the last zxid that the observer has, or 0 to receive the whole tree */
+/**
+ * Connects to a leader and performs the observer handshake.
+ * @param after the last zxid that the observer has, or 0 to receive the whole tree
+ */
 export async function connectAsObserver({ server, quorum }: Peer, after: bigint): Promise<LeaderConnection> {
   const socket = await server.joinQuorum(quorum);
   socket.on("error", () => {});
@@ -257,6 +261,6 @@ async function* readUntilDisconnected(socket: Duplex): AsyncGenerator<Buffer, vo
       yield chunk as Buffer;
     }
   } catch {
-    // The next read reports that the packet is not complete.
+    // Ignore the error: the stream ends here, and the reader then reports a truncated packet.
   }
 }

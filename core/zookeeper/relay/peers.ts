@@ -25,11 +25,15 @@ export async function findLeaderPeer(peers: readonly Peer[]): Promise<Leader | u
   const leaders = answers.flatMap(({ peer, answer }) =>
     answer?.kind === "serving" && answer.mode === "leader" ? [{ peer, zxid: answer.zxid }] : [],
   );
-  // A partitioned leader still reports itself as leader for a while. The current leader has the higher zxid.
+  // Pick the leader with the highest zxid. A partitioned leader still reports itself as leader for a while. The current
+  // leader has the higher zxid.
   return leaders.sort((a, b) => (a.zxid > b.zxid ? -1 : 1))[0];
 }
 
-/** Longer than an election: two servers of 3.4.14 were seen to take 42 s when the third was dead. */
+/**
+ * How long to wait for a leader to commit anything. It must outlast an election: two servers of 3.4.14 were seen to
+ * take 42 s when the third was dead.
+ */
 export const LEADER_SILENCE_TIMEOUT_MS = 60_000;
 
 export const leaderSilentProblem = defineProblem("live-leader-silent", (peers: readonly Peer[]) => ({

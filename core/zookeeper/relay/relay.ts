@@ -110,7 +110,10 @@ export class Relay {
     return { lastZxid: this.applier.position, end: this.tailer.position };
   }
 
-  /** See {@link TxnApplier.restoreTimeouts}. @returns false if the timeouts were not restored within `timeoutMs` */
+  /**
+   * Restores the clients' own timeouts for the sessions that are kept. @returns false if the timeouts were not restored
+   * within `timeoutMs`
+   */
   restoreTimeouts(isKept: (session: bigint) => boolean, timeoutMs: number): Promise<boolean> {
     return waitWithTimeout(timeoutMs, this.applier.restoreTimeouts(isKept));
   }
@@ -123,7 +126,7 @@ export class Relay {
     return this.applier.endSessions(isKept);
   }
 
-  /** See {@link TxnApplier.openSessions}. */
+  /** The sessions that are open on the destination. See {@link TxnApplier.openSessions}. */
   get openSessions(): bigint[] {
     return this.applier.openSessions;
   }
@@ -153,7 +156,8 @@ export class Relay {
 
   private async suspendExpiry(): Promise<void> {
     this.hasExpiring = true;
-    // The cutover is too close to suspend expiry. If the new leader deletes such a znode before then, the relay fails.
+    // Right before the cutover, there is no time to restart the servers with expiry suspended. If the new leader
+    // deletes a container or TTL znode before the cutover, the relay fails.
     if (this.tailer.isHurried) return;
     this.isSuspending = true;
     await this.options.suspendExpiry?.();

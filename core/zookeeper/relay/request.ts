@@ -18,7 +18,10 @@ import { RELAYED_TXN_LOCATION } from "../protocol/transaction";
 /** The `CreateMode` flags of a create request. */
 const Flag = { persistent: 0, ephemeral: 1, container: 4, ttl: 5 } as const;
 
-/** @param txn a successful transaction, normalized for the destination (`transaction.ts`) */
+/**
+ * Encodes the body of the request that reproduces a transaction.
+ * @param txn a successful transaction, normalized for the destination (`transaction.ts`)
+ */
 export function encodeRequestBody(txn: TxnPart): Buffer {
   const request = new JuteWriter(txn.body.length + 64);
   writeRequest(request, txn);
@@ -72,7 +75,7 @@ function writeRequest(request: JuteWriter, txn: TxnPart): void {
 
 const ANY_VERSION = -1;
 
-/** Versions count up by one, and wrap as Java's integers do. */
+/** Subtracts one from a znode version, wrapping around as Java's 32-bit integers do. */
 function getPreviousVersion(version: number): number {
   return (version - 1) | 0;
 }

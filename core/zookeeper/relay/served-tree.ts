@@ -46,7 +46,8 @@ export async function readLeaderTree(ensemble: Ensemble): Promise<ServedTree> {
   try {
     await readServedTree({ server: leader, quorum }, summary);
   } catch (error) {
-    // Writes may be paused, so do not fail: this port has not been tested before, and sshd or a firewall may block it.
+    // Writes may be paused, so return no tree instead of failing if the quorum port cannot be joined: it was not tested
+    // earlier, and sshd or a firewall may block it.
     if (error instanceof DialFailed || (error instanceof Refusal && quorum.isSecured))
       return { leader, tree: undefined };
     throw error;
@@ -80,7 +81,10 @@ export function findQuorumAddress(
   return { address: ownMember.hosts[0], port: ownMember.quorumPort, ...(isSecured && { isSecured }) };
 }
 
-/** @returns the last transaction in the tree */
+/**
+ * Streams the leader's in-memory tree to `visitor`.
+ * @returns the last transaction in the tree
+ */
 export async function readServedTree(leader: Peer, visitor: SnapshotVisitor): Promise<bigint> {
   const { socket, reader, how } = await connectAsObserver(leader, 0n);
   try {

@@ -72,9 +72,9 @@ const SESSION_MOVED = -118;
 /** Well below the default of 100 000 transactions per log file, so that a full log contains a milestone. */
 const REQUESTS_PER_MILESTONE = 20_000;
 /**
- * From 3.5 on, a follower that commits a createSession touches that session with the new timeout in its answer to the next
- * ping (`LearnerSessionTracker.commitSession`), or to the following ping if it lags. Our answer to a third ping comes
- * later.
+ * How many pings to wait for, so that our touch of a session is the last one that the leader sees. From 3.5 on, a
+ * follower that commits a createSession touches that session with the new timeout in its answer to the next ping
+ * (`LearnerSessionTracker.commitSession`), or to the following ping if it lags. Our answer to a third ping comes later.
  */
 const PINGS_TO_OUTLAST_FOLLOWERS = 3;
 
@@ -83,13 +83,13 @@ export class TxnApplier {
   private readonly pending = new Map<string, PendingRequest>();
   private pendingBytes = 0;
   private readonly sessions: SessionTable;
-  /**
-   * The old ensemble's zxids of the last transaction that the destination confirmed, and of the last that was
-   * submitted.
-   */
+  /** The old ensemble's zxid of the last transaction that the destination confirmed. */
   private confirmed: bigint;
   lastSubmitted: bigint;
-  /** Undefined while disconnected or still rejoining, when requests would be lost. */
+  /**
+   * The connection to the destination's leader. Undefined while disconnected or still rejoining, when requests would be
+   * lost.
+   */
   private connection: Observer | undefined;
   private joining:
     { readonly observer: Observer; readonly barrier: FailingRequest; milestone?: FailingRequest } | undefined;
@@ -240,8 +240,8 @@ export class TxnApplier {
     while (!this.connection) await this.waitForEvent();
     const before = this.counts.receipts;
     this.connection.touchSessions();
-    // The leader reads packets in order, so its answer confirms the touch. The session is closed, so no transaction
-    // results.
+    // Send a revalidation only to get an answer: the leader reads packets in order, so its answer confirms the touch.
+    // The relay's session is closed, so no transaction results.
     this.connection.send(encodeRevalidation(RELAY_SESSION_ID, RELAYED_SESSION_EXTENSION_MS));
     while (this.counts.receipts === before) await this.waitForEvent();
   }
@@ -254,7 +254,8 @@ export class TxnApplier {
   }
 
   /**
-   * Call this when the cutover has begun. If the run is interrupted from then on, sessions survive only for minutes.
+   * Shortens how long each touch keeps a session alive. Call this when the cutover has begun. If the run is interrupted
+   * from then on, sessions survive only for minutes.
    */
   shortenKeepAlive(): void {
     this.keepAliveMs = RELAYED_SESSION_EXTENSION_MS;
@@ -388,7 +389,7 @@ export class TxnApplier {
   /** Handles a committed transaction that matches no pending request. */
   private handleUnexpectedTxn(header: TxnHeader, payload: Buffer): void {
     const { type, clientId } = header;
-    // This is the result of a request from `encodeSessionPacket`.
+    // Track the createSession transactions that the relay itself requested (`encodeCreateSessionPacket`).
     if (type === OpCode.createSession && (clientId === RELAY_SESSION_ID || this.sessions.open.has(clientId)))
       this.sessions.update(parseTxn(payload));
     if (!isForeignWrite(header)) return;
@@ -397,7 +398,10 @@ export class TxnApplier {
   }
 }
 
-/** The cxid alone is not unique: all requests of {@link TxnApplier.endSessions} share one. */
+/**
+ * Identifies a request by its session and cxid. The cxid alone is not unique: all requests of
+ * {@link TxnApplier.endSessions} share one.
+ */
 function toRequestKey({ clientId, cxid }: Pick<TxnHeader, "clientId" | "cxid">): string {
   return `${clientId}:${cxid}`;
 }

@@ -135,7 +135,8 @@ async function checkLogins({ server, jaas, login }: Credentials, address: string
     if (!principals?.some((name) => name === principal || name.startsWith(`${principal}@`)))
       return [notInKeytabProblem(`${host.name}:${path}`, principal, principals)];
   }
-  // `SaslQuorumServerCallbackHandler` accepts only peers whose principal contains a host name from a `server.N` line.
+  // Find a principal whose host name is not this server's address. `SaslQuorumServerCallbackHandler` accepts only peers
+  // whose principal contains a host name from a `server.N` line.
   const misnamed = peers
     .map(getPrincipal)
     .find((name) => splitPrincipal(name).host?.toLowerCase() !== address.toLowerCase());
@@ -146,8 +147,9 @@ async function checkLogins({ server, jaas, login }: Credentials, address: string
 }
 
 /**
- * From 3.8.5 and 3.9.4 on, a follower in FIPS mode does not log in with DIGEST-MD5 (`SecurityUtils.createSaslClient`), and
- * so no quorum forms. That mode is the default of 3.9. The server still accepts such logins from its clients.
+ * Refuses DIGEST-MD5 between servers in FIPS mode. From 3.8.5 and 3.9.4 on, a follower in FIPS mode does not log in
+ * with DIGEST-MD5 (`SecurityUtils.createSaslClient`), and so no quorum forms. That mode is the default of 3.9. The
+ * server still accepts such logins from its clients.
  */
 function checkFipsMode({ server: { host, settings }, jaas }: Credentials, version: string): Problem[] {
   const learner = jaas.get(getJaasSectionName(settings, "learner"));
@@ -266,7 +268,7 @@ export function isTrusted(
 
 const CLIENT_AUTH = "1.3.6.1.5.5.7.3.2";
 
-/** Node calls the extended key usages `keyUsage`. */
+/** Whether the certificate may authenticate a client. Node exposes the extended key usages as `keyUsage`. */
 export function allowsClientAuth({ keyUsage }: X509Certificate): boolean {
   return (keyUsage as readonly string[] | undefined)?.includes(CLIENT_AUTH) ?? true;
 }

@@ -31,7 +31,10 @@ export interface Credentials {
   readonly tls: Partial<Record<TlsPrefix, Certificates>>;
 }
 
-/** Reads no files for a server without logins and TLS. @throws Refusal if a file is missing or cannot be opened */
+/**
+ * Reads the server's JAAS file and its key and trust stores, if it has any. @throws Refusal if a file is missing or
+ * cannot be opened
+ */
 export async function readCredentials(server: ServerConfig): Promise<Credentials> {
   const { settings } = server;
   const jaas = await readJaas(server);

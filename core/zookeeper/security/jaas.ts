@@ -17,7 +17,7 @@ export function parseJaas(text: string): Map<string, LoginModule> {
   for (const [index, [token]] of tokens.entries()) {
     if (token !== "{" || tokens[index + 1]?.[0] === "}") continue;
     const options = new Map<string, string>();
-    // The module and its flag come first.
+    // The options start after the brace, the module's class name and its flag, such as `required`.
     for (let key = index + 3; tokens[key + 1]?.[0] === "="; key += 3)
       options.set(getTokenValue(key), getTokenValue(key + 2));
     sections.set(getTokenValue(index - 1), { name: getTokenValue(index + 1), options });

@@ -135,7 +135,10 @@ const runKeytoolScript = defineScript<{ storeType: string; pid?: number; exportP
   "scripts/run-keytool.sh",
 ).returning((output) => output);
 
-/** Keyed by a hash of keytool's input. Cached because keytool takes a second to start, while clients may be waiting. */
+/**
+ * Caches keytool's output by a hash of its input, because keytool takes a second to start, while clients may be
+ * waiting.
+ */
 const keytoolOutputCache = new Map<string, string>();
 
 /** @returns the certificates of the store, or, with `exportPassword`, the whole store as PKCS12 in base64 */

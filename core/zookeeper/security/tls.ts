@@ -18,7 +18,7 @@ export async function startTls(socket: Duplex, server: ServerConfig, prefix: Tls
   return wrapInTls(socket, buildSecureContext(server, prefix));
 }
 
-/** Cached per host for the duration of an operation, and per port because a host may run a server of each ensemble. */
+/** Caches TLS contexts by host and port. A host may run a server of each ensemble, on different ports. */
 const contexts = new WeakMap<Host, Map<number, SecureContext>>();
 
 /** Like {@link startTls}, for the client port. If the server has exited meanwhile, the socket is returned unchanged. */

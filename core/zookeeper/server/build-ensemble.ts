@@ -15,8 +15,8 @@ import { parseClientPorts, type ClientPorts } from "../config/client-ports";
 import type { Commands } from "../config/supervisor-schema";
 
 /**
- * The result is not connected to any hosts, which is enough for planning. Steps get a connected ensemble from their
- * context.
+ * Builds an ensemble that is not connected to any hosts, which is enough for planning. Steps get a connected ensemble
+ * from their context.
  */
 export function toEnsemble(
   side: ActiveSide,
@@ -60,7 +60,10 @@ function buildManagedSettings(args: EnsembleArgs): KindSpecificSettings {
   };
 }
 
-/** Assumes ZooKeeper's default limits until the running servers have been observed. */
+/**
+ * Builds the settings of an ensemble that we did not install. Assumes ZooKeeper's default limits until the running
+ * servers have been observed.
+ */
 function buildExistingSettings({
   start,
   stop,

@@ -34,7 +34,10 @@ export async function readMyid(host: Host, dataDir: string): Promise<string | un
   return id?.toString().trim();
 }
 
-/** Call this before you stop the server. Does nothing if the disk is not writable: check with {@link isDisabled}. */
+/**
+ * Prevents the server from starting. Call this before stopping it. Does nothing if the disk is not writable, so check
+ * {@link isDisabled}.
+ */
 export async function disableServer(
   host: Host,
   { dataDir, dataLogDir, alone }: StoppedServer,
@@ -50,7 +53,7 @@ export async function isDisabled(
   return host.query(isDisabledScript, { dataDir, dataLogDir, alone });
 }
 
-/** Call this before you start the server. Does nothing if the server was not disabled. */
+/** Lets a disabled server start again. Does nothing if the server was not disabled. */
 export async function enableServer(host: Host, { dataDir, dataLogDir }: DataDirectories): Promise<void> {
   await host.exec(enableServerScript, { dataDir, dataLogDir });
 }
@@ -77,7 +80,10 @@ export async function isPortMarkedClosed({ host, port }: Endpoint<Host>): Promis
   return (await host.readFile(getClosedMarkPath(port))) !== undefined;
 }
 
-/** @param dataLogDir if given, the server with this directory may from now on start regardless of the firewall */
+/**
+ * Removes the record that {@link markPortClosed} made.
+ * @param dataLogDir if given, the server with this directory may from now on start regardless of the firewall
+ */
 export async function unmarkPortClosed({ host, port }: Endpoint<Host>, dataLogDir?: string): Promise<void> {
   const link = dataLogDir === undefined ? undefined : getDisablingLogPath(dataLogDir);
   await host.exec(unmarkClosedScript, { mark: getClosedMarkPath(port), link });

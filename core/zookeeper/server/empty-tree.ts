@@ -9,9 +9,15 @@ import { probeSessionId } from "./probe";
 import { listServerFiles } from "./data/data-directory";
 import { readLastLoggedZxid } from "./last-logged";
 
-/** `srvr` counts the root twice, /zookeeper and /zookeeper/quota. From 3.5 on, a server always has a snapshot. */
+/**
+ * The node count that `srvr` reports for an empty 3.4 tree: the root (twice), /zookeeper and /zookeeper/quota. Later
+ * versions do not matter here, because they always have a snapshot.
+ */
 const EMPTY_TREE_NODE_COUNT = 4;
-/** A leader may answer once its followers have logged a transaction, shortly before its own log has it. */
+/**
+ * How long to wait for the first transaction log. A leader may answer once its followers have logged a transaction,
+ * shortly before its own log has it.
+ */
 const LOG_TIMEOUT_MS = 10_000;
 
 /** Whether the node count from `srvr` shows that a server without snapshots holds no client znodes. */

@@ -138,7 +138,7 @@ export interface Installation {
 
 export type EnsembleSpec = Omit<Ensemble, DerivedMember | "servers"> & {
   readonly servers: readonly Member[];
-  /** See {@link Ensemble.only}. */
+  /** The names of the servers to which the ensemble is restricted. See {@link Ensemble.only}. */
   readonly view?: readonly string[];
 };
 type DerivedMember =
@@ -171,7 +171,7 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
    * address.
    */
   declare readonly mayForward?: true;
-  /** The argument `acceptEmptyMajority`, see `server/member-data.ts`. */
+  /** Whether the servers may start although a majority has lost its data (`server/member-data.ts`). */
   declare readonly acceptsEmptyMajority?: true;
   declare readonly version?: string;
   declare readonly juteMaxBuffer: number;
@@ -303,7 +303,10 @@ export function getQuorumSize(members: readonly Member[]): number {
   return Math.floor(members.filter(({ observer }) => !observer).length / 2) + 1;
 }
 
-/** Container znodes were added in 3.5. An unknown version is assumed not to support them. */
+/**
+ * Whether the version supports container znodes, which were added in 3.5. An unknown version is assumed not to support
+ * them.
+ */
 export function hasContainerSupport({ version }: Pick<EnsembleTraits, "version">): boolean {
   return version !== undefined && gte(version, "3.5.0-alpha");
 }

@@ -41,7 +41,7 @@ export async function keepForwarding({ host, port }: Endpoint<Host>): Promise<vo
   await host.exec(startKeeperScript, toParams(port), { stdin: renderKeeper(toParams(port)) });
 }
 
-/** New connections reach the host itself again. Established connections stay forwarded, so they can still be reset. */
+/** Stops forwarding new connections. Established connections stay forwarded, so they can still be reset. */
 export async function stopForwarding({ host, port }: Endpoint<Host>): Promise<void> {
   await host.exec(stopForwardingScript, toParams(port));
 }

@@ -10,7 +10,7 @@ import { readTxnZxid } from "../protocol/files/txn";
 import { getZxidCounter } from "../protocol/files/zxid-order";
 import { listServerFiles, getDataFilePath } from "./data/data-directory";
 
-/** Enough for the last record of nearly every log. If that record is larger, the whole log is read. */
+/** How much of the end of a log is read to find its last record. If that record is larger, the whole log is read. */
 const WINDOW_BYTES = 16 * 1024;
 
 /**
@@ -21,7 +21,7 @@ const WINDOW_BYTES = 16 * 1024;
  */
 export async function readLastLoggedZxid(server: Server): Promise<bigint | undefined> {
   const { snapshots, logs } = await listServerFiles(server.host, server.ensemble);
-  // A counter of 0 marks the beginning of an epoch, which is not a transaction.
+  // Skip snapshots with a zxid counter of 0, which marks the beginning of an epoch and not a transaction.
   const snapshotZxid =
     snapshots.map(({ name }) => parseFileZxid(name)).findLast((zxid) => getZxidCounter(zxid) > 0n) ?? 0n;
   for (const { name } of logs.toReversed()) {
@@ -41,7 +41,7 @@ async function readLogEnd({ host, directories: folders }: Server, name: string) 
       createEmptyVerdict(name, LOG_HEADER_BYTES),
       Readable.from([window.subarray(offset)]),
     );
-    // Data inside a znode can look like a record, but only real records lead to a clean end.
+    // Trust the match only if the log ends cleanly after it, because data inside a znode can look like a record.
     if (found.end === "clean") return found;
   }
   return scanRecords(createEmptyVerdict(name), await host.readStream(path, { withoutPadding: true }));

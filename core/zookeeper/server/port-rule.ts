@@ -112,7 +112,7 @@ function toRuleset(rule: PortRule): Ruleset {
   return {
     name: `pulumi_zookeeper_${rule.port}`,
     rules: listRules(rule),
-    // With iptables, a container engine puts its own rules ahead of ours.
+    // A published container port needs nft, because with iptables the container engine puts its rules ahead of ours.
     failureWithoutNft: rule.published ? "no nft, which a server in a container needs" : undefined,
   };
 }

@@ -16,7 +16,10 @@ import type { Server } from "./ensemble";
 
 const PROBE_PATH = "/zookeeper/pulumi-zookeeper-probe";
 
-/** A freshly started ensemble may hold a second election, which closes every connection. */
+/**
+ * How long to retry after a lost connection. A freshly started ensemble may hold a second election, which closes every
+ * connection.
+ */
 const SETTLE_TIMEOUT_MS = 30_000;
 
 /** How long another server may take to apply the test write. */

@@ -65,7 +65,9 @@ async function queryWithRetries(
   }
 }
 
-/** A connection over loopback that takes longer may have been dropped by the host's own firewall. */
+/**
+ * How long to wait at the reserved loopback address before suspecting that the host's firewall drops the connection.
+ */
 const LOOPBACK_TIMEOUT_MS = 200;
 
 /**
@@ -81,7 +83,7 @@ async function queryPastFirewall(
   if (refused.kind !== "refused" || server.address !== undefined) return refused;
   const second = sendFourLetterWord({ ...server, address: RESERVED_ADDRESS }, word, options).catch(
     (error: unknown) => {
-      // sshd may forbid forwarding to the reserved address.
+      // Keep the first answer if this connection fails, because sshd may forbid forwarding to the reserved address.
       if (error instanceof DialFailed) return refused;
       throw error;
     },
@@ -100,7 +102,7 @@ async function mapTimeoutToLate(pending: Promise<Answer>): Promise<Answer | Late
   try {
     return await pending;
   } catch (error) {
-    // The next command on the host will show whether the host itself is lost.
+    // Treat a timeout as a slow server. If the host itself is lost, the next command on it will fail.
     if (error instanceof HostUnreachable && !(error instanceof DialFailed)) return { kind: "late" };
     throw error;
   }

@@ -7,8 +7,8 @@ import type { Ensemble } from "./ensemble";
 import { type Mode, parseMntr } from "../protocol/four-letter-words";
 
 /**
- * Two 3.4.14 servers have been seen to need 42 s to elect a leader while the third was dead, which is more than one
- * initLimit.
+ * How long to wait for a leader. Two 3.4.14 servers have been seen to need 42 s to elect a leader while the third was
+ * dead, which is more than one initLimit.
  */
 const LEADER_TIMEOUT_MS = 120_000;
 /** The time that a follower needs to sync with its new leader, or a busy server to answer. */

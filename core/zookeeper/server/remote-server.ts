@@ -108,7 +108,7 @@ class RemoteServer implements Server {
   }
 
   joinQuorum({ address, port, isSecured }: QuorumAddress): Promise<Duplex> {
-    // A containerized server is configured with a name or wildcard address that is meaningless on the host.
+    // Prefer the container's own address, because the configured name or wildcard address is meaningless on the host.
     const dial = async () => this.host.dial(port, (await findContainerAddress(this.endpoint)) ?? address);
     return isSecured ? joinSecuredQuorum(this.endpoint, address, dial) : dial();
   }

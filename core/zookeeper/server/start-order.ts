@@ -16,10 +16,16 @@ import {
 } from "./member-data";
 import { awaitJoined } from "./quorum";
 
-/** Allows for an election and a full sync in an ensemble whose own limits are unknown. */
+/**
+ * How long servers may take to join. Allows for an election and a full sync in an ensemble whose own limits are
+ * unknown.
+ */
 export const JOIN_TIMEOUT_MS = 120_000;
 
-/** Running members without data would vote in the next election, so they are stopped first unless there is a leader. */
+/**
+ * Lists the running members without data that must be stopped so that they do not vote in the next election. The list
+ * is empty if there is already a leader.
+ */
 export function findPrematureVoters({ first, later }: StartOrder): MemberData[] {
   const hasLeader = first.some(({ servingZxid }) => servingZxid !== undefined);
   return hasLeader ? [] : later.filter(({ isRunning }) => isRunning);

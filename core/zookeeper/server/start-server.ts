@@ -61,7 +61,7 @@ export async function startServer(
     return { done: isProcessUp({ answer }), found: formatAnswer(answer), mayLoad: answer.kind === "late" };
   };
   let observation = await waitFor(observe, { timeoutMs: START_TIMEOUT_MS });
-  // A server opens its port first, and answers once it has loaded its data.
+  // If the port is open but silent, the server may still be loading its data, so wait longer.
   const loadMs = observation.mayLoad ? await estimateLoadTimeMs(server) : 0;
   if (loadMs > 0) observation = await waitFor(observe, { timeoutMs: loadMs });
   const output = await command;
@@ -74,7 +74,10 @@ export async function startServer(
   if (suspendsExpiry) await requireExpirySuspended(server);
 }
 
-/** A conservative 1 MB/s. Three servers that shared two cores were measured to load ten times as fast. */
+/**
+ * The assumed speed of loading a snapshot, a conservative 1 MB/s. Three servers that shared two cores were measured to
+ * load ten times as fast.
+ */
 const LOAD_BYTES_PER_MS = 1000;
 
 async function estimateLoadTimeMs({ host, ensemble }: Server): Promise<number> {

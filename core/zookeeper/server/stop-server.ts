@@ -9,7 +9,7 @@ import { defineScript } from "../../host/script";
 import { findListeners } from "../../host/sockets";
 import type { ServerPort } from "../discovery/process";
 
-/** await-stop-command.sh waits 10 s longer than this. */
+/** How long a server may take to exit. await-stop-command.sh waits 10 s longer than this. */
 const STOP_TIMEOUT_SECONDS = 60;
 
 /** Returns the surviving pids and the command's output, or undefined if the server has stopped. */

@@ -20,14 +20,17 @@ import { RESERVED_ADDRESS } from "../protocol/srvr";
  * wait always lasts at least as long as the search for the process, so it grows with the latency to the hosts.
  */
 export const STOP_PROBE_TIMEOUT_MS = {
-  /** During the cutover, the firewall rule that holds the clients also keeps other hosts from getting an answer. */
+  /** Very short, because during the cutover our firewall rule drops the other hosts' probes, so no answer will come. */
   cutover: 40,
   /** Short, because writes may be paused while a step runs. */
   step: 250,
   preview: 2000,
 } as const;
 
-/** The kernel accepts connections for a killed server until it has freed its memory. */
+/**
+ * How long to wait for a stopped server's port to close. The kernel accepts connections for a killed server until it
+ * has freed its memory.
+ */
 const PORT_RELEASE_TIMEOUT_MS = 3000;
 
 /**
@@ -74,7 +77,8 @@ export async function probeAllAddresses(
 ): Promise<ProbeReply[]> {
   const replies = await probeClientAddresses(runtime, server, deadline);
   if (replies.length === 0 || server.address !== RESERVED_ADDRESS) return replies;
-  // If the host forwards its port, the replies came from the other ensemble. An unreachable host may be forwarding too.
+  // If the host forwards its port (or is unreachable, and so might), the replies may be from the other ensemble. In
+  // that case, probe again at the reserved address, which is never forwarded.
   const state = await ifReachable(readForwardingState(server));
   if (state && !isForwardingActive(state)) return replies;
   return [(await probeEndpoint(server, sleepUnreferenced(STOP_PROBE_TIMEOUT_MS.step))) ?? []].flat();

@@ -26,7 +26,10 @@ type Members = Pick<Ensemble, "servers" | "quorum">;
 
 const MAX_LISTED_WRITES = 5;
 
-/** @param since the baseline, or undefined if none was recorded, which makes the result `unknown` */
+/**
+ * Reads the clients' writes after `since` from the logs of all given servers.
+ * @param since the baseline, or undefined if none was recorded, which makes the result `unknown`
+ */
 export function readWritesSince(members: Members, since: WriteBaseline | undefined): Promise<Writes> {
   return collectWrites(members, (server) => readServerWrites(server, since));
 }
@@ -74,6 +77,6 @@ export function formatWriteList(writes: readonly string[]): string {
 
 async function findSeedZxid({ host, ensemble }: Server): Promise<string> {
   const [oldest] = (await listServerFiles(host, ensemble)).snapshots;
-  // A server that has no snapshot may still have been started, on an empty tree.
+  // Without a snapshot, read from zxid 0: the server may still have been started, on an empty tree.
   return oldest ? String(parseFileZxid(oldest.name)) : "0";
 }

@@ -190,7 +190,7 @@ function dropIfEphemeral(described: ZnodeMetadata | undefined): ZnodeMetadata | 
   return described?.stat.ephemeralOwner === 0n ? described : undefined;
 }
 
-/** Null and empty data are different. A znode that is gone on both sides is the same. */
+/** Compares znode data. Null and empty data are different. A znode that is gone on both sides is the same. */
 function isSameData(left: Buffer | null | undefined, right: Buffer | null | undefined): boolean {
   return left && right ? left.equals(right) : left === right;
 }

@@ -250,7 +250,7 @@ function estimateJobBytes({ path, here, there }: CopyJob): number {
   return 128 + path.length + Math.max(here.stat.dataLength, there?.stat.dataLength ?? 0);
 }
 
-/** No data and empty data are different, because clients can tell them apart. */
+/** Compares znode data. Null and empty data are different, because clients can tell them apart. */
 function isSameData(left: Buffer | null | undefined, right: Buffer | null): boolean {
   if (!left || !right) return left === right;
   return left.equals(right);

@@ -143,14 +143,17 @@ class DumpLoader {
     this.operations = [];
     this.bytes = 0;
     const written = this.writer.apply(operations);
-    // An await below reports the error. Until then, it must not count as unhandled.
+    // Avoid an unhandled rejection. The error is reported when this promise is awaited later.
     written.catch(() => {});
     this.sent.push(written);
     if (this.sent.length >= MAX_BATCHES_IN_FLIGHT) await this.sent.shift();
   }
 }
 
-/** @throws Refusal if a root already exists */
+/**
+ * Checks that the roots do not exist yet, except `/`, whose number of children ever created is returned.
+ * @throws Refusal if a root already exists
+ */
 async function checkRootsAreEmpty(
   writer: TreeWriter,
   roots: readonly string[],
@@ -162,7 +165,7 @@ async function checkRootsAreEmpty(
     if (!stat) return [];
     const top = toServerPath(writer.namespace, root) === "/";
     present.set(root, countChildrenEverCreated(stat));
-    // `/` cannot be removed, and always has the server's own child.
+    // Accept the root `/` with one child, because neither `/` nor its child /zookeeper can be removed.
     if (top && stat.numChildren <= 1) return [];
     return {
       code: "dump-root-not-empty",

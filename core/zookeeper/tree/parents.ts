@@ -8,7 +8,10 @@ import { ADD_DIGEST_FIX, TreeAclError } from "./errors";
 import type { TreeReader } from "./read";
 import type { TreeWriter } from "./write";
 
-/** Ancestors are paired from the root upwards, because the chroots may differ. Any extra ancestors get the open ACL. */
+/**
+ * Creates the missing ancestors of `root` with the ACLs of their counterparts on the source. Ancestors are paired from
+ * the root upwards, because the chroots may differ. Any extra ancestors get the open ACL.
+ */
 export async function createParents(from: TreeReader, writer: TreeWriter, root: string): Promise<void> {
   const wanted = listAncestors(toServerPath(writer.namespace, root));
   const sourceAncestors = listAncestors(toServerPath(from.namespace, root));

@@ -69,7 +69,10 @@ export async function removeSubtrees(
   return removed;
 }
 
-/** Lists only a few directories at a time, so a large tree is never in memory as a whole. */
+/**
+ * Yields the paths and their descendants, children before parents. Lists only a few directories at a time, so a large
+ * tree is never in memory as a whole.
+ */
 async function* walkChildrenFirst(reader: TreeReader, paths: readonly string[]): AsyncGenerator<string> {
   for (const window of splitIntoBatches(paths, BATCH_LIMITS, (path) => path.length)) {
     const described = await reader.readMetadata(window);

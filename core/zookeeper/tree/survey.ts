@@ -29,7 +29,10 @@ export interface TreeSurvey {
 
 const MAX_EXAMPLES = 20;
 
-/** Roots that do not exist count as empty. Also throws the errors of the wire client. */
+/**
+ * Counts the znodes below the roots, and finds masked ACLs. Roots that do not exist count as empty. Also throws the
+ * errors of the wire client.
+ */
 export async function surveyTree(
   namespace: Namespace,
   roots: readonly string[],

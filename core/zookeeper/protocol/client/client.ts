@@ -234,7 +234,8 @@ export class ZooKeeperClient {
   }
 
   private toMultiError(operations: readonly MultiOp[], codes: readonly number[]): MultiFailed {
-    // Operations before the failed one have the code ok. Operations after it have RuntimeInconsistency.
+    // Find the operation that failed. Operations before the failed one have the code ok. Operations after it have
+    // RuntimeInconsistency.
     const index = codes.findIndex((code) => code !== Code.ok && code !== Code.runtimeInconsistency);
     const failed = operations[index];
     const operation = `multi of ${operations.length}, at ${index}: ${failed?.kind ?? "?"}`;

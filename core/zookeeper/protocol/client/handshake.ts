@@ -54,7 +54,7 @@ export async function performHandshake(
       close: () => fail("the connection was closed"),
       data: (chunk: Buffer) => {
         try {
-          // The server sends only one packet before the first request.
+          // Only the first packet matters, because the server sends no other before our first request.
           const [packet] = framer.push(chunk);
           if (packet) resolve(packet);
         } catch (error) {

@@ -6,7 +6,7 @@
  *   ustring  as buffer, UTF-8                    vector   int count, elements; −1 is null
  */
 
-/** Encodes packets. {@link frame} prefixes each packet with its length. */
+/** Encodes packets. {@link toFramedBytes} prefixes each packet with its length. */
 export class JuteWriter {
   private bytes: Buffer;
   /** The offset of the current packet, whose first four bytes are reserved for its length. */
@@ -157,7 +157,7 @@ export class JuteReader {
 
   vector<T>(read: () => T): T[] {
     const count = this.int();
-    // Each element has at least one byte. A higher count means damaged data, and would fill the memory.
+    // Reject a count above the packet's size, which only damaged data can have and which would exhaust the memory.
     if (count > this.bytes.length) throw new RangeError(`a vector of ${count} elements exceeds its packet`);
     return Array.from({ length: Math.max(0, count) }, read);
   }

@@ -166,7 +166,7 @@ export function writeCreate(to: JuteWriter, node: NewNode): void {
   else to.int(FLAGS[mode]);
 }
 
-/** `resolve` puts the chroot in front of a path. */
+/** Writes one operation of a multi. `resolve` prefixes a path with the chroot. */
 export function writeOperation(to: JuteWriter, operation: MultiOp, resolve: (path: string) => string): void {
   const path = resolve(operation.path);
   const writeHeader = (code: number) => to.int(code).boolean(false).int(-1);
@@ -245,7 +245,7 @@ function readResult(from: JuteReader, kind: MultiOp["kind"], type: number): Oper
   switch (kind) {
     case "create": {
       const path = from.string();
-      // For containers and TTL nodes, the answer also has the znode's stat, as for create2.
+      // Skip the stat that the reply includes for containers and TTL znodes.
       if (type !== OpCode.create) readStat(from);
       return { kind, path };
     }

@@ -258,7 +258,7 @@ export class ZooKeeperSession {
     if (xid === PING_XID || xid === NOTIFICATION_XID) return;
     const due = xid === AUTH_XID ? this.authentications : this.inFlight;
     const [waiting] = due;
-    // The request stays in the list, so `failConnection` rejects it together with the other pending requests.
+    // Throw without removing the request, so that `failConnection` rejects it with the other pending requests.
     if (waiting?.xid !== xid) throw new RangeError(`answer ${xid}, expected ${waiting?.xid ?? "none"}`);
     if (due === this.inFlight) this.unanswered--;
     waiting.xid = nextXid(xid);
@@ -289,7 +289,7 @@ export class ZooKeeperSession {
   /** Rejects requests that are late. They stay in the list, because their answers may still come, in the same order. */
   private rejectLateRequests(batches: readonly PendingBatch[], now: number): void {
     for (const waiting of batches) {
-      // All requests have the same timeout, so the list is ordered by deadline.
+      // Stop at the first request that is not late: all have the same timeout, so the list is ordered by deadline.
       if (waiting.due > now) return;
       if (waiting.settled) continue;
       waiting.settled = true;

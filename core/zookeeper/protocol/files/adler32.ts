@@ -7,7 +7,10 @@
  * wrong sums.
  */
 const BASE = 65521;
-/** Largest multiple of 8 with 255·n·(n+1)/2 + (n+1)·(BASE−1) below 2^31. */
+/**
+ * How many bytes are summed between reductions: the largest multiple of 8, n, with 255·n·(n+1)/2 + (n+1)·(BASE−1) below
+ * 2^31.
+ */
 const BLOCK_BYTES = 3800;
 
 /** The checksum of empty input. */

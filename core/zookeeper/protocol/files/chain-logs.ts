@@ -43,7 +43,10 @@ export interface LogChain {
 const FIX =
   "Take the files of another server of this ensemble; a set with this break would lose writes silently.";
 
-/** @param logs sorted by zxid */
+/**
+ * Selects the logs that follow the snapshot `start`, and reports every break in their sequence of zxids.
+ * @param logs sorted by zxid
+ */
 export function chainLogs(
   where: string,
   start: { readonly name: string; readonly zxid: bigint },

@@ -152,7 +152,10 @@ export function isStartOfHistory(
 /** The first zxid of a standalone server, and of an ensemble in its first epoch. */
 const INITIAL_ZXIDS: ReadonlySet<bigint> = new Set([0x1n, 0x1_0000_0001n]);
 
-/** Snapshots are fuzzy: they are taken while writes go on, so they may hold writes after the zxid in their name. */
+/**
+ * Checks that the logs cover every write in the snapshot. Snapshots are taken while writes continue, so they may hold
+ * writes after the zxid in their name.
+ */
 function checkLogsReachSnapshot(
   where: string,
   { name, maxZxid }: { readonly name: string; readonly maxZxid: bigint },

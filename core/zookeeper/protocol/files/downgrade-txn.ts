@@ -45,7 +45,7 @@ function downgradePart(
       return { type: OpCode.create, body };
     case OpCode.deleteContainer:
       return { type: OpCode.delete, body };
-    // A reconfig lists the members of the old ensemble. We replace it with a failed transaction, which changes nothing.
+    // A reconfig lists the old ensemble's members, so replace it with an error transaction, which changes nothing.
     case OpCode.reconfig:
       return { type: OpCode.error, body: encodeInt(0) };
     case OpCode.createContainer:

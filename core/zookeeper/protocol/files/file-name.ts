@@ -27,8 +27,8 @@ export const BACKUP_NAME_REGEX = `${VERSION_DIR}[.]aside-[[:alnum:]-]+([.][0-9]+
 
 const FILE_NAME_PATTERN = /^(snapshot|log)\.([0-9a-f]{1,16})(?:\.(gz|snappy))?$/;
 /**
- * No ensemble ever reaches this zxid. A file named after it ({@link NO_LOG}) is a marker that keeps a server from
- * starting.
+ * The largest possible zxid, which no ensemble ever reaches. A file named after it ({@link NO_LOG}) is a marker that
+ * keeps a server from starting.
  */
 const LARGEST_ZXID = (1n << 63n) - 1n;
 export const NO_LOG = `log.${LARGEST_ZXID.toString(16)}`;

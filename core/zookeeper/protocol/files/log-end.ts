@@ -81,7 +81,7 @@ function measureUnpaddedLength(bytes: Buffer): number {
 export function findRecord(bytes: Buffer): number {
   const last = measureUnpaddedLength(bytes) - FRAME_BYTES - TXN_HEADER_BYTES - 1;
   for (let offset = 1; offset <= last; offset++) {
-    // An Adler-32 in a long: four zero bytes, then the sum, which is never zero.
+    // A record starts with its Adler-32 stored in a long, so skip offsets that do not start with four zero bytes.
     if (bytes[offset] !== 0 || bytes.readUInt32BE(offset) !== 0) continue;
     const length = bytes.readInt32BE(offset + 8);
     const end = offset + FRAME_BYTES + length;

@@ -153,7 +153,8 @@ export class ReplayedTree implements SnapshotVisitor {
     this.kept.set(path, znode);
     this.znodes++;
     this.updateDigests(znode, "add");
-    // The owner of an ephemeral is its session. Containers and TTL znodes have an owner that is never closed.
+    // Index the znode by its owner, so that closing the session deletes it. Containers and TTL znodes have a special
+    // owner that is never closed.
     if (ephemeralOwner !== 0n) this.getEphemerals(ephemeralOwner).add(path);
   }
 
@@ -232,7 +233,9 @@ function getPathDepth(path: Buffer): number {
   return depth;
 }
 
-/** A null list means the open ACL (`ReferenceCountedACLCache.convertAcls`). */
+/**
+ * Computes the CRC of an encoded ACL list. A null list counts as the open ACL (`ReferenceCountedACLCache.convertAcls`).
+ */
 function computeAclCrc(list: Buffer): number {
   return crc32(list.readInt32BE() < 0 ? ENCODED_OPEN_ACL : list);
 }

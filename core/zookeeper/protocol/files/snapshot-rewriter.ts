@@ -44,7 +44,7 @@ const CONFIG_PATH = Buffer.from("/zookeeper/config");
 const TTL_MARK = 0xff;
 
 /**
- * A visitor that rewrites one snapshot. Call {@link take} periodically for the output so far, and once more after
+ * A visitor that rewrites one snapshot. Call {@link takeOutput} periodically for the output so far, and once more after
  * {@link finish}.
  */
 export class SnapshotRewriter implements SnapshotVisitor {

@@ -75,7 +75,8 @@ export class TreeSummarizer implements SnapshotVisitor {
   };
   private readonly missing = new MutableSample();
   /**
-   * Keyed by ACL key. Only schemes that a znode uses are reported, because servers before 3.4.7 keep unused ACL lists.
+   * The unusual schemes of each ACL list, by ACL key. Only schemes that a znode uses are reported, because servers
+   * before 3.4.7 keep unused ACL lists.
    */
   private readonly unusualSchemes = new Map<number, readonly string[]>();
   private readonly schemes = new Map<string, MutableSample>();

@@ -155,7 +155,7 @@ function readFields(type: number, reader: JuteReader): TxnFields {
   return fields;
 }
 
-/** Each entry is `int perms · ustring scheme · ustring id`. */
+/** Reads an ACL list and returns its raw bytes. Each entry is `int perms · ustring scheme · ustring id`. */
 function readEncodedAcl(reader: JuteReader): Buffer {
   const start = reader.position;
   reader.vector(() => {
@@ -166,7 +166,7 @@ function readEncodedAcl(reader: JuteReader): Buffer {
   return reader.sliceFrom(start);
 }
 
-/** `EphemeralType.CONTAINER_EPHEMERAL_OWNER`. */
+/** The ephemeralOwner that marks a container znode (`EphemeralType.CONTAINER_EPHEMERAL_OWNER`). */
 const CONTAINER_OWNER = -(1n << 63n);
 /** The marker of `EphemeralType.TTL` in the owner's top byte. The lower five bytes hold the TTL in milliseconds. */
 const TTL_MARK = BigInt.asIntN(64, 0xffn << 56n);

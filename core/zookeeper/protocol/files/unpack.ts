@@ -60,7 +60,7 @@ async function* gunzip(file: string, bytes: Bytes): AsyncGenerator<Buffer> {
 
 const SNAPPY_MAGIC = Buffer.from("\x82SNAPPY\0", "latin1");
 const SNAPPY_HEADER_BYTES = 16;
-/** A generous upper bound, since servers write blocks of 32 KiB. */
+/** The largest snappy block that we accept. It is generous, since servers write blocks of 32 KiB. */
 const MAX_BLOCK_BYTES = 16 * 1024 * 1024;
 
 async function* decompressSnappy(file: string, bytes: Bytes): AsyncGenerator<Buffer> {

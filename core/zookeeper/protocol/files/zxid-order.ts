@@ -28,7 +28,10 @@ export function classifyZxidOrder(previous: bigint, next: bigint): ZxidOrder {
 
 /** What the rest of a server's files show about the end of an epoch. */
 export interface EpochEvidence {
-  /** A server that was sent a snapshot by its leader has no log of what it had missed (`Learner.syncWithLeader`). */
+  /**
+   * The zxids of the server's snapshots, which can reveal a gap. A server that was sent a snapshot by its leader has no
+   * log of what it had missed (`Learner.syncWithLeader`).
+   */
   readonly snapshotZxids: readonly bigint[];
   /**
    * Demands proof that nothing is missing, instead of only looking for a missing transaction. The relay needs this,
@@ -56,12 +59,13 @@ export function findGap(
   }
   if (strict && !strict.hasLast && getZxidCounter(last) !== 0n && !snapshotZxids.includes(last))
     return "a log that does not have that one";
-  // A counter of 0 begins an epoch and is no transaction, but such a snapshot may still replace the end of a log.
+  // Look for a snapshot between `last` and `next`, which shows that transactions were not logged. A snapshot at the
+  // start of an epoch (counter 0) is only a possible gap, so it counts in strict mode alone.
   const skipped = snapshotZxids.find(
     (zxid) => zxid > last && (next === undefined || zxid < next) && (strict || getZxidCounter(zxid) > 0n),
   );
   if (skipped !== undefined) return `a snapshot of ${formatZxid(skipped)}, and no log up to it`;
-  // The snapshot that would show the gap may have been purged.
+  // If all snapshots are newer than `last`, assume a gap: the snapshot that would show it may have been purged.
   if (strict && snapshotZxids.length > 0 && snapshotZxids.every((zxid) => zxid > last))
     return "only later snapshots";
   return undefined;

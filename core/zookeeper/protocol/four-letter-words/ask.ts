@@ -109,7 +109,8 @@ async function sendAndReadAnswer(socket: Duplex, word: FourLetterWord, place: st
   try {
     await once(socket, "end");
   } catch (error) {
-    // A server may reset the connection after a complete answer, and also when it is stopping.
+    // Ignore socket errors and return what arrived: a server may reset the connection after a complete answer, or when
+    // it is stopping. Our own errors, such as the size limit, are rethrown.
     if (error instanceof MigrationError) throw error;
   }
   return Buffer.concat(chunks).toString("utf8");

@@ -54,12 +54,12 @@ export interface Mntr {
   readonly approximateDataSize: number | undefined;
   readonly outstandingRequests: number | undefined;
   readonly aliveConnections: number | undefined;
-  /** Reported only by the leader. */
+  /** The number of followers, which only the leader reports. */
   readonly followers: number | undefined;
   readonly syncedFollowers: number | undefined;
   /** The number of voters. 3.5 and later. */
   readonly quorumSize: number | undefined;
-  /** Reported only by 3.6 and later, so undefined does not mean 0. */
+  /** The number of digest mismatches. Only 3.6 and later report it, so undefined does not mean 0. */
   readonly digestMismatches: number | undefined;
 }
 
@@ -91,7 +91,10 @@ export function parseMntr(text: string): Mntr {
 export interface Client {
   readonly address: string;
   readonly port: number;
-  /** Signed, as in transactions. Undefined for a connection without a session, such as our own. */
+  /**
+   * The session id as a signed number, as in transactions. Undefined for a connection without a session, such as our
+   * own.
+   */
   readonly sessionId: bigint | undefined;
   /** The session timeout in milliseconds. */
   readonly timeout: number | undefined;

@@ -21,7 +21,7 @@ export async function backUpVersionDirs(host: Host, backup: Backup): Promise<voi
   await host.exec(backUpScript, toParams(backup));
 }
 
-/** Does nothing if there is no backup. */
+/** Renames the backup back to `version-2`. Does nothing if there is no backup. */
 export async function restoreVersionDirs(host: Host, backup: Backup): Promise<void> {
   await host.exec(restoreScript, toParams(backup));
 }

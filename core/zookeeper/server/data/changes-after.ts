@@ -33,8 +33,8 @@ export async function listChangesAfter(
   const { snapshots, logs } = await listServerFiles(host, directories);
   const changes = new Set<string>();
   const snapshotZxids = snapshots.map(({ name }) => parseFileZxid(name));
-  // Autopurge deletes the oldest files. If the remaining logs begin with a new epoch, their zxids alone do not reveal
-  // the gap.
+  // If every file is newer than the baseline, autopurge may have deleted the first transactions. Check the names for
+  // this, because the zxids in the logs do not reveal a gap before a new epoch.
   let isStartMissing =
     snapshots.length > 0 &&
     snapshotZxids.every((zxid) => zxid > baselineZxid) &&
@@ -50,8 +50,8 @@ export async function listChangesAfter(
     }
     if (txn.zxid > last) last = txn.zxid;
     if (since.isReplicating && isRelayed(parseTxnHeader(payload))) {
-      // A long-running replica purges its first logs. The purged logs held no client writes, or the relay would have
-      // stopped.
+      // A relayed transaction shows that purged earlier logs do not matter: had they held a client's write, the relay
+      // would have stopped.
       isStartMissing = false;
       return;
     }

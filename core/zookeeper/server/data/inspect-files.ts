@@ -117,7 +117,7 @@ async function readSnapshotFacts(
     const plain = decompressSnapshot(name, source as AsyncIterable<Buffer>);
     await tee(plain, tap ? [validate, (content) => tap("snapshot", { name, total }, content)] : [validate]);
   } catch (error) {
-    // A damaged compressed file fails the stream for every reader.
+    // Damage in a compressed file is thrown instead of being reported in the verdict, so record it here.
     if (!(error instanceof BrokenFileError)) throw error;
     facts = { name, whole: false, broken: error };
   }

@@ -20,7 +20,10 @@ import { LogReader } from "../../relay/log-reader";
 import { parseTxnHeader } from "../../protocol/mark";
 import { detachSessions } from "./timeout-steps";
 
-/** Some libraries pause for a third of their session timeout before they try their addresses again. */
+/**
+ * How long to wait for clients to reconnect. Some libraries pause for a third of their session timeout before they try
+ * their addresses again.
+ */
 const RECONNECT_TIMEOUT_MS = 20_000;
 const POLL_INTERVAL_MS = 500;
 const MAX_NAMED_CLIENTS = 20;
@@ -87,7 +90,7 @@ export const checkReconnected = defineEnsembleStep({
       const { clients: listed, silent } = await listSessions(ensemble);
       for (const { session } of listed) connected.add(session);
       if (clients.some(isAwaited)) await log.catchUp(deadline);
-      // Without any answer to `cons`, a client that only reads would be awaited in vain.
+      // Stop waiting if no server answers `cons`, because a client that only reads could then never be seen.
       return {
         done: !clients.some(isAwaited) || silent.length === ensemble.servers.length,
         found: "",
@@ -153,7 +156,7 @@ function listKeptClients(move: Run): ReconnectResult["missing"] {
   );
   const writers = keepSessions.findParams(move.plan)?.writerAddresses ?? [];
 
-  // A kept session may have had no connected client, which only a query that all servers answered can show.
+  // Prefer the last query that all servers answered, because it omits kept sessions that had no connected client.
   const complete = answers.findLast(({ silent }) => silent?.length === 0)?.connected;
   const survivors = detachSessions.findResult(move)?.sessions;
   const survived = survivors && new Set(survivors);

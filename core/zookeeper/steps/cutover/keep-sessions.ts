@@ -103,7 +103,7 @@ const paramsSchema = z.object({
   consumerAddresses: z.array(z.string()).readonly(),
   /** The declared addresses of the writers. */
   writerAddresses: z.array(z.string()).readonly().optional(),
-  /** Whether {@link canKeepDeadSessions} is true of the destination. */
+  /** Set if the destination is older than 3.5, where a dead client's session lingers ({@link mayLeaveDeadSessionsOpen}). */
   lingers: z.literal(true).optional(),
 });
 
@@ -189,7 +189,7 @@ export function canKeepDeadSessions(ensemble: Pick<EnsembleTraits, "version">): 
   return !hasContainerSupport(ensemble);
 }
 
-/** Returns the preview's warning about {@link canKeepDeadSessions}. @param move a noun phrase such as `the rollback` */
+/** Returns the preview's warning about {@link mayLeaveDeadSessionsOpen}. @param move a noun phrase such as `the rollback` */
 export function formatDeadSessionsWarning(move: string): string {
   return (
     `ZooKeeper 3.4 cannot shorten a session's deadline: a client that dies or is restarted soon after ${move} may keep ` +
@@ -272,15 +272,18 @@ async function attributeSessions(
       }),
     ),
   );
-  // During the pause or in a resumed run, a consumer may be stopped. Another program would then be the only client on
-  // its host, and would be mistaken for the consumer.
+  // After the first query, accept only programs that were already attributed to the same consumer. During the pause or
+  // in a resumed run, a consumer may be stopped. Another program would then be the only client on its host, and would
+  // be mistaken for the consumer.
   const known = earlier.flatMap(({ ofConsumers = [] }) => ofConsumers);
   const isKnownProgram = ({ consumer, program }: ConsumerSession) =>
     known.some((before) => before.consumer === consumer && before.program === program);
   return params.asked === "before replication" ? owned : owned.filter(isKnownProgram);
 }
 
-/** A forwarded consumer connects to the ports of the other ensemble. */
+/**
+ * Lists the ports that consumers may have dialled. A forwarded consumer connects to the ports of the other ensemble.
+ */
 function listDialledPorts(runtime: RuntimeContext, ensemble: Ensemble): number[] {
   const ensembles = ensemble.mayForward
     ? [runtime.ensemble("source"), runtime.ensemble("target")]

@@ -39,7 +39,7 @@ function buildParams({ from, to }: MoveArgs, { donor }: MoveFacts) {
   return { donor, supportsContainers: hasContainerSupport(to), fromObservers: listObserverNames(from) };
 }
 
-/** A lag this small does not delay the cutover noticeably. */
+/** The lag, in transactions, at which the relay counts as caught up. It does not delay the cutover noticeably. */
 const CAUGHT_UP_LAG_TXNS = 100;
 /**
  * The largest lag at which the step still counts as done, about a second or two of work. Clients keep writing, so the
@@ -86,7 +86,8 @@ export const replicate = defineMoveStep({
       const now = performance.now();
       const progress = relay.progress();
       if (relay.isReady && !relay.isSuspending && progress.behind <= CAUGHT_UP_LAG_TXNS) return;
-      // A run that is resumed after the fence cannot catch up here. The cutover reads the rest from the donor's log.
+      // If `from` is already stopped, as in a run that is resumed after the fence, stop waiting. The cutover reads the
+      // rest from the donor's log.
       if (!relay.isReady && (await isQuorumDown(from))) return;
       if (progress.behind < smallestLag.behind || relay.isSuspending)
         smallestLag = { behind: progress.behind, at: now };

@@ -19,7 +19,7 @@ export const resetConnectionsDefinition = defineServerStep({
   describe: () => ({ action: "reset the waiting clients' connections" }),
   observe: alwaysApply("reset", "not reset yet"),
   async apply({ server }) {
-    // The server was killed, but its connections may linger while the kernel frees its memory.
+    // Reset all connections, because those of a killed server may linger while the kernel frees its memory.
     await resetClientConnections(server, "connected");
   },
 });

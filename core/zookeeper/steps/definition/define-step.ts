@@ -277,7 +277,7 @@ function parseJournalValue<Value>(schema: z.ZodType<Value>, stored: unknown, wha
   );
 }
 
-/** A step that was observed as already done has an empty result. */
+/** Whether a result has no fields, which is the case for a step that was observed as already done. */
 function isEmpty(result: JsonObject): boolean {
   return Object.keys(result).length === 0;
 }

@@ -8,7 +8,7 @@ export const namesParam = z.array(nameParam).readonly();
 /** The name of a snapshot or log. Slashes are rejected, so that a forged journal cannot choose the directory. */
 export const fileNameParam = z.string().refine((name) => parseFileName(name) !== undefined);
 
-/** The stored form of `ServerLimits`. */
+/** The schema of `ServerLimits` as stored in a step's params. */
 export const limitsParam = z.object({
   juteMaxBuffer: z.number(),
   extendedTypes: z.boolean(),
@@ -16,5 +16,5 @@ export const limitsParam = z.object({
   acceptDataLoss: z.boolean(),
 });
 
-/** The stored form of `TreeSums`. */
+/** The schema of a tree's znode count and digests (`TreeSums`) as stored in a step's result. */
 export const treeSumsSchema = z.object({ znodes: z.number(), digest: z.string(), aclDigest: z.string() });

@@ -6,7 +6,7 @@ import type { Ensemble } from "../../server/ensemble";
 import type { ConsumerHost } from "../../observation/client-processes";
 
 export interface Arguments {
-  /** An ensemble that is installed or removed counts as the target. */
+  /** Returns the ensemble of one side. During an installation or removal, the only ensemble is the target. */
   ensemble(side: ActiveSide): Ensemble;
   /** The arguments of the target. */
   installed(): EnsembleArgs;

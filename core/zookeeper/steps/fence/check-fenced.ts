@@ -16,7 +16,10 @@ import { ifReachable } from "../../../engine/errors";
 import { getKnownValue } from "../../../engine/fact";
 import { canBeZooKeeper, findServerProcesses } from "../../discovery/process";
 
-/** @param until the step after which no consumer points to `from` any more */
+/**
+ * Plans the check that `from` stays stopped.
+ * @param until the step after which no consumer points to `from` any more
+ */
 export function checkFencedStep(from: Ensemble, until: string | undefined): Step {
   return checkFenced.step({ ensemble: from }, { params: {}, holdsUntil: until });
 }

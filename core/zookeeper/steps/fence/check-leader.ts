@@ -42,7 +42,7 @@ export function checkLeaderStep({ from }: MoveArgs, { donor, reachableFrom: serv
   );
 }
 
-/** Long enough for an election or a busy server, but no longer, because the writers are paused. */
+/** The timeout is long enough for an election or a busy server, but no longer, because the writers are paused. */
 const ELECTION_TIMEOUT_MS = 10_000;
 
 export const checkLeader = defineServerStep({

@@ -62,6 +62,7 @@ export const closePort = defineServerStep({
     await openClientPort(host, buildPortRule(server, params.silent));
     if (params.silent) await resetClientConnections(server, "fin-wait-1");
   },
-  // The host may be gone for good, and a reboot removes the rule anyway. `stop.ts` checks that the other servers serve.
+  // The undo of a hold may skip an unreachable host, which may be gone for good. A reboot removes the rule anyway, and
+  // `stop.ts` checks that the other servers serve.
   canSkipUndo: async ({ params }, failure) => params.silent === true && failure instanceof HostUnreachable,
 });

@@ -65,10 +65,11 @@ export async function withFencedLogsCheck<Copied extends { readonly lastZxid: bi
 
   const { lastZxid } = copied;
   const ahead = [...ends].filter(([, zxid]) => zxid > lastZxid);
-  // A server without any transaction may have lost its files, so it proves nothing.
+  // An empty log counts as unreadable, because that server may have lost its files.
   const unknown = others.filter(({ name }) => !ends.has(name) || (ends.get(name) === 0n && lastZxid > 0n));
   const mayBeAcknowledged = ahead.length + unknown.length >= quorum;
-  // In a broken ensemble, a minority with damaged files may be ahead for good, and must not prevent the rollback.
+  // Refuse if a server is ahead of the donor, except in a rollback from a broken ensemble when those servers are a
+  // minority: their files may be damaged, and they must not block the rollback.
   if (ahead.length > 0 && (mayBeAcknowledged || !params.chosenByFiles))
     throw new Refusal([donorBehindProblem(params.donor, lastZxid, ahead)]);
   if (mayBeAcknowledged)

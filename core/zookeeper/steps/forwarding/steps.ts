@@ -38,15 +38,18 @@ const tryForwardingDefinition = defineMoveStep({
   async apply(move) {
     const { to, run } = move;
     const backup = { dataDir: to.dataDir, dataLogDir: to.dataLogDir, run };
-    // A run that has made its backups passed the trial before it started over. By now, the closed client port may make
-    // the trial fail.
+    // Skip the trial if this run has already made its backups: it passed the trial before it started over, and the
+    // client port that it has closed since could make the trial fail.
     if ((await Promise.all(to.servers.map(({ host }) => hasBackup(host, backup)))).includes(true)) return;
     const problems = await tryForwarding(move);
     if (problems.length > 0) throw new Refusal(problems);
   },
 });
 
-/** Must run after the destination is open, and before the waiting clients' connections are reset. */
+/**
+ * Starts forwarding an old host's client port. Must run after the destination is open, and before the waiting clients'
+ * connections are reset.
+ */
 export function forwardStep(move: EnsemblePair, { name }: Server): Step {
   return forward.step(move, { id: `forward ${name}`, host: name, params: {} });
 }

@@ -56,7 +56,8 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
     });
     return problems;
   }
-  // The other checks would advise changes to the files, unit and ports of a server that others depend on.
+  // If another ZooKeeper uses this host, report only that: the remaining checks would advise changing its files, unit
+  // and ports.
   const occupied = seen.otherVersion === undefined ? checkOtherServers(args, name, seen) : [];
   if (occupied.length > 0) return occupied;
   if (seen.missingTools.length > 0) {

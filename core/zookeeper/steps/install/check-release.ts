@@ -24,7 +24,10 @@ const downloadHeadScript = defineScript<{ url: string; bytes: number }>(
   error: output.all("error").at(-1),
 }));
 
-/** @param hosts the hosts that do not have the release yet */
+/**
+ * Checks that the release archive is available and has the configured version.
+ * @param hosts the hosts that do not have the release yet
+ */
 export async function checkRelease(release: Release, hosts: readonly Host[]): Promise<Problem[]> {
   const { url, path = "" } = release.distribution;
   if (hosts.length === 0) return [];

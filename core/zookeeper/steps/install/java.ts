@@ -28,7 +28,7 @@ export async function inspectJava(
   host: Host,
   { jvm: { flags }, service }: Pick<EnsembleArgs, "jvm" | "service">,
 ): Promise<JavaFacts> {
-  // zkServer.sh passes the flags as one string, which the shell splits at spaces.
+  // Split the flags at spaces, as the shell does with the single string that zkServer.sh passes.
   const words = flags
     .flatMap((flag) => flag.split(/\s+/))
     .filter((word) => word !== "" && !FLAGS_WITH_SIDE_EFFECTS.test(word));
@@ -38,7 +38,7 @@ export async function inspectJava(
 const FLAGS_WITH_SIDE_EFFECTS =
   /^(-D|-X(ms|mx|mn|log|share)|-(javaagent|agentlib|agentpath):|@|-XX:(StartFlightRecording|Flags=|VMOptionsFile=|ArchiveClassesAtExit=|\+(AlwaysPreTouch|UseLargePages)))/;
 
-/** `openjdk version "1.8.0_352"` → 8; `openjdk version "17.0.15" 2025-04-15` → 17. */
+/** Parses the output of `java -version`. The major version of `1.8.0_352` is 8; that of `17.0.15` is 17. */
 export function readJavaVersion(text: string): JavaFacts["java"] {
   const version = /version "([^"]+)"/.exec(text)?.[1];
   if (version === undefined) return undefined;

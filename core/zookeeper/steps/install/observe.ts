@@ -65,7 +65,8 @@ async function observeServer(
     const content = exposed.includes(file.path) ? undefined : contents[index];
     if (content !== undefined) files.set(file.path, content.toString(getFileEncoding(file)));
   }
-  // A server that a move has disabled has a renamed myid, which is renamed back when the server is started.
+  // Accept a renamed myid on a stopped server: a migration renames it to disable the server, and the next start renames
+  // it back.
   const myid = `${args.dataDir}/myid`;
   const renamed = files.has(myid) ? undefined : await host.readFile(`${args.dataDir}/${RENAMED_MYID}`);
   if (renamed && mode === "down") files.set(myid, renamed.toString("utf8"));

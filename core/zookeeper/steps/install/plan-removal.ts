@@ -9,7 +9,10 @@ import type { EnsembleFacts } from "../../observation/observe";
 import { stopStep } from "../service/stop";
 import { removeStep } from "./remove";
 
-/** @param ensemble a view without the servers whose hosts are permanently gone */
+/**
+ * Plans stopping the servers, the leader last, and removing their files.
+ * @param ensemble a view without the servers whose hosts are permanently gone
+ */
 export function planRemoval(args: EnsembleArgs, ensemble: Ensemble, facts: EnsembleFacts): Plan {
   const isLeader = (name: string) => facts.leader?.name === name;
   const planStops = (leader: boolean): Stage => ({

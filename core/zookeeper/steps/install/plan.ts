@@ -30,7 +30,10 @@ import { checkMetricsStep } from "./check-metrics";
 import type { ObservedInstallation, ServerState } from "./observe";
 import { unpackStep } from "./unpack";
 
-/** @param leaveDown whether servers that are down are only prepared, and not started */
+/**
+ * Plans the steps that bring the observed servers to the state that the arguments describe.
+ * @param leaveDown whether servers that are down are only prepared, and not started
+ */
 export function planEnsemble(args: EnsembleArgs, observed: ObservedInstallation, leaveDown = false): Plan {
   const ensemble = toEnsemble("target", args);
   const { metrics } = args;
@@ -119,7 +122,8 @@ function planJoining(args: EnsembleArgs, { ensemble, observed, order, joining }:
   if (joining.length === 0) return [];
   const later = order.later.filter((member) => joining.some(({ data }) => data === member));
   const first = [...order.first, ...order.later.filter((member) => !later.includes(member))];
-  // A server that is still loading its data takes no part in an election. The start step waits until it answers.
+  // Wait for servers that are still loading their data, because they take no part in an election. Their start step
+  // waits until they answer.
   const loading = observed.servers.filter(({ mode }) => mode === "no answer");
   const planStart = (name: string): Stage[] => {
     const states = joining.filter((state) => state.name === name);
@@ -182,7 +186,7 @@ export function listChangedFiles(args: EnsembleArgs, state: ServerState): Config
   );
 }
 
-/** Allows for an election and a full sync within the ensemble's own limits. */
+/** Returns how long servers may take to join: an election and a full sync within the ensemble's own limits. */
 function getJoinTimeoutMs(args: EnsembleArgs): number {
   return 30_000 + args.tickTime * (args.initLimit + args.syncLimit);
 }

@@ -177,7 +177,10 @@ function parseInspection(output: ScriptOutput) {
   };
 }
 
-/** The host read its clock between our request and its response, so only a time outside that interval is an offset. */
+/**
+ * Returns the host's clock offset in milliseconds. The host read its clock between our request and its response, so
+ * only a time outside that interval is an offset.
+ */
 function measureClockOffset(clockMs: number, askedAt: number, answeredAt: number): number {
   return clockMs < askedAt ? clockMs - askedAt : clockMs > answeredAt ? clockMs - answeredAt : 0;
 }

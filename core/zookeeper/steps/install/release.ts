@@ -6,7 +6,10 @@ export function getArchivePath({ installDir, version }: EnsembleArgs): string {
   return `${installDir}/.apache-zookeeper-${version}-bin.tar.gz`;
 }
 
-/** @param home the directory that holds bin/, conf/ and lib/ */
+/**
+ * Whether a release is unpacked on the host.
+ * @param home the directory that holds bin/, conf/ and lib/
+ */
 export async function isUnpacked(host: Host, home: string): Promise<boolean> {
   return (await host.run(["test", "-x", `${home}/bin/zkServer.sh`], { accept: [0, 1] })).code === 0;
 }

@@ -33,7 +33,7 @@ import {
 import { formatJaas, isKerberos, listDigestUsers, type LoginModule } from "../../security/jaas";
 import { splitPrincipal } from "../../security/keytab";
 
-/** Returns no steps if the ensemble's clients need neither a login nor TLS. */
+/** Plans a trial login on each host. Returns no steps if the ensemble's clients need neither a login nor TLS. */
 export function tryLoginSteps(installed: EnsembleArgs): Step[] {
   const settings = getConfiguredSettings(installed);
   if (!settings.has(JAAS) && !listTlsPrefixes(settings).includes("ssl")) return [];
@@ -148,7 +148,7 @@ async function buildTrialClient({
       clientCnxnSocket: "org.apache.zookeeper.ClientCnxnSocketNetty",
     }),
     "sasl.client": String(module !== undefined),
-    // In FIPS mode, the default in 3.9, the trial client would not use DIGEST-MD5, although the real clients do.
+    // Turn FIPS mode (the default in 3.9) off, or the trial client would refuse DIGEST-MD5, which the real clients use.
     ...(module && !isKerberos(module) && { "fips-mode": "false" }),
     // Clients derive the server's principal from the host name that they connect to, unless all servers share one
     // principal.

@@ -25,7 +25,7 @@ export interface Staging {
   /** The compaction host. `folder` is its staging directory. */
   readonly on: Host;
   readonly folder: string;
-  /** See `Listing.isEmptyTree`. @default false */
+  /** Whether the donor's tree is empty, see `DataFileListing.isEmptyTree`. @default false */
   readonly isEmptyTree?: boolean;
   /** Receives progress lines. @default progress is discarded */
   readonly log?: (line: string) => void;

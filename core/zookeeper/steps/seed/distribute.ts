@@ -113,7 +113,10 @@ export const distribute = defineMoveStep({
   },
 });
 
-/** Each election begins a new epoch, and no ensemble holds this many elections while it is being replicated. */
+/**
+ * How many epochs ahead of `from` the destination starts. Each election begins an epoch, and no ensemble holds this
+ * many elections while it is being replicated.
+ */
 const EPOCHS_AHEAD = 1000n;
 
 /** Writes the epoch files, from which a server takes its epoch unless they are behind its snapshot (`QuorumPeer`). */

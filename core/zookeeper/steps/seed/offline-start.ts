@@ -32,16 +32,22 @@ export interface OfflineStart {
 }
 
 const COMPACT_TIMEOUT_MS = 900_000;
-/** Passing a timeout keeps the server out of the shared shell of `Host.warmUp`, which the server would outlive. */
+/**
+ * The timeout for launching the offline server. An explicit timeout also gives the command its own shell, instead of
+ * the shared shell of `Host.warmUp`, which the server would outlive.
+ */
 const START_TIMEOUT_MS = 30_000;
 
-/** @returns the name of the snapshot, see {@link getCompactedPath} */
+/**
+ * Compacts the staged files by briefly running a ZooKeeper server on them.
+ * @returns the name of the snapshot, see {@link getCompactedPath}
+ */
 export async function compactOffline(host: Host, options: OfflineStart): Promise<string> {
   const { folder, home, runAs: user, maxHeap, juteMaxBuffer, lastZxid } = options;
-  // An interrupted run may have left its server running on the same files.
+  // Stop any offline server that an interrupted run has left running on the same files.
   await host.exec(stopOfflineScript, { folder });
   const port = await findFreePort(host, 20_000 + (process.pid % 20_000));
-  // From here on, the directory belongs to the server's user, so only that user writes to it.
+  // Give the directory to the server's user. From here on, only that user writes to it.
   await host.exec(chownStagingScript, { folder, user });
   const [trustEmpty, settings] = [String(options.trustEmpty), options.settings.join("\n")];
   await host.exec(

@@ -39,10 +39,10 @@ export const stage = defineMoveStep({
     /** Names of the destination servers that will load the files. */
     servers: namesParam,
     limits: limitsParam,
-    /** Kept for the rollback, see `earlier-move.ts`. */
+    /** The version and limits of `from`, recorded for a later rollback (`earlier-move.ts`). */
     fromTraits: traitsParam,
   }),
-  /** See `CopiedSet`. */
+  /** The staged files, as later steps need them. See `CopiedSet`. */
   result: z.object({
     /** The zxid of the last staged transaction. */
     lastZxid: zxidParam,
@@ -72,6 +72,6 @@ export const stage = defineMoveStep({
     return { lastZxid: set.lastZxid.toString(), trustEmpty: set.trustEmpty, settings, last };
   },
   undo: (context) => removeStagedFiles(context.host, locateStaging(context).folder),
-  // Only a directory is left behind, and removing it is deferred.
+  // The undo may skip an unreachable host, because only the staging directory is left behind, and it is removed later.
   canSkipUndo: async (_context, failure) => failure instanceof HostUnreachable,
 });

@@ -7,7 +7,10 @@ import { awaitJoined, observeJoined } from "../../server/quorum";
 import type { StartOrder } from "../../server/member-data";
 import { listJoins } from "../../server/start-order";
 
-/** @param via the host under which progress and the journal show this step */
+/**
+ * Plans the wait for one leader and synced followers.
+ * @param via the host under which progress and the journal show this step
+ */
 export function awaitQuorumStep(ensemble: Ensemble, via: Pick<Server, "name">, timeoutMs: number): Step {
   const servers = listServerNames(ensemble);
   return awaitQuorum.step(

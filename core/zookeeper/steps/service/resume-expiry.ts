@@ -38,7 +38,7 @@ export const resumeExpiry = defineEnsembleStep({
     };
   },
   async apply({ ensemble, params, log: say }) {
-    // A run that was killed may have left a server stopped.
+    // First start any server that a killed run has left stopped.
     const { servers } = ensemble.only(params.servers);
     await Promise.all(servers.map((server) => restartMember(server, { findPeers: () => ensemble })));
     await restartWithExpiry(ensemble, "normal", say);

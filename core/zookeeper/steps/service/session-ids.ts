@@ -125,12 +125,13 @@ async function restartFollowers(context: Context): Promise<void> {
 const COUNTER_BITS = 16n;
 
 /**
- * If two followers issue the same ids, both are restarted, because either may already have a client that cannot write.
+ * Selects the followers whose session ids collide with another server's. If two followers issue the same ids, both are
+ * restarted, because either may already have a client that cannot write.
  */
 async function selectFollowersToRestart(context: Context): Promise<Server[]> {
   const serving = await findServingServers(context);
   const followers = serving.filter((status) => !isLeader(status)).map(({ server }) => server);
-  // A single follower cannot collide with another follower, and its leader needs it for the quorum.
+  // Do not restart a lone follower: no other follower shares its ids, and the leader needs it for the quorum.
   if (context.params.isReplicating) return followers.length > 1 ? followers : [];
   const joinedAt = new Map<string, bigint>();
   for (const { server } of serving) joinedAt.set(server.name, (await probeSessionId(server)) >> COUNTER_BITS);

@@ -44,7 +44,10 @@ const params = z.object({
 type StopStepOptions = Omit<z.output<typeof params>, "observers">;
 type Context = StepContextFor<typeof params, { readonly server: Server }>;
 
-/** The step is rechecked until the plan itself starts the server, because a reboot of the host may restart it. */
+/**
+ * Plans the stop of one server. The step is rechecked until the plan itself starts the server, because a reboot of the
+ * host may restart it.
+ */
 export function stopStep(ensemble: Ensemble, { name }: Pick<Server, "name">, options: StopStepOptions): Step {
   const server = ensemble.server(name);
   return stop.step(
@@ -121,7 +124,8 @@ export const stop = defineServerStep({
   },
   // The undo may skip a server, whose host may be gone for good, if the other servers form a quorum.
   canSkipUndo: (context) => hasServingQuorum(getEnsemble(context)),
-  // An unreachable server may have restarted, but it cannot accept writes while the others deny it a quorum.
+  // Resuming without this host is safe if the other servers are down: its server may have restarted, but cannot accept
+  // writes without a quorum.
   async canResumeWithoutHost(context) {
     const { mayBeLostAfter } = context.params;
     return mayBeLostAfter !== undefined && context.has(mayBeLostAfter) && isQuorumDown(getEnsemble(context));
@@ -138,7 +142,7 @@ async function observeStillStopped(context: Context): Promise<Observation<never>
   ]);
   if (!now.done || !disable || isDisabled) return now;
   if (!applied) return { done: false, found: "stopped but not disabled, and may have run since" };
-  // Disabling can fail, for example on a read-only disk, and that must not block a rollback.
+  // Only warn if disabling failed, for example on a read-only disk, because that must not block a rollback.
   say("stopped, but could not be disabled: make sure that nobody starts it");
   return now;
 }

@@ -29,8 +29,7 @@ export const checkNoWritesSince = defineServerStep({
     if (answer.kind === "serving" && answer.zxid === before) return;
     const { lastZxid: zxid, end } = result(tail);
     const writes = await readServerWrites(server, { zxid, end });
-    // The zxid may advance without a client's write, because the sessions of a stopped consumer may expire during the
-    // copy.
+    // A higher zxid is accepted if the logs show no client's write: a stopped consumer's sessions may have expired.
     if (answer.kind === "serving" && writes.state === "absent") return;
     throw new MigrationError(
       "written-during-copy",

@@ -93,11 +93,12 @@ async function* streamTail(
     ? present.map((log) => log.name).filter((name) => parseFileZxid(name) >= parseFileZxid(last.log))
     : selectLogsToReplay(present, after);
   const start = last && { log: last.log, bytes: last.offset };
-  /** The staged log, until its first record has turned out to be the last staged transaction. */
+  /** The log in which staging ended. Cleared once the first record read from it is the last staged transaction. */
   let unconfirmedLog = last?.log;
   const snapshotZxids = snapshots.map(({ name }) => parseFileZxid(name));
   let previous = after;
-  // Zxids alone cannot show that the end of an epoch is missing, but a snapshot in its place does.
+  // Refuse if a snapshot lies between two logged transactions. The end of an epoch is then missing from the logs, which
+  // their zxids alone cannot show.
   const refuseSkippedEpochEnd = (next: bigint | undefined) => {
     const found = findGap(previous, next, { snapshotZxids });
     if (found !== undefined) throw new Refusal([tailIncompleteProblem(where, previous, found)]);

@@ -102,7 +102,8 @@ export const tail = defineMoveStep({
       );
       return { brought: copied, lastZxid: copied.originZxid };
     };
-    // An ensemble that keeps serving has no stopped servers. `check-no-writes-since.ts` checks it after the copy.
+    // Skip the check of the stopped servers' logs if `from` keeps serving. `check-no-writes-since.ts` checks it
+    // instead.
     const keepsServing = params.fencedBy.includes(String(awaitNoWrites.id));
     const { brought: copied } = await (keepsServing ? copy() : withFencedLogsCheck(context, copy));
     for (const note of copied.chain.notes) say(note);

@@ -37,11 +37,11 @@ export const copyBulk = defineTreeStep({
       return { ...counts, seconds };
     } catch (error) {
       if (!(error instanceof TreeStoppedError) || error instanceof TreeAclError) throw error;
-      // The znodes that were not reached may have an ACL that would stop the second copy, after the fence.
+      // Check the remaining znodes for masked ACLs now, because such an ACL would stop the second copy after the fence.
       const [masked] = (await surveyTree(from, roots, { excluded })).masked;
       if (masked !== undefined) throw maskedAclError(from, masked);
-      // A concurrent write interfered. The second copy, after the clients are stopped, copies the rest or reports why
-      // it cannot.
+      // Do not fail when a concurrent write interferes. The second copy, after the clients are stopped, copies the rest
+      // or reports why it cannot.
       say(`the bulk copy stopped early: ${error.message}`);
       return { stopped: error.message };
     }

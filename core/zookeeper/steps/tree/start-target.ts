@@ -39,7 +39,7 @@ export const retireData = defineServerStep({
   describe: () => ({ action: "rename the outdated version-2 to version-2.aside-…, so that it starts empty" }),
   observe: observeRetired,
   async apply(context) {
-    // A run that starts over applies every step again, and by then the new directories may hold other clients' writes.
+    // Never back up twice: when a run starts over, the new directories may already hold other clients' writes.
     if ((await observeRetired(context)).done) return;
     const { server } = context;
     await requireServerStopped(server);

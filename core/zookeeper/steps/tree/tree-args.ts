@@ -24,8 +24,8 @@ export interface TreeCopySpec {
 type Subject = Omit<TreePart, "excluded">;
 
 /**
- * The roots come from the arguments rather than the journal, because a copy deletes the destination's extra znodes
- * below them.
+ * Defines a step of the tree strategy. The roots come from the arguments rather than the journal, because a copy
+ * deletes the destination's extra znodes below them.
  */
 export const defineTreeStep = createStepDefiner({
   names: z.object({ to: sideParam, fromServers: z.array(nameParam), toServers: z.array(nameParam) }),
@@ -42,7 +42,10 @@ export const defineTreeStep = createStepDefiner({
   }),
 });
 
-/** The excluded paths come from the consumers' files. They are safe to store, because they can only narrow the copy. */
+/**
+ * The paths that the copy skips, taken from the consumers' files. They are safe to read back from the journal, because
+ * a forged path can only narrow the copy.
+ */
 export const treeParams = z.object({ excluded: z.array(z.string()) });
 
 export function resolveStepTree({

@@ -37,7 +37,7 @@ const params = z.object({
   fromObservers: namesParam,
   /** Names of the observers of the server's own ensemble. @default none */
   observers: namesParam.optional(),
-  /** See `Route.toServesOthers`. */
+  /** Whether the server also serves other clients. See `Route.toServesOthers`. */
   servesOthers: z.boolean(),
   /**
    * Set if the server was running when the move was planned, since it may have accepted a write after its logs were
@@ -77,7 +77,8 @@ export const backUpData = defineServerStep({
   async observe(context) {
     const { host, server, applied } = context;
     const found = await observeBackup(host, toBackup(context));
-    // The file that disabled the server went into the backup, and a kill may have come before the new one was written.
+    // The step is done only if the server is disabled again: the file that disabled it moved into the backup, and the
+    // run may have been killed before writing a new one.
     if (
       found === "empty" &&
       !applied &&
@@ -111,7 +112,10 @@ function toBackup({ server: { directories: folders }, run }: Context): Backup {
   return { dataDir: folders.data, dataLogDir: folders.log, run };
 }
 
-/** Only a server that serves others, and a target that has never been open, are enabled again. */
+/**
+ * Whether the undo leaves the server disabled. Only a server that serves other clients, or a target that was enabled
+ * before and has never had all the data, is enabled again.
+ */
 async function shouldStayDisabled({
   server,
   params: { servesOthers },
@@ -214,7 +218,10 @@ export async function requireServerStopped(server: Server): Promise<void> {
   ]);
 }
 
-/** Checks the files themselves, because a run that started over may have emptied the directories since the copy. */
+/**
+ * Whether the server holds the distributed snapshot and the log tail. Checks the files themselves, because a run that
+ * started over may have emptied the directories since the copy.
+ */
 async function hasCompleteCopy({
   server: { host, directories: folders },
   resultIfAny,

@@ -24,7 +24,10 @@ import { namesParam } from "../definition/params";
 import { stage } from "../seed/stage";
 import { tail } from "../tail/tail";
 
-/** Must be planned in a stage before the first server of `from` is stopped. */
+/**
+ * Plans the step that records the last acknowledged zxid. Must be planned in a stage before the first server of `from`
+ * is stopped.
+ */
 export function dataGuardStep(move: MoveArgs, { donor, reachableFrom }: MoveFacts): Step {
   return dataGuard.step(move, {
     host: donor,
@@ -104,6 +107,7 @@ function selectRequiredZxid(
 }
 
 /**
+ * Describes why the server's files do not reach the `required` zxid.
  * @returns undefined if the server has the data, or if its host is unreachable and the undo therefore cannot start it
  */
 async function describeGap(server: Server, required: bigint): Promise<string | undefined> {

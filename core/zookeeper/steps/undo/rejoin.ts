@@ -17,7 +17,7 @@ import { formatServerAnswers, hasLeader } from "../../protocol/srvr";
 import { backUpVersionDirs } from "../../server/data/backup";
 import { namesParam } from "../definition/params";
 
-/** Covers an election, and sending a large snapshot. */
+/** How long the server may take to join, which covers an election and the transfer of a large snapshot. */
 const JOIN_TIMEOUT_MS = 600_000;
 const ELECTION_TIMEOUT_MS = 60_000;
 

@@ -28,7 +28,10 @@ const params = z.object({
 
 type Context = StepContextFor<typeof params, { readonly ensemble: Ensemble }>;
 
-/** Must be planned in the stage that opens the client ports. */
+/**
+ * Plans the step whose undo checks the destination for clients' writes. Must be planned in the stage that opens the
+ * client ports.
+ */
 export function undoGuardStep({ to }: MoveArgs, { reachableTo: servers }: MoveFacts): Step {
   return undoGuard.step(
     { ensemble: to },

@@ -16,7 +16,10 @@ export const expectedTreeSchema = treeSumsSchema.extend({ zxid: zxidParam });
 
 export type ExpectedTree = z.output<typeof expectedTreeSchema>;
 
-/** Reads the files of the first server only, because all servers have the same files. */
+/**
+ * Plans the computation of the expected tree. Reads the files of the first server only, because all servers have the
+ * same files.
+ */
 export function computeExpectedTreeStep({ to }: MoveArgs, { reachableTo: [first = ""] }: MoveFacts): Step {
   return computeExpectedTreeDefinition.step({ server: to.server(first) }, { params: {} });
 }
@@ -32,7 +35,7 @@ export const computeExpectedTreeDefinition = defineServerStep({
   observe: alwaysApply("computed", "not computed yet"),
   async apply({ server: { host, directories: folders }, result, resultIfAny }) {
     const { name, zxid, znodes, digest, aclDigest } = result(distribute);
-    // In a live move, the servers start before there is a tail.
+    // Without a log tail, as in a live move, the expected tree is that of the distributed snapshot.
     const { log, zxid: end } = resultIfAny(tail) ?? {};
     if (log === undefined || end === undefined) return { znodes, digest, aclDigest, zxid };
     const toFileSource = (path: string) => ({

@@ -84,8 +84,7 @@ async function compareLoggedDigest(
   expected: TreeExpectation,
 ): Promise<Problem[]> {
   const zxid = BigInt(expected.zxid).toString(16);
-  // If clients have written, the zxid selects the original load, because a restart since then has loaded their writes
-  // too.
+  // If clients have written, match the log line by zxid: a later restart would have logged a different digest.
   const pattern = `Snapshot loaded in${expected.hasChanged ? `.* zxid is 0x${zxid},` : ""}`;
   const logged = await host.query(findLastMatchScript, { file: logFile, pattern }, { accept: "any" });
   const found = /highest zxid is 0x([0-9a-f]+), digest is (-?\d+)/.exec(logged);
