@@ -1,8 +1,8 @@
 /**
  * The clients of the live benchmarks, each in a process of its own.
  *
- * They reconnect at once. ZooKeeper's own libraries sleep between their tries, for up to a third of a session's timeout.
- * That would be measured instead of the time in which no server serves.
+ * These clients reconnect without delay. ZooKeeper's own libraries sleep between attempts, for up to a third of the
+ * session timeout, and the benchmark would measure that sleep instead of the outage.
  */
 import { fork } from "node:child_process";
 import { once } from "node:events";
@@ -20,10 +20,13 @@ interface Report {
   readonly longestGapMs: number;
 }
 
-/** Each client exits with an error if it loses an acknowledged write or its session. */
+/** The kinds of client. Each exits with an error if it loses an acknowledged write or its session. */
 const CLIENTS = { steady: writeSteadily, flood: writeAtMaxRate };
 
-/** Resolves once the client writes. @returns a function that stops the client and returns its report */
+/**
+ * Forks a client and resolves once it has begun to write.
+ * @returns a function that stops the client and returns its report
+ */
 export async function startClient(
   kind: keyof typeof CLIENTS,
   servers: readonly HostSpec[],

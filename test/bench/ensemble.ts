@@ -24,7 +24,7 @@ export interface Ensemble {
   readonly hosts: readonly Dialler[];
   /** `127.0.0.1:PORT` of each server. */
   readonly servers: readonly string[];
-  /** Processor time that the servers have used so far, summed over all cores. */
+  /** CPU time that the ensemble's servers have used so far, summed over all cores. */
   cpuSeconds(): number;
   stop(): Promise<void>;
 }
@@ -102,7 +102,7 @@ function startServer(
   });
 }
 
-/** Seconds, from `utime` and `stime` of /proc/PID/stat. Every current Linux counts them in hundredths (USER_HZ). */
+/** Sums `utime` and `stime` of /proc/PID/stat, which Linux counts in hundredths of a second (USER_HZ). */
 function readCpuSeconds(pid: number | undefined): number {
   const afterName = readFileSync(`/proc/${pid}/stat`, "latin1").split(") ")[1] ?? "";
   const fields = afterName.split(" ");
@@ -129,7 +129,7 @@ export function createLocalHost(name: string, port: number): Dialler {
   return { ...here, dial: () => here.dial(port) };
 }
 
-/** Keeps all ports open until it knows them all, so that no port is returned twice. */
+/** Listens on all ports at the same time before releasing them, so that no port is returned twice. */
 async function findFreePorts(count: number): Promise<number[]> {
   const servers = Array.from({ length: count }, () => createServer().listen(0, "127.0.0.1"));
   await Promise.all(servers.map((server) => once(server, "listening")));
@@ -141,7 +141,7 @@ async function findFreePorts(count: number): Promise<number[]> {
 async function queryMode(port: number): Promise<string> {
   const socket = connect(port, "127.0.0.1");
   try {
-    // If a 3.7.1 server is queried before it has opened its database, it never closes the connection.
+    // Time out, because a 3.7.1 server that is queried before it has opened its database never closes the connection.
     socket.setTimeout(1_000, () => socket.destroy(new Error("no answer")));
     await once(socket, "connect");
     socket.write("srvr");

@@ -16,7 +16,7 @@ export async function delayConnections(
       pipeWithDelay(near, far, roundTripMs / 2);
       pipeWithDelay(far, near, roundTripMs / 2);
     });
-    // The arguments are refused if two hosts have one address.
+    // Give each proxy its own loopback address, because validation refuses two hosts with the same address.
     const own = `127.0.1.${proxies.push(proxy)}`;
     await once(proxy.listen(0, own), "listening");
     host.address = address;

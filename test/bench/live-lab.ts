@@ -5,7 +5,10 @@ import { bootLab, type Lab } from "../lab/lab";
 import type { Role } from "../lab/layout";
 import { chooseHeapSize } from "../lab/old-zookeeper";
 
-/** If this is 1, Linux compares nice values only within a session, and each server runs in its own session. */
+/**
+ * The sysctl that must be 0 for `renice` to work across servers. If it is 1, Linux compares nice values only within a
+ * session, and each server runs in its own session.
+ */
 const AUTOGROUPS = "/proc/sys/kernel/sched_autogroup_enabled";
 
 export async function withLiveLab<T>(

@@ -33,18 +33,20 @@ interface Options {
 
 interface Measurement {
   readonly znodes: number;
-  /** Milliseconds. */
+  /** The longest write pause during the forward move, in milliseconds. */
   readonly forward: number;
-  /** `restart` and `back` are absent for a huge tree, where only the forward move is measured. */
+  /**
+   * The write pauses during a leader restart and (`back`) a rollback, in milliseconds. Not measured for a huge tree.
+   */
   readonly restart?: number;
   readonly back?: number;
-  /** Seconds. */
+  /** Duration of the whole forward move, in seconds. */
   readonly whole: number;
   readonly byScp: number;
 }
 
 const RESTARTS = 5;
-/** From this size on, the targets apply to the total time and to this process's memory, instead of the pause. */
+/** Trees of at least this size are judged by total time and by this process's memory, instead of the write pause. */
 const HUGE_TREE_ZNODES = 2_000_000;
 const TARGETS = { pause: 1, pauseFromFar: 2, whole: 2, megabytes: 400 };
 
@@ -216,7 +218,7 @@ async function copyAndStart(lab: Lab, { target }: MigrationArgs): Promise<void> 
     fresh.map(async ({ name, address }) => {
       const runOnHost = (script: string) =>
         runOrThrow(lab.host(name).buildNsenterCommand(["sh", "-c", script]));
-      // The text that the lab's .bashrc prints at login would break scp.
+      // Move .bashrc aside, because the text that it prints at login would break scp.
       await runOnHost(`mkdir -p ${DATA_DIRECTORIES}; mv /root/.bashrc /root/.noise`);
       await runOrThrow(leader.buildNsenterCommand(["sh", "-c", SCP, "sh", "/tmp/key", address]));
       await runOnHost(

@@ -29,15 +29,17 @@ interface Move extends ClientImpact {
 
 const METHODS: readonly PegasusMethod[] = ["copy", "recover"];
 /**
- * With the lab's short intervals for beacons and checks, replica servers then serve without a meta for 12 s, as real
- * servers do with the default settings.
+ * The replica servers' lease. With the lab's short beacon and check intervals, this value lets them serve for 12 s
+ * without a meta server, as real servers do by default.
  */
 const LEASE_SECONDS = 16;
-/** A copy promises that new tables cannot be created for at most this long. */
+/** The longest time for which the `copy` method may block the creation of tables. */
 const MAX_DDL_OUTAGE_MS = 10_000;
-/** Tolerance: clients ask twice a second, and the lab's servers check their clocks every second. */
+/**
+ * Allowed error of a measured outage: clients probe only twice a second, and servers check their leases every second.
+ */
 const TOLERANCE_MS = 2_000;
-/** How often we run the command if a move stops half way. The move counts as stopped even if a later try succeeds. */
+/** Maximum number of runs of `up` for one move. An interrupted move counts as stopped even if a retry succeeds. */
 const MAX_ATTEMPTS = 3;
 
 export function createPegasusCommand(): Command {
@@ -162,7 +164,7 @@ function formatMove(
   { stopped, failed, lost, stoppedMs, noTablesMs, seconds, requests }: Move,
 ): string {
   const clientImpact = `${requests} requests, ${failed.length === 0 ? "none failed" : `stopped for ${(stoppedMs / 1000).toFixed(1)} s`}`;
-  // A recovery stops every partition, so its failed requests are expected.
+  // List failed requests only for `copy`. A recovery stops every partition, so failures are expected.
   const unexpected = method === "copy" ? failed : [];
   const wrong = [stopped, ...lost.map((gpid) => `lost a write of ${gpid}`), ...unexpected];
   return [

@@ -48,7 +48,7 @@ export function benchRate(): Promise<void> {
   });
 }
 
-/** Neither side is warm when it begins, so both rates include the time in which a JVM compiles. */
+/** Floods the source with writes and returns their number and rate. The rate includes JIT warm-up, like the relay's. */
 async function writeBacklog(lab: Lab): Promise<{ transactions: number; source: number }> {
   const end = await startClient("flood", lab.oldEnsemble);
   const began = performance.now();

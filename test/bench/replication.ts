@@ -30,7 +30,7 @@ import { median } from "./measurements";
 import { benchRate } from "./rate";
 
 const WRITERS = 4;
-/** How many znodes each writer keeps. A growing tree would need more memory. */
+/** How many znodes each writer retains. Older znodes are deleted, so that a growing tree does not look like a leak. */
 const ZNODES_PER_WRITER = 1_000;
 /** Allowed ratio of memory in the second half to the first. Even after a garbage collection, memory varies a little. */
 const ALLOWED_GROWTH = 1.1;
@@ -142,7 +142,7 @@ async function sampleMemory(lab: Lab, minutes: number): Promise<Sample[]> {
 interface Failure {
   readonly what: string;
   readonly host: HostSpec;
-  /** Commands on that host. */
+  /** The commands that begin and end the failure on `host`. */
   readonly begin: readonly string[];
   readonly end: readonly string[];
 }
@@ -156,7 +156,7 @@ const SLOW_LINK = {
   end: "tc qdisc del dev eth0 root".split(" "),
 };
 
-/** Queries from each host itself, because the new ensemble refuses clients from outside. */
+/** Sends `srvr` to each server from its own host, because the new ensemble refuses clients from outside. */
 async function findLeader(lab: Lab, servers: readonly HostSpec[]): Promise<HostSpec | undefined> {
   const ask = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT}; echo srvr >&3; cat <&3`;
   const answers = await Promise.all(
@@ -165,7 +165,9 @@ async function findLeader(lab: Lab, servers: readonly HostSpec[]): Promise<HostS
   return servers[answers.findIndex((answer) => answer.includes("Mode: leader"))];
 }
 
-/** A JVM answers `jcmd` only for its own user. */
+/**
+ * Prints the total of ZooKeeper's heap histogram. `jcmd` runs as the server's user, because a JVM ignores other users.
+ */
 const HISTOGRAM = `
 pid=$(pgrep -f [Q]uorumPeerMain)
 runuser -u "$(stat -c %U "/proc/$pid")" -- jcmd "$pid" GC.class_histogram | tail -n 1

@@ -67,7 +67,7 @@ async function benchSwitchover(options: Options): Promise<void> {
   try {
     const forward = buildSwitchoverArgs(lab.inventory, "target", options);
     const back = buildSwitchoverArgs(lab.inventory, "source", options);
-    // The hosts print text at login. A person ignores it, but the script would take it for an answer.
+    // Remove the noisy .bashrc, because the published procedure's script would mistake its text for command output.
     await Promise.all(
       lab.specs.map(({ name }) => runOrThrow(lab.host(name).buildNsenterCommand(["rm", "/root/.bashrc"]))),
     );
@@ -94,7 +94,7 @@ async function benchSwitchover(options: Options): Promise<void> {
 }
 
 const SAVED_LAB_NAME = "bench-switchover";
-/** With ten inserts a second per replica, we measure a pause to about a tenth of a second. */
+/** Inserts per second on each replica. At this rate, a pause is measured to about a tenth of a second. */
 const RATES = { inserts: 10 };
 /** Inserts that every replica must have acknowledged before and after a switchover. */
 const MIN_INSERTS_AROUND_MOVE = 20;

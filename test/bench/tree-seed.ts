@@ -22,7 +22,7 @@ export function toNamespace({ name, hosts }: Ensemble, servers = hosts.length): 
   });
 }
 
-/** An ensemble given only by its servers, each `127.0.0.1:PORT`. */
+/** Creates a namespace for the ensemble whose servers are given as `127.0.0.1:PORT`. */
 export function toNamespaceByAddresses(name: string, servers: readonly string[]): Namespace {
   const hosts = servers.map((server) => createLocalHost(server, Number(server.split(":")[1])));
   return createNamespace({ name, servers: hosts.map((host) => createConnector({ host, port: 0 })) });
@@ -40,7 +40,7 @@ export async function seedTree(endpoint: Namespace, root: string, shape: TreeSha
   }
 }
 
-/** A session keeps the order of its requests, so we can send children before their parents are acknowledged. */
+/** Sends several batches at once. A session keeps requests in order, so children need not wait for their parents. */
 async function writeAll(client: ZooKeeperClient, operations: Generator<MultiOp>): Promise<void> {
   const writeBatches = async () => {
     for (let batch = takeBatch(operations); batch.length > 0; batch = takeBatch(operations))

@@ -75,7 +75,7 @@ async function measureCopyRates(
   shell: string,
 ): Promise<boolean[]> {
   const target = toNamespace(fresh);
-  // Reading from one server is cheaper than from three, which would only compete for so few cores.
+  // Read from only one server, because three would compete for this machine's few cores.
   const source = { ...toNamespace(old, 1), name: "old" };
   await seedTree(toNamespace(old), "/bench", { znodes, dataBytes: DATA_BYTES });
   await seedTree(toNamespace(old), "/shell", { znodes: SHELL_ZNODES, dataBytes: DATA_BYTES });
@@ -128,7 +128,7 @@ async function measureCopyRates(
   ];
 }
 
-/** Processor time used so far. */
+/** CPU time used so far by the old ensemble, by the new ensemble, and by both plus this process. */
 function readCpuSeconds(old: Ensemble, fresh: Ensemble): { old: number; fresh: number; all: number } {
   const { user, system } = process.cpuUsage();
   const servers = { old: old.cpuSeconds(), fresh: fresh.cpuSeconds() };

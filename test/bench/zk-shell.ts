@@ -9,7 +9,7 @@ const VERSION = "1.3.4";
 const run = promisify(execFile);
 
 /**
- * @returns the path of its program
+ * @returns the path of the zk-shell executable
  * @throws MigrationError if there is no Python or no package index
  */
 export async function installZkShell(): Promise<string> {
@@ -32,7 +32,7 @@ export async function installZkShell(): Promise<string> {
         `zk-shell ${VERSION} could not be installed from PyPI: ${(error as Error).message}`,
       );
     }
-    // A virtual environment cannot be renamed as a whole, so the file that we write last marks it as complete.
+    // Mark the installation as complete with a file, because a virtual environment cannot be renamed into place.
     renameSync(join(directory, "pyvenv.cfg"), join(directory, "complete"));
     await run("cp", [join(directory, "complete"), join(directory, "pyvenv.cfg")]);
   }
@@ -41,7 +41,7 @@ export async function installZkShell(): Promise<string> {
 
 /**
  * Copies `root` to the same path.
- * @returns seconds that the whole program takes, as its users run it
+ * @returns the run time of zk-shell in seconds, including its startup
  */
 export async function timeZkShellCopy(
   program: string,

@@ -17,7 +17,10 @@ export interface PointSelection {
   readonly seed: number;
   /** @default all */
   readonly atMost?: number;
-  /** Which part of the chosen points to take, out of how many. @default all */
+  /**
+   * The zero-based index of the share of crash points to take, out of `parts` shares.
+   * @default all points
+   */
   readonly part?: number;
   readonly parts?: number;
   /** @default "kill" */
@@ -32,7 +35,8 @@ export function choosePoints(
     Array.from({ length: counts.get(direction.name) ?? 0 }, (_, index): CrashPoint => ({
       direction,
       at: index + 1,
-      // Use the same recovery on both sides of a journal entry, and the other one for the next entry.
+      // Each journal entry has two crash points, before and after its write. Alternate the recovery from entry to
+      // entry.
       recovery: (index >> 1) % 2 === 0 ? "again" : "back",
     })),
   );

@@ -5,12 +5,12 @@ import { bundlePrograms } from "../lab/bundle";
 import { getCheckoutDir } from "../lab/layout";
 import { killProcessSession, readTextOrEmpty } from "../lab/processes";
 
-/** `target` and `source` are `up` with that side active. */
+/** An operator's command: `pulumi up` with `active` set to `target` or `source`, or `pulumi destroy`. */
 export type Command = "target" | "source" | "destroy";
 
 export interface CommandResult {
   readonly how: "succeeded" | "killed" | "failed" | "timed out";
-  /** How many crash points it passed. Only known if the command succeeded. */
+  /** How many crash points the command passed. Only known if the command succeeded. */
   readonly crashPoints: number;
   readonly output: string;
 }
@@ -30,7 +30,7 @@ export function bundleMover(): Promise<void> {
 }
 
 /**
- * @param crashAt number of the crash point at which it kills itself; 0 for none
+ * @param crashAt number of the crash point at which the command kills itself; 0 for none
  * @param onPause if set, the command only pauses at that point, and continues once this callback has resolved
  */
 export function runOperatorCommand(

@@ -24,7 +24,10 @@ import { INTERRUPTED_CREATE } from "./resources";
 import type { Side, Subject } from "./subject";
 import { InvariantMonitor } from "./invariant-monitor";
 
-/** The stack between two commands: it is empty, its consumers are on the target, or they are back on the source. */
+/**
+ * The state of the Pulumi stack between two commands: it is empty, its consumers are on the target, or they are back on
+ * the source.
+ */
 export type State = "nothing" | "target" | "source";
 
 export interface Direction {
@@ -52,7 +55,9 @@ export interface CrashPoint {
   readonly outage?: Outage;
 }
 
-/** Plain data, because a lane sends it to the main process. */
+/**
+ * The result of one crash point. It must be serializable, because a lane (worker process) sends it to the main process.
+ */
 export interface Outcome {
   /** Name of the direction. */
   readonly direction: string;
@@ -67,7 +72,7 @@ export interface Outcome {
 
 type FaultReport = Pick<Outcome, "where"> & { readonly findings: ChaosFinding[] };
 
-/** The same command until it completes, or alternating with the command that undoes it. */
+/** How a run continues after each kill: with the same command, or alternating with the command that undoes it. */
 export const SERIES_MODES = ["repeated", "alternating"] as const;
 export type SeriesMode = (typeof SERIES_MODES)[number];
 
@@ -81,14 +86,14 @@ export interface KillSeries {
 }
 
 const SAVED_LAB_NAME = "chaos-begin";
-/** The load keeps writing, and every move copies all of it. So the lab is restored after this time. */
+/** The lab is restored after this time, because the load keeps adding data and would make each move slower. */
 const LAB_LIFE_MS = 8 * 60_000;
 /** Alternating commands make hardly any progress. After this many kills, the last command may run to its end. */
 const MAX_ALTERNATING_KILLS = 12;
 
 export class Explorer {
   private state: State = "nothing";
-  /** Findings from earlier labs. */
+  /** Findings from the final checks that ran before each restore of the lab. */
   private readonly earlier: ChaosFinding[] = [];
   /** When the lab was last in its initial state. */
   private freshAt = Date.now();
@@ -116,7 +121,10 @@ export class Explorer {
     );
   }
 
-  /** Runs every direction once without a kill, to learn the texts of the files and the number of crash points. */
+  /**
+   * Runs every direction once without a kill, to learn the valid contents of the configuration files and the number of
+   * crash points.
+   */
   async runBaseline(directions = DIRECTIONS): Promise<Map<string, number>> {
     const counts = new Map<string, number>();
     for (const direction of directions) {
@@ -164,7 +172,10 @@ export class Explorer {
     }
   }
 
-  /** @returns undefined if the run ended before it reached that point: runs differ by a few points */
+  /**
+   * Injects a fault at one crash point, runs the recovery command and checks the invariants.
+   * @returns undefined if the run ended before it reached that point: runs differ by a few points
+   */
   async explore(point: CrashPoint): Promise<Outcome | undefined> {
     const began = Date.now();
     const { direction, at, recovery, outage } = point;
@@ -194,7 +205,8 @@ export class Explorer {
   }
 
   /**
-   * The command may fail or succeed without the hosts, but it must end. If it succeeds, clients must be able to write.
+   * Makes some hosts unreachable at a crash point. The command may then fail or succeed, but must not hang. If it
+   * succeeds, clients must be able to write.
    * @returns undefined if the run succeeded before it reached the point
    */
   private async injectOutage(
@@ -216,7 +228,8 @@ export class Explorer {
     if (ended.how !== "succeeded" && ended.how !== "failed")
       findings.push(createStuckFinding(`${command} ${ended.how}`, ended));
     await Promise.all(hosts.map(unblockSsh));
-    // After a destroy, no later command would complete the deferred steps, so run the command that its warning names.
+    // A destroy defers its steps on unreachable hosts, and no later command would run them. Follow its warning and
+    // activate the source.
     if (
       command === "destroy" &&
       ended.how === "succeeded" &&
@@ -259,7 +272,10 @@ export class Explorer {
     await this.load.end();
   }
 
-  /** Before the first `up`, no host may have traces of an earlier migration: no journal, no kept originals, no data. */
+  /**
+   * Brings the stack into `state`. For "nothing", also deletes the journals, saved originals and data of earlier
+   * migrations.
+   */
   private async prepareState(state: State): Promise<void> {
     if (Date.now() - this.freshAt > LAB_LIFE_MS) {
       this.earlier.push(...(await this.checkAll()));

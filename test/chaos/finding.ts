@@ -1,4 +1,4 @@
-/** What the explorer looks for; each kind is a column of its table. */
+/** The kinds of invariant violation that the chaos explorer detects. Each is a column of its results table. */
 export type FindingKind =
   "lost" | "split brain" | "stuck" | "history" | "half written" | "left over" | "fatal";
 export const FINDING_KINDS: readonly FindingKind[] = [
@@ -19,7 +19,7 @@ export interface ChaosFinding {
   readonly what: string;
 }
 
-/** Runs a check. If it throws, that is a finding of this kind. */
+/** Runs `check`, and converts an error that it throws into a finding of the given kind. */
 export async function catchFinding(kind: FindingKind, check: () => Promise<void>): Promise<ChaosFinding[]> {
   try {
     await check();

@@ -28,7 +28,10 @@ export class InvariantMonitor {
     this.timer ??= setInterval(() => this.observe(), POLL_INTERVAL_MS);
   }
 
-  /** Call this while the explorer itself is a client. */
+  /**
+   * Stops polling. Call this before the explorer connects to ZooKeeper, or its connections would look like a split
+   * brain.
+   */
   stop(): void {
     clearInterval(this.timer);
     this.timer = undefined;
@@ -39,7 +42,7 @@ export class InvariantMonitor {
     this.learning = false;
   }
 
-  /** Files that had more texts than intended during the baseline. */
+  /** Describes the configuration files that had more distinct contents during the baseline than expected. */
   findUnintendedTexts(): string[] {
     const { intendedTexts } = this.subject;
     return [...this.texts]
@@ -50,7 +53,7 @@ export class InvariantMonitor {
       });
   }
 
-  /** What was found since the last call. */
+  /** Returns and clears the findings collected since the last call. */
   takeFindings(): ChaosFinding[] {
     const findings = [...this.findings.values()];
     this.findings.clear();

@@ -71,7 +71,7 @@ export class Invariants {
     return findings;
   }
 
-  /** Whether the old addresses lead to the target. */
+  /** Whether the source hosts forward their client port to the target. */
   private isForwarded(active: Side): boolean {
     return active === "target" && this.subject.args["forwardClientPort"] === true;
   }
@@ -114,14 +114,14 @@ export class Invariants {
     return missing.map((what) => ({ kind: "lost", what }));
   }
 
-  /** If a znode still exists, the same transaction must have created it, and its versions may only have grown. */
+  /** Compares each znode's stat with the previous check, and reports any zxid or version that has decreased. */
   private async findHistoryRegressions(active: Side): Promise<ChaosFinding[]> {
     const [server] = listSideServers(this.subject.lab, active);
     const now = await readStats(`${server?.address}:${ZK_CLIENT_PORT}`);
     const findings: ChaosFinding[] = [];
     for (const [path, stat] of now) {
       const before = this.stats.get(path);
-      // A later transaction recreated the znode under the same name, as ClickHouse does.
+      // Skip new znodes, including those that were recreated under the same name, as ClickHouse does.
       if (before === undefined || stat.czxid > before.czxid) continue;
       for (const field of ["czxid", "mzxid", "version", "cversion", "aversion"] as const) {
         if (stat[field] >= before[field]) continue;

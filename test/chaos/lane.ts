@@ -15,7 +15,7 @@ import { ProgressLog } from "./progress-log";
 
 export interface Shard {
   readonly subject: SubjectName;
-  /** Which part this is, out of `parts`. */
+  /** The zero-based index of this shard, out of `parts`. */
   readonly part: number;
   readonly parts: number;
   readonly points?: number;
@@ -37,7 +37,7 @@ export interface LaneResult {
   atLast: readonly ChaosFinding[];
 }
 
-/** The shortest round trip. It is enough to learn the texts of the files. */
+/** `up` and `destroy`, which together write every valid content of the configuration files. */
 const ROUND_TRIP = DIRECTIONS.filter(({ name }) => name === "up" || name === "destroy");
 const begun = Date.now();
 /** Set by ^C. The lane finishes what it is doing, and reports what it has tried so far. */
@@ -111,7 +111,7 @@ function formatFindings({ findings, seconds }: Pick<Outcome, "findings" | "secon
   return `${verdict}  ${seconds.toFixed(1)} s`;
 }
 
-/** Does not depend on the lane, because which lab a share gets depends on how fast the others are. */
+/** The path depends only on the shard, because a resumed run may assign the shard to a different lane. */
 function getProgressFile({ subject, fault, part, parts }: Shard): string {
   const file = `${subject.replace(" ", "-")}-${fault}-${part + 1}-of-${parts}.jsonl`;
   return join(getCheckoutDir(), ".lab/chaos-tried", file);

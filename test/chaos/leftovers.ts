@@ -12,10 +12,14 @@ import { readParentAndChildren, groupProcessesByNamespace, type RunningProcess }
 import { runAndCapture } from "../lab/shell";
 import { pollUntil } from "../lab/wait";
 
-/** If the operator is killed, sshd notices the closed connection and ends the commands that belong to it. */
+/** How long leftovers may linger. After the operator's process is killed, sshd needs time to end its commands. */
 const CLEANUP_TIMEOUT_MS = 20_000;
 
-/** @param forwarding hosts on which a keeper runs @throws Error with what is left */
+/**
+ * Waits until no host has a stray process, a held lock or a temporary file.
+ * @param forwarding hosts that forward their client port, where a background shell is expected
+ * @throws Error that lists the leftovers, on timeout
+ */
 export async function waitForNoLeftovers(lab: Lab, forwarding: readonly HostSpec[] = []): Promise<void> {
   await pollUntil(
     "nothing is left over",
@@ -54,11 +58,13 @@ function formatRunning({ pid, line }: RunningProcess): string {
   return `${line}(started by: ${parent || "a process that is gone"}; has started: ${children.join(", ") || "nothing"})`;
 }
 
-/** Names of our temporary files. The journal, the originals, the lock file and backups stay on purpose. */
+/**
+ * Matches this package's temporary files, but not the journal, originals, lock file and backups, which stay on purpose.
+ */
 const TEMPORARY_FILE_NAME = /^\..*(pulumi|\.part)|\.part$/;
 const ON_DISK = ["opt", "etc", "var/lib"];
 const IN_MEMORY = ["/tmp", "/run"];
-/** Directories of programs that use such names themselves. */
+/** Directories to skip, because other programs create files there that match {@link TEMPORARY_FILE_NAME}. */
 const IGNORED_DIRECTORIES = /\/var\/lib\/(clickhouse|dpkg|apt)$/;
 
 function findTemporaryFiles(host: LabHost): string[] {
@@ -73,7 +79,7 @@ function* walkTemporaryFiles(directory: string): Generator<string> {
   for (const entry of listEntries(directory)) {
     const path = join(directory, entry.name);
     if (TEMPORARY_FILE_NAME.test(entry.name)) yield path;
-    // A checkout in /tmp is mounted on the host, but its files are the operator's.
+    // Skip the checkout: if it is in /tmp, it is mounted on the host, but its files are not leftovers.
     if (entry.isDirectory() && !IGNORED_DIRECTORIES.test(path) && !path.endsWith(getCheckoutDir()))
       yield* walkTemporaryFiles(path);
   }

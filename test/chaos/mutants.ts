@@ -14,7 +14,7 @@ import { getCheckoutDir } from "../lab/layout";
 import { FINDINGS_EXIT_CODE } from "./finding";
 import { MUTANTS, type Mutant } from "./mutant-list";
 
-/** Not copied, because it is not under test or is rebuilt automatically. */
+/** Top-level entries of the checkout that are left out of the copy, because they are not under test or are rebuilt. */
 const NOT_COPIED = new Set(["node_modules", ".git", ".lab", "dist"]);
 const LAB_OPTION = "--lab";
 const MAX_MESSAGE_LINES = 8;
@@ -64,7 +64,7 @@ function copyCheckout(copy: string): void {
   symlinkSync(join(root, "node_modules"), join(copy, "node_modules"));
 }
 
-/** A test that already fails would seem to catch every mutant. */
+/** Runs the tests on unmodified code first, because a test that already fails would seem to catch every mutant. */
 function passesWithoutMutants(copy: string, mutants: readonly Mutant[]): boolean {
   const { success, testResults } = runTests(copy, [...new Set(mutants.map(({ caughtBy }) => caughtBy))]);
   if (!success)
@@ -91,7 +91,7 @@ function tryMutant(copy: string, mutant: Mutant, usesLab: boolean): boolean {
   }
 }
 
-/** A mutant that refers to a name that is gone would fail any test by crashing. */
+/** Type-checks the mutated copy, because a mutant that uses a stale name would fail any test merely by crashing. */
 function compiles(copy: string): boolean {
   const { status } = spawnSync("npm", ["run", "--silent", "types"], { cwd: copy, stdio: "inherit" });
   if (status !== 0) console.log("This mutant does not compile. Correct it in test/chaos/mutant-list.ts.");
@@ -119,16 +119,17 @@ function formatFailure({ failureMessages: [message = ""] }: TestResult): string 
 function runTests(copy: string, files: readonly string[]): JestOutput {
   const output = join(copy, "jest-output.json");
   rmSync(output, { force: true });
-  // The cache is keyed by path, so a shared cache would only fill up with entries for deleted copies.
+  // Keep Jest's cache inside the copy. It is keyed by path, so a shared cache would fill up with entries for deleted
+  // copies.
   const options = ["--runInBand", "--forceExit", "--cacheDirectory", join(copy, ".jest-cache")];
   const args = [...options, "--json", "--outputFile", output, "--runTestsByPath", ...files];
   spawnSync(process.execPath, ["node_modules/jest/bin/jest.js", ...args], { cwd: copy, stdio: "ignore" });
   return JSON.parse(readFileSync(output, "utf8")) as JestOutput;
 }
 
-/** The explorer prints what it finds. */
+/** Runs the chaos explorer on the mutated copy, and returns whether it reported a finding. */
 function explorerFindsBug(copy: string): boolean {
-  // With this seed, no kill of a live move shows the mutant that trusts the journal.
+  // Use the snapshot scenario: with this seed, no kill of a live move exposes the mutant that trusts the journal.
   const scenario = ["--scenario", "snapshot", "--only", "up"];
   const sample = ["--points", "0", "--seed", "1", "--lanes", "1", "--bail"];
   const argv = ["--import", "tsx", "test/chaos/main.ts", ...scenario, ...sample];

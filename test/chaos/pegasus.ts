@@ -10,8 +10,8 @@ import { PegasusCluster, type PegasusClusterState, type PegasusMethod } from "..
 import { listAddresses, type Side, type Subject } from "./subject";
 
 /**
- * How many versions of config.ini are expected: one for each list of servers. `recover` also turns its own key on and
- * off.
+ * How many versions of config.ini are expected: one for each list of servers. `recover` also turns
+ * `recover_from_replica_server` on and off.
  */
 const CONFIG_VERSIONS = { copy: 2, recover: 5 } as const satisfies Record<PegasusMethod, number>;
 
@@ -39,7 +39,7 @@ export function createPegasusSubject(lab: Lab, method: PegasusMethod): Subject {
 function buildArguments(lab: Lab, method: PegasusMethod) {
   const args = buildLabArguments(lab.inventory);
   (args.consumers["pegasus"] ?? {})["method"] = method;
-  // Metadata recovery moves no data.
+  // The `recover` method rebuilds the metadata from the replica servers, so no ZooKeeper data needs to be copied.
   return method === "recover" ? { ...args, strategy: { kind: "none" } } : args;
 }
 

@@ -12,7 +12,10 @@ export class ProgressLog {
 
   private constructor(private readonly file: string) {}
 
-  /** @param mover the program that is killed */
+  /**
+   * Starts an empty progress log.
+   * @param mover path of the program under test, whose hash is recorded so that a resume can detect a different build
+   */
   static begin(file: string, mover: string): ProgressLog {
     mkdirSync(dirname(file), { recursive: true });
     writeFileSync(file, formatLine({ mover: hashFile(mover) }));
@@ -20,8 +23,8 @@ export class ProgressLog {
   }
 
   /**
-   * Starts from scratch if the earlier run was stopped before it reached this shard.
-   * @throws Error if the file is not ours, or if another version of the program was tried
+   * Loads the progress of an earlier run, or starts an empty log if that run never reached this shard.
+   * @throws Error if the file is not a progress log, or if another version of the program was tried
    */
   static resume(file: string, mover: string): ProgressLog {
     if (!existsSync(file)) return ProgressLog.begin(file, mover);

@@ -19,7 +19,7 @@ interface RecordedResource {
   readonly outs: Properties;
 }
 
-/** The text of Pulumi's warning. */
+/** Part of the warning that Pulumi prints for a resource whose creation was interrupted. */
 export const INTERRUPTED_CREATE = "interrupted while creating";
 
 interface Resource {
@@ -47,7 +47,10 @@ export class StackState {
     for (const resource of listResources(args)) await this.createOrUpdate(resource);
   }
 
-  /** Like Pulumi, this only warns about resources that are not in the state, and does not delete them. */
+  /**
+   * Deletes the recorded resources in reverse order. Like Pulumi, only warns about a resource whose creation was
+   * interrupted.
+   */
   async destroy(): Promise<void> {
     for (const name of this.stored.creating) console.log(`${name}, ${INTERRUPTED_CREATE}`);
     for (const { name, id, outs } of [...this.stored.resources].reverse()) {
@@ -77,7 +80,7 @@ export class StackState {
         recordResource(before.id, (await lifecycle.update(before.id, before.outs, inputs)).outs);
       }
     } catch (error) {
-      // An initialization error: the resource exists, but is unfinished.
+      // Like Pulumi, record the resource if the error carries its id and properties: it exists, but is unfinished.
       const { id, properties } = error as { id?: string; properties?: Properties };
       if (id !== undefined && properties !== undefined) recordResource(id, properties);
       throw error;

@@ -14,7 +14,9 @@ export interface Subject {
   readonly clients: readonly string[];
   /** The files that a move edits. */
   readonly configs: readonly { readonly host: string; readonly path: string }[];
-  /** How many different texts each file may have: one for each side, and those that a method needs in between. */
+  /**
+   * How many distinct contents each file in `configs` may have: one for each ensemble, plus any intermediate versions.
+   */
   readonly intendedTexts: number;
   /**
    * Whether the whole ensemble moves. Then transactions keep their numbers, the inactive side is stopped, and the
@@ -24,11 +26,15 @@ export interface Subject {
   readonly movesAll: boolean;
   readonly load: LoadOptions;
   /**
-   * Waits until the consumers work on that side, and lets them write what only they can write.
+   * Waits until the consumers work on the `active` ensemble. May also write consumer-specific data, such as a Pegasus
+   * table.
    * @throws Error if they do not work in time
    */
   untilWell(active: Side): Promise<void>;
-  /** Verifies the data that only the consumers can write. @throws Error with what is missing */
+  /**
+   * Verifies consumer-specific data, such as Pegasus's tables.
+   * @throws Error that names what is missing
+   */
   checkOwn?(): Promise<void>;
   /** Called after the lab is restored to its initial state, which discards all earlier writes. */
   forget?(): void;
@@ -38,7 +44,7 @@ export function listSideServers(lab: Lab, side: Side): HostSpec[] {
   return filterByRole(lab.specs, side === "source" ? "old-zookeeper" : "new-zookeeper");
 }
 
-/** The connections of the consumers and their writers to that server. */
+/** The connections that the consumers and their writers have to `server`. */
 export function listClientConnections({ lab, clients }: Subject, server: HostSpec): LabSocketAddress[] {
   const peers = lab.host(server.name).listConnectedPeers(ZK_CLIENT_PORT);
   return peers.filter(({ address }) => clients.includes(address));

@@ -1,4 +1,4 @@
-/** All subjects, by name. */
+/** The systems that the chaos explorer can migrate (its subjects), by name. */
 import { buildLabArguments } from "../lab/arguments";
 import { METRIKA_XML, waitForWritableTables } from "../lab/clickhouse";
 import type { Lab, LabOptions } from "../lab/lab";

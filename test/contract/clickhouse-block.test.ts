@@ -38,7 +38,7 @@ describe.each([
   test("blocks only that user and port, until the rules of that side are removed", async () => {
     const found = `LD_LIBRARY_PATH=${LIBRARIES} XTABLES_LIBDIR=${LIBRARIES}/xtables`;
     const before = [
-      // Behaves as if the other tools were not installed.
+      // Override the shell's `command`, so that only the firewall tool under test appears to be installed.
       `command() { [ "$2" = ${tool} ]; }`,
       `${tool}() { nsenter -t ${servers.pid} -n env ${found} ${FIREWALL}/sbin/${program} "$@"; }`,
     ];

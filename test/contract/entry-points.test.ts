@@ -27,7 +27,7 @@ const URN = "urn:pulumi:stack::project::zookeeper:index:ZooKeeperEnsemble::zk";
 const entryPoints = {
   "dynamic provider": {
     program: "node_modules/@pulumi/pulumi/cmd/dynamic-provider/index.js",
-    /** The engine sends a dynamic provider the plain value of a secret. */
+    /** Encodes a secret as Pulumi's engine would. A dynamic provider receives the plain value. */
     secret: (value: unknown) => value,
   },
   plugin: {
@@ -38,7 +38,7 @@ const entryPoints = {
 
 const engine = new grpc.Server();
 let address = "";
-/** The text that a TypeScript program stores with its resource. */
+/** The serialized dynamic provider, which Pulumi stores among the inputs of a TypeScript program's resource. */
 let __provider = "";
 
 beforeAll(async () => {

@@ -22,7 +22,7 @@ test("examples/typescript compiles", () => {
 });
 
 test("the resources' examples compile as one program", () => {
-  // An example may use the constants of the examples before it.
+  // The order matters, because an example may use the constants of the examples before it.
   const resources = [
     "ZooKeeperMigration",
     "ZooKeeperEnsemble",

@@ -34,7 +34,7 @@ function findUndocumentedFields(types: readonly ts.Type[], fields: readonly Fiel
     const texts = written.map((property) =>
       ts.displayPartsToString(property.getDocumentationComment(checker)),
     );
-    // A jump host has the same type as the connection, so we check it only once.
+    // Do not descend into `proxy`: a jump host has the same type as the connection, which is already checked.
     const inner = field.key === "proxy" ? [] : written.map((property) => checker.getTypeOfSymbol(property));
     return [
       ...(texts.includes(formatField(field)) ? [] : [place]),
@@ -44,7 +44,7 @@ function findUndocumentedFields(types: readonly ts.Type[], fields: readonly Fiel
 }
 
 function findUndocumentedInShape(types: readonly ts.Type[], shape: Shape, path: string): string[] {
-  // Each value may also be a promise or an output of its type.
+  // Expand unions, because each argument's type also allows a promise or a Pulumi output.
   const all = types.flatMap((type) => (type.isUnion() ? type.types : [type]));
   if (all.length === 0) return [];
   if (shape.kind === "object") return findUndocumentedFields(all, model.getType(shape.name).fields, path);
@@ -61,7 +61,7 @@ test.each([
   ["ZooKeeperMigrationArgs", "ZooKeeperMigration"],
 ])("%s shows the documentation of every field", (name, type) => {
   const { fields } = model.getType(type);
-  // These fields have their own documentation, because a TypeScript program passes resources there.
+  // Skip these fields: in TypeScript they take resources, so their documentation differs from the schema's.
   const own = ["source", "target", "consumers", "verify", "monitoring"];
   const plain = name === "ZooKeeperMigrationArgs" ? fields.filter(({ key }) => !own.includes(key)) : fields;
   expect(findUndocumentedFields([getArgsType(name)], plain, name)).toEqual([]);

@@ -20,7 +20,7 @@ const processes: ChildProcess[] = [];
 const relays: Relay[] = [];
 const loads: Load[] = [];
 
-// Up to nine servers are started one after the other, and share the machine with the writers.
+// Allow a long timeout: up to nine servers start one after the other, and share the machine with the writers.
 jest.setTimeout(180_000);
 
 afterEach(async () => {
@@ -141,7 +141,7 @@ test("clients keep their sessions through a migration and a rollback", async () 
   await load.moveTo(listClientPorts(next));
   expect(load.sessions).toEqual(sessions);
 
-  // A rollback uses the same procedure.
+  // Roll back, with the same procedure in the opposite direction.
   const back = await createEnsemble("3.4.14");
   const relayBack = await startRelay(await seedDestination(next, back));
   await pause(1_000);

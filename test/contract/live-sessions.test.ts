@@ -13,9 +13,12 @@ import { pollUntil } from "../lab/wait";
 import { setUpSshFixture } from "./ssh-fixture";
 import { Ensemble, seedEnsemble } from "./zookeeper-ensemble";
 
-/** Long enough for a busy machine. An extended timeout is at least two minutes. */
+/**
+ * The session timeout that the clients request: enough for a busy machine, but far below the two minutes or more to
+ * which the relay extends timeouts.
+ */
 const OWN_TIMEOUT_MS = 6_000;
-/** Longer than a session lasts without a touch, with its rounding to the next tick. */
+/** A wait after which an idle session would have expired, even with its timeout rounded up to the next tick. */
 const PAST_TIMEOUT_MS = OWN_TIMEOUT_MS + 3_000;
 const EXPIRY_TIMEOUT_MS = 45_000;
 
@@ -111,11 +114,11 @@ test("on 3.7, sessions stay open until the relay releases them, and then have th
   await pause(PAST_TIMEOUT_MS);
   const resumed = await Promise.all([seeded, relayed].map((client) => resumeSession(to, client)));
   await relay.releaseSessions();
-  // The relay has not taken the sessions back: their clients can write.
+  // Releasing must not disturb the sessions that clients have resumed: those clients can still write.
   await Promise.all(resumed.map((client) => client.setData("/seeded", null)));
   await waitForLocks(to, ["relayed", "seeded"]);
 
-  // The clients die together with the leader.
+  // Killing the leader disconnects the clients for good, so their sessions must expire and their locks disappear.
   await killLeader(to);
   await waitForLocks(to, []);
 });
@@ -128,7 +131,8 @@ test("a cutover that is killed keeps the sessions whose timeouts were restored b
   await relay.stop();
   await pause(PAST_TIMEOUT_MS);
 
-  // The other session may have expired by now. That must not count as a foreign write.
+  // The session with the unrestored timeout may have expired by now. A new relay must not take that for a foreign
+  // write.
   const next = await startRelay(options);
   await cutOver(next, stoppedLeader);
   expect(next.openSessions).toContain(seeded.session.sessionId);

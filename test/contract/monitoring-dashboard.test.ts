@@ -47,7 +47,8 @@ beforeAll(async () => {
     ],
     { stdio: "ignore" },
   );
-  // Rates need two scrapes of every target. The recording rules need an evaluation after these scrapes.
+  // Wait until every target has been scraped twice, which rates need, and the recording rules have been evaluated
+  // since.
   await waitUntil(
     async () =>
       (await countSeries("count_over_time(up[1m]) >= 2")) === 8 &&
@@ -96,7 +97,7 @@ async function startSide(
 ): Promise<MonitoredSide> {
   const port = await serveRecording(`${network}.1`, `zookeeper-${version}-leader.prom`);
   await serveRecording(`${network}.2`, `zookeeper-${version}-follower.prom`, port);
-  // The node exporter listens on the first address only. The other target stays down, which is allowed.
+  // Serve node exporter metrics for the first host only. The tests tolerate that the second host's target is down.
   await serveRecording(`${network}.1`, "node-exporter-1.5.0.prom", nodeExporter);
   return {
     ensemble,

@@ -111,7 +111,7 @@ test("no alert fires in a healthy migration of a stopped 3.4 to a 3.7.1", async 
   expect(await testRules([unit], "15s")).toEqual(SUCCESS);
 });
 
-/** Includes promtool's output. If a test fails, the comparison shows what promtool got and what it expected. */
+/** The result of a successful promtool run. The output is matched too, so that a failing test shows promtool's diff. */
 const SUCCESS = { code: 0, output: expect.stringContaining("SUCCESS") as string };
 
 function testRules(tests: readonly unknown[], evaluation_interval: string) {

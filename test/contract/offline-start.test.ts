@@ -24,7 +24,10 @@ beforeAll(() => {
   home = locateRelease("3.7.1", scene.path("."));
 });
 
-/** Holds a port as an outgoing connection does: bound, but not listening. Node itself would share the port. */
+/**
+ * A Python script that holds a port as an outgoing connection does: bound, but not listening. Node itself would share
+ * the port.
+ */
 const HOLD_PORT = `
 import socket, sys
 held = socket.socket()
@@ -36,7 +39,7 @@ import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/config/setting-val
 test("compaction succeeds although another connection holds the port that the server would use", async () => {
   const folder = scene.path("staging");
   mkdirSync(folder);
-  // compactOffline starts at this port when it searches for a port without a listener.
+  // Occupy the first port that compactOffline tries.
   const port = 20_000 + (process.pid % 20_000);
   const holder = spawn("python3", ["-c", HOLD_PORT, String(port)], { stdio: ["pipe", "pipe", "inherit"] });
   await once(holder.stdout, "data");

@@ -48,7 +48,7 @@ Host *
     jumps: ["bastion"],
   });
   expect(resolveHost({ host: "older" })?.proxyCommand).toBe("corkscrew proxy 8080 %h %p");
-  // If the configuration names no user, we do not take the name of the person who runs this.
+  // If the configuration names no user, `user` stays undefined instead of defaulting to the local login name.
   expect(resolveHost({ host: "other" })).toMatchObject({
     host: "other",
     port: 22,

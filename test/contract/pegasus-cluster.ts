@@ -18,7 +18,7 @@ import { allocatePort } from "./free-port";
 export interface StandIn {
   readonly address: string;
   readonly folder: string;
-  /** Log files of earlier starts. */
+  /** Log files from earlier starts of this server, which `readLog` skips. */
   readonly older: readonly string[];
   /** The exit code, once the process has ended. */
   readonly ended: Promise<number | null>;
@@ -50,7 +50,7 @@ export class PegasusCluster {
     return new PegasusCluster([a ?? "", b ?? ""], rest);
   }
 
-  /** Starts meta 0 or 1 with a config.ini of its own. */
+  /** Starts meta server 0 or 1 with a config.ini of its own. */
   startMeta(index: 0 | 1, options: MetaOptions): StandIn {
     const root = options.root ?? "/pegasus/onebox";
     return this.start("meta", this.metas[index] ?? "", `meta${index}`, [
@@ -153,7 +153,7 @@ export class PegasusCluster {
     rmSync(this.folder, { recursive: true, force: true });
   }
 
-  /** The shell gets only the meta servers that run, because it may hang when it picks a stopped server. */
+  /** Passes only the running meta servers to the shell, because it may hang when it picks a stopped server. */
   private buildShellArgs(release: "HEAD" | "2.5"): string[] {
     const running = [...this.running].map(({ address }) => address);
     const metas = this.metas.filter((address) => running.includes(address));

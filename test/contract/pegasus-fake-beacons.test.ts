@@ -17,7 +17,9 @@ afterEach(async () => {
 });
 
 /**
- * Lists each failed beacon, as in `first ERR_TIMEOUT`, and the end of the lease. @param first the meta that was leading
+ * Extracts from a replica server's log each failed beacon (as `first ERR_TIMEOUT`) and the lease expiry
+ * (`disconnected`).
+ * @param first the address of the meta server that was leading
  */
 function parseBeaconEvents(log: string, first: string): string[] {
   return [...log.matchAll(/ping master\((\S+)\) failed.* err = (\w+)|master \S+ (disconnected)/g)].map(
@@ -54,9 +56,9 @@ test("as recorded, a replica server loses its lease although the meta returns wi
   const listFailedBeacons = (all: string[]) => all.filter((event) => event !== "disconnected");
   expect(listFailedBeacons(events)).toEqual(listFailedBeacons(recorded));
   expect(events).toContain("disconnected");
-  // In the recording, the first meta is tried every 6 s.
+  // The real replica server in the recording retries the first meta every 6 s, so the stand-in must not be much faster.
   expect(((beacons[3] ?? 0) - (beacons[2] ?? 0)) / scale).toBeGreaterThan(5500);
-  // Real servers have lost their leases after 12.7 s.
+  // The product's estimate must be conservative: real servers have lost their leases after only 12.7 s.
   expect(computeLeaseWindow([], 2).servesFor).toBeLessThan(12.7);
 });
 

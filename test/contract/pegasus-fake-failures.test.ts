@@ -65,7 +65,8 @@ describe("how the real servers failed", () => {
     const codes = answers.flatMap((answer) =>
       answer.ok ? [] : [answer.failure.kind === "server-error" && answer.failure.code],
     );
-    // With the real shell, 5 of the 24 commands failed (recorded/set_meta_level_one_meta_down.txt).
+    // Expect some failures, but fewer than half. With the real shell, 5 of 24 failed
+    // (recorded/set_meta_level_one_meta_down.txt).
     expect(codes.length).toBeGreaterThan(0);
     expect(codes.length).toBeLessThan(12);
     expect(codes.filter((code) => code !== "ERR_TIMEOUT" && code !== "ERR_NETWORK_FAILURE")).toEqual([]);

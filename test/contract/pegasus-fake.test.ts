@@ -72,7 +72,8 @@ describe("the shape of every answer", () => {
   });
 
   describe("with a table that has envs", () => {
-    // The recordings' t2 has envs, and their t1 has none.
+    // Map the recordings' table names to this cluster's: their t2 (with envs) is our t1, and their t1 (without) is our
+    // temp.
     const renameTables = (command: string) =>
       command.replace("use t1", "use temp").replace("use t2", "use t1");
     const ENVS = "replica.slow_query_threshold 88 replica.deny_client_request reconfig*write";
@@ -181,7 +182,7 @@ describe("the shape of every answer", () => {
   });
 });
 
-/** The streams are compared separately, because the product reads answers from standard output only. */
+/** Keeps stdout and stderr separate, because the product reads answers from stdout only. */
 function normalizeRun({ code, stdout, stderr }: ShellRun) {
   return { code, stdout: normalizeLines(stdout), stderr: normalizeLines(stderr) };
 }

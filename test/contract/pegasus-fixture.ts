@@ -52,12 +52,17 @@ export async function openPegasusFixture(): Promise<PegasusFixture> {
   }
 }
 
-/** Reads the log, because a request for `/meta/*` crashes a meta server that has no ZooKeeper yet. */
+/**
+ * Checks the server's log instead of HTTP, because `/meta/*` crashes a meta server that has no ZooKeeper session yet.
+ */
 export function isLeading(cluster: PegasusCluster, meta: StandIn): boolean {
   return /start meta_service succeed/.test(cluster.readLog(meta));
 }
 
-/** The answer to a shell command that must not fail. */
+/**
+ * Runs a Pegasus shell command and returns its parsed output.
+ * @throws Error if the command fails
+ */
 export async function runShellCommand<T>(
   cluster: PegasusCluster,
   command: string,

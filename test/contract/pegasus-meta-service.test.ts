@@ -143,7 +143,8 @@ describe("the last meta of a copy", () => {
 
     expect(readStarts()).toEqual([OLD, NEW]);
     expect(await readAutoRestartHostsList(meta)).toBeUndefined();
-    // The server has not inherited the command's lock.
+    // The meta server must not inherit the restart command's file lock, or the restart would still appear to be
+    // pending.
     expect(await hasPendingRestart(meta)).toBe(false);
   });
 

@@ -143,7 +143,7 @@ test("recover_loses_envs.txt: the fake loses the same settings, and the restore 
   }
 });
 
-/** A table as a real meta wrote it. */
+/** The JSON of a table's znode, as recorded from a real meta server. */
 const REAL = JSON.parse(
   /b'(\{"status".*)'/.exec(readRecordedText("zk_dump_full.txt"))?.[1] ?? "",
 ) as JsonObject;
@@ -155,7 +155,7 @@ async function createZnode(path: string, data = ""): Promise<void> {
   await zookeeper.client.create(path, Buffer.from(data));
 }
 
-/** Tables with one partition, and the ids 1, 2, … */
+/** Creates the znodes of single-partition tables under `root`, with the ids 1, 2, … */
 async function createTables(root: string, ...tables: JsonObject[]): Promise<void> {
   for (const [index, table] of tables.entries()) {
     const app = { ...REAL, app_id: index + 1, app_name: `t${index + 1}`, partition_count: 1, ...table };
@@ -268,7 +268,10 @@ test("if the ensemble was lost earlier, with acceptLost, tables get the envs of 
 });
 
 describe("recording the tables again after a copy", () => {
-  /** @param stopped the result of the step that made sure that the meta is down */
+  /**
+   * Runs the `pg.recordAgain` step on two tables.
+   * @param stopped the result of the step that made sure that the meta is down
+   */
   async function recordAgain(stopped: JsonObject) {
     await saveEarlierRecord(true);
     await createTables(joined, { envs: { of: "now" }, max_replica_count: 2 }, DROPPED);

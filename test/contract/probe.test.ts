@@ -13,7 +13,7 @@ import { createLoopbackDialler, startZooKeeper } from "./zookeeper";
 import { Ensemble } from "./zookeeper-ensemble";
 
 const VERSION = "3.4.5";
-/** Long enough to download the release first. */
+/** Timeout of the set-up, which may have to download the ZooKeeper release. */
 const SET_UP_MS = 300_000;
 
 function createServer(name: string, clientPort: number): Server {
@@ -32,8 +32,8 @@ beforeAll(async () => {
     FAKETIME_FORCE_MONOTONIC_FIX: "0",
   };
   ensemble = await Ensemble.create({ version: VERSION, host: createLoopbackDialler() as Host, env });
-  // If all three servers start together, one may wrongly consider itself the leader, and the frozen clock would keep it
-  // from ever timing out.
+  // Start two servers first. If all three start together, one may wrongly consider itself the leader, and with the
+  // frozen clock it would never time out.
   await ensemble.start(ensemble.servers.slice(0, 2));
   await ensemble.start();
   servers = ensemble.servers.map(({ host, clientPort }) => createServer(host.name, clientPort));
@@ -43,8 +43,8 @@ afterAll(() => ensemble?.remove());
 test("servers that give out the same session ids pass", async () => {
   await probeWrite(servers);
 
-  // Without the lowest 16 bits, which count sessions. A server that applies the end of a session late also closes its
-  // own new session with that id. The probe then opens another session, and this server's count is ahead.
+  // Compare the session ids without their lowest 16 bits, a counter that may differ between servers. (A server that
+  // applies a session's end late also closes its own new session with that id, so the probe opens another.)
   const firstIds = new Set<bigint>();
   for (const server of servers) firstIds.add((await probeSessionId(server)) >> 16n);
   expect(firstIds.size).toBe(1);

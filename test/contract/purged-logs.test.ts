@@ -13,7 +13,7 @@ const limits = {
   containers: true,
   acceptDataLoss: false,
 };
-/** A server begins a new log and a snapshot after at most so many transactions. */
+/** A server begins a new log and a snapshot after at most this many transactions. */
 const SNAP_COUNT = 20;
 
 const scene = setUpSshFixture();

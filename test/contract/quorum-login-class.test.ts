@@ -6,7 +6,7 @@ import { QUORUM_LOGIN } from "../../core/zookeeper/security/quorum-login-class";
 import { getCheckoutDir } from "../lab/layout";
 import { runAndCapture, runOrThrow } from "../lab/shell";
 
-/** The magic number and the class file version (JVMS 4.1). */
+/** Length of a class file's header: the magic number and the version (JVMS 4.1). */
 const HEADER_BYTES = 8;
 const CLASS_FILE = "QuorumLogin.class";
 

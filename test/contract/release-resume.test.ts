@@ -180,7 +180,9 @@ async function runRelease(options: ResumeOptions = {}) {
   return { ...output, ran, lastLine: output.stdout.trimEnd().split("\n").at(-1) };
 }
 
-/** The end-to-end parts run `alone`, so that their order is fixed and no lab is involved. */
+/**
+ * Builds a command that runs a release with fake parts. The end-to-end parts run `alone`, for a fixed order and no lab.
+ */
 function buildCommand(options: ResumeOptions): string[] {
   const parts = [
     { name: "build", tier: "check", runs: "quick", prepares: true },

@@ -62,7 +62,7 @@ test("reports a full disk", async () => {
   execFileSync("mount", ["-t", "tmpfs", "-o", "size=16k", "tmpfs", disk]);
   try {
     writeFileSync(path, "<yandex/>");
-    // The host of the other tests does not see file systems that were mounted after it started.
+    // Use a local shell, because the fixture's sshd does not see file systems that were mounted after it started.
     expect(await listProblems(createShellHost("zk1"), path)).toEqual([
       expect.stringMatching(/\d+ KiB free on its disk/),
     ]);

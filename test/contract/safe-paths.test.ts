@@ -51,7 +51,7 @@ let host: Host;
 let top: string;
 /** A directory of the service's user. */
 let home: string;
-/** A directory of root's, and a file in it. */
+/** A directory that belongs to root. `shadow` is a secret file in it. */
 let etc: string;
 let shadow: string;
 
@@ -125,7 +125,7 @@ test("nothing is created or removed behind a user's link", async () => {
 describe("a consumer's configuration file", () => {
   test("that is a user's link to root's file is refused before it is read, kept or replaced", async () => {
     const path = plantLink(join(home, "metrika.xml"), shadow);
-    // Keeps the originals out of this machine's state directory.
+    // The relative `migration` path redirects the saved originals from this machine's state directory into `top`.
     const file = { host, path, migration: relative(STATE_DIRECTORY, top) };
     const [problem] = await checkReplaceable(host, path);
     expect(problem).toMatchObject({
@@ -155,7 +155,7 @@ describe("a consumer's configuration file", () => {
   test("that is a mount point is overwritten in place, and cut to its new length", async () => {
     const path = join(home, "metrika.xml");
     writeFileSync(path, "a longer old content");
-    // The fixture's sshd does not see mounts that are made after it has started.
+    // Run scripts in a local shell, because the fixture's sshd does not see mounts that are made after it has started.
     const local = Object.assign(createShellHost("ck1"), { writeFile: host.writeFile.bind(host) });
     execFileSync("mount", ["--bind", path, path]);
     try {
@@ -297,7 +297,7 @@ describe("restored files belong to the server's user", () => {
   ])("if dataDir %s", async (_, layOut) => {
     const dataDir = join(top, "data");
     layOut(dataDir);
-    // The second time is a run that starts over.
+    // The second attempt simulates a run that starts over.
     for (let attempt = 0; attempt < 2; attempt++) {
       await backUpVersionDirs(host, { dataDir, dataLogDir: dataDir, run: "r" });
       await writeToServers(

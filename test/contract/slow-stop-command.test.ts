@@ -23,7 +23,10 @@ let directory: string;
 beforeEach(() => (directory = mkdtempSync(scene.path("server-"))));
 afterEach(() => scene.zk1.userCommand(`kill "$(cat ${directory}/pid)"`, { accept: "any" }));
 
-/** @param delay shell text that the stop command runs before it kills the process in the pid file */
+/**
+ * Starts a fake ZooKeeper server whose stop command is slow.
+ * @param delay shell text that the stop command runs before it kills the process in the pid file
+ */
 async function startFakeServer(delay: string) {
   const clientPort = await allocatePort();
   const ensemble = fakeEnsemble("source", ["127.0.0.1"], {

@@ -51,7 +51,7 @@ test("a pooled connection that was lost is not reused", async () => {
   const cut = new Promise((resolve) => witness.lost?.addEventListener("abort", resolve));
   scene.sshd.signalSessions("SIGKILL");
   await cut;
-  // After a whole new login, the loss of the first connection has certainly been noticed too.
+  // Log in once more just to let time pass, so that the pool has noticed the loss of the first connection.
   await readConnectionId(await scene.open({ perDialTimeout: 9 }));
   await expect(readConnectionId(await scene.open())).resolves.not.toBe(lost);
 });

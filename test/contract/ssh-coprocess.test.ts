@@ -1,4 +1,4 @@
-/** The coprocesses on a host: the range reader and the warm shell. */
+/** Tests the long-lived helper processes on a host: the reader of file ranges, and the warm shell that runs scripts. */
 import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -71,7 +71,7 @@ test("a brief command may take longer than a script if its time limit says so", 
   const host = await scene.open();
   await host.warmUp();
   const race = jest.spyOn(Deadline.prototype, "race");
-  // The outermost `timeout` among the command's ancestors ends the warm shell.
+  // Print the command's ancestors, to find the outermost `timeout`, which limits the lifetime of the warm shell.
   const ancestors =
     'pid=$$; while [ "$pid" -gt 1 ]; do ps -o args= -p $pid; pid=$(($(ps -o ppid= -p $pid))); done';
   const { stdout } = await host.userCommand(ancestors, { isBrief: true, timeoutMs: 90_000 });

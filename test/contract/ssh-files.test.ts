@@ -111,7 +111,8 @@ describe("files", () => {
     ftruncateSync(log, 64 << 20);
     const chunks: Buffer[] = [];
     for await (const chunk of await scene.zk1.readStream(path("growing"), { withoutPadding: true })) {
-      // Now the pipe is full, and most of the file has not been read yet.
+      // Grow the file when the first chunk arrives. At that point the pipe is full, and most of the file is still
+      // unread.
       if (chunks.length === 0) writeSync(log, randomBytes(900_000), 0, 900_000, before.length + 1);
       chunks.push(chunk as Buffer);
     }

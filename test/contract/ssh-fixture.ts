@@ -7,11 +7,11 @@ import { startSshd, type Sshd } from "./sshd";
 
 export interface SshFixture {
   readonly sshd: Sshd;
-  /** Opened with sshd's own connection. */
+  /** A host that is logged in to the sshd as root. */
   readonly zk1: Host;
-  /** Opens the same host again, with these changes. */
+  /** Opens another connection to the sshd. `change` overrides the default connection arguments. */
   open(change?: Partial<Connection>, options?: OpenHostOptions, sudo?: boolean): Promise<Host>;
-  /** A path in sshd's own directory. */
+  /** Returns the path of `name` in the sshd's temporary directory. */
   path(name: string): string;
 }
 

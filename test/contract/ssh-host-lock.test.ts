@@ -13,7 +13,7 @@ import { setUpSshFixture } from "./ssh-fixture";
 const scene = setUpSshFixture();
 const { open, path } = scene;
 
-/** Opens a new connection, as another process would. */
+/** Opens a new connection that takes the host lock as `owner`, as a separate run would. */
 async function openAsRun(
   owner: string,
   file: string,

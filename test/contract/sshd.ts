@@ -21,14 +21,14 @@ export interface Sshd {
   readonly directory: string;
   /** Signals every process that serves a connection, but not the listener. */
   signalSessions(signal: NodeJS.Signals): void;
-  /** A power cut: listener and sessions die at once. */
+  /** Simulates a power cut by killing the listener and all sessions at once. */
   kill(): Promise<void>;
   /** Starts the listener again after {@link kill}, on the same port with the same keys. */
   restart(): Promise<void>;
   stop(): Promise<void>;
 }
 
-/** Logs in with the same key as root. Its shell is dash. Each test decides what it may do with sudo. */
+/** An unprivileged user with root's login key and dash as its shell. Each test supplies its own sudoers rules. */
 export const PLAIN_USER = "ops";
 
 /**
@@ -40,7 +40,7 @@ export async function startSshd(settings: readonly string[] = [], sudoers = ""):
   // sshd drops its privileges into this directory and does not start without it.
   mkdirSync("/run/sshd", { recursive: true, mode: 0o755 });
   const directory = mkdtempSync(join(tmpdir(), "sshd-"));
-  // sshd reads the public key as the user who logs in.
+  // Make the directory world-readable, because sshd reads the authorized key as the user who logs in.
   chmodSync(directory, 0o755);
   for (const name of ["host", "user"]) generateKeyPair(join(directory, name));
   const port = await allocatePort();
@@ -87,7 +87,7 @@ export async function startSshd(settings: readonly string[] = [], sudoers = ""):
   };
 }
 
-/** Bash reads this before every command. It prints on both streams, and its last line has no line end. */
+/** A .bashrc that pollutes the output of every SSH command. It prints on both streams and omits the final newline. */
 const NOISY_BASHRC = `echo "Welcome to this host"; echo "something is deprecated" >&2; printf "\\001 1 "`;
 
 /** Generates an Ed25519 key pair at `path` and `path.pub`. */
@@ -102,7 +102,7 @@ export function readPublicKey(path: string): string {
 
 function renderSshdConfig(directory: string, port: number, settings: readonly string[]): string {
   return [
-    // sshd takes the first of two equal keywords.
+    // The test's settings come first, because sshd uses the first value of a repeated keyword.
     ...settings,
     `ListenAddress 127.0.0.1:${port}`,
     `HostKey ${directory}/host`,
@@ -144,8 +144,8 @@ async function spawnListener(directory: string): Promise<ChildProcess> {
 }
 
 /**
- * $1: the unpacked packages, $2: a directory, $3: sshd's configuration. sshd drops its privileges to the account
- * `sshd`. The script replaces itself with sshd, so this process is the listener.
+ * Mounts the unpacked packages ($1) over /usr and /etc, adds the accounts in a temporary directory ($2), and execs sshd
+ * with its configuration ($3), so that the spawned process is the listener.
  */
 const MOUNT_AND_START_SSHD = `
 set -e

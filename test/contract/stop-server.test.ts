@@ -10,7 +10,7 @@ import { stopServer } from "../../core/zookeeper/server/stop-server";
 import { createShellHost } from "../unit/shell";
 
 const host = createShellHost("zk1");
-/** Holds a gigabyte. Prints its port once it listens. */
+/** A server that allocates a gigabyte, and prints its port once it listens. */
 const LARGE = `
 const held = Array.from({ length: 1024 }, () => Buffer.alloc(2 ** 20, 1));
 const server = require("node:net").createServer(() => held.length);

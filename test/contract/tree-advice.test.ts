@@ -38,7 +38,7 @@ const SASL = ["authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticatio
 
 let old: ZooKeeper;
 let next: ZooKeeper;
-/** Sessions of the owner. */
+/** Clients of the two servers, authenticated as {@link OWNER}. */
 let source: ZooKeeperClient;
 let target: ZooKeeperClient;
 /** The root znode of the current test. */

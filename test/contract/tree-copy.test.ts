@@ -152,8 +152,8 @@ test("a second run copies only the differences, and removes extra znodes only wh
   expect(await target.exists("/differs/g3/ü7/more/still")).toBeDefined();
   const removed = await copyRoots(["/differs"], { removeExtras: true });
   expect(removed).toMatchObject({ created: 0, changed: 0, extras: 0, removed: 2 });
-  // A child was deleted and created again, so the parent has had one child more than in the source. No sequence number
-  // is reused.
+  // The trees count as equal although one parent's sequence counter is ahead on the target, where a child was deleted
+  // and recreated. A higher counter is safe, because no sequence number is reused.
   expect(await compareRoots(["/differs"])).toMatchObject({ equal: true });
 });
 

@@ -71,7 +71,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
   });
 
   test("honours ACLs and digest identities", async () => {
-    // user:password, as DigestAuthenticationProvider.generateDigest prints it
+    // The id is the digest of "user:password", as computed by DigestAuthenticationProvider.generateDigest.
     const acl = [{ perms: 31, scheme: "digest", id: "user:tpUq/4Pn5A64fVZyQ0gOJ8ZWqkY=" }];
     await scene.client.create("/closed", Buffer.from("x"), { acl });
     await expect(captureRejection(scene.client.getData("/closed"))).resolves.toMatchObject({

@@ -80,7 +80,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
   });
 
   test("pings keep an idle session alive", async () => {
-    // tickTime 500: the shortest session is two ticks.
+    // Request the shortest timeout that the server allows: two ticks of 500 ms.
     const idle = await scene.open({ sessionTimeoutMs: 1000 });
     expect(idle.session.sessionTimeoutMs).toBe(1000);
     await idle.create("/idle", null, { mode: "ephemeral" });

@@ -95,14 +95,17 @@ export class Ensemble {
   async stopServer(server: Member, signal: NodeJS.Signals = "SIGKILL"): Promise<void> {
     const { process } = server;
     server.process = undefined;
-    // A process that has already exited emits no further event.
+    // Return if the process has already exited, because waiting for its "exit" event would hang.
     if (!process || process.exitCode !== null || process.signalCode !== null) return;
     const exit = once(process, "exit");
     process.kill(signal);
     await exit;
   }
 
-  /** Stops the followers first, as a fence does. @returns the server that led */
+  /**
+   * Stops the followers and then the leader, as a fence does.
+   * @returns the former leader
+   */
   async stopInOrder(): Promise<Member> {
     const leader = await this.leader();
     for (const server of this.servers) if (server !== leader) await this.stopServer(server, "SIGTERM");
@@ -165,7 +168,7 @@ export async function seedEnsemble(
     compact: { name },
   };
   for (const { dataLogDir } of to.servers) {
-    // As in a rollback, so that the staging directory is outside the directory that is written.
+    // Pose as a rollback (target to source), so that the staging directory is outside the directory that is written.
     const ensemble = (side: "source" | "target") =>
       fakeEnsemble(side, ["here"], {
         dataDir: side === "target" ? to.folder : dataLogDir,

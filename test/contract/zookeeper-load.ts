@@ -13,7 +13,7 @@ const SESSION = { sessionTimeoutMs: 20_000, requestTimeoutMs: 5_000 };
 const DIGEST = [{ perms: 31, scheme: "digest", id: "u:bQ8RDnnjZ5W1bCJO0S8Cd1nhXNQ=" }];
 
 export interface LoadOptions {
-  /** Whether the servers are of 3.5 or later. */
+  /** Whether the servers support the create2 request, which needs 3.5 or later. */
   readonly knowsCreate2?: boolean;
   /** Pause between two requests of a client. @default 0 */
   readonly pauseMs?: number;

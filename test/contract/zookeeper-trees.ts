@@ -42,7 +42,7 @@ class TreeReader implements SnapshotVisitor {
 
   onNode(node: ZnodeView): void {
     const { path, data, stat } = node;
-    // These belong to the ensemble itself: the list of its servers, and what the servers store for their own use.
+    // Skip /zookeeper, which holds the ensemble's own server list and internal data and is expected to differ.
     if (path.startsWith("/zookeeper")) return;
     const { version, cversion, aversion, ephemeralOwner, mzxid } = stat;
     const content = data === null ? "null" : `${data.length} bytes ${crc32(data)}`;

@@ -120,7 +120,7 @@ export async function startZooKeeper(
       }
     },
     stop: async () => {
-      // A stopped process would never see the signal.
+      // Resume the process first, in case a test has left it frozen with SIGSTOP.
       child.kill("SIGCONT");
       child.kill("SIGKILL");
       if (!hasExited()) await exit;
@@ -130,7 +130,7 @@ export async function startZooKeeper(
   };
 }
 
-/** `T` means stopped. A signal needs a moment to arrive, and meanwhile other threads still run. */
+/** Returns the /proc state of each thread (`T` is stopped). Threads keep running for a moment after SIGSTOP is sent. */
 function readThreadStates(pid: number | undefined): string[] {
   return readdirSync(`/proc/${pid}/task`).map((thread) => {
     const stat = readFileSync(`/proc/${pid}/task/${thread}/stat`, "utf8");
@@ -167,8 +167,9 @@ export function locateRelease(version: string, directory: string): string {
 }
 
 /**
- * `srvr` is the only word that every version answers by default. If a 3.7.1 is asked before it has opened its database,
- * it throws a NullPointerException and leaves the connection open forever. So we do not wait long here.
+ * Whether the answer to `srvr`, the only word that every version allows by default, contains `expected`. The timeout is
+ * short, because a 3.7.1 that has not yet opened its database throws a NullPointerException and never closes the
+ * connection.
  */
 async function isAnswering(port: number, expected: string): Promise<boolean> {
   const socket = connect(port, "127.0.0.1");

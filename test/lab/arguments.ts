@@ -29,8 +29,8 @@ export function buildLabArguments(inventory: Inventory, options: StackOptions = 
     options?: Record<string, unknown>;
   };
   const args: Arguments = { ...rest, ...extraOptions };
-  // The fault tests wait for `perDialTimeout` on each host that is off, so it is short, but still allows a handshake on
-  // a busy machine.
+  // Keep `perDialTimeout` short, because the fault tests wait that long for each host that is off. It still allows a
+  // handshake on a busy machine.
   const login = {
     user: ssh.user,
     privateKey: readFileSync(ssh.privateKeyFile, "utf8"),

@@ -95,7 +95,7 @@ export function readReleaseSha512(target: Release): string {
 function querySetupPaths({ sourceVersion, targetVersion }: Versions): Assets {
   const script = join(getCheckoutDir(), "scripts/setup/paths.mjs");
   const args = [script, sourceVersion ?? "", targetVersion ?? ""];
-  // Node takes five times as long to start if it has to load extra CA certificates.
+  // Clear NODE_EXTRA_CA_CERTS, because loading extra CA certificates makes Node take five times as long to start.
   const env = { ...process.env, NODE_EXTRA_CA_CERTS: "" };
   return JSON.parse(execFileSync(process.execPath, args, { encoding: "utf8", env })) as Assets;
 }

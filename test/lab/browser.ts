@@ -18,7 +18,7 @@ export async function openBrowser(): Promise<Browser> {
   const libraries = [library, join(library, "pulseaudio"), process.env["LD_LIBRARY_PATH"]];
   return chromium.launch({
     executablePath: program,
-    // The tests run as root, and Chromium's sandbox does not support that. The pages are our own.
+    // Disable Chromium's sandbox, which does not work as root. That is safe, because only our own pages are opened.
     args: ["--no-sandbox"],
     env: {
       ...process.env,

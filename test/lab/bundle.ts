@@ -31,7 +31,10 @@ export async function bundlePrograms(
   rmSync(staging, { recursive: true });
 }
 
-/** Modules of core/ read their scripts relative to `__dirname`, which would otherwise be the directory of the bundle. */
+/**
+ * An esbuild plugin that replaces `__dirname` in core/ with the source directory, where those modules find their
+ * scripts.
+ */
 const keepSourceDirectory: Plugin = {
   name: "keep-source-directory",
   setup(bundler) {

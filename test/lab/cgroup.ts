@@ -22,7 +22,10 @@ export function requireSystemd(): void {
   );
 }
 
-/** @returns a command prefix that runs a program in the host's new, empty cgroup */
+/**
+ * Creates an empty cgroup for a host.
+ * @returns a command prefix that runs a program in the host's new, empty cgroup
+ */
 export async function createHostCgroup(host: string): Promise<string[]> {
   await removeCgroups(host);
   const directory = join(findLabCgroup() ?? "", host);

@@ -49,7 +49,10 @@ export function renderClickHouseConfig(replica: Replica): Record<string, string>
   };
 }
 
-/** By default, 25.8 writes small parts with marks that 24.8 cannot read: its fetches fail with INCORRECT_FILE_NAME. */
+/**
+ * Makes a 25.8 replica write parts that a 24.8 replica can fetch. By default, 25.8 writes small parts with marks that
+ * 24.8 cannot read (INCORRECT_FILE_NAME).
+ */
 const MIXED_VERSION_CONFIG = `<clickhouse>
     <merge_tree>
         <write_marks_for_substreams_in_compact_parts>0</write_marks_for_substreams_in_compact_parts>

@@ -155,8 +155,8 @@ export async function createTables(
 }
 
 /**
- * An interrupted CREATE can leave the replica's znodes without a table. ClickHouse then refuses every further try, so we
- * remove them.
+ * Tries to create a replicated table. If an interrupted CREATE has left the replica's znodes behind, removes them,
+ * because ClickHouse would refuse every retry.
  * @returns the reason to retry, or undefined on success
  */
 async function createTable(host: layout.HostSpec, table: string, oldEnsemble: readonly layout.HostSpec[]) {
@@ -198,9 +198,9 @@ export async function queryClickHouse(
 }
 
 /**
- * Waits for ZooKeeper at boot, because all hosts may have lost power together. ClickHouse 18.16 exits if ZooKeeper is
- * unreachable at startup or, with more than one replicated table, hangs forever in its cleanup (on the mutex of a
- * destroyed thread pool).
+ * The boot script waits for ZooKeeper before it starts ClickHouse, because all hosts may have lost power together.
+ * ClickHouse 18.16 exits if ZooKeeper is unreachable at startup or, with more than one replicated table, hangs forever
+ * in its cleanup (on the mutex of a destroyed thread pool).
  */
 const renderBootScript = (ensembleFile: string) => `#!/bin/bash
 [ ! -e ${MOUNTED_METRIKA} ] || mount --bind ${MOUNTED_METRIKA} ${METRIKA_XML}

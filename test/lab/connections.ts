@@ -28,7 +28,7 @@ export function readNamespaceConnections(pid: number | undefined): Connection[] 
   });
 }
 
-/** Returns identifiers such as `socket:[4711]`. */
+/** Returns the identifier of each socket that the process has open, such as `socket:[4711]`. */
 export function listProcessSockets(pid: number): string[] {
   const directory = `/proc/${pid}/fd`;
   const files = tryOrUndefined(() => readdirSync(directory)) ?? [];

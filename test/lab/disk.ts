@@ -142,7 +142,7 @@ export class Disk {
     if (known.some((line) => line.startsWith(`${user}:`))) return;
     appendFileSync(this.resolvePath("/etc/passwd"), `${user}:x:${id}:${id}::${home}:${shell}\n`);
     appendFileSync(this.resolvePath("/etc/group"), `${user}:x:${id}:\n`);
-    // "*", not "!": sshd takes "!" for a locked account and refuses its keys too.
+    // Use "*" as the password hash, because sshd treats "!" as a locked account and refuses key logins too.
     appendFileSync(this.resolvePath("/etc/shadow"), `${user}:*:19000:0:99999:7:::\n`);
   }
 

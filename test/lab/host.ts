@@ -136,7 +136,7 @@ export class LabHost {
     return tryOrUndefined(() => readFileSync(this.toMachinePath(path)));
   }
 
-  /** The directory on this machine with the host's own part of its disk, without the layers below. */
+  /** The overlay's upper directory on this machine, which holds the files that were written on the host. */
   get ownDisk(): string {
     return join(getHostDir(this.name), "upper");
   }

@@ -184,7 +184,8 @@ export class Lab {
   }
 
   /**
-   * Saves the disks of all hosts, which shut down and boot again. ClickHouse goes first, to leave no session behind.
+   * Shuts all hosts down, saves their disks and boots them again. ClickHouse stops first, so that it closes its
+   * sessions.
    */
   async save(name: string): Promise<void> {
     const hosts = [...this.hosts.values()];

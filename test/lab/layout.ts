@@ -153,7 +153,7 @@ export function filterByRole(hosts: readonly HostSpec[], role: Role): HostSpec[]
   return hosts.filter((host) => host.role === role);
 }
 
-/** Returns a string such as `10.77.0.11:2181,10.77.0.12:2181`. */
+/** Returns the hosts' ZooKeeper connect string, such as `10.77.0.11:2181,10.77.0.12:2181`. */
 export function formatLabConnectString(hosts: readonly HostSpec[]): string {
   return hosts.map((host) => `${host.address}:${ZK_CLIENT_PORT}`).join(",");
 }
@@ -177,13 +177,13 @@ export const getLabStatePath = (entry: (typeof STATE_ENTRIES)[number]) => join(g
 
 export const getHostDir = (name: string) => join(getLabStatePath("hosts"), name);
 /**
- * The layers get their own tmpfs, because overlayfs rejects a lower layer nested in another, and `/` is already a lower
- * layer.
+ * The directory of the hosts' read-only overlay layers. It is a separate tmpfs, because overlayfs rejects a lower layer
+ * nested in another, and `/` is already a lower layer.
  */
 export const getLayersDir = () => getLabStatePath("layers");
 export const getKeysDir = () => getLabStatePath("keys");
 export const getSavedDisksDir = (name: string) => join(getLabStatePath("saved"), name);
 export const getCheckoutDir = () => join(__dirname, "../..");
-/** `.lab/inventory.json`, and `.lab/1/inventory.json` for lab 1. */
+/** Returns the inventory's path: `.lab/inventory.json` for lab 0, and `.lab/N/inventory.json` for lab N. */
 export const getInventoryFile = () =>
   join(getCheckoutDir(), ".lab", ...(LAB_NUMBER === 0 ? [] : [String(LAB_NUMBER)]), "inventory.json");

@@ -63,7 +63,10 @@ export function readLabRecord(): LabRecord | undefined {
   }
 }
 
-/** @param flag `wx` to fail if there is a record already */
+/**
+ * Writes lab.json.
+ * @param flag `wx` to fail if there is a record already
+ */
 export function writeLabRecord(record: LabRecord, flag: "w" | "wx" = "w"): void {
   writeFileSync(getRecordFile(), `${JSON.stringify(record)}\n`, { flag });
 }

@@ -51,7 +51,7 @@ export async function removeNetwork(): Promise<void> {
   for (const name of await listLabNamespaces()) await runOrThrow(["ip", "netns", "del", name]);
   const links = (await runOrThrow(["ip", "-o", "link", "show"])).matchAll(/^\d+: ([^:@]+)/gm);
   for (const [, name = ""] of links) {
-    // A deleted namespace may remove its link at any moment, so this command may fail.
+    // Ignore failures, because the kernel may remove the link of a deleted namespace at any moment.
     if (name === BRIDGE || name.startsWith(NAME_PREFIX)) await runAndCapture(["ip", "link", "del", name]);
   }
 }

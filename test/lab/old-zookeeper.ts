@@ -80,7 +80,10 @@ export async function waitForLabQuorum(
   );
 }
 
-/** `leader`, `follower`, `observer`, `standalone`, or the reason why there is no mode. */
+/**
+ * Returns the mode that `srvr` reports: `leader`, `follower`, `observer`, `standalone`, or the reason why there is no
+ * mode.
+ */
 export async function queryServerMode(host: layout.HostSpec): Promise<string> {
   const answer = await sendLabFourLetterWord(host, "srvr").catch((error: Error) => error.message);
   return /^Mode: (\w+)/m.exec(answer)?.[1] ?? (answer.trim().split("\n")[0] || "no answer");
@@ -108,7 +111,7 @@ const OBSERVER_ID = 5;
 
 function renderOldZooCfg(ensemble: readonly layout.HostSpec[], id: number, source: OldZooKeeper): string {
   const ports = `${layout.ZK_PEER_PORT}:${layout.ZK_ELECTION_PORT}`;
-  // 3.5 and newer tell their clients the addresses of all servers, if these lines have the client port.
+  // From 3.5 on, add the client port to each `server.N` line, so that clients can discover all servers' addresses.
   const client = gte(source.version, "3.5.0") ? `;${layout.ZK_CLIENT_PORT}` : "";
   const servers = ensemble.map((host, index) => {
     const role = index + 1 === OBSERVER_ID ? ":observer" : "";

@@ -15,7 +15,7 @@ import { pollUntil } from "./wait";
 
 export const PEGASUS_HOME = "/pegasus";
 export const PEGASUS_CONFIG = `${PEGASUS_HOME}/bin/config.ini`;
-/** Takes `shell --cluster …`, like the real run.sh. */
+/** Path of the script that starts the Pegasus shell. Like the real run.sh, it takes `shell --cluster …`. */
 export const PEGASUS_RUN = `${PEGASUS_HOME}/run.sh`;
 export const PEGASUS_SERVICE = "/usr/local/bin/pegasus-service";
 export const PEGASUS_ROOT = "/pegasus/lab";
@@ -43,7 +43,7 @@ export function installPegasus(
   );
 }
 
-/** `pg-meta1:34601,pg-meta2:34601`, as `--cluster` needs it on a host of the lab. */
+/** Formats the meta servers for the shell's `--cluster` option, such as `pg-meta1:34601,pg-meta2:34601`. */
 export function formatMetaList(
   hosts: readonly { readonly name: string; readonly role: layout.Role }[],
 ): string {
@@ -62,7 +62,7 @@ export async function waitForHealthyPegasus(metas: readonly layout.HostSpec[]): 
     return err === "ERR_OK" || err === "ERR_APP_EXIST" ? undefined : err;
   });
   await pollUntil("every partition with all of its replicas", async () => {
-    // A table that was dropped before it had all of its replicas never gets them.
+    // Ignore dropped tables, because a table that was dropped before it had all of its replicas never gets them.
     const apps = ((await queryClusterView(metas)).view?.apps ?? []).filter(
       ({ status }) => status === "AVAILABLE",
     );
@@ -172,8 +172,8 @@ ports = ${layout.PEGASUS_REPLICA_PORT}
 }
 
 /**
- * If the shell picks a stopped meta, it may hang for 1.5 s. On a real cluster that takes 10 s, but the leases there are
- * longer by the same factor.
+ * The shell's config.ini. `time_scale` shortens its hang on a stopped meta server from 10 s to 1.5 s, in proportion to
+ * the lab's shorter leases.
  */
 const SHELL_CONFIG = `[stand_in]
   seed = ${SHELL_SEED}
@@ -207,7 +207,7 @@ esac
 `;
 
 /**
- * Waits for ZooKeeper at boot, because all hosts may have lost power together, and a meta that finds no ZooKeeper ends.
+ * Starts the meta server once ZooKeeper serves. All hosts may boot together, and a meta server exits without ZooKeeper.
  */
 const META_BOOT_SCRIPT = `#!/bin/bash
 servers() { sed -n 's/^ *hosts_list *= *//p' ${PEGASUS_CONFIG} | sed 's,/.*,,' | tr ',' '\\n'; }

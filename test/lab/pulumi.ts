@@ -51,7 +51,7 @@ export function buildPulumiEnvironment(folder: string, path: readonly string[] =
     // Nothing in the lab is secret, but Pulumi would ask for a passphrase if there were none.
     PULUMI_CONFIG_PASSPHRASE: "lab",
     PULUMI_SKIP_UPDATE_CHECK: "true",
-    // These two save CPU time: the CLI collects garbage less often, and Node reads no extra certificates.
+    // Save CPU time: GOGC makes the CLI collect garbage less often, and Node starts faster without extra certificates.
     GOGC: "400",
     NODE_EXTRA_CA_CERTS: "",
   };
@@ -183,7 +183,7 @@ export class PulumiRun {
     const timer = setTimeout(() => this.end(), options.timeoutMs ?? 600_000);
     this.done = new Promise<PulumiResult>((resolve, reject) => {
       child.on("error", reject);
-      // Processes that the CLI has left behind keep our pipe open, so "close" would never come.
+      // Kill whatever the CLI has left running. Such processes keep our pipe open, so "close" would never be emitted.
       child.on(
         "exit",
         () => child.pid !== undefined && !this.keepsChildrenAlive && killProcessSession(child.pid),
@@ -226,8 +226,8 @@ export function getStackOption([command, subcommand]: readonly string[]): string
 }
 
 /**
- * Without a terminal, Pulumi prints `@ updating....` as a progress indicator, and other output can land in the middle
- * of that line.
+ * Returns `--suppress-progress` for the commands that accept it. Without a terminal, Pulumi otherwise prints
+ * `@ updating....` as a progress indicator, and other output can land in the middle of that line.
  */
 function getSuppressProgressOption([command = ""]: readonly string[]): string[] {
   return ["preview", "up", "refresh", "destroy"].includes(command) ? ["--suppress-progress"] : [];

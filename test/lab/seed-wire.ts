@@ -66,7 +66,7 @@ export class SeedConnection {
       ]),
     );
     const codes = reply.readInt32BE(16) === RESULT_ERROR ? readMultiErrorCodes(reply, znodes.length) : [];
-    // Operations before the failing operation report code 0.
+    // The first non-zero code marks the operation that failed, because the operations before it report 0.
     const failed = codes.findIndex((code) => code !== 0);
     const error = reply.readInt32BE(12) || (codes[failed] ?? 0);
     if (error !== 0)
@@ -104,7 +104,10 @@ export class SeedConnection {
   }
 }
 
-/** If a multi fails, there is an error for each part: int32 -1, bool 0, int32 code, int32 code. */
+/**
+ * Reads each operation's error code from a failed multi's reply, whose entries are: int32 -1, bool 0, int32 code, int32
+ * code.
+ */
 function readMultiErrorCodes(reply: Buffer, parts: number): number[] {
   return Array.from({ length: parts }, (_, index) => reply.readInt32BE(21 + 13 * index));
 }

@@ -51,7 +51,10 @@ function* generateBatches(count: number, znode: (index: number) => NewZnode): Ge
 
 /** Each unusual kind of znode (odd name, null data, read-only ACL) occurs once in this many leaves. */
 const RARE_KIND_EVERY = 100;
-/** Non-ASCII characters, which a JVM without a locale cannot handle, and a name that is too long for a file. */
+/**
+ * Unusual suffixes for znode names: non-ASCII characters, which a JVM without a locale cannot handle, and a suffix that
+ * is too long for a file name.
+ */
 const RARE_NAMES = ["", " 中文 größe", "-long".repeat(100)];
 
 const getParentPath = (index: number) => `${SEED_ROOT}/g${String(index).padStart(4, "0")}`;

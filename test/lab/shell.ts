@@ -17,7 +17,7 @@ export function runAndCapture(argv: readonly string[], input = ""): Promise<Outp
     child.stdout.on("data", (chunk: Buffer) => out.push(chunk));
     child.stderr.on("data", (chunk: Buffer) => err.push(chunk));
     child.on("error", reject);
-    child.stdin.on("error", () => undefined); // The program may end before it has read everything. Its exit code says whether that was an error.
+    child.stdin.on("error", () => undefined); // Ignore EPIPE if the program exits before reading its input; the exit code reports failures.
     child.stdin.end(input);
     child.on("close", (code, signal) =>
       resolve({

@@ -11,7 +11,7 @@ import * as layout from "./layout";
 import { formatMetaList, PEGASUS_CONFIG, PEGASUS_ROOT, PEGASUS_RUN, PEGASUS_SERVICE } from "./pegasus-hosts";
 import { getSecureTargetArgs } from "./security";
 
-/** `Pulumi.lab.yaml`, and `Pulumi.lab1.yaml` for lab 1. */
+/** The name of the lab's Pulumi stack: `lab` for lab 0, and `labN` for lab N. */
 export const STACK_NAME = layout.LAB_NUMBER === 0 ? "lab" : `lab${layout.LAB_NUMBER}`;
 export const STACK_CONFIG = resolve(__dirname, "../..", `Pulumi.${STACK_NAME}.yaml`);
 

@@ -28,7 +28,7 @@ export class TerminalRun {
     const command = `stty cols ${columns} rows ${rows}; exec pulumi ${[...args, ...getStackOption(args)].join(" ")}`;
     this.child = spawn("script", ["--quiet", "--return", "--flush", "--command", command, "/dev/null"], {
       cwd: getCheckoutDir(),
-      // With Pulumi's debugging commands, we can record a run and show it again in another terminal.
+      // PULUMI_DEBUG_COMMANDS lets tests record a run's events and replay them in another terminal.
       env: {
         ...process.env,
         ...stack.env,
@@ -39,7 +39,8 @@ export class TerminalRun {
       stdio: ["pipe", "pipe", "inherit"],
     });
     this.child.stdout?.on("data", (bytes: Buffer) => this.terminal.write(bytes));
-    // Pulumi asks the terminal where its cursor is, and waits five seconds for the answer.
+    // Forward the emulator's replies, because Pulumi queries the cursor position and would wait five seconds for an
+    // answer.
     this.terminal.onData((answer) => this.child.stdin?.write(answer));
     this.done = new Promise((resolve, reject) => {
       this.child.on("error", reject);

@@ -81,7 +81,8 @@ export async function openNativeSession(
     timeout: timeoutMs,
     debug_level: LOG_LEVEL_ERROR,
     host_order_deterministic: inOrder,
-    // By default, the library ends the session after ten turns of its loop without a response, as in a reconnect.
+    // Disable this limit. By default, the library ends the session after ten polls without a response, as during a
+    // reconnect.
     response_counter_limit: 2 ** 31 - 1,
   });
   await new Promise<void>((resolve, reject) => {
@@ -101,8 +102,8 @@ export async function openNativeSession(
 }
 
 /**
- * Passes results on in a later turn of the event loop. The library calls back from inside its C code, and must not be
- * called or closed from there.
+ * Wraps the C client. Results are delivered in a later turn of the event loop, because the library calls back from
+ * inside its C code, and must not be called or closed from there.
  */
 class NativeSession implements ZooKeeperSession {
   isOver = false;
@@ -167,7 +168,10 @@ class NativeSession implements ZooKeeperSession {
     this.client.close();
   }
 
-  /** If the C client cannot even send a call, it returns an error code and never calls back. */
+  /**
+   * Wraps a call in a promise. Also rejects if the C client returns an error code at once, because it then never calls
+   * back.
+   */
   private call<T>(
     operation: string,
     path: string,

@@ -15,7 +15,7 @@ import { openNativeSession } from "../../lab/zookeeper-session";
 
 const ROOT = "/bench-age";
 const IN_FLIGHT = 200;
-/** Far more than the snapCount of the lab's servers. */
+/** The number of writes after which to give up. It is far above the snapCount of the lab's servers. */
 const MAX_WRITES = 20_000;
 
 export async function ageEnsemble(lab: Lab): Promise<void> {
@@ -56,6 +56,6 @@ async function hasSnapshotMatchingLog(host: LabHost): Promise<boolean> {
     return stdout === "\0\0\0\x01/" ? undefined : "it has no end mark";
   });
   const parseZxid = (path: string) => BigInt(`0x${path.slice(path.lastIndexOf(".") + 1)}`);
-  // A snapshot is named after the last transaction that was applied, which may be a few before the log's first.
+  // Allow a margin: a snapshot is named after its last applied transaction, which may be a few before the log's first.
   return parseZxid(snapshot) + BigInt(IN_FLIGHT) >= parseZxid(log);
 }

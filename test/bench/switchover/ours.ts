@@ -17,12 +17,18 @@ export interface Choices {
   readonly strategy: "auto" | "live" | "snapshot";
 }
 
-/** A modern server lets inserts wait, unless it is stopped. */
+/**
+ * Whether writers must be paused. They need not be if ClickHouse is modern and keeps running, because inserts then
+ * wait.
+ */
 export function pausesWriters({ clickhouseVersion, fence }: Choices): boolean {
   return clickhouseVersion === "18.16" || fence === "stopped";
 }
 
-/** The lab's stack configuration as checked arguments. It names the load as the writers if they must be paused. */
+/**
+ * Converts the lab's stack configuration to validated arguments, with the load generator as the writers to pause, if
+ * any.
+ */
 export function buildSwitchoverArgs(
   inventory: Inventory,
   active: "target" | "source",

@@ -12,7 +12,7 @@ export interface VersionCase {
   readonly sourceSettings?: readonly string[];
   /** @default "snapshot" */
   readonly strategy?: "live";
-  /** Arguments of the target. */
+  /** Overrides of the target ensemble's arguments. */
   readonly change?: Readonly<Record<string, unknown>>;
 }
 
@@ -50,7 +50,7 @@ const UNUSUAL: readonly VersionCase[] = [
   },
 ];
 
-/** Downgrades are left out, because the preview refuses them. */
+/** All combinations of source and target version except downgrades, which the preview refuses. */
 const PAIRS = SOURCES.flatMap((source) =>
   TARGETS.filter((target) => gte(target, source)).map((target) => ({ source, target })),
 );

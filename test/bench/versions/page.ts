@@ -17,7 +17,7 @@ const HEAD = [
   "|---|--:|--:|--:|---|---|",
 ];
 
-/** Replaces the row of the same case. */
+/** Writes a result to docs/versions.md, replacing any earlier row of the same case. */
 export async function saveRow(row: Row): Promise<void> {
   const text = readFileSync(PAGE, "utf8");
   const begin = text.indexOf("| from");

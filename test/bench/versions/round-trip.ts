@@ -80,7 +80,9 @@ const getFirstServer = ([first]: readonly HostSpec[]) => `${first?.address}:${ZK
 
 const PAUSE_PHASES = new Set<PhaseSpan["phase"]>(["fence", "copy", "start", "cutover"]);
 
-/** With `live`, the new servers start before the fence. */
+/**
+ * Returns the write pause in seconds. Phases before the fence are ignored, because `live` starts the new servers early.
+ */
 function measurePause(timeline: readonly PhaseSpan[]): string[] {
   const fence = timeline.findIndex(({ phase }) => phase === "fence");
   const spans = timeline.slice(Math.max(0, fence)).filter(({ phase }) => PAUSE_PHASES.has(phase));
@@ -107,7 +109,7 @@ async function writeSampleZnodes(server: string, round: string, newKinds: boolea
       await client.create(`${root}/ttl`, Buffer.from("t"), { mode: { ttlMs: 3_600_000 } });
     }
     await client.create(`${root}/held`, null, { mode: "ephemeral" });
-    // Like a client that has died: its session and its ephemeral znode still exist when the move begins.
+    // Simulate a dead client, so that its session and its ephemeral znode still exist when the move begins.
     client.session.abandon();
   });
 }

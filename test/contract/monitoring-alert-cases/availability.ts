@@ -1,4 +1,4 @@
-/** Quorum, leader and data: see core/monitoring/alerts/availability.ts. */
+/** Test cases for the alerts about quorum, leader and data in core/monitoring/alerts/availability.ts. */
 import { getEnsembleLabels, createCasePair, formatSeries, getServerLabels } from "./case";
 
 const [zk1, zk2, zk3] = [getServerLabels("zk1"), getServerLabels("zk2"), getServerLabels("zk3")];

@@ -11,7 +11,7 @@ export interface AlertCase {
   readonly interval?: "15s" | "5m";
   /** Series → values in promtool's notation, one every {@link interval}. */
   readonly input: Readonly<Record<string, string>>;
-  /** Moment from the start, for example "10m". */
+  /** When the alert is evaluated, relative to the start of the series, for example "10m". */
   readonly at: string;
   /** The alerts that fire. Empty for a silent case. */
   readonly fires: readonly { readonly labels: Readonly<Record<string, string>>; readonly summary: string }[];
@@ -35,7 +35,7 @@ export function getNodeLabels(
   return { ensemble: `zk-${side}`, host, side, role, job: "zookeeper-hosts", instance: `${host}:9100` };
 }
 
-/** Labels of a sum over an ensemble. */
+/** Labels of an alert that aggregates over all servers of an ensemble. */
 export function getEnsembleLabels(role = "serving", side: "old" | "new" = "new"): Record<string, string> {
   return { ensemble: `zk-${side}`, side, role };
 }

@@ -20,7 +20,7 @@ export const HEALTHY_MIGRATION: Readonly<Record<string, string>> = Object.assign
   ...HOSTS.map((n) => ({ ...buildOldSideSeries(`old${n}`), ...buildNewSideSeries(`zk${n}`, n === "1") })),
 );
 
-/** Moments before, during and after the pause. */
+/** The times before, during and after the write pause at which no alert may fire. */
 export const ANY_ALERT_FREE_MOMENTS = [
   "5m",
   "15m",

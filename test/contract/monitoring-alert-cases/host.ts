@@ -1,4 +1,4 @@
-/** Hosts: see core/monitoring/alerts/host.ts. */
+/** Test cases for the host alerts in core/monitoring/alerts/host.ts. */
 import { type AlertCase, getNodeLabels, createCasePair, formatSeries, createSlowCasePair } from "./case";
 
 const zk1 = getNodeLabels("zk1");

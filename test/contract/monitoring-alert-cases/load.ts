@@ -1,4 +1,4 @@
-/** Queues, latencies, growth and limits: see core/monitoring/alerts/load.ts. */
+/** Test cases for the alerts about queues, latencies, growth and limits in core/monitoring/alerts/load.ts. */
 import { getEnsembleLabels, createCasePair, formatSeries, getServerLabels, createSlowCasePair } from "./case";
 
 const zk1 = getServerLabels("zk1");

@@ -27,7 +27,7 @@ export class InsertWriter {
     const { replica, ledger } = this.client;
     const from = this.next;
     const to = from + ROWS_PER_BLOCK - 1;
-    this.next = to + 1; // Also after a failure, because we do not know whether those rows are there.
+    this.next = to + 1; // Never reuse ids, because even a failed insert may have stored its rows.
     const table = TABLES[(from / ROWS_PER_BLOCK) % TABLES.length] ?? TABLES[0];
     const writer = `${this.run}-${replica}`;
     const began = Date.now();

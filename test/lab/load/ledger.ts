@@ -7,7 +7,7 @@
  */
 import { appendFileSync, closeSync, fstatSync, openSync, readSync } from "node:fs";
 
-/** Rows `from`…`to` of one writer, inserted in one block over one replica. */
+/** An acknowledged insert: one block with the row ids `from` to `to`, sent to one replica. */
 export interface InsertEntry {
   readonly kind: "insert";
   readonly at: number;
@@ -41,9 +41,9 @@ export interface ZnodeEntry {
   readonly path: string;
   readonly sha256: string;
   readonly bytes: number;
-  /** `open`, or a digest ACL of the load's own user. */
+  /** Whether the znode has the open ACL, or a digest ACL that admits only the load generator. */
   readonly acl: "open" | "digest";
-  /** An ephemeral znode ends with its session, so the check does not look for it. */
+  /** The znode's create mode. Verification skips ephemeral znodes, because they vanish with their session. */
   readonly shape: "persistent" | "sequential" | "ephemeral";
 }
 
@@ -138,7 +138,7 @@ function readFromOffset(file: string, offset: number): Buffer {
 
 /** A span without acknowledged writes. */
 export interface Pause {
-  /** Replica name, or `znodes`. */
+  /** The writer that paused: a ClickHouse replica's name, or `znodes` for the znode writer. */
   readonly who: string;
   readonly from: number;
   readonly to: number;
@@ -156,7 +156,10 @@ export function findLongestPauses(entries: readonly LedgerEntry[]): Pause[] {
   return [...acknowledged].map(([who, times]) => findLongestPause(who, times)).sort((a, b) => b.ms - a.ms);
 }
 
-/** @param times of the acknowledged writes, in any order */
+/**
+ * Finds the longest gap between two of one writer's acknowledgements.
+ * @param times the timestamps of the acknowledged writes, in any order
+ */
 export function findLongestPause(who: string, times: readonly number[]): Pause {
   const sorted = [...times].sort((a, b) => a - b);
   let pause: Pause = { who, from: sorted[0] ?? 0, to: sorted[0] ?? 0, ms: 0 };

@@ -100,7 +100,7 @@ async function writeUntilStopped(
       if (++acknowledged === 1) notifyParent("writing");
       if (isLast) break;
     }
-    // If the removal is not acknowledged, we do not know whether the znode is still there.
+    // Delete the oldest znode, and stop tracking it even if the delete is not acknowledged, since it may be gone.
     if (kept.length > keep) await isAcknowledged(session.remove(`${WRITES_PATH}/${kept.shift()}`));
     await sleep(10);
   }

@@ -17,7 +17,7 @@ export async function sendStatement(
   sql: string,
 ): Promise<string | undefined> {
   try {
-    // Without `wait_end_of_query`, an error may follow the status 200.
+    // `wait_end_of_query` makes the HTTP status reliable. Without it, ClickHouse may send 200 and then an error.
     const response = await fetch(`http://${address}:${CLICKHOUSE_HTTP_PORT}/?wait_end_of_query=1`, {
       method: "POST",
       body: sql,

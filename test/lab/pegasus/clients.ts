@@ -18,7 +18,7 @@ const TIMEOUT_MS = 2_000;
 /** What the clients noticed since they started. */
 export interface ClientImpact {
   readonly requests: number;
-  /** Such as `write of 3.1: ERR_INVALID_STATE, 2 times`. */
+  /** One line for each kind of failed request, such as `write of 3.1: ERR_INVALID_STATE, 2 times`. */
   readonly failed: readonly string[];
   /** Longest time in which reads or writes of a partition failed. */
   readonly stoppedMs: number;
@@ -74,7 +74,10 @@ export class PegasusClients {
     return clients;
   }
 
-  /** A replica server that has just started serves only after the leading meta has told it its role. */
+  /**
+   * Describes a partition that cannot be read yet, if any. A replica server serves only once the meta has assigned its
+   * role.
+   */
   private async findUnservedPartition(): Promise<string | undefined> {
     await this.findPrimaries();
     const reads = this.partitions.map(async ({ gpid, primary = "nobody:1" }) => {
@@ -148,7 +151,8 @@ export class PegasusClients {
   private async findPrimaries(): Promise<void> {
     const { apps = [], nodes = [] } = (await queryClusterView(this.metas)).view ?? {};
     const tables = apps.filter(({ status }) => status === "AVAILABLE");
-    // After a recovery, a partition may know its primary only by host name, which does not resolve here.
+    // Map host names to IP addresses: after a recovery, a primary may be known only by a name that this machine cannot
+    // resolve.
     const addresses = new Map(nodes.map(({ name, ip }) => [name, ip]));
     const known = new Map(this.partitions.map((partition) => [partition.gpid, partition]));
     this.partitions = tables
@@ -176,7 +180,7 @@ class OutageTracker {
     this.open.delete(key);
   }
 
-  /** A gap that has not ended counts until now. */
+  /** Returns the length of the longest outage. An ongoing outage counts up to the present. */
   getLongestMs(): number {
     return Math.max(this.closed, ...[...this.open.values()].map((since) => performance.now() - since));
   }

@@ -22,7 +22,9 @@ export function buildClusterInfoTable(view: ClusterView, clusterName?: string): 
   };
 }
 
-/** `shown` corresponds to the shell's `-s` filter, and `detailed` adds the replica counts. */
+/**
+ * Builds the output of `nodes`. `shown` corresponds to the shell's `-s` filter, and `detailed` adds the replica counts.
+ */
 export function buildNodeTables(
   view: ClusterView,
   detailed: boolean,
@@ -56,7 +58,10 @@ export function buildNodeTables(
   ];
 }
 
-/** The stand-in's balancer does nothing. Its total is -1 until every replica server has reported to a new leader. */
+/**
+ * Formats `balance_operation_count`. All counts are 0, because the stand-in never balances, except that the total is -1
+ * until every replica server has reported to a new leader.
+ */
 function formatBalanceOperations({ release, allReported }: ClusterView): string {
   const total = allReported ? 0 : -1;
   return release !== "HEAD"

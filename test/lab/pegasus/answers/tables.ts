@@ -23,12 +23,12 @@ export function formatTable(table: Table): string {
   return `[${table.name}]\n${"pairs" in table ? formatPairsTable(table) : formatGridTable(table)}`;
 }
 
-/** Several tables, each followed by a blank line. */
+/** Formats several tables as text, each followed by a blank line. */
 export function formatTables(tables: readonly Table[]): string {
   return tables.map((table) => `${formatTable(table)}\n`).join("");
 }
 
-/** The object that both JSON forms print. */
+/** Converts tables to the object that the shell's `-j` option and the HTTP API print as JSON. */
 export function toTablesJson(tables: readonly Table[]): Record<string, Record<string, unknown>> {
   return Object.fromEntries(
     tables.map((table) => [

@@ -12,7 +12,7 @@ import type { MetaState } from "./state";
 
 export interface Proposal {
   readonly type: ChangeType;
-  /** The replica server that we ask to act. */
+  /** The replica server that receives the proposal and applies it. */
   readonly target: Node;
   /** The replica server that is added or removed, or becomes primary. */
   readonly node: Node;

@@ -15,7 +15,7 @@ import { reconfigurePartition } from "./reconfigure";
 import { LEVELS, type MetaState } from "./state";
 import type { Storage } from "./storage";
 
-/** Pegasus keeps a dropped table for a week unless told otherwise. */
+/** How long a dropped table is retained by default: a week, as in Pegasus. */
 const RESERVE_SECONDS = 7 * 24 * 3600;
 
 export class Leader {
@@ -92,7 +92,7 @@ export class Leader {
     });
   }
 
-  /** Allowed at level `blind`: as in the real server, `blind` does not stop every write. */
+  /** Marks a table as dropped. As in the real server, this is allowed even at the meta level `blind`. */
   dropApp({ name, reserveSeconds }: Calls["drop-app"]["request"]): Promise<Reply<"drop-app">> {
     const now = Math.floor(Date.now() / 1000);
     return this.changeApp(name, (app) => ({
@@ -103,7 +103,7 @@ export class Leader {
     }));
   }
 
-  /** Also allowed at level `blind`. */
+  /** Sets and deletes a table's envs. Allowed even at the meta level `blind`. */
   setEnvs({ name, envs, deleted = [] }: Calls["set-envs"]["request"]): Promise<Reply<"set-envs">> {
     return this.changeApp(name, (app) => {
       const all = Object.entries({ ...app.envs, ...envs });
@@ -111,7 +111,7 @@ export class Leader {
     });
   }
 
-  /** Also allowed at level `blind`. */
+  /** Allowed even at the meta level `blind`, as in the real server. */
   renameApp({ name, newName }: Calls["rename-app"]["request"]): Promise<Reply<"rename-app">> {
     return this.changeApp(name, (app) => ({ ...app, app_name: newName }));
   }
@@ -175,7 +175,10 @@ export class Leader {
     return turn;
   }
 
-  /** On a real cluster, about 12 s passed between the leader's start and the config sync that aborted the meta. */
+  /**
+   * Schedules a fatal exit, as the real meta server does when a replica server reports an unknown partition. The
+   * default delay of 12 s after the leader's start was measured on a real cluster.
+   */
   private abortOnUnknownReplica(gpid: string, node: string): void {
     if (this.isAbortScheduled) return;
     this.isAbortScheduled = true;

@@ -37,7 +37,7 @@ export async function recoverFromReplicaServers(
   );
   const bad = answers.filter(({ reply }) => reply.err !== "ERR_OK");
   const badHints = bad.map(({ name, reply }) => formatBadNodeHint(name, reply.err, request.skipBadNodes));
-  // 2.5 ends this hint with a line end, 2.6 does not.
+  // Imitate each release: Pegasus 2.5 and older end a bad-node hint with a newline, and 2.6 ("HEAD") does not.
   const hints = badHints.map((hint) => (release !== "HEAD" ? `${hint}\n` : hint)).join("");
   if (bad.length > 0 && !request.skipBadNodes) return { err: "ERR_TRY_AGAIN", hint: hints, apps: [] };
 

@@ -30,7 +30,7 @@ export class Storage {
   }
 
   /**
-   * All tables. Undefined if there are none, or if they are only half written.
+   * Loads all tables from ZooKeeper. Returns undefined if there are none, or if they are only half written.
    * @throws Error if `apps` holds anything other than `lock` or `unlock`
    */
   async load(): Promise<readonly AppView[] | undefined> {
@@ -59,7 +59,9 @@ export class Storage {
     await this.session.set(`${this.root}/apps`, "unlock");
   }
 
-  /** Every leader creates these znodes if they are missing, once the tables are loaded. */
+  /**
+   * Creates the `backup` and `bulk_load` znodes if they are missing, as every new leader does after loading the tables.
+   */
   async ensureServiceRoots(): Promise<void> {
     await this.session.ensureNode(`${this.root}/backup`);
     await this.session.ensureNode(`${this.root}/bulk_load`);

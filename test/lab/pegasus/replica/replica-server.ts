@@ -69,10 +69,10 @@ export class ReplicaServer {
     const sent = Date.now();
     const remainingMs = (ms: number) => Math.max(0, sent + ms - Date.now());
     const timeoutMs = Math.round((interval * 2) / 3);
-    // On a busy machine, a process that runs may need longer to answer than the lab's short timeout.
+    // Wait at least 2 s, because on a busy machine a healthy meta server may need longer than the lab's short timeout.
     const reply = await callServer(master, "beacon", { node: self }, Math.max(timeoutMs, 2000));
     if (reply.err !== "ERR_OK") {
-      // A stopped meta costs the whole timeout, although the connection is refused at once.
+      // Like the real server, treat a refused connection as a timeout, and wait for the whole timeout to pass.
       const isStopped = reply.err === "ERR_NETWORK_FAILURE";
       if (isStopped) await pause(remainingMs(timeoutMs));
       const err = isStopped ? "ERR_TIMEOUT" : reply.err;
@@ -86,7 +86,7 @@ export class ReplicaServer {
       this.master = named ? reply.primary : this.getNextMeta(master);
       return named ? 0 : config.getNumber("stand_in", "next_meta_after_ms", 1000);
     }
-    // If this process got no CPU time for longer than its lease, the first reply must not renew the lease.
+    // Check the lease before renewing it, in case it expired while this process was starved of CPU time.
     this.checkLease();
     this.lastAcknowledged = sent;
     if (this.connectedTo !== reply.leaderSince) {
@@ -106,7 +106,10 @@ export class ReplicaServer {
     this.replicas.deactivate();
   }
 
-  /** Has no effect while the metas wait for recovery. The next sync comes one interval later. */
+  /**
+   * Fetches this server's partition configurations from the leading meta. On an error, such as while the meta waits for
+   * recovery, nothing changes until the next periodic sync.
+   */
   private async syncConfig(): Promise<void> {
     if (this.master === undefined || this.connectedTo === undefined) return;
     const stored = this.replicas.stored.map(({ gpid }) => gpid);

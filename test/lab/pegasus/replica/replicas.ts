@@ -24,7 +24,7 @@ type Status = "PS_INACTIVE" | "PS_POTENTIAL_SECONDARY" | "PS_SECONDARY" | "PS_PR
 interface Replica {
   stored: StoredReplica;
   status: Status;
-  /** The members as this replica knows them. */
+  /** The partition's primary and secondaries, as last seen by this replica. */
   config: PartitionRecord | undefined;
   /** The table's envs from the last config sync. Until the first sync, the envs in the stored record apply. */
   envs?: AppRecord["envs"];
@@ -175,7 +175,7 @@ export class Replicas {
     config: PartitionRecord,
   ): Promise<void> {
     if (replica.status !== "PS_PRIMARY") return this.logIgnoredProposal(type, config.pid, replica.status);
-    // The meta has written what this primary asked for, but its answer got lost.
+    // Catch up if the proposal has a newer ballot: the meta stored this primary's last change, but its reply was lost.
     if (config.ballot > replica.stored.ballot) this.adoptConfig(replica, config);
     if (joinSortedNames(config.secondaries) !== joinSortedNames(replica.config?.secondaries ?? [])) {
       this.log.fatal(
@@ -244,7 +244,9 @@ export class Replicas {
     return replica;
   }
 
-  /** Like 2.6.0-SNAPSHOT, where creating a table with this env ended every replica server. */
+  /**
+   * Imitates a bug of 2.6.0-SNAPSHOT, where creating a table with the env `default_ttl` crashed every replica server.
+   */
   private abortOnDefaultTtl(envs: AppRecord["envs"]): void {
     if ("default_ttl" in envs) this.log.fatal("update_app_envs()", "a table with the env default_ttl");
   }

@@ -44,13 +44,16 @@ export class Log {
   }
 }
 
-/** Returns a prefix such as `I2026-11-22 08:33:14.876 (1795336394876000000 30527)`. */
+/**
+ * Returns the start of a log line (level, time and pid), such as `I2026-11-22 08:33:14.876 (1795336394876000000
+ * 30527)`.
+ */
 export function formatLogPrefix(level: string): string {
   const now = new Date();
   return `${level}${formatLocalTimestamp(now)} (${now.getTime()}000000 ${process.pid})`;
 }
 
-/** `2026-11-22 08:33:14.876`, in the server's local time, like Pegasus prints it. */
+/** Formats a date in local time as Pegasus does, such as `2026-11-22 08:33:14.876`. */
 export function formatLocalTimestamp(date: Date): string {
   const padWithZeros = (value: number, width = 2) => String(value).padStart(width, "0");
   return (

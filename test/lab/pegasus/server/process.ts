@@ -33,7 +33,8 @@ export async function startProcess(
       `(a stand-in for tests: it stores no data and is not Apache Pegasus)$)\n`,
   );
   const log = new Log(role, config.text("core", "data_dir", "./data"));
-  // The ZooKeeper session is left open on purpose: its lock node lives on until the session times out.
+  // Exit without closing the ZooKeeper session, like the real server, so that the lock znode stays until the session
+  // expires.
   process.on("SIGTERM", () => process.exit(0));
   process.on("SIGINT", () => process.exit(0));
 

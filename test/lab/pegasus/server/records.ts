@@ -102,7 +102,7 @@ export function encodePartition(partition: PartitionRecord, release: Release): s
   });
 }
 
-/** Before 2.6, a server knows nodes only by their addresses. */
+/** Parses a partition's znode. Host names are ignored for releases before 2.6, which know nodes only by IP address. */
 export function decodePartition(text: string, release: Release): PartitionRecord {
   const json = JSON.parse(text) as {
     pid: string;

@@ -14,7 +14,7 @@ export interface ShellContext {
   currentApp?: string;
 }
 
-/** Result of a command. With `usage`, the shell prints how to call it. */
+/** The result of a shell command. `usage` makes the shell print the command's usage text. */
 export type Outcome = "done" | "usage";
 
 export function writeStdout(text: string): void {
@@ -47,7 +47,7 @@ export function callMeta<K extends keyof Calls>(
 
 /**
  * Fetches the cluster's state from the leader. On failure, prints the message from `formatError` and returns undefined.
- * @param printError most commands of the real shell report a server's error on standard output
+ * @param printError defaults to stdout, where most commands of the real shell report a server's error
  */
 export async function fetchClusterView(
   context: ShellContext,

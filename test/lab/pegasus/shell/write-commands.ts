@@ -72,7 +72,7 @@ export async function runDropCommand(context: ShellContext, words: readonly stri
   return "done";
 }
 
-/** Accepts any name. Only later commands notice if there is no such table. */
+/** Selects the current table. The name is not validated, so only later commands notice if there is no such table. */
 export async function runUseCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
   const [name] = words;
   if (name !== undefined) context.currentApp = name;
