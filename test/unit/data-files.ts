@@ -9,7 +9,10 @@ import {
 } from "../../core/zookeeper/server/disable";
 import type { FakeHost } from "./fake-host";
 
-/** The listing of a server that has these files, given with their sizes in bytes. The real parser selects and sorts them. */
+/**
+ * Builds the file listing of a server from file names and sizes in bytes, using the real parser to select and sort the
+ * files.
+ */
 export function toDataFiles(sizes: Readonly<Record<string, number>> = {}): DataFiles {
   const lines = Object.entries(sizes).map(([name, bytes]) => `data=${bytes} ${name}\nlog=${bytes} ${name}\n`);
   return listFilesScript.parse({ code: 0, stdout: lines.join(""), stderr: "" });

@@ -21,9 +21,11 @@ export class FakeHost implements Host {
   readonly files = new Map<string, Buffer>();
   /** The reason why the host cannot be reached. Absent for a reachable host. */
   down?: string;
-  /** Whether its disk is full. */
+  /** Whether the disk is full, which makes `append` fail. */
   full = false;
-  /** The first line that a held program prints. */
+  /**
+   * The first line printed by any process started with `spawn`. The default tells the caller that it holds the lock.
+   */
   holds = "locked";
   released = 0;
   readonly lost = new AbortController();
@@ -32,7 +34,7 @@ export class FakeHost implements Host {
     readonly name: string,
     readonly address = name,
   ) {
-    // Basic file operations, on a host that has no links, mount points or real directories.
+    // Register default fakes for the basic file scripts, as on a host without links, mount points or real directories.
     this.on(pingScript, () => true)
       .on(makeDirectoriesScript, () => undefined)
       .on(makePrivateDirectoryScript, () => undefined)
@@ -61,7 +63,10 @@ export class FakeHost implements Host {
   onUserCommand?: (command: string) => string;
   private readonly fakeScripts = new Map<unknown, (params: never, stdin: string) => unknown>();
 
-  /** Used by {@link fallback}, so that a host which replaces it runs the real scripts instead. */
+  /**
+   * The fakes that the constructor registers. Only {@link fallback} uses them, so a host that replaces `fallback` runs
+   * the real scripts instead.
+   */
   private readonly defaultFakes = new Map(this.fakeScripts);
 
   /** Sets what a script returns on this host. Running any other script is an error. */
@@ -73,12 +78,15 @@ export class FakeHost implements Host {
     return this;
   }
 
-  /** The parameters of each call of that script. */
+  /** Returns the parameters of every call of `script` so far, in order. */
   getCalls<Params>(script: Script<Params, unknown>): Params[] {
     return this.calls.filter((call) => call.script === script.name).map(({ params }) => params as Params);
   }
 
-  /** Runs the scripts that have no fake. */
+  /**
+   * Handles a script that the test has not faked with `on`: uses the default fake if there is one, and throws
+   * otherwise.
+   */
   fallback = <Params, Result>(
     script: Script<Params, Result>,
     params: Params,
@@ -96,7 +104,7 @@ export class FakeHost implements Host {
   ): Promise<Result> {
     this.throwIfDown();
     this.calls.push({ script: script.name, params });
-    // Checks the parameters against the script's declaration.
+    // Render the script although it is not run, because rendering rejects parameters that the script does not declare.
     script.render(params);
     const fake = this.fakeScripts.get(script);
     return fake

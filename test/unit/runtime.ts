@@ -33,7 +33,10 @@ export class FakeRuntime implements RuntimeContext {
   /** The arguments that steps see. Set them with {@link withArguments}. */
   private args: Arguments = NO_ARGUMENTS;
 
-  /** @param args such as `argumentsOf(migration)`, or `{ ensemble: (side) => fakeEnsemble(side, names) }` */
+  /**
+   * Sets the migration arguments that steps see.
+   * @param args for example `toStepArguments(migration)`, or `{ ensemble: (side) => fakeEnsemble(side, names) }`
+   */
   withArguments(args: Partial<Arguments>): this {
     this.args = { ...this.args, ...args };
     return this;

@@ -15,7 +15,7 @@ import { findSupervisorScript } from "../../core/zookeeper/discovery/supervisor"
 import { listStoredFilesScript } from "../../core/zookeeper/observation/observe";
 import type { FakeHost } from "./fake-host";
 
-/** The host's own end and the peer's, such as `["10.0.0.31:40000", "[fe80::1]:2181"]`. */
+/** The local and remote address of a TCP connection, such as `["10.0.0.31:40000", "[fe80::1]:2181"]`. */
 type Connection = readonly [own: string, peer: string];
 
 export interface FakeProcess {
@@ -35,12 +35,15 @@ export interface Sockets {
   readonly args?: readonly string[];
   /** Connections whose process is unknown. */
   readonly connections?: readonly Connection[];
-  /** Like `connections`, where the host's own end does not matter. */
+  /** The remote addresses of further connections, for tests in which the local address does not matter. */
   readonly peers?: readonly string[];
   readonly processes?: readonly FakeProcess[];
 }
 
-/** A host without sockets, processes or ZooKeeper files, which resolves no names. The hosts of a `FakeRuntime` start like this. */
+/**
+ * Gives the host no sockets, processes, ZooKeeper files or resolvable names. Every host of a `FakeRuntime` starts like
+ * this.
+ */
 export function fakeIdleHost(host: FakeHost): FakeHost {
   fakeSockets(host, {});
   fakeNames(host, {});
@@ -51,7 +54,7 @@ export function fakeIdleHost(host: FakeHost): FakeHost {
     .on(listStoredFilesScript, () => ({ snapshots: [], logs: [] }));
 }
 
-/** Replaces all sockets of the host. A function is called for each query. */
+/** Replaces all sockets of the host. If `sockets` is a function, it is called again for each query. */
 export function fakeSockets(host: FakeHost, sockets: Sockets | (() => Sockets)): void {
   const read = () => (typeof sockets === "function" ? sockets() : sockets);
   host
@@ -60,7 +63,7 @@ export function fakeSockets(host: FakeHost, sockets: Sockets | (() => Sockets)):
     .on(findServerProcessesScript, ({ port }) => selectListeners(read(), [port]));
 }
 
-/** @param addresses the addresses of each name that resolves */
+/** Makes the host resolve each host name in `addresses` to the given IP addresses. Other names do not resolve. */
 export function fakeNames(
   host: FakeHost,
   addresses: Readonly<Record<string, string | readonly string[]>>,
@@ -70,22 +73,30 @@ export function fakeNames(
   );
 }
 
-/** The listener of a ZooKeeper server that runs as pid 7 on that configuration file. */
+/**
+ * Builds the sockets of a ZooKeeper server that runs as pid 7, listens on port 2181 and was started with the
+ * configuration `file`.
+ */
 export function createServerSockets(file = "/etc/zoo.cfg"): Sockets {
   return { listener: 7, ports: [2181], args: ["java", "QuorumPeerMain", file] };
 }
 
-/** A server process without a supervisor, which sees the same directories as its host unless `view` says otherwise. */
+/**
+ * Fakes an unsupervised server process. The process sees the same data directories as the host, unless `view` overrides
+ * them.
+ */
 export function fakeServerProcess(host: FakeHost, view: ProcessView = {}): void {
   host
     .on(inspectProcessScript, ({ dataDir, dataLogDir }) => ({ dataDir, dataLogDir, ...view }))
     .on(findSupervisorScript, () => ({}));
 }
 
-/** /proc/net/fib_trie of a host with that address. */
+/**
+ * Builds the content of /proc/net/fib_trie, the kernel file that lists local IP addresses, for a host with `address`.
+ */
 export const formatOwnAddress = (address: string) => Buffer.from(`  |-- ${address}\n     /32 host LOCAL\n`);
 
-/** The result of find-listeners.sh. */
+/** Computes what find-listeners.sh would return for these fake sockets and the queried ports. */
 export function selectListeners({ listener, ports, args = [] }: Sockets, queriedPorts: readonly number[]) {
   if (listener === undefined) return [];
   return queriedPorts
@@ -93,7 +104,7 @@ export function selectListeners({ listener, ports, args = [] }: Sockets, queried
     .map((port) => ({ port, pid: listener, args }));
 }
 
-/** The result of read-sockets.sh, on a host with one network namespace. */
+/** Computes what read-sockets.sh would return for these fake sockets, on a host with one network namespace. */
 export function selectSockets(
   fake: Sockets,
   { states, ownPorts, peerPorts, owners }: Parameters<typeof readSocketsScript.render>[0],

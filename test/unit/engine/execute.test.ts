@@ -112,7 +112,8 @@ test("a step can read an earlier step's result, and a missing result or handler 
 });
 
 describe("resuming after a kill", () => {
-  // Appends of the plan below: begin; intent a; done a, intents b1 b2; done b1 b2, intent c; done c, end.
+  // Executing THREE_STAGE_PLAN appends to the journal five times: (1) begin; (2) intent a; (3) done a, intent b1 and
+  // b2; (4) done b1 and b2, intent c; (5) done c, end.
   const appendCount = 5;
 
   test.each(Array.from({ length: appendCount }, (_, index) => index))(

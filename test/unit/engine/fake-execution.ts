@@ -123,7 +123,7 @@ export function buildFakeRun(overrides: Partial<Run> = {}): Run {
   };
 }
 
-/** The run as a later process reads it from the journal. */
+/** Serializes and parses the plan of `run`, to return the run as a later process would read it from the journal. */
 export function rereadFromJournal(run: Run, describe: StepDescriber): Run {
   const plan = fromStoredPlan(JSON.parse(JSON.stringify(toStoredPlan(run.plan))) as StoredPlan, describe);
   const begun = new Set(run.begunSteps.map(({ id }) => id));

@@ -1,4 +1,4 @@
-/** Reads runs from journal entries of several hosts, in any order. Some runs started over or were undone. */
+/** Tests reconstructing runs from unordered journal entries, including runs that started over or were undone. */
 import type { Entry, JournalEvent } from "../../../core/engine/journal";
 import { JOURNAL_FORMAT } from "../../../core/engine/stored-plan";
 import { reconstructRuns } from "../../../core/engine/journal";

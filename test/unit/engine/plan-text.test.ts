@@ -1,4 +1,4 @@
-/** The text of a plan that the reviewer reads, the fingerprint, and the timeline. */
+/** Tests how a plan is printed for review, how fingerprints are computed, and the timeline of a run. */
 import fc from "fast-check";
 import type { Run } from "../../../core/engine/journal";
 import { JOURNAL_FORMAT } from "../../../core/engine/stored-plan";

@@ -1,4 +1,6 @@
-/** Stages with a quorum: which failures are deferred, and what the journal says afterwards. */
+/**
+ * Tests stages that need only a quorum of their hosts: which failed steps are deferred, and what the journal records.
+ */
 import { execute } from "../../../core/engine/execute";
 import { BEST_EFFORT, type Plan, type StageQuorum } from "../../../core/engine/step";
 import {

@@ -1,4 +1,4 @@
-/** Waits do not depend on the clock. If it jumps, they become neither shorter nor longer. */
+/** Tests that a jump of the wall clock neither shortens nor extends the timeout of `waitFor`. */
 import { waitFor } from "../../../core/engine/wait";
 import { setOperatorClock } from "../../operator-clock";
 

@@ -1,4 +1,7 @@
-/** The same object describes a connection here and in @pulumi/command, so a stack need not write it twice. */
+/**
+ * Tests that our `Connection` type accepts a connection of @pulumi/command, so that a stack can use one object for
+ * both.
+ */
 import type { remote } from "@pulumi/command/types/input";
 import type { Unwrap } from "@pulumi/pulumi";
 import type { Connection } from "../../../core/host/contract";

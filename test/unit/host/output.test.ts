@@ -1,4 +1,7 @@
-/** Everything between the marks is passed on byte for byte, however the stream is cut into chunks. */
+/**
+ * Tests that `MarkedStream` passes on exactly the bytes between the begin and end markers of a command, however the
+ * output is chunked.
+ */
 import fc from "fast-check";
 import { MarkedStream } from "../../../core/host/output";
 
@@ -16,7 +19,7 @@ function feedInChunks(bytes: Buffer, cuts: readonly number[]) {
   return { stream, output: () => Buffer.concat(chunks) };
 }
 
-/** Generates bytes that often resemble marks. */
+/** Generates random output that often contains fragments of the begin and end markers, but never a whole marker. */
 const markLikeBytes = fc
   .array(
     fc.constantFrom(...["\x01", "\x02", "\0", "ü", "\n", MARK, `\x02${MARK}`, `\x02${MARK.slice(0, 5)}`]),

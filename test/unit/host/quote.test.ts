@@ -1,4 +1,7 @@
-/** Shell quoting. A real shell checks random text, and the difficult cases are compared with their exact result. */
+/**
+ * Tests shell quoting, by passing random arguments through a real shell and by comparing difficult cases with the
+ * expected text.
+ */
 import { execFileSync } from "node:child_process";
 import fc from "fast-check";
 import { frameCommand } from "../../../core/host/ssh/frame";

@@ -1,4 +1,6 @@
-/** How a `.sh` file becomes the text and the arguments that a host runs, tried in this machine's shell. */
+/**
+ * Tests how a `.sh` file is rendered into the script text and arguments that a host runs, using this machine's shell.
+ */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

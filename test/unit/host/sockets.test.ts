@@ -1,4 +1,4 @@
-/** This machine's shell runs the real scripts on this machine's own sockets. */
+/** Tests the socket scripts by running them in the local shell against real sockets that the tests open. */
 import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Server, type Socket } from "node:net";
 import { userInfo } from "node:os";
@@ -76,7 +76,7 @@ test("reports an IPv4 client of an IPv6 listener by its IPv4 address", async () 
   const own = { address: "127.0.0.1", port };
   const peer = { address: "127.0.0.1", port: localPort };
   const uid = process.getuid?.();
-  // Other programs on this machine may connect from a port with the server's number.
+  // Keep only this test's connection: another program may happen to use the server's port number as its source port.
   const isOurs = ({ own, peer }: TcpConnection) => [own.port, peer.port].includes(localPort ?? 0);
   expect((await listTcpConnections(host, { own: port })).filter(isOurs)).toEqual([{ own, peer, uid }]);
   expect((await listTcpConnections(host, { peer: port })).filter(isOurs)).toEqual([

@@ -15,13 +15,17 @@ export type Route =
   | { readonly server: ServerMachine; readonly seenAs: string }
   | { readonly failure: "refused" | "unanswered" };
 
-/** Where a connection to a client port ends. The rules are those of `port-rule.ts` and `server/forwarding-rules.ts`. */
+/**
+ * Determines which server a connection from `from` to `address:port` reaches, or how it fails. Mirrors the firewall
+ * rules of `port-rule.ts` and `server/forwarding-rules.ts`.
+ */
 export function routeToClientPort(cluster: Cluster, from: Machine, address: string, port: number): Route {
   const server = findMachine(cluster, from, address);
   if (server?.outage === "powered off") return { failure: "unanswered" };
   if (!server || !isServer(server) || port !== LAYOUTS[server.side].clientPort) return { failure: "refused" };
   if (address !== RESERVED_ADDRESS) {
-    // NAT comes before the filter. A stopped forwarding has no destination.
+    // Check forwarding before the port rule, because the kernel applies NAT before filtering. `forwarding.to` is unset
+    // once forwarding has been stopped.
     const { forwarding, portRule } = server;
     if (forwarding?.hasRule && forwarding.to && address !== "::1") {
       const isLoop = isServer(from) && from.forwarding?.hasRule && from.forwarding.to?.address === address;
@@ -48,7 +52,7 @@ export function findServingServer(cluster: Cluster, dialled: string) {
   return "server" in route && isServing(route.server) ? route : undefined;
 }
 
-/** A client that is not a declared consumer tries to write, at the first of these addresses that serves. */
+/** Simulates one write by a client that is not a declared consumer, using the first of `addresses` that serves. */
 export function writeAsClient(cluster: Cluster, addresses: readonly string[]): void {
   const route = addresses.map((dialled) => findServingServer(cluster, dialled)).find(Boolean);
   if (route) incrementCounter(cluster, route.server, 1n);
@@ -100,7 +104,10 @@ export function reconnectConsumer(cluster: Cluster): void {
   }
 }
 
-/** @returns undefined if the ensemble cannot commit */
+/**
+ * Commits a new client session on the ensemble of `side`.
+ * @returns the session id, or undefined if the ensemble cannot commit
+ */
 export function openSession(cluster: Cluster, side: ActiveSide): bigint | undefined {
   const session = (1n << 56n) + (BigInt(cluster.nextId++) << 16n);
   const body = encodeInt(CLIENT_TIMEOUT_MS);
@@ -111,7 +118,10 @@ export function closeSession(cluster: Cluster, side: ActiveSide, session: bigint
   commit(cluster, side, { session, cxid: 1, type: OpCode.closeSession, body: Buffer.alloc(0) });
 }
 
-/** The write is skipped on an ensemble without the counter, which would answer "no such znode". */
+/**
+ * Simulates a client write by incrementing the `/counter` znode. Does nothing if the ensemble lacks that znode, since a
+ * real write would fail too.
+ */
 function incrementCounter(cluster: Cluster, { side, process }: ServerMachine, session: bigint): void {
   const { counter } = process!.tree;
   if (!counter) return;

@@ -24,7 +24,7 @@ export const LAYOUTS = {
   target: { version: "3.7.1", clientPort, dataDir, dataLogDir },
 } as const;
 
-/** Where a server of the target reports what it has loaded. */
+/** The log file in which a target server reports the zxid and digest of the tree that it has loaded. */
 export const SERVER_LOG = `${logDir}/zookeeper.log`;
 
 export interface Machine {
@@ -48,7 +48,7 @@ export interface ServerMachine extends Machine {
 
 export interface ServerProcess {
   readonly tree: Tree;
-  /** The transactions since {@link historyBase}, which a leader can send to a learner without a snapshot. */
+  /** The transactions after the zxid {@link historyBase}, which a leader can send to a learner without a snapshot. */
   readonly history: readonly Txn[];
   readonly historyBase: bigint;
   /** The epoch of the leader that the server has synced with. Absent during an election. */
@@ -59,9 +59,12 @@ export interface ServerProcess {
   readonly unlogged: readonly Txn[];
 }
 
-/** What `core/zookeeper/server/forwarding-rules.ts` leaves on a host. */
+/** The state of client port forwarding on a host, as set up by `core/zookeeper/server/forwarding-rules.ts`. */
 export interface Forwarding {
-  /** From the file `on`, which outlives a reboot. Absent once the forwarding was stopped. */
+  /**
+   * The forwarding destination. A real host stores it in a file, so it survives a reboot. Absent once forwarding is
+   * stopped.
+   */
   readonly to?: { readonly address: string; readonly port: number };
   /** Whether the NAT rule is in the kernel. */
   readonly hasRule: boolean;
@@ -77,7 +80,9 @@ export interface ConsumerMachine extends Machine {
 
 export interface ConsumerProcess {
   readonly pid: number;
-  /** `address:port` of each server, as the configuration file had them at the start. */
+  /**
+   * The `address:port` of each ZooKeeper server, read from the consumer's configuration file when the process started.
+   */
   readonly servers: readonly string[];
   readonly session?: bigint;
   readonly connection?: Connection;
@@ -104,13 +109,13 @@ export interface Cluster {
   /** Every invariant that was broken at some moment. */
   readonly violations: Set<string>;
   /**
-   * Callbacks that run after each transaction and election. They belong to the operator's connections, so a copied
-   * cluster has none.
+   * Callbacks that run after each transaction and election. `copyCluster` drops them, because they belong to
+   * connections of the operator's process.
    */
   readonly watchers: Set<() => void>;
 }
 
-/** Hosts without any files or processes. */
+/** Creates three source servers, three target servers and one consumer host, all without files or processes. */
 export function createHosts(): Cluster {
   const createMachine = (name: string, address: string) => ({ name, address, disk: new Disk(), journal: "" });
   const servers = [1, 2, 3].flatMap((id): ServerMachine[] => [
@@ -161,14 +166,16 @@ export function isServer(machine: Machine): machine is ServerMachine {
   return "side" in machine;
 }
 
-/** Whether the server is part of a quorum. Otherwise it closes every client's connection. */
+/** Whether the server is part of a quorum, and so serves clients. */
 export function isServing({ process }: ServerMachine): boolean {
   return process?.epoch !== undefined;
 }
 
 /**
- * Whether the server would exit at its start: it has no `myid`, or a log that it cannot read (`FileTxnLog`).
- * @param options.afterReboot /run is empty, so a link into it leads nowhere
+ * Whether the server would exit at startup, because it has no `myid` or has an unreadable transaction log
+ * (`FileTxnLog`).
+ * @param options.afterReboot assume that a reboot has emptied /run, so that a log that is a symlink into /run is
+ * unreadable
  */
 export function isDisabled({ disk, side }: ServerMachine, { afterReboot = false } = {}): boolean {
   const blocker = `${LAYOUTS[side].dataLogDir}/version-2/${NO_LOG}`;

@@ -11,7 +11,10 @@ export interface CommandModel {
   run(context: ScriptContext): string;
 }
 
-/** The user's commands for the consumer, by their whole text. None prints anything. */
+/**
+ * Models of the commands that the user configures for the consumer, keyed by the full command line. None prints
+ * anything.
+ */
 const CONSUMER_COMMANDS: Readonly<Record<string, (context: ScriptContext) => unknown>> = {
   "app restart": ({ cluster }) => startConsumer(cluster),
   "app stop": ({ cluster }) => stopConsumer(cluster),
@@ -22,7 +25,10 @@ const CONSUMER_COMMANDS: Readonly<Record<string, (context: ScriptContext) => unk
   "app resume": ({ cluster }) => (cluster.consumer.areWritersPaused = false),
 };
 
-/** Programs by their first words. Each gets the remaining words, and returns the line that it prints, if any. */
+/**
+ * Models of programs, keyed by the first words of the command line. A model receives the remaining arguments and
+ * returns its output line, if any.
+ */
 const PROGRAMS: Readonly<Record<string, (context: ScriptContext, ...args: string[]) => string | void>> = {
   true: () => undefined,
   "test -e"({ disk, machine }, path) {

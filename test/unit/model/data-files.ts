@@ -35,7 +35,7 @@ export interface Request {
 
 export interface Txn extends Request {
   readonly zxid: bigint;
-  /** Header and body, as a log record and a quorum packet carry them. */
+  /** The encoded transaction header and body, as stored in a log record and sent in a quorum packet. */
   readonly payload: Buffer;
 }
 
@@ -100,7 +100,10 @@ export function decodeLog(log: Buffer): Txn[] {
   return txns;
 }
 
-/** Sessions, ACLs and znodes: the body of a snapshot, and what a leader sends to a learner without data. */
+/**
+ * Encodes the sessions, ACLs and znodes. This is the body of a snapshot, and also what a leader sends to an empty
+ * learner.
+ */
 export function encodeTree(tree: Tree): Buffer {
   const writer = new JuteWriter();
   writer.vector([...tree.sessions], ([id, timeoutMs]) => {
@@ -117,7 +120,7 @@ export function encodeSnapshot(tree: Tree): Buffer {
   return Buffer.concat([content, toUnframedBytes(seal)]);
 }
 
-/** @param zxid from the name of the file */
+/** @param zxid the snapshot's zxid, which is stored in the file name and not in the content */
 export function decodeSnapshot(snapshot: Buffer, zxid: bigint): Tree {
   const reader = new JuteReader(snapshot).skip(FILE_HEADER_BYTES);
   const sessions = new Map(reader.vector(() => [reader.long(), reader.int()] as const));
@@ -140,7 +143,7 @@ export function summariseTree(tree: Tree): { readonly nodeCount: number; readonl
   return { nodeCount: countNodes(tree), digest: summariser.result().digest };
 }
 
-/** As `srvr` counts them, with the root twice. */
+/** Counts znodes the way `srvr` does, which counts the root twice. */
 export function countNodes({ counter }: Tree): number {
   return SYSTEM_ZNODES.length + (counter ? 2 : 1);
 }

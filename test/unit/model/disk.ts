@@ -20,12 +20,12 @@ export class Disk {
     return copy;
   }
 
-  /** Does not follow links. */
+  /** Returns the entry at `path` without following symlinks. */
   stat(path: string): Entry | undefined {
     return this.entries.get(path);
   }
 
-  /** As `test -e`: false for a link that leads nowhere. */
+  /** Whether `path` exists. Like `test -e`, returns false for a dangling symlink. */
   exists(path: string): boolean {
     const entry = this.entries.get(path);
     return entry?.linkTo === undefined ? entry !== undefined : this.exists(entry.linkTo);
@@ -51,7 +51,10 @@ export class Disk {
     this.put(path, { content: typeof content === "string" ? Buffer.from(content) : content });
   }
 
-  /** For a server that appends to its own log. */
+  /**
+   * Replaces the content of a log that the server has appended to. Unlike `write`, this does not count as destroying
+   * acknowledged writes.
+   */
   extend(path: string, entry: Entry): void {
     const hasAcknowledged = entry.hasAcknowledged === true || this.entries.get(path)?.hasAcknowledged;
     this.entries.set(path, { ...entry, hasAcknowledged });
@@ -65,7 +68,7 @@ export class Disk {
     if (path !== "" && !this.entries.has(path)) this.put(path, {});
   }
 
-  /** As `mv -T`. */
+  /** Renames a file or a directory tree, like `mv -T`. */
   move(from: string, to: string): void {
     for (const [path, entry] of this.subtree(from)) {
       this.entries.delete(path);
@@ -73,7 +76,7 @@ export class Disk {
     }
   }
 
-  /** As `rm -rf`. */
+  /** Removes a file or a directory tree, like `rm -rf`, and records any removed file that held acknowledged writes. */
   remove(root: string): void {
     for (const [path, entry] of this.subtree(root)) {
       if (entry.hasAcknowledged) this.destroyed.push(path);

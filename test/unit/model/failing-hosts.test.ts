@@ -13,7 +13,10 @@ import { checkFinished, checkSuccess } from "./invariants";
 import { NotModelled } from "./not-modelled";
 import { sampleCases, TIME_LIMIT_MS } from "./sample";
 
-/** Server 3 leads at first. zk-old1 breaks ties in the journal's quorum, and zk-new1 compacts the snapshot. */
+/**
+ * The faults to inject. They cover the hosts with special roles: server 3 is the first leader of each ensemble, zk-old1
+ * breaks ties in the journal's quorum, and zk-new1 compacts the snapshot.
+ */
 const FAULTS: readonly Fault[] = [
   cutOff("zk-old1"),
   cutOff("zk-old3"),
@@ -31,7 +34,10 @@ const FAULTS: readonly Fault[] = [
   STALLED_LEADER,
 ];
 
-/** What the operator does after the first command. `again` is the same command, and `reverse` makes the other side active. */
+/**
+ * What happens after the first command: `again` repeats the command, `reverse` makes the other side active, and `heal`
+ * ends the fault.
+ */
 type Action = "again" | "reverse" | "heal";
 
 const RECOVERIES: readonly (readonly Action[])[] = [
@@ -77,7 +83,10 @@ test.each(SCENARIOS)(
   TIME_LIMIT_MS,
 );
 
-/** @returns the actions so far and what is wrong after them, or undefined if all is well */
+/**
+ * Injects `fault` at journal write number `point`, and then performs the recovery actions.
+ * @returns a description of the first violation and the actions that led to it, or undefined if there is none
+ */
 async function tryCase(before: Cluster, scenario: Scenario, { point, fault, recovery }: Case) {
   const cluster = copyCluster(before);
   const { to } = scenario;
@@ -88,8 +97,8 @@ async function tryCase(before: Cluster, scenario: Scenario, { point, fault, reco
   let isHealed = false;
   const runUp = async (active: ActiveSide) => {
     let failure = await runUpWithClients(cluster, scenario, { active, atCrashPoint });
-    // A resumed plan names a leader that may have changed since. The refusal undoes the run and advises repeating the
-    // command.
+    // Retry once after a `leader-changed` refusal, as its message advises: the leader in a resumed plan may have
+    // changed since planning.
     if (failure?.includes("[leader-changed]"))
       failure = await runUpWithClients(cluster, scenario, { active });
     const expected = { ...scenario, active };

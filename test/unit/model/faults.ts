@@ -11,7 +11,9 @@ export interface Fault {
   begin(cluster: Cluster, from: ActiveSide): void;
 }
 
-/** The operator loses SSH to these hosts. Their servers keep running, and clients still reach them. */
+/**
+ * Creates a fault in which the operator loses SSH to the named hosts. Their servers keep running and serving clients.
+ */
 export function cutOff(...names: string[]): Fault {
   return {
     title: `${names.join(", ")} cut off`,
@@ -21,7 +23,10 @@ export function cutOff(...names: string[]): Fault {
   };
 }
 
-/** These hosts lose their processes, their firewall rules and /run. */
+/**
+ * Creates a fault that powers off the named hosts, which lose their processes, their firewall rules and the files in
+ * /run.
+ */
 export function powerOff(...names: string[]): Fault {
   return {
     title: `${names.join(", ")} powered off`,
@@ -38,7 +43,9 @@ export function powerOff(...names: string[]): Fault {
   };
 }
 
-/** The followers alone log and acknowledge writes. The leader loses them if it is killed. */
+/**
+ * Stalls the leader's disk, so that only the followers log new writes. The leader loses those writes if it is killed.
+ */
 export const STALLED_LEADER: Fault = {
   title: "the leader's disk stalled",
   begin(cluster, from) {

@@ -30,7 +30,7 @@ export interface Expected {
   readonly forwards: boolean;
 }
 
-/** What is wrong after a command has reported success, although some hosts may be unreachable. */
+/** Lists the invariants that are violated after a command has reported success. Some hosts may still be unreachable. */
 export function checkSuccess(cluster: Cluster, { active, hasConsumer }: Expected): string[] {
   const { process, areWritersPaused } = cluster.consumer;
   const reachesActive = (dialled: string) => findServingServer(cluster, dialled)?.server.side === active;

@@ -34,7 +34,8 @@ import { stripProcessRoot } from "../fake-host";
 const DIAL_TIMEOUT_MS = 10_000;
 
 /**
- * The `address:port` pairs that a spawned script listens on or forwards for a trial, each mapped to its destination.
+ * The `address:port` pairs that a preflight connectivity check has temporarily opened. The value is the address that
+ * the port is forwarded to, or undefined if the host itself listens.
  */
 export type TrialPorts = Map<string, string | undefined>;
 
@@ -54,7 +55,7 @@ export class ModelHost implements Host {
     this.address = machine.address;
   }
 
-  /** Call this after the machine's outage has begun or ended. */
+  /** Drops the fake SSH connection if the machine has an outage, and restores it once the outage has ended. */
   noticeOutage(): void {
     if (!this.machine.outage) {
       if (this.connection.signal.aborted) this.connection = new AbortController();

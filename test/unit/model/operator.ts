@@ -1,6 +1,6 @@
 /**
- * Runs the real `pulumi up` and `status` on a {@link Cluster}, in virtual time. Only SSH and the clock are replaced, so
- * import this file before anything of core.
+ * Runs the real `pulumi up` and `status` on a {@link Cluster}, in virtual time. This file mocks SSH and the clock, so
+ * it must be imported before any module in core/.
  */
 import { MigrationError } from "../../../core/engine/errors";
 import type * as InOrder from "../../../core/engine/serial-queue";
@@ -49,7 +49,8 @@ jest.mock("../../../core/migration/session/crash-point", () => ({
     for (const host of hosts.values()) host.noticeOutage();
   },
 }));
-// Each command represents a separate process, so a command that never ends must not block the next command's queue.
+// Give each command its own serial queue, as a separate process would have, so that a stuck command cannot block the
+// next command.
 jest.mock("../../../core/engine/serial-queue", () => {
   const { createSerialQueue: inOrder } = jest.requireActual<typeof InOrder>(
     "../../../core/engine/serial-queue",
@@ -64,8 +65,8 @@ jest.mock("../../../core/engine/serial-queue", () => {
     },
   };
 });
-// A sleep may always last longer than requested. Here sleeps grow while nothing happens, so that a timeout takes few
-// polls.
+// Lengthen sleeps while the command makes no progress, so that a timeout is reached in few polls. This is valid because
+// a real sleep may also last longer than requested.
 jest.mock("node:timers/promises", () => ({
   ...jest.requireActual<object>("node:timers/promises"),
   setTimeout: (ms: number, value: unknown, { signal }: { signal?: AbortSignal } = {}) =>

@@ -99,7 +99,7 @@ export function createSocket(onData: (chunk: Buffer) => void): Duplex {
   return new Duplex({
     read: () => undefined,
     write(chunk: Buffer, _encoding, done) {
-      // The answer never arrives before `write` has returned.
+      // Handle the chunk asynchronously, because a real socket never delivers the answer before `write` has returned.
       queueMicrotask(() => {
         if (!this.destroyed) onData(chunk);
         done();
@@ -142,7 +142,11 @@ function answerWord(cluster: Cluster, server: ServerMachine, word: string): stri
   }
 }
 
-/** @returns undefined if the server closes the connection: it is behind the client, or cannot commit */
+/**
+ * Opens or resumes a client's session.
+ * @returns the session id, or undefined if the server closes the connection because it is behind the client or cannot
+ * commit
+ */
 function shakeHands(cluster: Cluster, server: ServerMachine, request: JuteReader): bigint | undefined {
   if (request.skip(4).long() > getReportedZxid(server.process!)) return undefined;
   const resumed = request.skip(4).long();

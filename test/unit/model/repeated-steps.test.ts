@@ -15,7 +15,10 @@ afterEach(() => {
   for (const { handler, original } of ORIGINALS) Object.assign(handler, original);
 });
 
-/** @returns the ids of the steps that were repeated so far */
+/**
+ * Patches every step handler so that each call of `method` runs twice.
+ * @returns an array that collects the ids of the repeated steps
+ */
 function repeatEvery(method: "apply" | "undo"): string[] {
   const repeated: string[] = [];
   for (const { handler, original } of ORIGINALS) {

@@ -4,10 +4,13 @@
  * `PULUMI_ZOOKEEPER_MODEL_CASES=all` runs every case, in about two hours.
  */
 
-/** `all`, or by how much the sample is to be multiplied. */
+/** The factor by which the default sample size is multiplied, or `all` to run every case. */
 const SIZE = process.env["PULUMI_ZOOKEEPER_MODEL_CASES"] ?? "1";
 
-/** A generous limit for a busy machine. A command that never ends is detected in virtual time instead. */
+/**
+ * The Jest timeout of a model test. It can be generous, for busy machines, because stuck commands are detected in
+ * virtual time.
+ */
 export const TIME_LIMIT_MS = SIZE === "1" ? 300_000 : 3_600_000;
 
 const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2;

@@ -20,7 +20,7 @@ import { startServer, writeSnapshot } from "./zookeeper";
 
 export interface Scenario extends Setup {
   readonly title: string;
-  /** The side that the explored command makes active. */
+  /** The side that the command under test makes active. */
   readonly to: ActiveSide;
   /**
    * - `configured`: an undeclared client knows only the ensemble that served at the beginning.
@@ -57,7 +57,10 @@ export const SCENARIOS: readonly Scenario[] = Object.entries(SETUPS).flatMap(([t
   { ...setup, title: `rollback (${title})`, to: "source" },
 ]);
 
-/** The cluster before the scenario's command. For a rollback, clients have written on the target since the migration. */
+/**
+ * Builds the cluster that the scenario starts from. For a rollback, first migrates and lets clients write to the
+ * target.
+ */
 export async function prepareCluster(scenario: Scenario): Promise<Cluster> {
   const cluster = createCluster(scenario);
   if (scenario.to === "source") {
@@ -96,7 +99,7 @@ function simulateSurroundings(cluster: Cluster, { surroundings, to }: Scenario):
   writeAsConsumer(cluster);
 }
 
-/** The source serves the data. The target is installed, and runs empty. */
+/** Creates a cluster in which the source serves the data, and the target is installed and running but empty. */
 function createCluster({ hasConsumer }: Setup): Cluster {
   const cluster = createHosts();
   for (const server of cluster.servers) {

@@ -1,8 +1,7 @@
 /**
- * The registry of what each of the product's shell scripts does to a fake host. The files in `scripts/` fill it. Whether
- * the real scripts do the same is for the contract tests and the lab to show.
- *
- * A model mirrors its script statement by statement, and must not be more forgiving.
+ * The registry of script models: functions that simulate the product's shell scripts on a fake host. The files in
+ * `scripts/` register the models. The contract and end-to-end tests cover the real scripts.
+ * A model mirrors its script statement by statement, and must fail wherever the script would.
  */
 import type { Script } from "../../../core/host/contract";
 import type { Cluster, Machine, ServerMachine } from "./cluster";
@@ -12,7 +11,7 @@ import { NotModelled } from "./not-modelled";
 export interface ScriptContext {
   readonly cluster: Cluster;
   readonly machine: Machine;
-  /** The same machine, for scripts that only run on the host of a ZooKeeper server. */
+  /** `machine` typed as a server. Use it only in scripts that run on the host of a ZooKeeper server. */
   readonly server: ServerMachine;
   readonly disk: Disk;
 }
@@ -34,7 +33,7 @@ export interface HeldModel {
   readonly firstLine: string;
   /** The ports on which it accepts connections. @default none */
   readonly ports?: readonly number[];
-  /** The address to which it forwards those ports. @default it listens itself */
+  /** The address to which the script forwards `ports`. If absent, the script listens on the ports itself. */
   readonly leadsTo?: string;
 }
 

@@ -1,4 +1,4 @@
-/** What becomes of the sessions that a forwarded migration keeps. */
+/** Tests what happens to client sessions in a migration or rollback with `forwardClientPort`. */
 import { runPulumiUp } from "./operator";
 import { prepareCluster, SCENARIOS } from "./scenarios";
 import type { ActiveSide } from "../../../core/engine/operation";

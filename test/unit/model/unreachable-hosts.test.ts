@@ -10,7 +10,7 @@ import { TIME_LIMIT_MS } from "./sample";
 
 jest.setTimeout(TIME_LIMIT_MS);
 
-/** Runs the scenario's command, and begins the fault once the journal has the intent of that step. */
+/** Runs the command of the scenario named `title`, and injects `fault` as soon as the step `stepId` is about to run. */
 async function runWithFault(title: string, stepId: string, fault: Fault) {
   const scenario = SCENARIOS.find((candidate) => candidate.title === title)!;
   const before = await prepareCluster(scenario);
@@ -142,7 +142,7 @@ describe("work that an unreachable host has missed", () => {
 test("a rollback that starts over keeps a supervisor from restarting the servers that replicated", async () => {
   const run = await runWithFault("rollback (live)", "data guard", powerOff("zk-new2", "zk-new3"));
   heal(run.cluster);
-  // The run reaches the fence, where it notices that the target has elected another leader.
+  // The first attempt is refused at the fence, because the target has elected another leader since the run was planned.
   expect(await run.up("source")).toContain("[leader-changed]");
   expect(run.cluster.servers[0]!.journal).toContain('"event":"restarted"');
   await run.healAndFinish("source");

@@ -40,10 +40,10 @@ const acceptEmptyMajority = (args: MigrationArgs): MigrationArgs => ({
 });
 
 describe("an undo", () => {
-  // Without `acceptDataLoss`, the undo does not get as far as starting servers whose majority has lost data.
+  // Set `acceptDataLoss`, or the undo would refuse before it reaches the server starts that these tests examine.
   const undo: Command = { ...SNAPSHOT, active: "source", configure: acceptLoss };
   let fenced: Cluster;
-  /** The server that was stopped last, and so is started first. */
+  /** The name of the source's leader, which is stopped last and therefore restarted first. */
   let leader: string;
 
   beforeAll(async () => {
@@ -55,7 +55,7 @@ describe("an undo", () => {
     await runPulumiUp(cluster, { ...SNAPSHOT, active: "target", atCrashPoint });
   });
 
-  /** @param survivors how many of the followers keep their data. The leader never does. */
+  /** Copies the fenced cluster, and wipes the data of the source leader and of all but `survivors` of its followers. */
   function wipeAllBut(survivors: number): Cluster {
     const cluster = copyCluster(fenced);
     const members = getMembers(cluster, "source");

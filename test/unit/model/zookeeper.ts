@@ -123,7 +123,10 @@ function acceptTxn(server: ServerMachine, txn: Txn, isAcknowledged: boolean): vo
   flushLog(server, isAcknowledged);
 }
 
-/** The highest epoch wins, then the highest zxid, then the highest id (`FastLeaderElection.totalOrderPredicate`). */
+/**
+ * Elects the server with the highest epoch, then the highest zxid, then the highest id
+ * (`FastLeaderElection.totalOrderPredicate`).
+ */
 function electLeader(running: readonly ServerMachine[]): ServerMachine {
   const getVoteRank = (server: ServerMachine) => (readEpoch(server) << 64n) + server.process!.tree.zxid;
   const leader = running.reduce((best, server) => (getVoteRank(server) >= getVoteRank(best) ? server : best));
@@ -134,7 +137,8 @@ function electLeader(running: readonly ServerMachine[]): ServerMachine {
 /** Sends the missing transactions if the leader still has them, and otherwise its whole tree (`LearnerHandler`). */
 function syncWithLeader(server: ServerMachine, leader: ServerProcess): void {
   const { zxid, counter } = server.process!.tree;
-  // The source's first snapshot has the counter at zxid 0, so no transaction would create it on an empty server.
+  // Send a full snapshot to a server that lacks `/counter`: that znode is part of the initial snapshot, so no
+  // transaction creates it.
   const lacksCounter = counter === undefined && leader.tree.counter !== undefined;
   if (!lacksCounter && (zxid === leader.historyBase || leader.history.some((txn) => txn.zxid === zxid))) {
     for (const txn of leader.history) if (txn.zxid > zxid) acceptTxn(server, txn, false);
@@ -156,7 +160,7 @@ function beginEpoch(server: ServerMachine, epoch: bigint): void {
   server.process = { ...server.process!, epoch };
 }
 
-/** Oldest first. */
+/** Lists the snapshots or logs in `version-2` with their zxid and content, oldest first. */
 function listDataFiles(disk: Disk, directory: string, kind: "snapshot" | "log") {
   return disk
     .list(`${directory}/version-2`)

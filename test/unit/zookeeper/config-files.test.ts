@@ -34,7 +34,10 @@ test("only a server that looks up 0.0.0.0 as it starts waits less for DNS", () =
   ).toEqual([true, false, false]);
 });
 
-/** Verifying a move needs lines that a server logs at INFO. */
+/**
+ * ZKDatabase must log at INFO whatever level the user sets, because verifying a move reads the loaded tree digest from
+ * the log.
+ */
 test.each(["WARN", "ERROR"] as const)(
   "at level %s, a server still logs which tree it has loaded",
   (level) => {

@@ -42,7 +42,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(join(directories.dataDir, ".."), { recursive: true }));
 
-const names = () => [
+const listDataDirEntries = () => [
   ...readdirSync(directories.dataDir),
   ...readdirSync(join(directories.dataLogDir, "version-2")),
 ];
@@ -52,7 +52,7 @@ test("renames a member's myid to a name that explains itself, and restores it un
   await disableServer(host, directories);
   await disableServer(host, directories);
   expect(await isDisabled(host, directories)).toBe(true);
-  expect(names()).toEqual([
+  expect(listDataDirEntries()).toEqual([
     "myid.stopped-by-pulumi-zookeeper.rename-to-myid-to-start",
     "version-2",
     NO_LOG_DIR,
@@ -61,7 +61,7 @@ test("renames a member's myid to a name that explains itself, and restores it un
   await enableServer(host, directories);
   await enableServer(host, directories);
   expect(await isDisabled(host, directories)).toBe(false);
-  expect(names()).toEqual(["myid", "version-2"]);
+  expect(listDataDirEntries()).toEqual(["myid", "version-2"]);
   expect(readFileSync(myid, "utf8")).toBe("2\n");
 });
 
@@ -84,14 +84,14 @@ test.each([
     );
   expect(readdirSync(logs).map(parseFileName)).toEqual([undefined, undefined]);
   await enableServer(serverHost, directories);
-  expect(names()).toEqual(["myid", "version-2"]);
+  expect(listDataDirEntries()).toEqual(["myid", "version-2"]);
 });
 
 test("the manual command for the operator enables a server too", async () => {
   for (const server of [directories, { ...directories, alone: true }]) {
     await disableServer(host, server);
     execFileSync("sh", ["-c", formatEnableCommand(server)]);
-    expect(names()).toEqual(["myid", "version-2"]);
+    expect(listDataDirEntries()).toEqual(["myid", "version-2"]);
   }
 });
 
@@ -106,7 +106,7 @@ test("keeps a myid that was written in the meantime, which does not enable the s
   writeFileSync(myid, "3\n");
   expect(await isDisabled(host, directories)).toBe(true);
   await enableServer(host, directories);
-  expect(names()).toEqual(["myid", "version-2"]);
+  expect(listDataDirEntries()).toEqual(["myid", "version-2"]);
   expect(readFileSync(myid, "utf8")).toBe("3\n");
 });
 
@@ -122,7 +122,7 @@ function runCleanUpJob(command: string): void {
   spawnSync("sh", ["-c", command], { cwd: join(directories.dataLogDir, "version-2") });
 }
 
-/** `-newermt` stands in for `-mtime`, as it would select a year from now. */
+/** Simulates an age-based clean-up job that runs a year from now, by deleting everything dated earlier than that. */
 const REMOVE_WHAT_IS_OLD_NEXT_YEAR = "find . -mindepth 1 ! -newermt '+1 year' -exec rm -rf {} +";
 
 test.each([
@@ -136,7 +136,7 @@ test.each([
   runCleanUpJob(job);
   expect(await isDisabled(host, server)).toBe(true);
   await disableServer(host, server);
-  expect(names()).toEqual(["myid", "version-2", NO_LOG_DIR, NO_LOG]);
+  expect(listDataDirEntries()).toEqual(["myid", "version-2", NO_LOG_DIR, NO_LOG]);
 });
 
 test("a replicating server keeps only the link into /run, which also survives clean-up by age", async () => {
@@ -144,7 +144,7 @@ test("a replicating server keeps only the link into /run, which also survives cl
   await enableWhilePortClosed({ host, port: 2181 }, directories);
   runCleanUpJob(REMOVE_WHAT_IS_OLD_NEXT_YEAR);
   expect(await isDisabled(host, directories)).toBe(false);
-  expect(names()).toEqual(["myid", "version-2", NO_LOG]);
+  expect(listDataDirEntries()).toEqual(["myid", "version-2", NO_LOG]);
 });
 
 test("the scripts use the same names as the TypeScript modules", () => {

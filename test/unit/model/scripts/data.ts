@@ -106,7 +106,8 @@ modelScript(truncateFilesScript, ({ disk }, { args: pairs }) => {
   }
 });
 modelScript(chownStagingScript, () => undefined);
-// The fake offline server has written its snapshot and exited when the start returns.
+// Compact synchronously: unlike a real offline server, the fake has written its snapshot and exited by the time this
+// script returns.
 modelScript(startOfflineScript, ({ disk, machine }, { folder: directory }) => {
   if (!disk.exists(directory)) {
     const output = `${directory}: No such file or directory`;

@@ -14,7 +14,7 @@ modelScript(removePathScript, ({ disk }, { path }) => disk.remove(path));
 modelScript(makePrivateDirectoryScript, ({ disk }, { path }) => disk.makeDirectory(path));
 modelScript(copyOriginalScript, ({ disk }, { path, original }) => disk.write(original, disk.read(path)!));
 
-// Every file can be replaced by a rename.
+// Report no links, obstacles or mount points, so that every file can be replaced by an atomic rename.
 modelScript(findUnsafeLinksScript, () => []);
 modelScript(findObstaclesScript, () => []);
 modelScript(checkMountPointScript, () => false);

@@ -14,7 +14,7 @@ export const SERVER_CONFIG = "/etc/zoo.cfg";
 modelScript(readSocketsScript, (context, params) => selectSockets(listSockets(context), params));
 modelScript(findListenersScript, (context, { args }) => selectListeners(listSockets(context), args));
 
-// Servers run directly on their hosts, and are started by zkServer.sh.
+// Report no container and no supervisor: the fake servers run directly on their hosts and are started by zkServer.sh.
 modelScript(inspectProcessScript, (_, { dataDir, dataLogDir }) => ({ dataDir, dataLogDir }));
 modelScript(findSupervisorScript, () => ({}));
 
@@ -23,7 +23,10 @@ modelScript(listStoredFilesScript, ({ disk }, { dataDir, dataLogDir }) => ({
   logs: listStoredFiles(disk, dataLogDir, "log."),
 }));
 
-/** Only the consumer stays connected; other clients come and go. */
+/**
+ * Lists the sockets of a fake host. The only client connection is the consumer's, because other fake clients do not
+ * stay connected.
+ */
 function listSockets({ cluster, machine }: ScriptContext): Sockets {
   const consumer = cluster.consumer.process;
   const connection = consumer?.connection;

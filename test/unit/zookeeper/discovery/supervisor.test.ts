@@ -69,7 +69,10 @@ describe("a systemd unit, with a fake /proc and a fake systemctl", () => {
   type Process = readonly [pid: number, parent: number, program: string];
   const SERVER_PID = 20;
 
-  /** The first process is the unit's main process. */
+  /**
+   * Builds a fake /proc from `processes`, of which the first is the unit's main process. Returns the discovered stop
+   * command, or `absent` or `unknown` if no supervisor is identified.
+   */
   async function findStopCommand(processes: readonly Process[], cgroup = "/system.slice/app.service") {
     for (const [pid, parent, program] of processes) {
       const entry = join(directory, "proc", String(pid));

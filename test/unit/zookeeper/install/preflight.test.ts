@@ -55,13 +55,13 @@ test("names the argument to change for a directory inside the release", () => {
   ]);
 });
 
-const java = (line: string) => ({ java: readJavaVersion(line) });
+const buildJavaFacts = (line: string) => ({ java: readJavaVersion(line) });
 
 test.each<[string, Partial<ObservedHost>]>([
   [
     "zk1: found a login that is not root; expected root, or a user with sudo. Set hosts.zk1.sudo: true, or connection.user. " +
       "In a stack's configuration, ssh: { sudo: true } is for all hosts. [install-needs-root]",
-    // The PATH of such a user has no sbin, where runuser is.
+    // `runuser` is in sbin, which is not on a non-root user's PATH, so it must not be reported as a second problem.
     { isRoot: false, missingTools: ["runuser"] },
   ],
   [
@@ -74,7 +74,7 @@ test.each<[string, Partial<ObservedHost>]>([
   ],
   [
     "zk1: found Java 1.7.0_80; expected Java 8 or newer. Install one. [java-too-old]",
-    java('java version "1.7.0_80"'),
+    buildJavaFacts('java version "1.7.0_80"'),
   ],
   [
     "zk1: found port 3181 taken by pid 9 (java); expected peerPort free. Stop that process or choose another peerPort. [port-taken]",

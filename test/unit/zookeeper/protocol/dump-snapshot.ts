@@ -59,7 +59,7 @@ class Dump implements SnapshotVisitor {
   }
 }
 
-/** The reader has measured the list already, so every length in it is valid. */
+/** Decodes an ACL list without bounds checks, because the snapshot reader has already validated its lengths. */
 function decodeAcls(list: Buffer): readonly Acl[] {
   const acls: Acl[] = [];
   let offset = 4;

@@ -1,4 +1,7 @@
-/** Trying a port from a host whose sshd forwards no connections. The real script runs on this machine. */
+/**
+ * Tests probing a port with a script, the fallback for hosts whose sshd forbids TCP forwarding. The real script runs
+ * locally.
+ */
 import { once } from "node:events";
 import { createServer, type AddressInfo } from "node:net";
 import { DialFailed } from "../../../../core/host/contract";

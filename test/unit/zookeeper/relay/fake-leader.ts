@@ -21,7 +21,7 @@ jest.mock("../../../../core/zookeeper/relay/status", () => ({
 /** The fake leader's state, which is reset before each test. */
 export const leader = {
   log: [] as Buffer[],
-  /** Changes a transaction before it is committed, as a tree that has diverged would. */
+  /** A hook that modifies each transaction before it is committed, to simulate a destination that has diverged. */
   alter: undefined as ((payload: Buffer) => void) | undefined,
 };
 
@@ -53,7 +53,11 @@ async function* observeFakeLeader({ signal, onReady }: ObserveCommitsOptions): A
   }
 }
 
-/** packet = int type · long zxid · buffer data · authinfo, which is `[("super", "")]` in a request and null otherwise */
+/**
+ * Yields the body of each request among these quorum packets.
+ * A packet is: int type, long zxid, buffer data, authinfo. The authinfo is `[("super", "")]` (17 bytes) in a request,
+ * and null (4 bytes) otherwise.
+ */
 function* parseRequests(packets: Buffer): Generator<Buffer> {
   for (let offset = 0; offset < packets.length;) {
     const isRequest = packets.readInt32BE(offset) === PacketType.request;
@@ -63,12 +67,13 @@ function* parseRequests(packets: Buffer): Generator<Buffer> {
   }
 }
 
-/** request = long session · int cxid · int type · body */
+/** Converts a request (long session, int cxid, int type, body) to a transaction, and appends it to the leader's log. */
 function commit(request: Buffer): Buffer {
   const header = Buffer.alloc(32);
   request.copy(header, 0, 0, 12);
   header.writeBigInt64BE(BigInt(leader.log.length + 1), 12);
-  // Barriers and milestones delete a znode that does not exist.
+  // Log an error transaction for the relay's barrier and milestone requests, which deliberately delete a nonexistent
+  // znode.
   header.writeInt32BE(request.includes("there-is-none") ? OpCode.error : request.readInt32BE(12), 28);
   const payload = Buffer.concat([header, request.subarray(16)]);
   leader.alter?.(payload);

@@ -13,7 +13,7 @@ const PADDING = Buffer.alloc(20_000);
 class FakeServer {
   mode = "leader";
   zxid = 0n;
-  /** Runs before each read and each listing. */
+  /** A hook that runs before each file read and directory listing, so that a test can change the files in between. */
   beforeAccess = () => {};
   readonly directories = { data: "/data", log: "/data" };
   readonly host = {

@@ -9,7 +9,7 @@ import { FakeDiskHost } from "../steps/fake-disk-host";
 afterEach(() => jest.restoreAllMocks());
 
 /**
- * Reads after zxid 5 from a leader that reports these zxids, 4 s apart.
+ * Tails a log from zxid 5, while the fake leader reports each of `zxids` in turn as its last committed zxid, 4 s apart.
  * @returns how many transactions were read
  */
 async function readWhileLeaderReports(...zxids: number[]): Promise<number> {

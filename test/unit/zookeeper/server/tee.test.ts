@@ -23,7 +23,7 @@ test("gives every reader the whole stream without leaking listeners", async () =
   const [firstReader, secondReader] = [createByteCounter(), createByteCounter()];
   await tee(generateChunks(40), [firstReader.read, secondReader.read]);
   expect([firstReader.bytes, secondReader.bytes]).toEqual([40 * CHUNK, 40 * CHUNK]);
-  // Warnings are emitted on the next tick.
+  // Wait one turn of the event loop, because Node emits a listener-leak warning only on the next tick.
   const nothing = new Promise((resolve) => setImmediate(() => resolve("no warning")));
   expect(await Promise.race([warned, nothing])).toBe("no warning");
 });

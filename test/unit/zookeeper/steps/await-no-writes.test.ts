@@ -1,5 +1,6 @@
 /**
- * Tests the wait for writes to stop on an ensemble that keeps serving. Only a serving server can show that they have.
+ * Tests the step that waits for writes to stop on an ensemble that keeps serving. An unchanged zxid counts only while
+ * the server serves.
  */
 import { awaitNoWrites } from "../../../../core/zookeeper/steps/fence/await-no-writes";
 import { checkNoWritesSince } from "../../../../core/zookeeper/steps/tail/check-no-writes-since";

@@ -8,7 +8,9 @@ import { FACTS, fenceSource, MOVE, STAGED_ZXID } from "./fenced-source";
 
 type Source = Awaited<ReturnType<typeof fenceSource>>;
 
-/** Each call starts a new relay, as a new process would. */
+/**
+ * Applies the cutover step and then ends the relay, so that the next call starts a new relay, as a new process would.
+ */
 function runCutover({ runtime, toContext }: Source) {
   return cutover.handler.apply(toContext(cutoverStep(MOVE, FACTS))).finally(() => endRelay(runtime));
 }

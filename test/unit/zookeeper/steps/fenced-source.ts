@@ -59,7 +59,10 @@ export function buildLog(lastZxid: number): Buffer {
   return Buffer.concat(writer.take());
 }
 
-/** Stops the followers and then old1, the donor. */
+/**
+ * Builds a source of three fake servers and runs the real stop step on each: first the followers, then old1, the leader
+ * and donor.
+ */
 export async function fenceSource(...servers: readonly [OldServer, OldServer, OldServer]) {
   const runtime = new FakeRuntime([]).withArguments({ ensemble: (side) => ENSEMBLES[side] });
   runtime.hosts.set("new1", new FakeDiskHost("new1"));

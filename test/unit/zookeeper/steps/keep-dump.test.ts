@@ -1,4 +1,4 @@
-/** A dump is the only copy of what is overwritten, so no later dump replaces it. */
+/** Tests that a dump never replaces an earlier dump, which may be the only copy of znodes that were overwritten. */
 import { FakeRuntime } from "../../runtime";
 import { saveDump } from "../../../../core/zookeeper/steps/tree/save-dump";
 import type { FakeHost } from "../../fake-host";

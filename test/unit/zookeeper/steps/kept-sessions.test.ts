@@ -45,20 +45,20 @@ function setUpMove(options: object, side: ActiveSide = "target", sourceVersion =
   const move = { from, to, consumerAddresses: ["10.0.0.31", "10.0.0.61"], writerAddresses: ["10.0.0.40"] };
   const results = new Map<string, JsonObject>();
   const lines: string[] = [];
-  const setCons = (name: string, cons: string) =>
+  const setConsResponse = (name: string, cons: string) =>
     (runtime.host(name).dial = async () =>
       createFakeServerSocket("follower", undefined, { cons, "cons\n": cons }));
-  for (const { name } of from.servers) setCons(name, formatCons({}));
+  for (const { name } of from.servers) setConsResponse(name, formatCons({}));
   return {
     args,
     runtime,
     results,
     lines,
-    setCons,
+    setConsResponse,
     setProcesses(name: string, ...processes: FakeProcess[]) {
       fakeSockets(runtime.host(name), { processes });
     },
-    async ask(asked: Parameters<typeof keepSessionsStep>[2] = "before replication") {
+    async applyKeepSessionsStep(asked: Parameters<typeof keepSessionsStep>[2] = "before replication") {
       const facts = { donor: from.servers[0]?.name } as MoveFacts;
       const step = keepSessionsStep(move as unknown as MoveArgs, facts, asked);
       const result = await keepSessions.handler.apply({
@@ -69,7 +69,7 @@ function setUpMove(options: object, side: ActiveSide = "target", sourceVersion =
       });
       results.set(step.id, JSON.parse(JSON.stringify(result)) as JsonObject);
     },
-    selectKept(...sessions: number[]) {
+    selectKeptSessions(...sessions: number[]) {
       const isKept = buildKeptSessionFilter({ resultIfAny: (kind, id) => kind.findResult({ results }, id) });
       return sessions.filter((session) => isKept(BigInt(session)));
     },
@@ -81,61 +81,67 @@ describe("without forwarding", () => {
 
   test("keeps the sessions of other clients, and ends those of consumers, of writers and without a client", async () => {
     const move = setUpMove(OPTIONS);
-    move.setCons("zk-old1", formatCons({ 1: "10.0.0.31:40001", 2: "10.0.0.99:40002", 3: "10.0.0.40:40003" }));
+    move.setConsResponse(
+      "zk-old1",
+      formatCons({ 1: "10.0.0.31:40001", 2: "10.0.0.99:40002", 3: "10.0.0.40:40003" }),
+    );
     move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"));
-    await move.ask();
-    expect(move.selectKept(1, 2, 3, 4)).toEqual([2]);
+    await move.applyKeepSessionsStep();
+    expect(move.selectKeptSessions(1, 2, 3, 4)).toEqual([2]);
   });
 
   test("keeps the sessions of other clients on a consumer's host, whether or not their process is known", async () => {
     const move = setUpMove(OPTIONS);
-    move.setCons("zk-old1", formatCons({ 1: "10.0.0.31:40001", 2: "10.0.0.31:40002", 3: "10.0.0.31:40003" }));
+    move.setConsResponse(
+      "zk-old1",
+      formatCons({ 1: "10.0.0.31:40001", 2: "10.0.0.31:40002", 3: "10.0.0.31:40003" }),
+    );
     move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"), {
       pid: 80,
       command: "python3",
       sockets: [["10.0.0.31:40002", "10.0.0.11:2181"]],
     });
-    await move.ask();
-    expect(move.selectKept(1, 2, 3)).toEqual([2, 3]);
+    await move.applyKeepSessionsStep();
+    expect(move.selectKeptSessions(1, 2, 3)).toEqual([2, 3]);
   });
 
   test("names a server that denies cons, whose clients lose their sessions", async () => {
     const move = setUpMove(OPTIONS);
-    move.setCons("zk-old1", CONS_DENIED);
-    move.setCons("zk-old2", formatCons({ 2: "10.0.0.99:40002" }));
-    await move.ask();
-    expect(move.selectKept(1, 2)).toEqual([2]);
+    move.setConsResponse("zk-old1", CONS_DENIED);
+    move.setConsResponse("zk-old2", formatCons({ 2: "10.0.0.99:40002" }));
+    await move.applyKeepSessionsStep();
+    expect(move.selectKeptSessions(1, 2)).toEqual([2]);
     expect(move.lines).toEqual([expect.stringMatching(/^zk-old1: no answer to cons/)]);
   });
 
   test("lists processes in the pause only if a consumer's host has opened a session since", async () => {
     const move = setUpMove(OPTIONS);
     const { calls } = move.runtime.host("ck1");
-    move.setCons("zk-old1", formatCons({ 1: "10.0.0.31:40001" }));
+    move.setConsResponse("zk-old1", formatCons({ 1: "10.0.0.31:40001" }));
     move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"));
-    await move.ask();
+    await move.applyKeepSessionsStep();
 
-    move.setCons("zk-old1", formatCons({ 1: "10.0.0.31:40001", 2: "10.0.0.99:40002" }));
-    await move.ask("before the fence");
-    expect([calls.length, move.selectKept(1, 2)]).toEqual([1, [2]]);
+    move.setConsResponse("zk-old1", formatCons({ 1: "10.0.0.31:40001", 2: "10.0.0.99:40002" }));
+    await move.applyKeepSessionsStep("before the fence");
+    expect([calls.length, move.selectKeptSessions(1, 2)]).toEqual([1, [2]]);
 
-    move.setCons("zk-old1", formatCons({ 3: "10.0.0.31:40003" }));
+    move.setConsResponse("zk-old1", formatCons({ 3: "10.0.0.31:40003" }));
     move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40003", "10.0.0.11:2181"));
-    await move.ask("before the fence");
-    expect([calls.length, move.selectKept(1, 3)]).toEqual([2, []]);
+    await move.applyKeepSessionsStep("before the fence");
+    expect([calls.length, move.selectKeptSessions(1, 3)]).toEqual([2, []]);
   });
 
   test("does not take the only remaining client of a host for the consumer that was stopped there", async () => {
     const move = setUpMove({ consumers: [{ ...APP, fence: "stopped" }], acceptForeignClients: true });
-    move.setCons("zk-old1", formatCons({ 1: "10.0.0.61:40001" }));
+    move.setConsResponse("zk-old1", formatCons({ 1: "10.0.0.61:40001" }));
     move.setProcesses("app1", { pid: 70, command: "app", sockets: [["10.0.0.61:40001", "10.0.0.11:2181"]] });
-    await move.ask();
-    move.setCons("zk-old1", formatCons({ 2: "10.0.0.61:40002" }));
+    await move.applyKeepSessionsStep();
+    move.setConsResponse("zk-old1", formatCons({ 2: "10.0.0.61:40002" }));
     move.setProcesses("app1", { pid: 80, command: "job", sockets: [["10.0.0.61:40002", "10.0.0.11:2181"]] });
     for (const asked of ["before the fence", "before the pause"] as const) {
       move.results.delete("sessions before the fence");
-      await move.ask(asked);
-      expect(move.selectKept(1, 2)).toEqual([2]);
+      await move.applyKeepSessionsStep(asked);
+      expect(move.selectKeptSessions(1, 2)).toEqual([2]);
     }
   });
 });
@@ -146,36 +152,36 @@ describe("with forwarding", () => {
   test("a rollback keeps the forwarded clients of an old host on which ClickHouse runs", async () => {
     const move = setUpMove({ consumers: [ON_OLD_HOST], forwardClientPort: true }, "source");
     // Session 2 is forwarded, and happens to have the same source port as ClickHouse's connection to another server.
-    move.setCons("zk-new1", formatCons({ 2: "10.0.0.11:40001", 3: "10.0.0.11:40003" }));
-    move.setCons("zk-new2", formatCons({ 1: "10.0.0.11:40001" }));
+    move.setConsResponse("zk-new1", formatCons({ 2: "10.0.0.11:40001", 3: "10.0.0.11:40003" }));
+    move.setConsResponse("zk-new2", formatCons({ 1: "10.0.0.11:40001" }));
     move.setProcesses("zk-old1", makeClickHouseProcess("10.0.0.11:40001", "10.0.0.22:2181"));
-    await move.ask();
-    expect(move.selectKept(1, 2, 3, 4)).toEqual([2, 3, 4]);
+    await move.applyKeepSessionsStep();
+    expect(move.selectKeptSessions(1, 2, 3, 4)).toEqual([2, 3, 4]);
   });
 
   test("ends the session of a consumer that dials its own host's server over loopback", async () => {
     const move = setUpMove({ consumers: [ON_OLD_HOST], forwardClientPort: true });
-    move.setCons("zk-old1", formatCons({ 1: "127.0.0.1:40001" }));
-    move.setCons("zk-old2", formatCons({ 2: "127.0.0.1:40001" }));
+    move.setConsResponse("zk-old1", formatCons({ 1: "127.0.0.1:40001" }));
+    move.setConsResponse("zk-old2", formatCons({ 2: "127.0.0.1:40001" }));
     move.setProcesses("zk-old1", makeClickHouseProcess("127.0.0.1:40001", "127.0.0.1:2181"));
-    await move.ask();
-    expect(move.selectKept(1, 2)).toEqual([2]);
+    await move.applyKeepSessionsStep();
+    expect(move.selectKeptSessions(1, 2)).toEqual([2]);
   });
 
   test("ends the session of a consumer that is itself still forwarded", async () => {
     const move = setUpMove({ consumers: [CLICKHOUSE], forwardClientPort: true }, "source");
-    move.setCons("zk-new1", formatCons({ 1: "10.0.0.11:40001", 2: "10.0.0.11:40002" }));
+    move.setConsResponse("zk-new1", formatCons({ 1: "10.0.0.11:40001", 2: "10.0.0.11:40002" }));
     move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"));
-    await move.ask();
-    expect(move.selectKept(1, 2)).toEqual([2]);
+    await move.applyKeepSessionsStep();
+    expect(move.selectKeptSessions(1, 2)).toEqual([2]);
   });
 
   test("keeps every session of a consumer's host that is unreachable, and logs a warning", async () => {
     const move = setUpMove({ consumers: [CLICKHOUSE], forwardClientPort: true }, "source");
-    move.setCons("zk-new1", formatCons({ 1: "10.0.0.31:40001" }));
+    move.setConsResponse("zk-new1", formatCons({ 1: "10.0.0.31:40001" }));
     move.runtime.host("ck1").down = "no route";
-    await move.ask();
-    expect(move.selectKept(1)).toEqual([1]);
+    await move.applyKeepSessionsStep();
+    expect(move.selectKeptSessions(1)).toEqual([1]);
     expect(move.lines).toEqual([expect.stringMatching(/^ck1: .*old sessions are left to expire/)]);
   });
 
@@ -186,15 +192,15 @@ describe("with forwarding", () => {
     "a generic consumer keeps its session on %s, and its restart closes %j",
     async (version, oldSessions) => {
       const move = setUpMove({ consumers: [APP], forwardClientPort: true }, "source", version);
-      move.setCons("zk-new1", formatCons({ 1: "10.0.0.61:40001", 2: "10.0.0.61:40002" }));
+      move.setConsResponse("zk-new1", formatCons({ 1: "10.0.0.61:40001", 2: "10.0.0.61:40002" }));
       move.setProcesses("app1", {
         pid: 70,
         command: "app",
         sockets: [["10.0.0.61:40001", "10.0.0.21:2181"]],
       });
-      await move.ask();
-      await move.ask("before the pause");
-      expect(move.selectKept(1, 2)).toEqual([1, 2]);
+      await move.applyKeepSessionsStep();
+      await move.applyKeepSessionsStep("before the pause");
+      expect(move.selectKeptSessions(1, 2)).toEqual([1, 2]);
 
       const lastDone = (id: string) =>
         move.results.get(id) && { result: move.results.get(id)!, stands: true };

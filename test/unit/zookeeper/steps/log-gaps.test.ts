@@ -27,8 +27,8 @@ const [GAP, CHAIN, BROKEN] = ["live-log-gap", "log-chain-broken", "data-file-bro
 const REPLACED = "log-replaced-by-snapshot";
 
 /**
- * The relay and the tail yield the last zxid or an error code. `isComplete` is whether the search for writes is
- * conclusive.
+ * A test case. `relay` and `tail` are the last zxid or the error code expected from the relay's log reader and from the
+ * tail copy. `isComplete` is whether the search for client writes is conclusive.
  */
 type Row = [name: string, files: Files, relay: bigint | string, isComplete: boolean, tail: bigint | string];
 

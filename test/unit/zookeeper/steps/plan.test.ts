@@ -120,9 +120,9 @@ test("keeps fenced servers stopped, and undoes a fence by a start and a backup b
 });
 
 test("checks that a donor chosen as leader still leads from just before the fence until it is stopped", () => {
-  const stages = (movePlan: ReturnType<typeof buildPlan>) =>
+  const listStepIdsByStage = (movePlan: ReturnType<typeof buildPlan>) =>
     movePlan.stages.map(({ steps }) => steps.map(({ id }) => id));
-  const forward = stages(buildPlan());
+  const forward = listStepIdsByStage(buildPlan());
   const index = forward.findIndex((ids) => ids.includes("zk-old2 still leads"));
   expect(forward.slice(index, index + 3)).toEqual([
     ["zk-old2 still leads", "data guard"],
@@ -134,7 +134,7 @@ test("checks that a donor chosen as leader still leads from just before the fenc
   expect(step.params["servers"]).toHaveLength(3);
   for (const other of [buildRollbackPlan(), buildPlan({ route: { ...FORWARD, fromKeepsServing: true } })]) {
     expect(
-      stages(other)
+      listStepIdsByStage(other)
         .flat()
         .filter((id) => id.endsWith("leads")),
     ).toEqual([]);

@@ -58,7 +58,7 @@ test.each([
   [{ cversion: -1, numChildren: 1 }, 0], // the root of an empty server
   [{ cversion: 0, numChildren: 0 }, 0],
   [{ cversion: 6, numChildren: 4 }, 5],
-  // Beyond 2^30 the server's own arithmetic wraps around.
+  // After 2^30 creations, the server's 32-bit `cversion` overflows. The count must still be right.
   [{ cversion: ((2 ** 30 + 10) * 2 - 4) | 0, numChildren: 4 }, 2 ** 30 + 10],
 ])("%o: %i children were ever created", (stat, expected) => {
   expect(countChildrenEverCreated(stat as Stat)).toBe(expected);

@@ -246,7 +246,7 @@ describe("epochs", () => {
 
 describe("a log whose zxids go backwards", () => {
   const E2 = 0x2_0000_0000n;
-  const chosen = async (...zxids: bigint[]) =>
+  const chooseFileSetForZxids = async (...zxids: bigint[]) =>
     chooseOrDescribeProblems([makeIntactSnapshot(0n)], [await makeLogFacts(encodeLog(...zxids))]);
 
   it.each([
@@ -255,7 +255,7 @@ describe("a log whose zxids go backwards", () => {
     ["the same transactions twice", [1n, 2n, 2n, 3n, 4n, 2n, 3n, 4n, 5n], 5n],
     ["a change of epoch", [1n, 2n, E2 + 1n, E2 + 2n, 2n, E2 + 1n, E2 + 2n, E2 + 3n], E2 + 3n],
   ])("is accepted if it repeats %s", async (_, zxids, lastZxid) => {
-    expect(await chosen(...zxids)).toMatchObject({ lastZxid });
+    expect(await chooseFileSetForZxids(...zxids)).toMatchObject({ lastZxid });
   });
 
   it.each([
@@ -279,7 +279,7 @@ describe("a log whose zxids go backwards", () => {
       "0x3 directly after 0x200000001",
     ],
   ])("is refused if it %s", async (_, zxids, found) => {
-    expect(await chosen(...zxids)).toContain(found);
+    expect(await chooseFileSetForZxids(...zxids)).toContain(found);
   });
 });
 

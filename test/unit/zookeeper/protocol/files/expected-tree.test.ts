@@ -51,7 +51,8 @@ async function writeTail(
 }
 
 /**
- * Snapshots that hold exact states. The recorded 3.4.14 snapshot is fuzzy, so the end-to-end tests cover that version.
+ * Test cases of version, snapshot, log, and the later snapshot that replaying the log must produce. 3.4.14 is left to
+ * the end-to-end tests, because its recorded snapshot was taken during writes.
  */
 const RECORDED = [
   ["3.7.1", "snapshot.0", "log.1", "snapshot.39"],

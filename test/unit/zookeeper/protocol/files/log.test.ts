@@ -42,7 +42,8 @@ describe("damage", () => {
       const verdict = await validateBytes(bytes.subarray(0, length));
       const { kind } = verdict.end;
       if (length < 16) expect(kind).toBe("no-header");
-      // A checksum begins with zeros, as padding does.
+      // A cut that leaves only zeros of a record counts as clean: the leading zeros of a checksum look like the padding
+      // of a log.
       else
         expect(kind).toBe(
           bytes.subarray(verdict.usedBytes, length).every((byte) => byte === 0) ? "clean" : "torn",

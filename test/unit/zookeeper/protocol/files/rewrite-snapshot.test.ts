@@ -23,7 +23,7 @@ describe("a rewritten snapshot", () => {
     expect(await dumpZnodes(written)).toEqual(await dumpZnodes(bytes));
     const { summary, seal } = await describeSnapshot("refit", streamInChunks(written));
     expect(summary).toEqual(result.written);
-    // This is the format of 3.4, which every version reads.
+    // The rewritten snapshot has no trailing digest: it uses the format of 3.4, which every version can read.
     expect(seal).toEqual({ treeBytes: written.length, treeDigest: undefined });
     expect(result).toMatchObject({ written: { sessions: 1, ephemerals: { count: 5 } } });
     expect(await readSessionIds("refit", streamInChunks(written, size))).toEqual(
@@ -51,9 +51,9 @@ it("applies mapSessionTimeout to each session", async () => {
     await readSnapshot("s", bytes, { onSession: (_, timeoutMs) => void timeouts.push(timeoutMs) });
     return timeouts;
   };
-  const bytes = () => streamInChunks(readRecordedFile("3.7.1", "snapshot.51"));
-  const [before = 0] = await readSessionTimeouts(bytes());
-  const doubled = rewriteSnapshot("s", bytes(), { mapSessionTimeout: (timeoutMs) => 2 * timeoutMs });
+  const streamSnapshot = () => streamInChunks(readRecordedFile("3.7.1", "snapshot.51"));
+  const [before = 0] = await readSessionTimeouts(streamSnapshot());
+  const doubled = rewriteSnapshot("s", streamSnapshot(), { mapSessionTimeout: (timeoutMs) => 2 * timeoutMs });
   expect(await readSessionTimeouts(doubled.bytes)).toEqual([2 * before]);
 });
 

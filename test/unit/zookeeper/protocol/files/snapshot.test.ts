@@ -132,7 +132,8 @@ describe("damage", () => {
       const verdict = await validateBytes(bytes.subarray(0, length));
       if (length === bytes.length - 33)
         expect(verdict).toMatchObject({ complete: true, seal: { treeBytes: length } });
-      // This has the length of a snapshot that 3.9 writes without a digest, but another seal.
+      // Cut here, the file is as long as a 3.9 snapshot without a digest, so it fails on the checksum rather than as
+      // truncated.
       else if (length === bytes.length - 12)
         expect(verdict).toMatchObject({ complete: false, broken: { kind: "bad-checksum" } });
       else expect(verdict).toMatchObject({ complete: false, broken: { kind: "truncated", offset: length } });
