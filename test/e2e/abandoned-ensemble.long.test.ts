@@ -54,7 +54,7 @@ async function expectPathsExist(paths: readonly string[], side: "old" | "new"): 
   expect(Object.keys(await readTree(scene.lab.inventory[side]))).toEqual(expect.arrayContaining([...paths]));
 }
 
-/** Waits until no server runs on the hosts. A server that started successfully would never exit, so this times out. */
+/** Waits until no ZooKeeper process runs on the hosts. Fails by timeout if a server has started and stays up. */
 async function expectServersDown(hosts: readonly HostSpec[]): Promise<void> {
   const listJavaPids = async () => (await runOnHosts(hosts, "pgrep -x java || true")).join("") || undefined;
   await pollUntil("every server has exited", listJavaPids, 30_000);
@@ -78,7 +78,7 @@ async function rebootHosts(hosts: readonly HostSpec[]): Promise<void> {
 async function runStandbyAndCrash(): Promise<void> {
   let isPrepared = false;
   const step: StepListener = (event) => (isPrepared ||= afterStep("zk.replicate").isAt(event));
-  // Crashes on the next log line, by which time all steps are in the journal.
+  // Simulates the crash at the first log line after replication has begun, when all steps are in the journal.
   const log = () => {
     if (isPrepared) throw new Error("the operator's process dies here");
   };
@@ -121,7 +121,7 @@ describe("a target that clients have written to is not undone", () => {
   });
 
   test("a write that arrives after the undo's first check keeps the source stopped, and the rollback copies it", async () => {
-    // With ClickHouse stopped, the target receives no writes, so the move can still be undone.
+    // Stops ClickHouse so that the target receives no writes, and the move can still be undone.
     await runOnHosts(scene.lab.clickhouse, "clickhouse-service stop");
     const alone = scene.buildArgs((input) => (input["strategy"] = "live"));
     expect(await scene.migrate(alone)).toMatchObject({ failed: "" });

@@ -1,6 +1,6 @@
 /**
- * Runs a seeded sample of the crash explorer under load, in which `up` and `destroy` are each killed repeatedly.
- * `npm run chaos` runs the whole explorer.
+ * Kills `up` and `destroy` repeatedly under load, at points chosen by a fixed seed, and checks that no data is lost.
+ * This is a small sample of the crash tests that `npm run chaos` runs.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -239,7 +239,7 @@ test("after a failed restart or check, ClickHouse 18.16 stays fenced, both optio
   );
   expect(await isSourceServing()).toBe(false);
 
-  // The restart is corrected in the arguments.
+  // Retries with `args`, which has the correct restart command, so that only the check fails.
   const { failed, output: said } = await retryRepoint();
   expect(said + failed).not.toContain("no such unit");
   expect(failed).toMatch(/clickhouse stays fenced.*pulumi up again.*pulumi destroy/s);

@@ -25,7 +25,7 @@ import { readTree, withZooKeeper, createZnodes } from "./direct/tree";
 import { listConnectedServers } from "./harness/connections";
 
 let scene: Scene;
-/** metrika.xml before any move. */
+/** The content of ClickHouse's metrika.xml before any move. */
 let original: string;
 beforeAll(async () => {
   scene = await Scene.open("clickhouse", { strategy: "snapshot", clickhouseVersion: "18.16" });
@@ -107,7 +107,7 @@ describe("the first move", () => {
   test("a migration and a rollback work with host names, distributed DDL, and ClickHouse stopped before its ensemble", async () => {
     await insertRow(scene.lab.clickhouse, "names", 1);
     const addressHostsByName = (input: Arguments) => {
-      // Uses the default strategy, to which host names and `fence: stopped` apply too.
+      // Removes this file's `snapshot` strategy, to test host names and `fence: stopped` with the default strategy.
       delete input["strategy"];
       for (const [name, host] of Object.entries({ ...input.source.hosts, ...input.target.hosts }))
         host.address = name;
@@ -155,7 +155,7 @@ describe("the first move", () => {
 });
 
 describe("after a move", () => {
-  // Does nothing if the previous test already ended on the target.
+  // Each test starts with the target active. `up` does nothing if the previous test already ended on the target.
   beforeEach(async () => {
     expect((await scene.up(buildArgs())).failed).toBe("");
     await scene.runOnHost("ck1", "rm -f /var/tmp/writers");
@@ -164,7 +164,7 @@ describe("after a move", () => {
   test("a file that was edited after the move shows as drift, and is corrected without pausing the writers", async () => {
     const moved = await readMetrikaXml("ck1");
     const migration = scene.buildRawArgs(addClickHouseWithWriters);
-    // Pulumi's engine passes the properties as plain JSON.
+    // Converts the properties to JSON and back, because Pulumi's engine passes them as plain JSON.
     const given = JSON.stringify({ consumer: migration.consumers["clickhouse"], migration });
     const properties = JSON.parse(given) as Record<string, unknown>;
     const readDriftAndDiff = async () => {

@@ -325,7 +325,7 @@ describe("the canary", () => {
         `CREATE DATABASE rdb ENGINE = Replicated('/clickhouse/rdb', '${shard}', '{replica}')`,
       );
     await expectUpSucceeds(buildArgs({ query: { database: "rdb", cluster: "lab_cluster" } }));
-    // The other replica finishes its DROP a moment later.
+    // Polls, because the other replica drops its canary table a moment later.
     await pollUntil("nothing is left", async () => (await findCanaryLeftovers()) || undefined);
   });
 });

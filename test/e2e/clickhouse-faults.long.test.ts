@@ -117,7 +117,7 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
     expect(await withCommandTimeout(scene.up(buildArgsWithoutCk2("source")))).toMatchObject({ failed: "" });
     await waitForWritableTables(scene.lab.clickhouse.slice(0, 1));
     await scene.lab.host("ck2").start();
-    // A user would bring this host back by restoring its configuration from the backup.
+    // Brings ck2 back as a user would, by restoring its configuration from the provider's backup.
     await scene.runOnHost("ck2", 'cp -p /var/lib/pulumi-zookeeper/*/originals"$1" "$1"', METRIKA_XML);
     await scene.runOnHost("ck2", `${CLICKHOUSE_SERVICE} restart`);
     await expectRows(written);

@@ -154,7 +154,7 @@ test("servers in containers migrate and roll back live", async () => {
     });
     expect(await readTree(inventory.old)).toEqual(tree);
   } finally {
-    // A reset does not restore a host's network configuration.
+    // Removes the bridge here, because resetting the lab does not restore a host's network configuration.
     await runOnSourceHosts("ip link del docker0");
   }
 });

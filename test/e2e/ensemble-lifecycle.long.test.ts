@@ -100,7 +100,7 @@ test("changing the heap and log directory restarts the followers first, and keep
   const up = await stage.pulumi.up(ENSEMBLE);
   const fewest = await watch.end();
   const { acknowledged, longestGapMs, missing, lost } = await writer.end();
-  // Each line is printed at once, again at the end, and in the plan.
+  // Deduplicates the stop lines by host, because each is printed in the plan, when it happens, and in the summary.
   const lines = expectSuccess(up).matchAll(/(zk-new\d) +stop \((\w+)\)/g);
   const stopped = [...new Map([...lines].map(([, host = "", mode = ""]) => [host, mode]))];
 
@@ -121,7 +121,7 @@ test("changing the heap and log directory restarts the followers first, and keep
 });
 
 test("up reinstalls after a killed destroy, and destroy warns about an ensemble whose creation was killed", async () => {
-  // The kill may come before or after the release is removed from the other hosts.
+  // Kills `destroy` once the release is gone from one host. The other hosts may or may not still have the release.
   await runAndKill(["destroy", ...ENSEMBLE], (installed) => installed < stage.new.length);
   expect((await listInstalledHosts()).length).toBeLessThan(stage.new.length);
   expectSuccess(await stage.pulumi.up(ENSEMBLE));

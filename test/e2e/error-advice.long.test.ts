@@ -56,7 +56,7 @@ async function followAdvice(advised: MigrationArgs, servers?: string): Promise<C
   return result;
 }
 
-/** While `act` runs, the start command of that host's server fails. */
+/** Makes the `start` command of the server script `script` on `host` fail while `act` runs. */
 async function withFailingStart<T>(host: string, script: string, act: () => Promise<T>): Promise<T> {
   await scene.runOnHost(host, `cp -p "$1" "$1.good"; sed -i '2i [ "$1" != start ] || exit 1' "$1"`, script);
   return act().finally(() => scene.runOnHost(host, 'mv "$1.good" "$1"', script));
@@ -101,7 +101,7 @@ test("if a source server does not start and a client writes to the others, accep
 });
 
 test("if destroy is refused until an argument is changed, up with active: source applies the new argument", async () => {
-  // Pulumi's engine passes the properties as plain JSON.
+  // Converts the properties to JSON and back, because Pulumi's engine passes them as plain JSON.
   const destroy = (change: object) => {
     const stored = JSON.stringify(scene.buildRawArgs((input) => Object.assign(input, { reports }, change)));
     return captureRun(() => zkDataMigration.delete("", JSON.parse(stored) as Record<string, unknown>));

@@ -19,7 +19,7 @@ import { withServerOnCopiedFiles } from "./harness/old-files";
 import { useStage } from "./harness/stage";
 import { diffTrees, isEphemeral, probeNextSequenceNumber, readTree } from "./harness/tree";
 
-/** The published procedure moves CDH's ensemble, which is 3.4.5. */
+/** The source runs ZooKeeper 3.4.5, the version that Cloudera's CDH ships. */
 const stage = useStage({ znodes: 3_000, sourceVersion: "3.4.5", metrics: true, strategy: "snapshot" });
 
 let load: Load;

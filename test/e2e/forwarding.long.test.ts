@@ -18,7 +18,7 @@ let scene: Scene;
 let java: Witness;
 let kazoos: Witness[] = [];
 beforeAll(async () => {
-  // ZooKeeper 3.6.4 does not answer the four-letter word `cons` by default.
+  // Uses 3.6.4 to cover a source that, by default, does not list its clients through the four-letter word `cons`.
   scene = await Scene.openWithoutTarget({
     scenario: "apps",
     sourceVersion: "3.6.4",

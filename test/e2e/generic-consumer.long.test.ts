@@ -1,6 +1,7 @@
 /**
- * A consumer of the kind `generic`, through Pulumi. The program is ZooKeeper's own command line client. A service script
- * starts it with the connect string from a properties file, and it registers under its chroot with an ephemeral znode.
+ * Tests the migration of a `generic` consumer through Pulumi. The consumer is ZooKeeper's own command line client,
+ * which a service script starts with the connect string from a properties file. The client registers itself with an
+ * ephemeral znode under its chroot.
  */
 import { cpSync, writeFileSync } from "node:fs";
 import { formatLabConnectString, type HostSpec } from "../lab/layout";

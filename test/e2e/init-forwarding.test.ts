@@ -21,7 +21,7 @@ beforeAll(async () => {
   client = await openNativeSession(stage.lab.inventory.old);
   await client.create(LOCK, "held", "ephemeral");
 });
-// Jest runs afterAll hooks in the order of their definition, so the lab is already gone. Closing needs no server.
+// The lab is already shut down when this hook runs, which is harmless because closing the client needs no server.
 afterAll(() => client?.close());
 
 test("init finds the ensemble, and recommends forwarding for the client that it cannot identify", async () => {

@@ -62,7 +62,10 @@ test.each([
   await expectDistinctSessionIds();
 });
 
-/** Servers of 3.4.5 that have joined in the same millisecond differ only in the lower 16 bits of their ids. */
+/**
+ * Expects that the three source servers issue session ids from different ranges. The lower 16 bits are ignored, because
+ * 3.4.5 servers that joined in the same millisecond would differ only in those bits (ZOOKEEPER-1622).
+ */
 async function expectDistinctSessionIds(): Promise<void> {
   const joinedAt = new Set<bigint>();
   for (const host of scene.lab.oldEnsemble)

@@ -31,7 +31,7 @@ async function expectLiveMigrationAndSnapshotRollback(written: Arguments, why: s
   ]);
   const args = await discoverArgs(written);
   await scene.installTarget(args.target);
-  // The C library needs an odd number of addresses.
+  // Repeats the first address, because ZooKeeper's C client needs an odd number of addresses.
   const all = `${old},${target}`.split(",");
   const writer = await SessionWriter.start([...all, all[0]].join());
   expect((await scene.migrate(args)).failed).toBe("");

@@ -22,17 +22,17 @@ let files: string;
 beforeAll(async () => {
   files = mkdtempSync(join(tmpdir(), "monitoring-"));
   scene = await Scene.open("clickhouse", { metrics: true });
-  // ClickHouse itself is not needed; one of its hosts runs Prometheus.
+  // Stops ClickHouse, because this test needs only one of its hosts, to run Prometheus.
   await Promise.all(
     scene.lab.clickhouse.map(({ name }) => scene.runOnHost(name, `${CLICKHOUSE_SERVICE} stop`)),
   );
   await scene.installTarget(scene.buildTargetArgs());
   prometheus = new Prometheus(scene, files);
   prometheus.install();
-  // The generated monitoring files include the textfile script for hosts without a metrics port.
+  // Deploys first, because that generates the textfile script that the source hosts need instead of a metrics port.
   await prometheus.deployMonitoring("source");
   await Promise.all(scene.lab.oldEnsemble.map(({ name }) => prometheus.installTextfileScript(name)));
-  // The disk must exist, and be monitored, before it fills up.
+  // Mounts the small disk now, so that it is already monitored when a later test fills it.
   await scene.runOnHost(getSmallDiskHost(), MOUNT_SMALL_DISK);
   await prometheus.startExporters();
   await waitForSeriesCounts({ "up == 1": 9, "zookeeper_srvr_up == 1": 3 });
@@ -65,7 +65,7 @@ test("a healthy migration fires only the announced alerts", async () => {
   await prometheus.deployMonitoring("target");
   await createZnodes(scene.lab.inventory.new, "/after", 50);
 
-  // Outlasts the longest `for` of the alerts on clients, writes and stopped servers: five minutes, shortened to 30 s.
+  // Waits long enough for any alert on clients, writes or stopped servers to fire. Their longest `for` is 30 s here.
   await waitForScrapes(35);
   expect([...(await prometheus.listFiredAlerts("1h", ',announced=""'))]).toEqual([]);
   expect([...(await prometheus.listFiredAlerts("3s"))]).toEqual([]);
@@ -79,7 +79,8 @@ test("every metric in the rules and the dashboard is exported by the servers", a
     ),
   ];
   const answers = await Promise.all(ports.map(async (url) => (await fetch(url)).text()));
-  // The textfile metrics existed only while the source served, but Prometheus still knows their names.
+  // Gets the names of the textfile metrics from Prometheus's history, because they existed only while the source
+  // served.
   const kept = await prometheus.query(
     'count by (__name__) (last_over_time({__name__=~"zookeeper_srvr_.+"}[1h]))',
   );
@@ -113,7 +114,7 @@ test("files that promtool rejects are replaced by the previous files, which stay
   const refused = prometheus.deployMonitoring("target", (args) => (args["scrapeInterval"] = "1 parsec"));
   await expect(refused).rejects.toThrow(/promtool refuses it: [^]*parsec[^]*previous files are restored/);
   expect(await scene.runOnHost(PROMETHEUS_HOST, "cat /etc/prometheus/zookeeper/prometheus.yml")).toBe(before);
-  // Prometheus was not reloaded. The rules of the refused delivery are gone, and the old ones are still evaluated.
+  // After the rejected deployment, a valid deployment must still work, and its rules must be evaluated.
   await prometheus.deployMonitoring("target");
   expect(await prometheus.countSeries("zookeeper:servers:count")).toBeGreaterThan(0);
 });

@@ -29,7 +29,8 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 const SDK = "sdks/zookeeper";
 
 /**
- * Installs a program's dependencies. `host` is the language host's directory.
+ * For each language, a function that installs a program's dependencies. `host` is the directory of Pulumi's language
+ * host.
  * @returns extra directories for PATH
  */
 const DEPENDENCY_INSTALLERS: Readonly<Record<string, (program: string, host: string) => Promise<string[]>>> =
@@ -46,7 +47,8 @@ const DEPENDENCY_INSTALLERS: Readonly<Record<string, (program: string, host: str
         requirements,
         join(program, SDK),
       ]);
-      // The language host that the set-up builds is too old for the `virtualenv` option of the current Pulumi CLI.
+      // Puts the virtual environment on PATH, because the Python language host used here is too old for Pulumi's
+      // `virtualenv` option.
       return [join(program, "venv/bin")];
     },
     async go(program, host) {
@@ -55,10 +57,10 @@ const DEPENDENCY_INSTALLERS: Readonly<Record<string, (program: string, host: str
     },
   };
 
-/** Go takes minutes to compile. `OTHER_LANGUAGES=python,yaml npm run test:journeys -- other-languages` leaves it out. */
+/** The languages to test. Set `OTHER_LANGUAGES=python,yaml` to skip Go, which takes minutes to compile. */
 const languages = process.env.OTHER_LANGUAGES?.split(",") ?? ["python", "yaml", "go"];
 
-// Each language after the first finds the data that `destroy` has left on the new host.
+// The tests share one lab, so each language after the first must cope with data that `destroy` left on the target.
 test.each(languages)(
   "a %s program migrates and rolls back without losing an acknowledged write",
   async (language) => {
@@ -74,7 +76,9 @@ test.each(languages)(
   },
 );
 
-/** @returns a function that runs `pulumi` on the example, configured for the lab */
+/**
+ * Installs the language's example program, configures it for the lab, and returns a function that runs `pulumi` on it.
+ */
 async function installExample(language: string): Promise<(...args: string[]) => Promise<Output>> {
   const program = join(directory, language);
   cpSync(join(getCheckoutDir(), "examples", language), program, { recursive: true });

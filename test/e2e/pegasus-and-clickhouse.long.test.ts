@@ -28,7 +28,7 @@ test("one up moves both, one destroy brings both back, and no secret is left or 
   const load = await stage.startLoad();
   await load.waitForWrites();
 
-  // The saved plan includes the tree's rounded size, so the tree must not grow until the move has begun.
+  // Pauses the load until the move has begun, because the saved plan includes the tree's size and would be violated.
   await load.sendCommand("pause");
   const planFile = join(stage.pulumi.folder, "plan.json");
   const review = expectSuccess(await stage.pulumi.preview(["--diff", "--save-plan", planFile]));
@@ -37,7 +37,7 @@ test("one up moves both, one destroy brings both back, and no secret is left or 
   await waitForRunPoint(stage.lab, FIRST_STEP, since);
   await load.sendCommand("resume");
   const text = expectSuccess(await up.done);
-  // Pulumi prints each line at once, and again at the end.
+  // Expects a single timeline. The set removes duplicates, because Pulumi prints each line again in its summary.
   expect(new Set(text.match(/fence [\d.]+ s, cutover.*/g)).size).toBe(1);
   expect(text).toMatch(/WRITES RESUMED: clickhouse, after [\d.]+ s/);
   expect(text).toMatch(/WRITES RESUMED: pegasus, after [\d.]+ s/);

@@ -102,7 +102,7 @@ test("if a meta is started after all were stopped, the run starts over and keeps
   expect(again).toMatchObject({ failed: "", output: expect.stringContaining("starting over") });
   await pegasus.expectHealthyOnEnsemble("old", before);
   const first = await readFirstDump("zk-old1", "set-aside-*-2.dump.gz");
-  // The first dump predates the first attempt, which had already copied the new table.
+  // The first dump must still hold the data from before the first attempt, and therefore not the new table.
   expect(first).toContain('"app_name":"stat"');
   expect(first).not.toContain("after_the_move");
 });
@@ -119,7 +119,7 @@ test("if a client writes to the abandoned ensemble, the same command copies its 
 
   expect(await withCommandTimeout(pegasus.scene.up(args))).toMatchObject({ failed: "" });
   await pegasus.expectHealthyOnEnsemble("old", before);
-  // The foreign znode was copied too, and a recovery would lose it.
+  // A move by recovery must now be refused, because it would lose the foreign znode that was just copied.
   expect((await withCommandTimeout(pegasus.scene.up(buildArgs("recover", "target")))).failed).toContain(
     FOREIGN_ZNODE,
   );
@@ -142,7 +142,8 @@ test("if a meta is started before the recovery, the run starts over and keeps it
   expect(
     (await withCommandTimeout(pegasus.scene.up(buildArgs("recover", "source"), waits))).failed,
   ).toContain("dies here");
-  // The root is now empty, so treating a copy as complete would lose every table.
+  // Method `copy` must be refused in both directions: the half-done recovery left an empty root, so every table would
+  // be lost.
   for (const active of ["source", "target"] as const)
     expect((await withCommandTimeout(pegasus.scene.up(buildArgs("copy", active)))).failed).toContain(
       "a recovery is half done",
@@ -153,7 +154,7 @@ test("if a meta is started before the recovery, the run starts over and keeps it
   await pegasus.expectHealthyOnEnsemble("old", before);
 });
 
-// A recovery would be refused from here on, because it would restore the dropped table.
+// Tests of method `recover` must come before this test: once a table is dropped, a recovery is refused.
 test("a table that is dropped after it was recorded stops the repointing until acceptLost is set", async () => {
   await createTable("to_be_dropped");
   const result = await runWithFaultBetweenSteps(

@@ -30,7 +30,7 @@ word=\${command%%[!a-z_]*}
 [ -e "/root/say-$word" ] && exec cat "/root/say-$word"
 printf '%s\\n' "$command" | ${PEGASUS_RUN} shell "$@"
 `;
-/** Records the configuration with which a meta server is started. */
+/** Wraps the start command, and logs each start's `hosts_list` and `recover_from_replica_server` to /root/starts. */
 const START_WRAPPER = `#!/bin/sh
 sed -n -E 's/^ *(hosts_list|recover_from_replica_server) *= *//p' ${PEGASUS_CONFIG} | xargs echo >>/root/starts
 exec ${PEGASUS_SERVICE} start
@@ -73,7 +73,7 @@ const createUpCommand = (args: MigrationArgs) => (onStep?: StepListener) => pega
 const expectRollbackSucceeds = async (args: MigrationArgs) =>
   expect((await pegasus.scene.up({ ...args, active: "source" })).failed).toBe("");
 
-/** Makes the shell answer commands that begin with `word` with `text` and exit code 0, framed like real output. */
+/** Stubs the Pegasus shell: commands that begin with `word` print the usual banner and `text`, and exit with 0. */
 const stubShellOutput = (word: string, text: string) =>
   runOnMetas(
     `printf '%s\\n' "Pegasus Shell 2.6.0-SNAPSHOT" "The config file is: config.ini" "The cluster name is: onebox" \\
@@ -356,7 +356,8 @@ async function followAdviceAndRollBack(advised: MigrationArgs): Promise<string> 
 }
 
 /**
- * Returns the sorted `recover_from_replica_server` values of all meta starts with that `hosts_list`; `-` means unset.
+ * Returns the value of `recover_from_replica_server` (`-` if unset) for each time that a meta server was started with
+ * `list` as its `hosts_list`.
  */
 async function listRecoveryFlags(list: string): Promise<string[]> {
   const notes = (await runOnMetas("cat /root/starts 2>/dev/null || true")).flatMap((text) =>

@@ -53,7 +53,7 @@ test.each<[string, keyof typeof faults, PegasusMethod, ActiveSide, RunPoint]>([
   expectSuccessOrAdvice(result, name);
   expect(await withCommandTimeout(pegasus.scene.up(args))).toMatchObject({ failed: "" });
 
-  // A replica server that was switched off runs as another process now.
+  // Updates the expected process ids, because a replica server that lost power has been restarted.
   if (name.startsWith("pg-rep"))
     before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
   await pegasus.expectHealthyOnEnsemble(active === "target" ? "new" : "old", before);

@@ -20,7 +20,7 @@ import { afterStep, PRIMARY_META_STOPPED, type RunPoint } from "./direct/run-poi
 
 const WORK_DIRECTORY = join(getCheckoutDir(), `.lab/killed-${LAB_NUMBER}`);
 const [ARGS, POINTS] = [join(WORK_DIRECTORY, "args.json"), join(WORK_DIRECTORY, "points.txt")];
-/** The primary's host restarts the meta server after 5 s. The remainder allows for a slow start on a busy machine. */
+/** How long to wait for a leading meta server: 5 s until its automatic restart, plus a margin for a busy machine. */
 const LEADER_TIMEOUT_MS = 30_000;
 
 let pegasus: PegasusScene;
@@ -53,7 +53,8 @@ test.each(["target", "source"] as const)(
       known += points.length;
       const { side, seconds } = await waitForLeadingMeta(points.join(", "));
       process.stdout.write(`${points.join(", ")}: a meta leads on the ${side} ensemble after ${seconds} s\n`);
-      // Creates one table per operation and ensemble, before the final copy of the move and of the repointing.
+      // Creates a table at kill points just before a last copy or a meta server's start, to check that it is not lost.
+      // Does so only once for each operation and ensemble.
       const place = `${points[0]?.split(":")[0]}_${side}`;
       if (madeOn.has(place) || !/after intent (verify copy|copy again|start meta)/.test(points.join()))
         continue;
@@ -185,7 +186,7 @@ async function waitForLeadingMeta(after: string): Promise<{ side: string; second
     LEADER_TIMEOUT_MS,
   );
   const seconds = ((performance.now() - began) / 1000).toFixed(1);
-  // `observe` would try to create a table, which the meta level `blind` does not allow.
+  // Skips the health check at meta level `blind`, which forbids the table that the check would try to create.
   if ((await queryClusterView(pegasus.metas)).view?.level !== "blind") await pegasus.observe();
   const results = await Promise.allSettled(pegasus.metas.map((meta) => readLeaderHostsList([meta])));
   const lists = results.flatMap((result) =>

@@ -7,7 +7,7 @@ const stage = useStage({ znodes: 300, scenario: "pegasus" });
 
 test("method recover is refused for what it would lose, and once accepted migrates with up and rolls back with destroy", async () => {
   const pegasus = new PegasusCluster(stage.lab);
-  // The replicas of t1 were created with a different value, which a plain recovery would restore.
+  // Changes an env of table t1, to check that the move keeps it: a plain recovery would restore the original value.
   await pegasus.runShell("use t1\nset_app_envs rocksdb.usage_scenario prefer_write");
   const before = await pegasus.observe();
   expect(before.tables.at(-1)).toContain("prefer_write");
@@ -48,7 +48,7 @@ test("method recover is refused for what it would lose, and once accepted migrat
   expect(moved).toMatch(
     /reads and writes were stopped for 5 s at most, .* then for [\d.]+ s, until the replica servers/,
   );
-  // This wait belongs only to the plan of `destroy`.
+  // The step "wait 1 s" belongs to the plan of `destroy`, and must not appear in the output of `up`.
   expect(moved).not.toContain("wait 1 s");
 
   expectSuccess(await stage.pulumi.destroy());
@@ -75,7 +75,7 @@ test("method copy previews every step, migrates with up, and rolls back with act
     "/usr/local/bin/pegasus-service start, until it leads",
   ])
     expect(text).toContain(step);
-  // The budget is 0 s, because the lab's leases are shorter than the time that finding a meta server may take.
+  // The preview allows 0 s without a meta server, because the lab's leases are shorter than finding a new one may take.
   expect(text).toMatch(/reads and writes continue if a meta server leads again within 0 s/);
   expect(text).toContain("the primary's host starts it again after 5 s");
 

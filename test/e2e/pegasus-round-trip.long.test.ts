@@ -36,8 +36,9 @@ beforeAll(async () => {
 });
 afterAll(() => pegasus?.close());
 
-// With a lease of 16 s, the fake replica servers keep serving for 12 s without a meta server, as real servers with the
-// default leases were seen to do. `recover` uses a short lease, because it has to wait for the lease to expire.
+// The number is the replica servers' lease in seconds. With 16, the fake servers keep serving for 12 s without a meta
+// server, like real servers with default settings. `recover` uses a short lease, because it waits for the lease to
+// expire.
 test.each([
   ["copy", 16, expectNothingFailed],
   ["recover", 3, expectNothingLost],

@@ -27,7 +27,7 @@ afterAll(() => rm(planFile, { force: true }));
  * logs.
  */
 const IGNORED_PATHS = [`${ZK_DATA_LOG_DIR}/version-2`];
-/** ClickHouse logs each query in a table, so that table's directory is ignored too. */
+/** Also ignores the directory of ClickHouse's query_log table, which every query of the preview changes. */
 beforeAll(async () => {
   for (const host of stage.clickhouse) {
     await queryClickHouse(host, "SYSTEM FLUSH LOGS");

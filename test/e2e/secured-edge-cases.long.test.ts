@@ -70,7 +70,7 @@ async function expectRoundTrip(given: Arguments, between: () => Promise<unknown>
   expect((await scene.destroy(args)).failed).toBe("");
 }
 
-/** @param edit a sed script that is applied to zoo.cfg */
+/** Applies the sed script `edit` to zoo.cfg on every source host, and restarts the servers. */
 async function editAndRestartSource(edit: string): Promise<void> {
   const script = 'cd "$1" && sed -i "$2" conf/zoo.cfg && "$1/bin/zkServer.sh" restart';
   await Promise.all(

@@ -28,7 +28,10 @@ function readSecretFileAsBase64({ kind, folder }: Security, host: string): strin
   );
 }
 
-/** ZooKeeper 3.9 has different TLS defaults. DIGEST-MD5 on 3.9 is tested in secured-edge-cases.long.test.ts. */
+/**
+ * The security kinds and target versions to test. TLS is also tested on 3.9, which has different TLS defaults.
+ * DIGEST-MD5 on 3.9 is tested in secured-edge-cases.long.test.ts.
+ */
 const LABS = [...SECURITY_KINDS.map((kind) => [kind, "3.7.1"] as const), ["tls", "3.9.4"] as const];
 
 describe.each(LABS)("%s, to %s", (kind, targetVersion) => {

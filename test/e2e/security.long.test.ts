@@ -70,7 +70,7 @@ test("the sudoers list of SECURITY.md is enough, modes and owners are right, and
   const elsewhere = buildArgs("target", (args) =>
     Object.assign(args.source, { dataDir: DATA, dataLogDir: LOGS }),
   );
-  // The arguments must name the same directories as the zoo.cfg of the running servers.
+  // The symlinked paths are refused, because the arguments must name the same directories as the servers' zoo.cfg.
   expect((await scene.migrate(elsewhere)).failed).toContain(`expected dataDir=${DATA}, as the arguments say`);
 
   expect(await scene.up(args)).toMatchObject({ failed: "" });
@@ -159,7 +159,7 @@ test.each(["installDir", "dataDir", "dataLogDir", "logDir", "runAs", "version"])
   },
 );
 
-/** Creates a symlink from the path in the arguments to the real path. */
+/** Creates a symlink at `named` that points to `real`, including any missing parent directories. */
 const createSymlink = (host: string, real: string, named: string) =>
   scene.runOnHost(host, 'mkdir -p "$(dirname "$2")" && ln -s "$1" "$2"', real, named);
 
@@ -198,7 +198,7 @@ function buildSudoers(user: string): string {
   return `${user} ${list}`;
 }
 
-/** Mode and owner, for example `755 root:root`. */
+/** Returns a file's mode and owner, for example `755 root:root`. */
 function readModeAndOwner(host: string, path: string): Promise<string> {
   return scene.runOnHost(host, 'stat -L -c "%a %U:%G" -- "$1"', path);
 }

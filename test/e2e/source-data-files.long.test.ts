@@ -166,7 +166,8 @@ test("a source without a leader is refused, with the state of each server", asyn
   const leader = await scene.findSourceLeader();
   const down = scene.lab.oldEnsemble.filter(({ name }) => name !== leader).map(({ name }) => name);
   await Promise.all(down.map((name) => scene.runOnHost(name, `${SOURCE_SERVER_SCRIPT} stop`)));
-  // The leader reports "leader" for a few more ticks after losing its followers. Unit tests cover that window.
+  // Waits for the leader to step down, which takes a few ticks after it loses its followers. Unit tests cover that
+  // window.
   await pollUntil(`${leader} has lost its lead`, async () => {
     const modes = await Promise.all(
       scene.lab.oldEnsemble.filter(({ name }) => name === leader).map((host) => queryServerMode(host)),
@@ -227,7 +228,7 @@ describe("a znode above the default jute.maxbuffer", () => {
 
 test("a rollback to 3.4 needs acceptDataLoss to make TTL and container znodes persistent", async () => {
   const args = scene.buildArgs((args) => {
-    // A live rollback cannot replicate TTL and container znodes to 3.4.
+    // Moves by snapshot, because a live rollback cannot replicate TTL and container znodes to 3.4.
     args["strategy"] = "snapshot";
     args.target["zooCfg"] = { extendedTypesEnabled: "true" };
   });

@@ -23,7 +23,7 @@ import { parseMigration } from "../unit/inputs";
 
 const WIDTHS = [80, 100, 160];
 const ROWS = 50;
-/** A provider checks once a second whether its engine is still there. */
+/** How long the provider may take to exit after the Pulumi CLI is killed. It checks for the CLI once a second. */
 const PROVIDER_EXIT_TIMEOUT_MS = 20_000;
 
 // In a move by snapshot, writes stay paused during the stop and resume commands, so a test can hold the run in the
@@ -110,14 +110,14 @@ test("the review fits on a screen, and its lines break between words", async () 
       .trim(),
   );
   for (const review of reviews) {
-    // The lists of the checks that only `up` can run have their own limit, so that they cannot hide growth elsewhere.
+    // The "Left to up" lines (checks that only `up` can run) and the rest of the review have separate line limits.
     const leftToUp =
       review.match(/^ +Left to up .*(?:\n {8,}\S.*)*/gm)?.flatMap((row) => row.split("\n")) ?? [];
     expect(leftToUp.join(" ")).toMatch(/canary/);
     expect(leftToUp.length).toBeLessThanOrEqual(4);
     expect(review.split("\n").length - leftToUp.length).toBeLessThanOrEqual(25);
   }
-  // A line that the terminal itself wraps would continue without indentation.
+  // Every line must be indented: an unindented line would mean that the terminal had wrapped an overlong line.
   for (const review of reviews) expect(review).not.toMatch(/\n\S/);
 });
 
@@ -150,7 +150,7 @@ test("^C in the pause reports that writes are paused, up resumes, and each direc
   );
   await runAndExpectScreens(["preview"], /nothing to do: the target is active/);
 
-  // Pulumi keeps warning about the interrupted run until the pending operations are cleared.
+  // Clears the pending operations, or Pulumi would keep warning about the interrupted run.
   await runInTerminal(["refresh", "--clear-pending-creates", "--yes", "--non-interactive"]);
   // Follows the rollback instructions from the last screen.
   await runInTerminal(["config", "set", "active", "source"]);

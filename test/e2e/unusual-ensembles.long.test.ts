@@ -94,7 +94,7 @@ test("a containerized server whose data is not in the declared directory is refu
     expect(failed).toContain("[server-not-visible]");
     expect(await queryServerMode(scene.lab.host(leader).spec)).toBe("leader");
   } finally {
-    // A reset does not restore the host's network configuration.
+    // Removes the bridge here, because resetting the lab does not restore the host's network configuration.
     await scene.runOnHost(name, "ip link del docker0");
   }
 });

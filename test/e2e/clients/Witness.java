@@ -85,7 +85,7 @@ public class Witness {
       }
       for (LeaderLatch latch : latches) latch.start();
       loops.add(new Loop(() -> latches.stream().allMatch(LeaderLatch::hasLeadership) && faults.add("two leaders")));
-      // Each lock leaves an empty container znode, which the leader deletes.
+      // Takes and releases locks to leave empty container znodes, which the ZooKeeper leader must then delete.
       loops.add(new Loop(() -> {
         InterProcessMutex once = new InterProcessMutex(second, "/curator/once/" + count.get() % 50);
         once.acquire();
@@ -96,7 +96,8 @@ public class Witness {
     }
 
     CuratorFramework connect(String servers) throws Exception {
-      // Curator's ensemble tracker would replace the connect string with the addresses of the current ensemble.
+      // Disables Curator's ensemble tracker, which would replace the connect string with the current ensemble's
+      // addresses.
       CuratorFramework client = CuratorFrameworkFactory.builder().connectString(servers).ensembleTracker(false)
           .sessionTimeoutMs(30_000).retryPolicy(new RetryForever(100)).build();
       client.start();

@@ -28,7 +28,10 @@ function fetchClientLibraries(): Promise<string> {
   return fetched;
 }
 
-/** Arguments: $1 the directory of the jars, $2 broker.id, $3 zookeeper.connect, $4 the broker's address. */
+/**
+ * Installs and starts a Kafka broker. Arguments: $1 the directory of the jars, $2 broker.id, $3 zookeeper.connect, $4
+ * the broker's address.
+ */
 const INSTALL_KAFKA_SCRIPT = `set -e
 mkdir -p /opt/kafka /etc/kafka /var/lib/kafka; mount --bind "$1" /opt/kafka; chown nobody /var/lib/kafka
 printf '%s\\n' "broker.id=$2" "zookeeper.connect=$3" "listeners=PLAINTEXT://$4:9092" log.dirs=/var/lib/kafka/data \\
@@ -102,14 +105,14 @@ export class Witness {
     this.lines = createInterface({ input: this.child.stdout })[Symbol.asyncIterator]();
   }
 
-  /** Starts `Witness.java` on this machine. */
+  /** Starts `Witness.java`, a Curator client and Kafka producer, on this machine. */
   static async startJava(scene: Scene, servers: string): Promise<Witness> {
     const brokers = filterByRole(scene.lab.specs, "app").map(({ address }) => `${address}:9092`);
     const program = ["-cp", `${await fetchClientLibraries()}/lib/*`, `${__dirname}/Witness.java`];
     return new Witness(["java", ...SMALL_JVM, ...program, servers, brokers.join()]).waitUntilReady();
   }
 
-  /** Starts `Login.java` on app1 of a secured lab. */
+  /** Starts `Login.java`, a client that authenticates with SASL or TLS, on host app1 of a secured lab. */
   static async startLogin(lab: Lab, servers: string): Promise<Witness> {
     return new Witness(
       lab.host("app1").buildNsenterCommand(await buildLoginCommand(lab, servers)),

@@ -13,7 +13,7 @@ export interface Claim {
   readonly mistakes: Readonly<Record<string, Mistake>>;
   /** Text that the refusal may contain instead of the argument's name. */
   readonly alias?: RegExp;
-  /** Changes the other arguments so that this one is used. */
+  /** Changes the other arguments so that the argument under test takes effect. */
   readonly given?: (all: Arguments) => void;
 }
 
@@ -24,7 +24,10 @@ const claimWithWrongValues = (others: Readonly<Record<string, unknown>>, alias?:
   alias,
 });
 
-/** @param alias matches the name of the missing or extra host in the refusal */
+/**
+ * Defines wrong versions of a host list: an extra host, a missing host, and two swapped addresses.
+ * @param alias matches the name of the missing or extra host in the refusal
+ */
 function claimWithWrongHosts(alias: RegExp, { swapped = true, missing = true } = {}): Claim {
   const mistakes: Record<string, Mistake> = {
     "one too many": (correct, all) => {
@@ -289,13 +292,13 @@ export const CHOICES: readonly string[] = [
     "forwardClientPort",
   ],
   ...["acceptDataLoss", "acceptForeignClients", "onFailure", "onCall.name", "onCall.contact", "reports"],
-  // A wrong digest has the same effect as a missing digest; see `unit/migration/tree-acls.test.ts`.
+  // Needs no wrong value here: a wrong digest acts like a missing digest; see `unit/migration/tree-acls.test.ts`.
   "strategy.tree.digests",
   ...prefixPaths(
     "target",
     "myIds installDir runAs inheritFrom notInherited tickTime initLimit syncLimit zooCfg",
   ),
-  // A password that does not open its key store is refused; see `secured-edge-cases.long.test.ts`.
+  // Needs no wrong value here: `secured-edge-cases.long.test.ts` tests a key store that cannot be opened.
   "target.secretSettings",
   ...prefixPaths("target", "metrics metrics.exportJvmInfo jvm.initialHeap startsWithData removeData"),
   "source.acceptEmptyMajority",

@@ -49,7 +49,7 @@ export async function runWithFaultBetweenSteps(
   const replaced = Object.entries(handlers).map(([kind, handler]) =>
     jest.replaceProperty(handlers, kind, {
       ...handler,
-      // Every step begins by calling `observe`, so this hook delays the whole next stage.
+      // Injects the fault inside `observe`: every step calls it first, so the whole next stage waits for the fault.
       async observe(context) {
         if (isDue && !context.applied) await (injection ??= injectFault());
         return handler.observe(context);

@@ -8,7 +8,7 @@ import type { PegasusMethod, PegasusScene } from "./pegasus";
 const DISABLE_META_AT_BOOT_FILE = "/etc/lab/boot.d/pegasus.disabled";
 
 /**
- * For each fault, `begin` injects it and `end` repairs the host.
+ * Returns the faults by name. A fault's `begin` injects it into a host, and its `end` repairs that host.
  * @param getScene called when a fault is injected
  */
 export function createPegasusFaults(getScene: () => PegasusScene) {

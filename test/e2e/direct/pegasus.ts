@@ -33,7 +33,7 @@ type Consumer = Record<string, unknown>;
 
 /** The state of a cluster, which a move must not change. */
 export interface PegasusClusterState {
-  /** `id name status partitions/replicas envs`. */
+  /** One line for each table, in the format `id name status partitions/replicas envs`. */
   readonly tables: readonly string[];
   readonly nodes: readonly string[];
   readonly level: string;
@@ -146,7 +146,7 @@ export class PegasusCluster {
   async findMetaRoles(): Promise<{ primary: string; backup: string }> {
     const { view: seen } = await queryClusterView(this.metas);
     const [leads = ""] = (seen?.primaryMetaServer ?? "").split(":");
-    // Before Pegasus 2.6, meta servers are identified by address instead of by name.
+    // Maps an address to its host name, because Pegasus before 2.6 reports the primary by address.
     const primary = this.metas.find(({ address }) => address === leads)?.name ?? leads;
     const backup = this.metas.find(({ name }) => name !== primary)?.name ?? "";
     return { primary, backup };

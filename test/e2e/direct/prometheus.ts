@@ -79,7 +79,7 @@ export class Prometheus {
       reload: ["sh", "-c", RELOAD_SCRIPT, "sh", BIN, CONFIG_DIRECTORY],
       files: this.files,
       scrapeInterval: "1s",
-      // The lab's servers share one busy machine, whose load must not cause alerts.
+      // Uses very lax thresholds, so that the load on the machine that all lab hosts share causes no alerts.
       thresholds: {
         cpuBusy: 1,
         memoryAvailable: 0.001,
@@ -171,9 +171,9 @@ export class Prometheus {
 }
 
 /**
- * Enables only the collectors that the rules and the dashboard need, because the exporter is scraped every second.
- * Overlay mounts count as disks, because lab hosts have no others. The root is excluded because it belongs to this
- * machine.
+ * Starts the node exporter with only the collectors that the rules and the dashboard need, because it is scraped every
+ * second. Overlay mounts are reported as disks, because lab hosts have no real disks. The root file system is excluded,
+ * because it belongs to the machine that runs the lab.
  */
 const NODE_EXPORTER = `
 mkdir -p "$2"
@@ -194,7 +194,7 @@ setsid "$1/prometheus" --config.file="$2/prometheus.yml" --storage.tsdb.path=/va
   --web.listen-address=0.0.0.0:${PORT} >/var/log/prometheus.log 2>&1 </dev/null &
 until [ -n "$(/usr/bin/ss -Hltn "sport = :${PORT}")" ]; do kill -0 $! || exit 1; sleep 0.1; done`;
 
-/** Reduces every `for` and the rates' window of 2 minutes to a tenth, and reloads Prometheus. */
+/** Shortens every alert's `for` duration and every 2-minute rate window to a tenth, and reloads Prometheus. */
 const SHORTEN_INTERVALS_SCRIPT = `
 sed -i -E -e 's/^( *for: )([0-9]+)m$/echo "\\1$((\\2 * 6))s"/e' -e 's/[[]2m[]]/[12s]/g' "$1/rules/zookeeper.yml"
 pkill -HUP -x prometheus`;

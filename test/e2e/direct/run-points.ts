@@ -36,11 +36,11 @@ export const FIRST_STEP: RunPoint = {
   name: "after its first step",
   isAt: ({ step, state, plan }) => state !== "undone" && step.id === listSteps(plan)[0]?.id,
 };
-/** The followers are stopped first, and the leader last. */
+/** The point after the fence's first server stop, which is a follower's because the leader is stopped last. */
 export const FOLLOWER_STOPPED = afterStep("zk.stop", { phase: "fence" });
 export const LEADER_STOPPED = afterStep("zk.stop", { phase: "fence", last: true });
 /** The point at which the last writes have reached the destination, with either strategy. */
 export const LAST_WRITES = afterStep("tail");
-/** The backup metas are stopped first, and the primary last. */
+/** The point after the first meta server has stopped, which is a backup because the primary is stopped last. */
 export const BACKUP_META_STOPPED = afterStep("stop meta");
 export const PRIMARY_META_STOPPED = afterStep("stop meta", { last: true });

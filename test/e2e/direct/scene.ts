@@ -34,7 +34,7 @@ export type StepListener = (event: StepEvent) => void;
 export type SceneStrategy = "snapshot" | undefined;
 
 interface SceneOptions extends LabOptions {
-  /** Forces the strategy, for a file that tests its steps. */
+  /** Forces the migration strategy, for test files that depend on the steps of that strategy. */
   readonly strategy?: SceneStrategy;
   /** Whether the target servers export metrics. They start faster without the metrics server. */
   readonly metrics?: boolean;
@@ -55,7 +55,7 @@ export class Scene {
   /** Boots a lab with some znodes and installs the target, so that each test begins with the move itself. */
   static async open(scenario: Scenario, options: Omit<SceneOptions, "scenario"> = {}): Promise<Scene> {
     const scene = await Scene.openWithoutTarget({ scenario, metrics: false, ...options });
-    // Pegasus moves only a subtree, which requires a target that is already serving.
+    // In Pegasus scenarios the target is started now, because only a subtree is copied, into a serving target.
     const serves = scenario.startsWith("pegasus");
     await scene.installTarget(scene.buildTargetArgs((ensemble) => (ensemble["startsWithData"] = !serves)));
     if (serves) await scene.startTargetAtBoot();
@@ -84,7 +84,8 @@ export class Scene {
   }
 
   /**
-   * Builds the lab's unvalidated arguments. They have no consumers unless `change` copies some from "lab consumers".
+   * Builds unvalidated migration arguments without consumers. To add the lab's consumers, `change` can copy them from
+   * the temporary key `input["lab consumers"]`.
    */
   buildRawArgs(change: (input: Arguments) => void = () => undefined): Arguments {
     const input = buildLabArguments(this.lab.inventory);

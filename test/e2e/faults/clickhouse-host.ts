@@ -51,7 +51,7 @@ export async function moveWithLostClickHouseHost(
   );
   await end(scene, name);
   expectSuccessOrAdvice(result, name);
-  // A ClickHouse that boots while its ensemble is fenced does not come up. The move has to start it.
+  // The repeated move must start ClickHouse itself, because ClickHouse fails to boot while its ensemble is fenced.
   const again = await withCommandTimeout(scene.up(args));
   expect(again).toMatchObject({ failed: "" });
   await expectReplication(scene.lab.clickhouse);

@@ -37,7 +37,7 @@ export const DEAD_HOST_MIGRATION_FAULTS: FaultScenarios = {
     expect(result.output).toContain(`${name}  could not start; continuing without it`);
     await scene.expectMoveSucceeds("source");
     await scene.lab.host(name).start();
-    // The host also starts its server at boot, but that attempt may have come before the server was re-enabled.
+    // Re-enables the server and retries its start, because the start at boot may have failed while it was disabled.
     await scene.startDisabledServer(name, "true");
     await pollUntil(`${name}: its server runs`, async () => {
       const mode = await queryServerMode(scene.lab.host(name).spec);

@@ -139,7 +139,8 @@ export const MIGRATION_FAULTS: FaultScenarios = {
       );
       expect(result).toMatchObject({ failed: "" });
       await scene.expectAllZnodes("target");
-      // Because the clock was set back, the latest operation is not the one with the latest start time.
+      // The rollback must find the latest operation although, with the clock set back, its start time is not the
+      // latest.
       expect(await withCommandTimeout(scene.moveBack())).toMatchObject({ failed: "" });
     } finally {
       jest.useRealTimers();
@@ -156,7 +157,7 @@ export const MIGRATION_FAULTS: FaultScenarios = {
     );
     expect(result).toMatchObject({ failed: "" });
     await scene.expectAllZnodes("target");
-    // The rollback starts the old server with its changed clock.
+    // Rolls back, so that the source server is also started with its shifted clock.
     expect(await withCommandTimeout(scene.moveBack())).toMatchObject({ failed: "" });
     await scene.expectMoveSucceeds("target");
     // Confirms that the clocks jumped: the servers' logs must contain the shifted dates, in local time.

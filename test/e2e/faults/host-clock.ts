@@ -24,7 +24,7 @@ const EXPORTS = `export ${ENVIRONMENT.map((assignment) => `'${assignment}'`).joi
 export async function installFakeClocks(scene: Scene, hosts: readonly string[]): Promise<void> {
   for (const name of hosts) {
     await setHostClock(scene, name, 0);
-    // sshd uses only the first line with a keyword.
+    // Extends the existing SetEnv line, because sshd would ignore a second SetEnv line.
     await scene.runOnHost(name, 'sed -i "s|^SetEnv .*|& $*|" /etc/ssh/sshd_config', ...ENVIRONMENT);
     if (scene.lab.host(name).spec.role === "old-zookeeper") await addToJavaEnv(scene, name, EXPORTS);
     await scene.lab.host(name).kill();
@@ -33,12 +33,15 @@ export async function installFakeClocks(scene: Scene, hosts: readonly string[]):
   await waitForLabQuorum(scene.lab.oldEnsemble);
 }
 
-/** @param days offset from the real time */
+/** Sets the host's fake clock to the real time plus `days`, which may be negative. */
 export async function setHostClock(scene: Scene, name: string, days: number): Promise<void> {
   await setClock(scene, name, `${days < 0 ? "-" : "+"}${Math.abs(days)}d`);
 }
 
-/** Much shorter than a session timeout, and longer than the time between two followers that join together. */
+/**
+ * How often a coarse clock advances. The interval is much shorter than a session timeout, and long enough for two
+ * followers that start together to join at the same clock reading.
+ */
 const TICK_MS = 2000;
 const NEXT_START_ONLY_FILE = "/etc/clock-once";
 
@@ -67,7 +70,10 @@ export async function withCoarseClocks<T>(scene: Scene, act: () => Promise<T>): 
   return acting;
 }
 
-/** @param time an offset such as `+1d`, or a date and time at which the clock stands still */
+/**
+ * Sets the time that libfaketime reports on the host.
+ * @param time an offset such as `+1d`, or a date and time at which the clock stands still
+ */
 function setClock(scene: Scene, name: string, time: string): Promise<string> {
   return scene.runOnHost(name, 'echo "$1" >"$2.new"; mv "$2.new" "$2"', time, OFFSET_FILE);
 }

@@ -47,7 +47,7 @@ export function testLostHosts(strategy: SceneStrategy): void {
     const result = await scene.moveWithConcurrentFault(to, point, () => host.kill());
     await host.start();
     expectSuccessOrAdvice(result, name);
-    // A source server starts at boot unless a move has disabled it. Target servers are started by the move.
+    // Waits for a rebooted source server, which starts at boot. Target servers are started by the next move instead.
     if (host.spec.role === "old-zookeeper" && to === "target") {
       await pollUntil(`${name}: its server runs`, () =>
         sendLabFourLetterWord(host.spec, "srvr").then(

@@ -41,7 +41,7 @@ export function useFaultScene(strategy: SceneStrategy): () => FaultScene {
 }
 
 export class FaultScene extends Scene {
-  /** The paths that {@link writeOnTarget} created last, oldest first. */
+  /** The paths that {@link createZnodesOnTarget} created last, oldest first. */
   writtenOnTarget: readonly string[] = [];
   /** The side on which the last move ended, or undefined if that move failed. */
   private active: ActiveSide | undefined = "source";
@@ -133,7 +133,8 @@ export class FaultScene extends Scene {
   }
 
   /**
-   * Waits until no host lock is held. A host that was cut off releases its lock after 30 s without the lock's owner.
+   * Waits until no host lock is held. A host that was cut off releases its lock 30 s after losing contact with the
+   * owner.
    */
   async waitUntilUnlocked(): Promise<void> {
     const wait = "flock --verbose --wait 60 /var/lib/pulumi-zookeeper/lock true";

@@ -13,14 +13,15 @@ const { constants, Script } = require("node:vm");
 
 /** Pulumi's Node command: `run` for the program, `dynamic-provider` for the provider. Undefined in other processes. */
 const command = /@pulumi\/pulumi\/cmd\/([\w-]+)/.exec(process.argv[1] ?? "")?.[1];
-if (command) useCache(join(__dirname, "../../../.lab/code-cache", command));
+if (command) installCompileCache(join(__dirname, "../../../.lab/code-cache", command));
 
-function useCache(file) {
+function installCompileCache(file) {
   const saved = readCache(file);
   const missing = [];
   const compileAsUsual = Module.prototype._compile;
   Module.prototype._compile = function (source, filename, format) {
-    // Provider code that Pulumi loads from its state has no file name.
+    // Skips the cache for ES modules, shebang scripts, and code without a file name (which Pulumi loads from its
+    // state).
     if (!filename || format === "module" || source.startsWith("#!"))
       return compileAsUsual.call(this, source, filename, format);
     // V8 validates cached code only by the length of the source, so the file's change time is compared too.

@@ -11,7 +11,7 @@ import { runAndCapture } from "../../lab/shell";
 import { pollUntil } from "../../lab/wait";
 import { parseFileName } from "../../../core/zookeeper/protocol/files/file-name";
 
-/** Ignored in comparisons, because the host's services write there constantly and sshd logs every login. */
+/** Directories that are ignored when disks are compared, because services and sshd log to them constantly. */
 const LOG_DIRECTORIES = ["/var/log", "/alidata1/log"];
 
 /** Maps `HOST:PATH` to the type, mode, owner and SHA-256 of every file on the hosts' disks, except logs. */

@@ -32,7 +32,7 @@ export interface StageOptions extends Versions, ClickHouseOptions, Pick<LabOptio
   readonly scenario?: Scenario;
   /** Whether the target servers export metrics. They start faster without the metrics server. @default false */
   readonly metrics?: boolean;
-  /** Forces the strategy, for a file that tests its steps. @default the provider's default */
+  /** Forces the migration strategy, for tests that depend on its steps. @default the provider's default */
   readonly strategy?: "snapshot";
 }
 

@@ -43,12 +43,15 @@ export async function withClient<T>(
   }
 }
 
-/** @param server `HOST:PORT` */
+/** Reads the data hash, ACL and stat of every znode from the server at `HOST:PORT`. */
 export function readTree(server: string): Promise<Tree> {
   return walkTree(server, readZnode);
 }
 
-/** Reads only the stats, with a third of the requests. @param server `HOST:PORT` */
+/**
+ * Reads only the stats, with a third of the requests. Reads the data hash, ACL and stat of every znode from the server
+ * at `HOST:PORT`.
+ */
 export function readStats(server: string): Promise<ReadonlyMap<string, Stat>> {
   return walkTree(server, async (client, path) => {
     const { children, stat } = await client.getChildren(path);
