@@ -5,6 +5,7 @@
 #   stray                 each open transaction log outside $data_log_dir
 #   before, after         JVM options from the environment
 #   network, subnet, run  for a process with its own network namespace: its subnets, and whether it shares /run
+. ../../server/data/data-directory.sh
 : "${pid?}" "${data_dir?}" "${data_log_dir?}"
 
 [ -d "/proc/$pid/fd" ] || { echo "pid $pid has ended" >&2; exit 1; }
@@ -30,8 +31,8 @@ data=$(resolve_host_path "$data_dir") logs=$(resolve_host_path "$data_log_dir")
 exists_for_process() { case $1 in /*) [ -d "/proc/$pid/root$1" ] ;; *) [ -d "/proc/$pid/cwd/$1" ] ;; esac; }
 [ -n "$data" ] || ! exists_for_process "$data_dir" || echo hidden=dataDir
 [ -n "$logs" ] || ! exists_for_process "$data_log_dir" || echo hidden=dataLogDir
-find "/proc/$pid/fd" -lname '*/version-2/log.*' -printf '%l\n' 2>/dev/null | while read -r log; do
-  [ "/proc/$pid/root${log%/*}" -ef "$logs/version-2" ] || printf 'stray=%s\n' "$log"
+find "/proc/$pid/fd" -lname "*/$VERSION_DIR/log.*" -printf '%l\n' 2>/dev/null | while read -r log; do
+  [ "/proc/$pid/root${log%/*}" -ef "$logs/$VERSION_DIR" ] || printf 'stray=%s\n' "$log"
 done
 tr '\0' '\n' < "/proc/$pid/environ" |
   sed -n 's/^JAVA_TOOL_OPTIONS=/before=/p; s/^JDK_JAVA_OPTIONS=/before=/p; s/^_JAVA_OPTIONS=/after=/p'

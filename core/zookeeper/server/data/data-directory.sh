@@ -9,7 +9,7 @@
 # These names are also defined, and explained, in protocol/files/file-name.ts.
 NO_LOG_PATTERN='log.7ffffffffffffff[ef]'
 # shellcheck disable=SC2034 # used by the scripts that include this file
-NO_LOG=log.7fffffffffffffff NO_LOG_DIR=log.7ffffffffffffffe BACKUP_NAME_REGEX='version-2[.]aside-[[:alnum:]-]+([.][0-9]+)?'
+VERSION_DIR=version-2 NO_LOG=log.7fffffffffffffff NO_LOG_DIR=log.7ffffffffffffffe BACKUP_NAME_REGEX='version-2[.]aside-[[:alnum:]-]+([.][0-9]+)?'
 
 find_server_owner() {
   set -- "$1/version-2/" "$2/version-2/" "$1/version-2.aside-"*/ "$2/version-2.aside-"*/ "$1/" "$2/"

@@ -4,5 +4,5 @@
 : "${data_dir?}" "${data_log_dir?}"
 # The timestamp is for `touch -t`. File systems with 32-bit timestamps end in January 2038.
 # shellcheck disable=SC2034 # used by the scripts that include this file
-RENAMED_MYID=myid.stopped-by-pulumi-zookeeper.rename-to-myid-to-start FUTURE_TIMESTAMP=203801010000 logs=$data_log_dir/version-2
+RENAMED_MYID=myid.stopped-by-pulumi-zookeeper.rename-to-myid-to-start FUTURE_TIMESTAMP=203801010000 logs=$data_log_dir/$VERSION_DIR
 is_real() { [ -e "$1" ] && ! [ -L "$1" ]; }

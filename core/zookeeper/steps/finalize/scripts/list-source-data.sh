@@ -5,5 +5,5 @@
 : "${data_dir?}" "${data_log_dir?}"
 for dir in "$data_dir" "$data_log_dir"; do
   [ ! -d "$dir" ] || find_backups "$dir" -printf 'data=%p\n' || exit 1
-  [ ! -d "$dir/version-2" ] || find_content "$dir/version-2" -printf 'data=%H\n' -quit || exit 1
+  [ ! -d "$dir/$VERSION_DIR" ] || find_content "$dir/$VERSION_DIR" -printf 'data=%H\n' -quit || exit 1
 done

@@ -7,8 +7,8 @@
 set -e
 for dir in "$data_dir" "$data_log_dir"; do
   [ -d "$dir" ] || continue
-  if [ -d "$dir/version-2" ]; then enter_dir "$dir/version-2"; find_content . -exec rm -rf {} +; fi
+  if [ -d "$dir/$VERSION_DIR" ]; then enter_dir "$dir/$VERSION_DIR"; find_content . -exec rm -rf {} +; fi
   enter_dir "$dir"
   find_backups . -exec rm -rf {} +
-  rmdir version-2 2>/dev/null || :
+  rmdir "$VERSION_DIR" 2>/dev/null || :
 done

@@ -1,7 +1,8 @@
 #!/bin/sh
 # Prints `shared=yes` if the ensemble shares a data directory with another server, whose directories are the arguments.
+. ../../../server/data/data-directory.sh
 : "${data_dir?}" "${data_log_dir?}"
 
 for ours in "$data_dir" "$data_log_dir"; do
-  for theirs in "$@"; do [ ! "$ours/version-2" -ef "$theirs/version-2" ] || echo shared=yes; done
+  for theirs in "$@"; do [ ! "$ours/$VERSION_DIR" -ef "$theirs/$VERSION_DIR" ] || echo shared=yes; done
 done

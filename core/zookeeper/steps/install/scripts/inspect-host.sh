@@ -1,5 +1,6 @@
 #!/bin/sh
 # Prints `key=value` lines about a host that ZooKeeper is to be installed on. The directories need not exist yet.
+. ../../../server/data/data-directory.sh
 : "${home?}" "${user?}" "${install_dir?}" "${data_dir?}" "${data_log_dir?}" "${log_dir?}" "${fence_pattern?}"
 
 # Sets `existing` to the directory, or to its nearest ancestor that exists.
@@ -50,12 +51,12 @@ done
   sed -n 's|.*/apache-zookeeper-\(.*\)-bin/conf/zoo.cfg$|other=\1|p'
 
 for dir in "$data_dir" "$data_log_dir"; do
-  [ -d "$dir/version-2" ] || continue
+  [ -d "$dir/$VERSION_DIR" ] || continue
   echo data=yes
-  foreign=$dir/version-2
+  foreign=$dir/$VERSION_DIR
   # The files that disable a server are skipped: this tool wrote them as root, and removes them before the server
   # starts.
-  ! id -u "$user" >/dev/null 2>&1 || foreign=$(find -H "$dir/version-2" -name "$fence_pattern" -prune -o ! -user "$user" -print | head -n 1)
+  ! id -u "$user" >/dev/null 2>&1 || foreign=$(find -H "$dir/$VERSION_DIR" -name "$fence_pattern" -prune -o ! -user "$user" -print | head -n 1)
   [ -z "$foreign" ] || echo "foreign=$(stat -L -c %U "$foreign") $foreign"
 done
 

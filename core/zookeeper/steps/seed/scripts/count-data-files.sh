@@ -3,5 +3,5 @@
 # are not counted, because their names have no dot.
 . ../../../server/data/data-directory.sh
 for dir; do
-  find -H "$dir/version-2" -maxdepth 1 -type f -name "[!.]*.*" ! -name "$NO_LOG"
+  find -H "$dir/$VERSION_DIR" -maxdepth 1 -type f -name "[!.]*.*" ! -name "$NO_LOG"
 done | wc -l
