@@ -48,10 +48,7 @@ export function readTree(server: string): Promise<Tree> {
   return walkTree(server, readZnode);
 }
 
-/**
- * Reads only the stats, with a third of the requests. Reads the data hash, ACL and stat of every znode from the server
- * at `HOST:PORT`.
- */
+/** Reads only the stat of every znode from the server at `HOST:PORT`, with a third of the requests of `readTree`. */
 export function readStats(server: string): Promise<ReadonlyMap<string, Stat>> {
   return walkTree(server, async (client, path) => {
     const { children, stat } = await client.getChildren(path);
