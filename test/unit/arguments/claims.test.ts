@@ -13,7 +13,7 @@ interface Node {
   readonly mark?: string;
 }
 
-/** Alternatives are told apart by their `kind`. Hosts and lists of commands count as one argument each. */
+/** Lists the dotted path of every argument. Union variants are named by `kind`; hosts and commands count as one argument. */
 function listArgumentPaths(node: Node, path: readonly string[]): string[] {
   const { anyOf, oneOf = anyOf, properties, items, mark } = node;
   if (mark === "hosts" || mark === "command") return [path.join(".")];
@@ -27,7 +27,7 @@ function listArgumentPaths(node: Node, path: readonly string[]): string[] {
 }
 
 test("every argument is listed either as a claim about the hosts, with its mistakes, or as a free choice", () => {
-  // A source that we have installed has the arguments of a target.
+  // Use only the schema of an existing source: a source that this provider installed has the same arguments as a target.
   const schema = z.object({ ...migrationSchema.shape, source: existingEnsembleSchema });
   const paths = new Set(
     listArgumentPaths(z.toJSONSchema(schema, { io: "input", unrepresentable: "any" }) as Node, []),

@@ -4,7 +4,7 @@ import { getFieldMetadata, resolveSchema } from "../../../core/arguments/schema-
 import { repointSchema } from "../../../core/migration/state/schema";
 import { monitoringSchema } from "../../../core/resources/monitoring-args";
 
-/** All fields below a schema, by their path. Skips those of a jump host, which has the type of the connection. */
+/** Lists every field of a schema with its path. Skips the jump host, whose schema repeats that of the connection. */
 function listFields(schema: unknown, path = ""): [string, unknown][] {
   const resolved = resolveSchema(schema, undefined);
   if (resolved instanceof z.ZodRecord) return listFields(resolved.valueType, `${path}.*`);

@@ -8,7 +8,7 @@ import { formatProblem } from "../../../core/engine/errors";
 import { migrationSchema } from "../../../core/migration/state/schema";
 import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs, SHA512 } from "../zookeeper/samples";
 
-/** `clickhouse, pegasus or generic` */
+/** The consumer kinds as error messages list them, such as "clickhouse, pegasus or generic". */
 const KINDS = new Intl.ListFormat("en-GB", { type: "disjunction" }).format(
   consumerSchema.options.map(({ shape }) => shape.kind.value),
 );

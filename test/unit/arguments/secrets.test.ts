@@ -16,7 +16,7 @@ const args = {
   strategy: { kind: "tree", digests: ["app:planted"] },
 };
 
-/** What Pulumi sends to its engine, with a word in place of each secret. */
+/** Resolves all promises and outputs as Pulumi would, replacing each secret with "[secret]". */
 async function resolveWithMaskedSecrets(value: unknown): Promise<unknown> {
   if (value instanceof Promise) return resolveWithMaskedSecrets(await value);
   if (pulumi.Output.isInstance(value)) {

@@ -1,4 +1,4 @@
-/** `npm run mutants` takes minutes and runs only before a release. This checks at once that its list fits the sources. */
+/** Checks quickly that every mutant still matches the source code, since `npm run mutants` runs only before a release. */
 import { existsSync, readFileSync } from "node:fs";
 import { MUTANTS } from "../../chaos/mutant-list";
 

@@ -1,4 +1,4 @@
-/** The release that `init` writes. Apache's answers are fake. */
+/** Tests which ZooKeeper release `init` chooses, with faked responses from Apache's download site. */
 import { findRelease } from "../../../cli/init/release";
 
 const SHA512 = "ab".repeat(64);

@@ -1,4 +1,4 @@
-/** Where `standby` gets its arguments from: the stack's state. */
+/** Tests how the `standby` command reads a migration's arguments from the exported stack state. */
 import { findMigrationInputs } from "../../../cli/stack-state";
 
 const URN = "urn:pulumi:prod::zookeeper::pulumi-nodejs:dynamic/zkDataMigration:ZkDataMigration";

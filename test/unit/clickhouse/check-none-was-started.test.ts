@@ -7,7 +7,7 @@ import { fakeConsumerRuntime } from "../consumers/fake-move";
 import { createTestContext } from "../runtime";
 import { FORWARD } from "./fake-server";
 
-/** @param ranOn the observed connections of each server that had to be stopped again */
+/** @param ranOn for each server that was found running while fenced, a description of its ZooKeeper connection */
 function createContext(ranOn: Readonly<Record<string, string>>) {
   const step = checkNoneWasStartedStep(FORWARD);
   const results = new Map(

@@ -14,7 +14,7 @@ import type { FakeHost } from "../fake-host";
 
 export const RESTART = "restart it";
 
-/** Arguments with two hosts and the given options, as a user writes them. */
+/** Builds parsed ClickHouse consumer arguments with two hosts and the given options. */
 export function buildClickHouseArgs(options: Record<string, unknown> = {}): ClickHouseArgs {
   const host = (name: string) => ({ connection: { host: name } });
   return clickhouseSchema.parse({
@@ -122,7 +122,7 @@ function createSqlHttpStream(answer: (sql: string) => string | Error): Duplex {
     read() {},
     write(chunk: Buffer, _encoding, done) {
       asked += chunk.toString();
-      // Head and body may arrive separately.
+      // Wait for the complete request, because the HTTP headers and the body may arrive in separate writes.
       const [, length, sql] = /^content-length: (\d+)\r\n[^]*?\r\n\r\n([^]*)$/im.exec(asked) ?? [];
       if (sql !== undefined && Buffer.byteLength(sql) === Number(length)) {
         asked = "";

@@ -15,7 +15,7 @@ const [SOURCE, TARGET] = [
   fakeSingleServerEnsemble("target", "10.0.0.21"),
 ];
 
-/** The move defaults to a migration of the whole ensemble by snapshot. `route` overrides any part of that. */
+/** Builds a consumer's move, by default a whole-ensemble snapshot migration. `route` overrides parts of that default. */
 export function fakeConsumerMove<Args>(
   consumer: Args,
   route: Partial<Route> = {},

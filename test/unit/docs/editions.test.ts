@@ -28,7 +28,7 @@ interface Section {
   readonly named: Set<string>;
 }
 
-/** What the other edition names and this page does not, section by section. */
+/** Lists, by section, the commands, keys and links that occur in the other language's edition but not in `page`. */
 function listMissingNames(page: string, other: string): string[] {
   const sections = parseSections(page);
   return parseSections(other).flatMap(({ named }, index) => {
@@ -40,7 +40,7 @@ function listMissingNames(page: string, other: string): string[] {
   });
 }
 
-/** A page that has two editions is linked in the reader's language, and each edition links to the other. */
+/** Maps a link to the same page in the other language, if that page is translated. Other terms are returned unchanged. */
 function toOtherEdition(name: string): string {
   const [page = "", ...section] = name.split("#");
   const pair = editions.find((pages) => pages.some((edition) => page === normalizeLink(edition)));
@@ -48,7 +48,7 @@ function toOtherEdition(name: string): string {
   return other ? [normalizeLink(other), ...section].join("#") : name;
 }
 
-/** The level of the heading, and the names in it: an alert's section is found by its name. */
+/** Reduces a heading to what both languages must share: its level and CamelCase names, such as those of alerts. */
 function toHeadingOutline({ heading }: Section): string {
   return (heading.match(/^#+|\b[A-Z][a-z]+[A-Z]\w*/g) ?? []).join(" ");
 }

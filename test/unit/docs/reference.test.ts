@@ -13,7 +13,7 @@ test.each(Object.entries(generateReferenceFiles()))(
 );
 
 test("the generated TypeScript types are assignable to the schemas' input types", () => {
-  // The compiler checks this: `npm run types`.
+  // The real assertion is the type annotation below, which `npm run types` checks at compile time.
   const accepted: readonly [
     (written: Ensemble) => EnsembleInput,
     (written: Migration) => MigrationInput,

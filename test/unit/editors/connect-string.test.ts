@@ -9,7 +9,7 @@ import { applyEdits, maskSecrets } from "../../../core/editors/edit";
 const OLD = "old1:2181,old2:2181";
 const NEW = ["10.0.0.21:2182", "10.0.0.22:2182"];
 
-/** `@` stands for the servers. */
+/** Sample files in each format, in which `@` is a placeholder for the server list. */
 const FILES: readonly (readonly [Format, string, string])[] = [
   [
     "properties",

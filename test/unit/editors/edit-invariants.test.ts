@@ -13,7 +13,7 @@ import { setZooKeeperNodes } from "../../../core/editors/xml/set-zookeeper-nodes
 
 const PROPERTY_OPTIONS = { numRuns: 300, seed: 371 };
 
-/** Returns undefined for a typed refusal. Any other error fails the test. */
+/** Runs `action`, and returns undefined if it throws an `EditError`. Any other error fails the test. */
 function ignoreEditError<T>(action: () => T): T | undefined {
   try {
     return action();
@@ -33,7 +33,7 @@ const host = fc.oneof(
 const node = fc.record({ host, port: fc.integer({ min: 1, max: 65535 }), secure: fc.boolean() });
 const space = fc.constantFrom("", " ", "\n", "\r\n\t", "\n        ", "\n<!-- 节点 <node> -->\n  ");
 
-/** A document with the ensemble between others that have the same hosts, in the styles that occur in practice. */
+/** Generates XML in various real-world styles, with the ensemble to edit placed between decoys that have the same hosts. */
 const document = fc
   .record({
     nodes: fc.array(

@@ -94,7 +94,7 @@ test.each<[string, string]>([
   expect((user + system) / 1000).toBeLessThan(2000);
 });
 
-/** Returns undefined for a typed refusal without the sample's secret. Any other error fails the test. */
+/** Returns undefined if `action` throws an `EditError` that leaks no secret. Any other error fails the test. */
 function ignoreEditError<T>(action: () => T): T | undefined {
   try {
     return action();

@@ -28,7 +28,7 @@ test("reads entries in file order, and the last duplicate key wins", () => {
   ]);
 });
 
-// java.util.Properties of JDK 17 gives the same results.
+// The expected values match what java.util.Properties of JDK 17 returns for these inputs.
 test.each<[string, Record<string, string>]>([
   ["a=b\\\n  c", { a: "bc" }],
   ["a=b\\\\\nc=d", { a: "b\\", c: "d" }],

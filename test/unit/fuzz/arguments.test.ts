@@ -19,14 +19,14 @@ const migration = {
 
 type Json = unknown;
 
-/** Anything that YAML can hold, where a value was expected. */
+/** Generates any value that a user could write in YAML. */
 const anything: fc.Arbitrary<Json> = fc.oneof(
   fc.constantFrom<Json[]>(null, true, -1, 0, 1e309, 70_000, "", "target", [], {}, ...HOSTILE_FRAGMENTS),
   fc.jsonValue({ maxDepth: 2 }),
   fc.string({ unit: "binary" }),
 );
 
-/** The sample with some of its values replaced, removed, or put under another name. */
+/** Generates copies of the sample arguments in which some values are replaced, removed or renamed. */
 const mutatedArguments = (sample: Json) =>
   fc
     .array(

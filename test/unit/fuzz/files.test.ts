@@ -35,7 +35,7 @@ test("a damaged snapshot is rewritten or refused", () =>
 test("a damaged transaction log is checked without crashing", () =>
   expectNoCrash(mangleBytes(LOGS), (bytes) => validateLog("log.1", streamInChunks(bytes, 1000))));
 
-/** A server fills its log with zeros ahead of what it writes. The tests need not read all of them. */
+/** Cuts off most of the zeros with which ZooKeeper preallocates a log, so that the tests need not read them. */
 function trimLogPadding(log: Buffer): Buffer {
   const end = log.findLastIndex((byte) => byte !== 0);
   return log.subarray(0, end + 200);

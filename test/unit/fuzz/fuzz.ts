@@ -9,7 +9,7 @@ import { EditError } from "../../../core/editors/errors";
 
 const RUNS = Number(process.env["PULUMI_ZOOKEEPER_FUZZ_RUNS"] ?? "60");
 const SEED = Number(process.env["PULUMI_ZOOKEEPER_FUZZ_SEED"] ?? "371");
-/** The time limit of one case on a busy machine. Code that hangs, or grows faster than its input, takes longer. */
+/** The time limit for one fuzz case: generous enough for a busy machine, but exceeded by hangs and superlinear parsing. */
 const CASE_TIMEOUT_MS = 20_000;
 
 jest.setTimeout(CASE_TIMEOUT_MS + RUNS * 100);
@@ -31,7 +31,7 @@ export async function expectNoCrash<T>(input: fc.Arbitrary<T>, action: (input: T
   expect(cases).toBeGreaterThanOrEqual(RUNS);
 }
 
-/** Pieces that mean something to the shell, to a parser, or to anyone who prints a table. */
+/** Text fragments with a special meaning in shells, parsers or table output, for insertion into fuzzed input. */
 export const HOSTILE_FRAGMENTS = [
   ..."\0 \n \r \t \x1b[31m | || & ; $(touch /pwned) `touch /pwned` ' \" \\ < > { } [ ] ( ) = # % ^ ~ * ? - --".split(
     " ",
@@ -42,7 +42,7 @@ export const HOSTILE_FRAGMENTS = [
   " ",
 ];
 
-/** A real text with pieces cut out, doubled and inserted. Each corpus consists of recordings of real servers. */
+/** Generates variants of the recorded texts in `corpus`, with pieces deleted, duplicated or inserted. */
 export function mangleText(corpus: readonly string[]): fc.Arbitrary<string> {
   const cut = fc.record({
     at: fc.double({ min: 0, max: 1, noNaN: true }),
@@ -67,7 +67,7 @@ export function mangleBytes(corpus: readonly Buffer[]): fc.Arbitrary<Buffer> {
     at: fc.double({ min: 0, max: 1, noNaN: true }),
     bytes: fc.oneof(
       fc.uint8Array({ minLength: 1, maxLength: 9 }),
-      // Lengths: the largest, a negative one, one that is just too long.
+      // Byte sequences that are dangerous as length fields: the maximum, a negative value, and one just over the limit.
       fc.constantFrom(
         ...["7fffffff", "ffffffff", "80000000", "00100000"].map((hex) => Buffer.from(hex, "hex")),
       ),

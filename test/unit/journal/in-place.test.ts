@@ -6,7 +6,7 @@ import { FakeRuntime } from "../runtime";
 
 const PATH = "/etc/clickhouse-server/metrika.xml";
 
-/** @param mounted whether the file is a mount point; `dd` copies as it does on a host */
+/** @param mounted whether the fake host reports the file as a mount point, which must be overwritten in place */
 function createEditedFile(content: string, mounted: boolean) {
   const runtime = new FakeRuntime(["ck1"]);
   const host = runtime.host("ck1");

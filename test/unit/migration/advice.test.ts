@@ -37,7 +37,7 @@ beforeEach(() => {
   setServerState(NEW, "serving");
   // The consumer's host can reach every server.
   fake.runtime.host("toy1").dial = async () => createFakeServerSocket("follower");
-  // The consumer used the target before being repointed, so a rollback is planned rather than a plain undo.
+  // Report possible consumer writes on the target, so that returning to the source needs a rollback rather than an undo.
   jest
     .spyOn(toy, "hasPossibleWrites")
     .mockImplementation(async ({ to, past }) => to.side === "target" && past.worked.on === "source");
@@ -97,7 +97,7 @@ function runUp(active: ActiveSide, more?: object): Promise<string> {
   return applyResources([migrationLifecycle, args], [repointLifecycle, { consumer, migration: args }]);
 }
 
-/** Fixes the cause, and runs `pulumi up`. */
+/** Removes the injected failures, then expects `pulumi up` to leave the consumer unpaused on the `active` side. */
 async function fixAndExpectSuccess(active: ActiveSide, more?: object): Promise<void> {
   failing = {};
   expect(await runUp(active, more)).toBe("");

@@ -77,7 +77,7 @@ const PLANS = CASES.flatMap((testCase) => {
 function listStepKindsInPause(): Set<string> {
   const stages = PLANS.flatMap((plan) => plan.stages);
   const behind = stages.filter(({ phase }) => PAUSE_PHASES.includes(phase));
-  // These steps are planned only for some versions, which an offline plan does not know.
+  // Add these steps by hand: they depend on the server version, so an offline plan omits them.
   const others = [sessionIds, sessionIdsOnUndo, blockServer];
   return new Set([...behind.flatMap(({ steps }) => steps), ...others].map(({ kind }) => kind));
 }
@@ -111,7 +111,7 @@ test("every check before the pause says whether the preview runs it", () => {
   const checks = beforePause.filter(
     ({ role, guardsUndo }) => (role === "check" || role === "verify") && !guardsUndo,
   );
-  // An offline plan includes these checks only for some versions and settings.
+  // Add `tryReload` and `tryLogin` by hand, because plans include them only for some versions and settings.
   const kinds = new Set([...checks, tryReload, tryLogin].map(({ kind }) => kind));
   expect([...kinds].filter((kind) => !handlers[kind]?.preview)).toEqual([]);
 });

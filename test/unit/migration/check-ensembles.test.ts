@@ -209,7 +209,7 @@ describe("leaderServes=no", () => {
 describe("a data directory", () => {
   const VOLUME = `/var/lib/docker/volumes/${"a1".repeat(32)}/_data`;
 
-  /** @param lines what the host prints about the directory and about the server's unit */
+  /** @param lines extra output lines for the faked scripts that inspect the data directory and the systemd unit */
   function previewWithDataDir(dataDir: string, ...lines: string[]): Promise<string> {
     editConfig(OLD, (text) => text.replace(EXISTING_ENSEMBLE.dataDir, dataDir));
     for (const name of OLD) {

@@ -235,7 +235,7 @@ test("no journal has a command, and no step's params have a path or a port", () 
     for (const operation of [...OPERATIONS, { ...REPOINT_CK, consumer: "kafka" }]) {
       const plan = toStoredPlan(buildBegunRun(args, operation).plan);
       expect(JSON.stringify(plan)).not.toContain("OWN-COMMAND");
-      // Some step ids contain a path, which is safe because an id is only used as a lookup key.
+      // Check only the params. Some step ids contain a path, which is safe because an id is only a lookup key.
       expect(JSON.stringify(listSteps(plan).map(({ params }) => params))).not.toMatch(/OWN-PATH|32181/);
     }
   }

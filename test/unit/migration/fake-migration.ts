@@ -41,7 +41,7 @@ export const NEW = ["zk-new1", "zk-new2", "zk-new3"];
 export const CLICKHOUSE = { kind: "clickhouse", name: "ck", hosts: buildHostArgs(["ck1"], "10.0.0.31") };
 export const caller = { log: () => undefined };
 
-/** Reset before each test. The source serves, and the target is stopped. */
+/** The shared state of the fakes. Before each test it is reset so that the source serves and the target is stopped. */
 export const fake = {
   runtime: new FakeRuntime([]),
   /** An empty temporary directory on this machine. */
@@ -77,7 +77,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(fake.folder, { recursive: true }));
 
-/** The host has no Java, no systemd, no other migration, no management agent and no scheduled job. */
+/** Fakes the preflight scripts for a bare host: no Java, systemd, other migration, management agent or scheduled job. */
 function fakePreflight(host: FakeHost): void {
   const noOutput = { code: 0, stdout: "", stderr: "" };
   host
@@ -148,7 +148,7 @@ export function createDataDirectory(): string {
   return dataDir;
 }
 
-/** Lets the step's host run its scripts in a real shell. */
+/** Replaces the step's host with one that runs scripts in a real shell, and returns the step's handler and context. */
 export function runStepInShell(step: Step, state: FakeServerState = "stopped") {
   const host = createShellHost(step.host);
   host.dial = async () => createFakeServerSocket(state);

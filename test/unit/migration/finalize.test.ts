@@ -72,7 +72,7 @@ test("cleanUpSource is refused where the source has taken writes, whatever is ac
 });
 
 describe("with forwardClientPort", () => {
-  /** @param expires what is left of the week for which zk-old2 remembers the address of a client */
+  /** @param expires the time left on the client's entry in zk-old2's list of forwarded clients, which keeps entries for 7 days */
   function checkWithClient(expires: string) {
     const args = buildMigrationArgs({ finalized: true, forwardClientPort: true });
     fake.runtime.host("zk-old2").on(listForwardedClientsScript, () =>

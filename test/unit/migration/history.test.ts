@@ -8,7 +8,7 @@ import { buildTestPlan, buildFakeRun, fakeStep } from "../engine/fake-execution"
 
 let count = 0;
 
-/** A run of an operation; `begun` are the steps that it began. */
+/** Builds a journal run of `operation` in which the steps in `begun` have started. */
 function buildRun(operation: Operation, outcome?: Outcome, begun: readonly Step[] = []): Run {
   return buildFakeRun({
     id: `run-${count++}`,

@@ -163,7 +163,7 @@ describe("an ensemble whose data rolled back", () => {
 
   test("is not in use if it is the rollback's destination, or if both ensembles keep serving", async () => {
     expect(await listConsumersAfterRuns(OLD_HOSTS, ...migrated, [BACK, "done", started])).toEqual([]);
-    // A tree rollback waits for the source to serve, and starts none of its servers.
+    // This case is a tree rollback, which only waits for the source to serve and starts none of its servers.
     expect(await listConsumersAfterRuns(undefined, ...migrated, [BACK, "done", joined])).toEqual([]);
   });
 });

@@ -1,4 +1,4 @@
-/** Pulumi treats a renamed resource as new: it creates the new resource first, and then deletes the old resource. */
+/** Tests ownership across a resource rename, in which Pulumi creates the new resource before deleting the old one. */
 import type { Entry } from "../../../core/engine/journal";
 import { createOwnershipEntry } from "../../../core/engine/journal";
 import { findOtherOwner } from "../../../core/migration/session/owner";

@@ -1,4 +1,4 @@
-/** The preview runs the checks that `up` runs before the pause, or lists them. The hosts are fakes. */
+/** Tests that the preview either runs or lists each check that `up` runs before the write pause. The hosts are fakes. */
 import {
   caller,
   fake,
@@ -131,6 +131,6 @@ test("up calls no check of its own: the preview calls each of them too", () => {
   const inPreview = listCheckCalls("preview.ts");
   const inUp = listCheckCalls("move.ts");
   expect(inUp).toContain("checkMigration");
-  // `checkQuorumServes` only decides how to continue after a failed undo, and refuses nothing.
+  // The preview may omit `checkQuorumServes`, which refuses nothing and only decides how to continue after a failed undo.
   expect(inUp.filter((name) => !inPreview.includes(name))).toEqual(["checkQuorumServes"]);
 });

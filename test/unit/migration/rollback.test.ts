@@ -23,7 +23,7 @@ import { EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
 const SHARED = { strategy: "snapshot", fence: "consumersOnly" };
 
-/** @param then the arguments at the time of the migration */
+/** Plans a rollback with the arguments `now`, after a migration that ran with the arguments `then`. */
 async function planRollbackWithArgs(now: object, then = now): Promise<Plan> {
   setServerState(NEW, "serving");
   return (

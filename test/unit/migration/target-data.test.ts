@@ -34,7 +34,7 @@ const ROLLED_BACK_AT_MS = Date.parse("2026-01-02T03:04:05Z");
 type Write = readonly [path: string, data?: string, when?: "after the rollback"];
 const COPY: readonly Write[] = [["/apps"], ["/apps/kv", "root"], ["/apps/kv/table", "data"]];
 
-/** The journal of a move and its rollback, or of the move alone. */
+/** Builds the journal text of one move to each of `sides`: by default, a migration and its rollback. */
 function createJournal(args: MigrationArgs, sides: readonly ActiveSide[] = ["target", "source"]): string {
   const results = {
     [String(distribute.id)]: { name: "snapshot.1", zxid: "1", sha256: "", ...SUMS },
@@ -69,7 +69,7 @@ function encodeLog(writes: readonly Write[]): Buffer {
   return txns.reduce(appendToLog, EMPTY_LOG);
 }
 
-/** Gives the stopped target these znodes, and the journal of a rehearsal that had another source. */
+/** Gives the stopped target a log with `writes`, and stores `journal` as that of an earlier rehearsal migration. */
 function leaveOnTarget(
   journal: string,
   writes: readonly Write[],

@@ -1,4 +1,4 @@
-/** A new kind of consumer needs nothing but its own object, and a place in the list of kinds. */
+/** Shows that adding a consumer kind takes only a driver object and an entry in the list of kinds. */
 import type { Stage } from "../../../core/engine/step";
 import { listSteps } from "../../../core/engine/step";
 import { listOfflineConsumers } from "../../../core/migration/state/consumers";

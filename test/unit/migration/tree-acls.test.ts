@@ -1,4 +1,4 @@
-/** With `tree`, an ACL that keeps the copy out is found before the fence. The survey and the copy are fakes here. */
+/** Tests that the `tree` strategy detects ACLs that would block the copy before it fences. The tree reads are faked. */
 import { fake, buildMigrationArgs, runPreview } from "./fake-migration";
 import { readArguments } from "../../../core/arguments/read";
 import { listSteps } from "../../../core/engine/step";

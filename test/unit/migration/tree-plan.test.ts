@@ -1,4 +1,4 @@
-/** A tree move is planned without the servers that are not serving. */
+/** Tests that the plan of a tree move leaves out servers that are not serving. */
 import { createMoveOperation } from "../../../core/engine/operation";
 import { listSteps } from "../../../core/engine/step";
 import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";

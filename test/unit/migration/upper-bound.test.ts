@@ -1,4 +1,4 @@
-/** Counts in a review are bounds, so that live writes do not change what was reviewed. */
+/** A reviewed plan shows counts rounded up to a bound, so that ongoing writes do not invalidate the review. */
 import fc from "fast-check";
 import { roundUpToBound } from "../../../core/migration/plan/bounds";
 

@@ -35,7 +35,7 @@ async function listFindings(
   return findings.map(({ level, text }) => `${level}: ${text}`);
 }
 
-/** The server answers at the reserved address only, as it does behind the rule of a replicating server. */
+/** Simulates the firewall rule of a replicating server, which is reachable only at the reserved address. */
 function closeToClients(name: string, state: FakeServerState): void {
   fake.runtime.host(name).dial = async (_port, address) =>
     createFakeServerSocket(address === RESERVED_ADDRESS ? state : "stopped");

@@ -10,7 +10,7 @@ import { context, buildSampleRun } from "../report/sample";
 
 const LIVE: Route = { to: "target", strategy: "live", fromKeepsServing: false, toServesOthers: false };
 
-/** The cutover takes 1.1 s. The move pauses the writers of `paused`, and does nothing to any other consumer. */
+/** Builds a move with a 1.1 s cutover that pauses only the writers of the consumer named `paused`. */
 function buildMove(route: Route): Run {
   return buildSampleRun(
     { title: "move", operation: createMoveOperation("target"), route },

@@ -1,4 +1,4 @@
-/** Arguments for the tests: a 3.4 that is monitored by text file, and a 3.7.1. */
+/** Monitoring arguments for tests: a ZooKeeper 3.4 ensemble that exports metrics through a text file, and a 3.7.1 ensemble. */
 import type { MonitoringArgs } from "../../../core/monitoring/args";
 
 export const BOTH_SIDES: MonitoringArgs = {

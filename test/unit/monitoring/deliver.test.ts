@@ -34,7 +34,7 @@ test("the generated prometheus.yml is delivered if it is the main configuration"
   const host = new InMemoryHost({});
   await deliverMonitoring(host.toHost(), FILES, { config: own, reload: ["kill", "-HUP", "7"] });
   expect(host.files.get(own)).toBe("own");
-  // No check before the first file: there is no configuration yet.
+  // promtool runs only once, after the delivery, because there is no configuration to check beforehand.
   expect(host.log.slice(-2)).toEqual([`promtool check config ${own}`, "kill -HUP 7"]);
   expect(host.log.filter((entry) => entry.startsWith("promtool"))).toHaveLength(1);
 });
@@ -97,7 +97,7 @@ test("if restoring fails too, the error gives both causes and the paths", async 
   await expect(left).rejects.toThrow(/parse error.*read-only file system.*zookeeper-servers\.yml/s);
 });
 
-/** A stand-in for a host: files in a map, and programs that answer what the test says, or as a healthy host would. */
+/** A fake Prometheus host with in-memory files. Commands succeed unless the test overrides their result. */
 class InMemoryHost {
   readonly files: Map<string, string>;
   readonly log: string[] = [];

@@ -1,11 +1,11 @@
-/** No rule or panel may name a metric that no server has, because it would be silent forever. */
+/** Rules and panels may use only metrics that real servers export, because an alert on a missing metric never fires. */
 import { RECORDING_RULES } from "../../../core/monitoring/recording";
 import { renderTextfileScript } from "../../../core/monitoring/textfile";
 import { BOTH_SIDES } from "./args";
 import { listAllQueries, findQueryMetricNames, readRecordedMetricNames } from "./metric-names";
 
 const HOSTS = "node-exporter-1.5.0.prom";
-/** Written by Prometheus itself for every target. */
+/** Metrics that Prometheus itself generates for every target, and that therefore appear in no recording. */
 const BY_PROMETHEUS = ["up"];
 const RECORDED = RECORDING_RULES.map(({ record }) => record);
 const QUERIES = listAllQueries(BOTH_SIDES);

@@ -14,7 +14,7 @@ import { buildAlertGroups } from "../../../core/monitoring/files";
 import { RECORDING_RULES } from "../../../core/monitoring/recording";
 import { parser } from "@prometheus-io/lezer-promql";
 
-/** Every query of the product, with the name of the place it is in. */
+/** Lists every PromQL query that the provider generates, paired with the name of its rule or panel. */
 export function listAllQueries(args: MonitoringArgs): [string, string][] {
   const alerts = Object.values(buildAlertGroups(applyMonitoringDefaults(args))).flat();
   return [

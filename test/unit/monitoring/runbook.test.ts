@@ -1,4 +1,4 @@
-/** The person on call follows the alert's link. It must lead to a section, and every section needs an alert. */
+/** Tests that every alert links to an existing runbook section, and that every section belongs to an alert. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { toAlertRule } from "../../../core/monitoring/alert";

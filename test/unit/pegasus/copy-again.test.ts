@@ -11,7 +11,7 @@ const LEFT = "10.0.0.1:2181,10.0.0.2:2181";
 const JOINED = "10.0.1.1:2181,10.0.1.2:2181";
 const handler = handlers["pg.copyAgain"]!;
 
-/** @param ranOn the `hosts_list` that each meta server had loaded, if it had to be stopped again */
+/** @param ranOn for each meta server that was found running while fenced, the `hosts_list` that it had loaded */
 function createContext(ranOn: Readonly<Record<string, string>>, acceptLost = false) {
   const results = new Map(
     ["m1", "m2"].map((name) => [`meta ${name} is down`, ranOn[name] ? { ranOn: [ranOn[name]] } : {}]),
@@ -37,7 +37,7 @@ test.each([
   ["the copy is repeated if a meta was started on an unknown ensemble", { m2: "unknown" }, false],
 ])("%s", async (_, ranOn, done) => {
   expect(await handler.observe(createContext(ranOn))).toMatchObject({ done });
-  // A run that has started over applies without observing. This runtime cannot copy, so any attempt to copy fails the
+  // Also apply the step directly, as a restarted run does. The fake runtime cannot copy, so any attempt to copy fails the
   // test.
   if (done) expect(await handler.apply(createContext(ranOn))).toEqual({});
 });

@@ -12,7 +12,7 @@ export const CONFIG_PATH = "/pegasus/config.ini";
 /** Returns what Pegasus's shell prints for its input. */
 export type FakeShell = (input: string, shellCommand: string) => string;
 
-/** Without `shell`, running Pegasus's shell on this host fails the test. */
+/** Makes the host act as a meta server. Unless `shell` is given, running Pegasus's shell on the host fails the test. */
 export function fakeMeta(
   host: FakeHost,
   { isRunning = true, shell = refuseShell }: { isRunning?: boolean; shell?: FakeShell } = {},

@@ -67,7 +67,7 @@ test("the undo does nothing if no meta runs, but queries a meta on an unreachabl
 });
 
 describe("when the shell's planned host is lost", () => {
-  /** The shell is planned on pg-meta1, while pg-meta2 leads with the level `blind`. */
+  /** Fakes a cluster at level `blind` that is led by pg-meta2, although the plan runs the shell on pg-meta1. */
   function fakeClusterLedBySecondMeta(names: string[]) {
     const runtime = new FakeRuntime(names);
     const told: string[] = [];

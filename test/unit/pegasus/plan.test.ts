@@ -235,7 +235,7 @@ test("a recovery whose result was not journaled is planned again", () => {
   expect(pegasus.mustReplan(run([]))).toBe(false);
   expect(pegasus.mustReplan(run(["intent"]))).toBe(true);
   expect(pegasus.mustReplan(run(["intent", "done"]))).toBe(false);
-  // ERR_TRY_AGAIN: nothing was written, and the meta server still waits.
+  // A failed `recover` (ERR_TRY_AGAIN) needs no new plan: nothing was written, and the meta server is still waiting.
   expect(pegasus.mustReplan(run(["intent", "failed"]))).toBe(false);
   expect(pegasus.mustReplan(run(["intent", "failed", "intent"]))).toBe(true);
 });

@@ -17,7 +17,7 @@ export function readRecordedText(name: string): string {
   return readFileSync(join(DIRECTORY, name), "utf8");
 }
 
-/** A run of the shell, and the file that the command wrote with `-o`. */
+/** Reads a recorded run of the Pegasus shell. `written` is the content of the file that the command wrote with `-o`. */
 export function readRecordedRun(name: string): ShellRun & { readonly written: string } {
   const match =
     /^# pegasus_shell .*\n([\s\S]*?)^# exit status: (\d+)\n(?:# --- content of .*\n)?([\s\S]*)$/m.exec(
@@ -37,7 +37,7 @@ const STDERR_LINES = new RegExp(
     "^OK\\n",
     "^\\u001b\\[1m.*\\n\\u001b\\[0m",
     "^(?:should specify|open file|parse \\S+ at file|\\w+: invalid option|terminate called| +what\\(\\):) .*\\n",
-    // The logger writes its two warnings to both streams, to standard error first.
+    // Match only the first two warning lines: the logger writes them to stderr first, and then repeats them on stdout.
     "(?<![^])W.*\\nW.*\\n",
   ].join("|"),
   "gm",

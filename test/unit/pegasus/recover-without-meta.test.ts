@@ -10,7 +10,7 @@ const STEP = {
   params: { metas: [{ name: "pg-meta2", port: 34601, names: [] }], record: RECORD },
 };
 
-/** Any use of a shell fails the test. */
+/** Fakes two hosts whose meta servers are stopped. Running the Pegasus shell on either host fails the test. */
 function fakeStoppedMetas(): FakeRuntime {
   const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
   for (const host of runtime.hosts.values()) fakeMeta(host, { isRunning: false });

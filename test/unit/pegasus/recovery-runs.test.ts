@@ -101,7 +101,7 @@ test("reads an empty root as no tables, and zookeeper_hosts with its chroot", ()
       level: "steady",
     },
   });
-  // The recording lacks the summary of the nodes, so everything after this line is the answer to `ls`.
+  // Start the excerpt at the last node row: the recording omits the node summary, so the output of `ls` follows directly.
   expect(
     readShell(
       readRunExcerpt(name, "pg-rep3:34803  ALIVE                 0              0                0"),

@@ -114,7 +114,7 @@ test.each([
     "docker exec -i pg ./run.sh shell --cluster=a:1 -n prod",
   ],
   ["run.sh shell --cluster 'a:1,b:1' | cat", "run.sh shell --cluster 'a:1' | cat"],
-  // A wrapper's own list, a variable, and a list that would be empty stay as they are.
+  // These commands are not rewritten: the meta list is hidden in a wrapper script or a variable, or would become empty.
   ["/root/my-shell", "/root/my-shell"],
   ["run.sh shell --cluster $METAS", "run.sh shell --cluster $METAS"],
   ["run.sh shell --cluster b:1", "run.sh shell --cluster b:1"],

@@ -138,7 +138,7 @@ const answers: Record<string, readonly [Reader<unknown>, unknown]> = {
   "shell_version.txt": [readShellVersion, { version: "2.6.0-SNAPSHOT", gitCommit: commit }],
 };
 
-/** With `-o` the shell prints nothing. The answer is in the file. */
+/** Recordings made with `-o`, whose answer is in the written file rather than on stdout. */
 const written: Record<string, readonly [Reader<unknown>, unknown]> = {
   "shell_ls_d_o.txt": [readApps, healthyApps],
   "shell_ls_d_j_o.txt": [readApps, healthyApps],
@@ -218,7 +218,7 @@ test("an answer to one command is not taken for the answer to another", () => {
   }
 });
 
-/** These recordings come from another cluster, so their preamble differs. */
+/** The expected table envs of each recording. These come from a different cluster, so their preamble differs from the rest. */
 const envs = {
   "shell_get_app_envs_j.txt": {
     "replica.deny_client_request": "reconfig*write",

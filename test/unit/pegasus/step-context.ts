@@ -61,7 +61,7 @@ export function createPegasusStepContext(runtime: FakeRuntime, kind: string, opt
   return createTestContext(step, runtime);
 }
 
-/** Each host of the ensemble is named after its address. */
+/** Builds an ensemble from a connect string, using each server's address as its host name. */
 export function fakeEnsembleFromConnectString(side: ActiveSide, connectString: string): Ensemble {
   const servers = connectString.split(",").map((server) => server.split(":"));
   return fakeEnsemble(

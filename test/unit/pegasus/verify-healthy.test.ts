@@ -95,9 +95,9 @@ describe("tables that differ from the record", () => {
   const GONE = { id: 9, name: "orders", status: "AVAILABLE", partitions: 4, replicas: 3 };
 
   interface Situation {
-    /** The tables of the first record. */
+    /** The tables that were recorded before the fence. */
     readonly apps?: JsonObject[];
-    /** The tables of the second record, if a meta has run since the fence. */
+    /** The tables that were recorded again later, which happens if a meta server has run since the fence. */
     readonly recordedAgain?: JsonObject[];
     /** What the shell prints the first time. After that, it prints the healthy cluster. */
     readonly firstAnswer?: string;

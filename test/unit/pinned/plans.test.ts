@@ -50,7 +50,7 @@ const buildMigrationArgs = (change: object) =>
   parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), ...change });
 
 describe.each(Object.entries(STRATEGIES))("%s", (strategy, options) => {
-  // Only a recovery rebuilds what was not copied.
+  // The strategy `none` copies nothing, so it only suits Pegasus by recovery, which rebuilds its own metadata.
   const consumers = Object.entries(CONSUMERS).filter(
     ([name]) => strategy !== "none" || name === "Pegasus by recovery",
   );

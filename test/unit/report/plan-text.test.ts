@@ -1,4 +1,4 @@
-/** The plan in the terminal says the same as its page. */
+/** Tests that the plan printed in the terminal has the same content as the HTML plan page. */
 import { formatPlanReview } from "../../../core/report/plan-text";
 import { refusal, review } from "./sample";
 

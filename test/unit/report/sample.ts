@@ -1,4 +1,4 @@
-/** Runs as a journal has them: a move, its repointing, and a move that was undone. Written by hand. */
+/** Hand-written sample runs in journal form: a move, its repointing, and a move that was undone. */
 import type { Problem } from "../../../core/engine/errors";
 import type { Entry, JournalEvent, Run } from "../../../core/engine/journal";
 import { reconstructRuns } from "../../../core/engine/journal";

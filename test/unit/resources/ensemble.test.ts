@@ -1,4 +1,4 @@
-/** The ensemble's resource logs in only as the current operator, and does not stand in the way of a rollback. */
+/** Tests that the ensemble resource uses only the current operator's SSH login, and never blocks a rollback. */
 import { ensembleLifecycle } from "../../../core/resources/ensemble";
 import type { HostArgs } from "../../../core/host/contract";
 import { buildEnsembleInput, NEW_HOSTS } from "../zookeeper/samples";

@@ -21,7 +21,7 @@ function markFinalized(names: readonly string[], id = getMigrationId(parsed())):
     fake.runtime.host(name).files.set(FINALIZED_MARKER_FILE, Buffer.from(JSON.stringify({ migration: id })));
 }
 
-/** Opening a host that the fake does not have is an error. */
+/** Removes the old hosts from the fake runtime, so that any attempt to contact them throws. */
 beforeEach(() => {
   for (const name of OLD) fake.runtime.hosts.delete(name);
 });

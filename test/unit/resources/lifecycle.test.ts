@@ -1,4 +1,4 @@
-/** The answer of `check` must pass through the engine's own conversion, which has no value for `undefined`. */
+/** The result of `check` must survive Pulumi's protobuf serialization, which cannot represent `undefined`. */
 import { Struct } from "google-protobuf/google/protobuf/struct_pb";
 import { acceptInputs, toResourceOutputs, refuseInputs } from "../../../core/resources/lifecycle";
 

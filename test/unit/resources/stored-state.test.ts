@@ -1,4 +1,4 @@
-/** A stack's state outlives the release that wrote it. Another release must load its providers, and refuse it clearly. */
+/** Stack state from another release must still load its providers, and an incompatible state must get a clear error. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ensembleLifecycle } from "../../../core/resources/ensemble";

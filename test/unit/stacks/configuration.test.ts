@@ -1,4 +1,4 @@
-/** A stack's configuration as Pulumi passes it, with a map in place of OpenSSH. */
+/** Tests reading a stack's configuration as Pulumi passes it. OpenSSH's host lookups are faked with a map. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
@@ -84,7 +84,7 @@ test("each jump host is resolved from its own OpenSSH entry and uses the shared 
     },
   });
   expect(resolveConnection({ zk1: { jumps: ["second"] } })).toMatchObject({ proxy: { user: username } });
-  // One jump host for all hosts, first in ~/.ssh/config, then in the stack.
+  // A jump host that is configured for all hosts must not become its own proxy, whether set in ~/.ssh/config or the stack.
   const everywhere = { zk1: { jumps: ["second"] }, second: { jumps: ["second"] } };
   expect(resolveConnection(everywhere)).toMatchObject({ proxy: { host: "second" } });
   expect(resolveConnection(everywhere)).not.toHaveProperty("proxy.proxy");

@@ -55,7 +55,7 @@ function writeStackConfig(config: object): void {
   writeFileSync(join(project, "Pulumi.production.yaml"), stringify({ config: Object.fromEntries(entries) }));
 }
 
-/** A fake of `pulumi config --json --show-secrets`. @param config undefined if it cannot decrypt */
+/** Fakes `pulumi config --json --show-secrets`. An undefined `config` simulates a failure to decrypt the secrets. */
 function fakeCliConfig(config: object | undefined): void {
   const entries = Object.entries(config ?? {}).map(([key, value]) => [
     `zk:${key}`,

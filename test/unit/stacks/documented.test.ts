@@ -1,4 +1,4 @@
-/** The example and the list of all keys are accepted as they are, and the list has every key. */
+/** Tests that the example stack file and the documented list of all keys are valid, and that the list is complete. */
 import { readFileSync } from "node:fs";
 import { parse } from "yaml";
 import { z } from "zod";

@@ -15,7 +15,7 @@ const hostKey = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIxk3uZ3H3J0eYk5oIhsfq0V2m7
 const plain = { host: "192.0.2.21", hostKey, password: "s3cret" };
 
 interface Inputs {
-  /** A secret, as Pulumi sends it: a mark, and the value. */
+  /** The connection is a secret, so Pulumi sends it wrapped in an object with a marker and a `value`. */
   readonly connection: { readonly value: Record<string, unknown> };
   readonly create: string;
   readonly stdin: string;
@@ -92,7 +92,7 @@ describe("the connection", () => {
       privateKey: locked,
       privateKeyPassword: "phrase",
     });
-    // Without the passphrase, the agent must have the key.
+    // Without its passphrase the encrypted key is useless, so it is omitted and the SSH agent must supply the key.
     expect(await captureConnection({ ...given, privateKeyPassword: undefined })).not.toHaveProperty(
       "privateKey",
     );

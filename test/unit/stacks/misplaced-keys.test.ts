@@ -1,4 +1,4 @@
-/** Settings that Pulumi ignores, since they are not below `config:`. */
+/** Tests the detection of settings that Pulumi would silently ignore because they are not nested under `config:`. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
